@@ -1,6 +1,5 @@
 import { join, resolve } from 'node:path';
-import { isAtOrBelow } from '../util/paths.ts';
-import { MS_PER_SECOND } from '../util/units.ts';
+import { isAtOrBelow, MS_PER_SECOND } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import { runsUnasked } from './claude-rules.ts';
 import { placesOf, readClaudeRules, readSessionShell, realFolder } from './claude-settings.ts';

@@ -1,7 +1,7 @@
 // Reads the permission rules from Claude Code's settings files, and the shell state that it has saved.
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { withoutMark } from '../util/text.ts';
+import { withoutMark } from '../util/index.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import type { ClaudeRules } from './claude-rules.ts';
 import type { SessionShell } from './rewrite-line.ts';

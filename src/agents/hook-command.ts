@@ -1,5 +1,5 @@
 import { readFileSync, writeSync } from 'node:fs';
-import { messageOf } from '../util/errors.ts';
+import { messageOf } from '../util/index.ts';
 import { noteUnknown } from './unknown-shape.ts';
 
 /** With this exit code, agents show the hook's stderr and still run the command. Only 2 would block it. */

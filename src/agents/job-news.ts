@@ -1,9 +1,6 @@
 // Answers the hooks by which Claude Code learns of the end of jobs that its tool calls left running.
 import { readFileSync } from 'node:fs';
-import { isTable, parseJson } from '../util/json.ts';
-import { hasCode, MeshError, nullOn } from '../util/errors.ts';
-import { escapeControls } from '../util/escape.ts';
-import { shortened } from '../util/text.ts';
+import { escapeControls, hasCode, isTable, MeshError, nullOn, parseJson, shortened } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
 import { type ApiClient, connectNextDaemon } from '../client/api-client.ts';
 import { resolveHome } from '../client/home-paths.ts';

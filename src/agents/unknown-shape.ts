@@ -1,5 +1,5 @@
 import { appendFileSync, readFileSync } from 'node:fs';
-import { KIB } from '../util/units.ts';
+import { KIB } from '../util/index.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 
 const LOG_BYTES_MAX = 64 * KIB;

@@ -1,7 +1,6 @@
 // Preserves command-line arguments that are not valid UTF-8, which Node.js would otherwise corrupt.
 import { readFileSync } from 'node:fs';
-import { escapedText } from '../util/byte-text.ts';
-import { MeshError } from '../util/errors.ts';
+import { escapedText, MeshError } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 
 /**

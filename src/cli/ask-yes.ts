@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { MeshError } from '../util/errors.ts';
+import { MeshError } from '../util/index.ts';
 
 /** Asks the person at the terminal once. @throws MeshError `refused` unless the answer is yes */
 export async function requireYes(question: string): Promise<void> {

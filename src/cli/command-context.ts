@@ -1,6 +1,6 @@
 // The types and small helpers that all subcommands of the command line share.
 import type { Command } from 'commander';
-import { MeshError } from '../util/errors.ts';
+import { MeshError } from '../util/index.ts';
 import type { Home } from '../client/daemon-control.ts';
 import type { HookedAgent } from '../agents/hook-command.ts';
 import type { CliContext, Connect } from './connect.ts';

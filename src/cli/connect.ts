@@ -1,6 +1,5 @@
 // Connects a subcommand to the daemon, and starts the daemon if the subcommand needs that.
-import { hasCode, nullOn } from '../util/errors.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { hasCode, nullOn, ownCommand } from '../util/index.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { ensureDaemon, type Home } from '../client/daemon-control.ts';
 import { bringDown, stopService } from './mesh/daemon-end.ts';

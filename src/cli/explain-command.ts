@@ -1,5 +1,4 @@
-import { escapeControls } from '../util/escape.ts';
-import { formatDuration, formatSize, MS_PER_SECOND } from '../util/units.ts';
+import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../util/index.ts';
 import type { ExplainReport } from '../client/types.ts';
 import { withApi, type Connect } from './connect.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';

@@ -1,9 +1,7 @@
 // Declares the options of `run`, `map` and `explain`, checks them, and turns them into a job's specification.
 import { isAbsolute, resolve } from 'node:path';
 import { type Command as Program, Option } from 'commander';
-import { MeshError } from '../util/errors.ts';
-import { ARCH_ALIASES, OS_ALIASES } from '../util/platform-alias.ts';
-import { MIB, parseDuration, parseSize } from '../util/units.ts';
+import { ARCH_ALIASES, MeshError, MIB, OS_ALIASES, parseDuration, parseSize } from '../util/index.ts';
 import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
 import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client/types.ts';
 import { exportedFunctions } from '../protocol/inherited-variables.ts';

@@ -1,5 +1,4 @@
-import { MeshError } from '../util/errors.ts';
-import { escapeControls } from '../util/escape.ts';
+import { escapeControls, MeshError } from '../util/index.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { nodeNamed } from '../client/nodes.ts';
 import { runObjectOf } from '../jobs/rules/run-object.ts';

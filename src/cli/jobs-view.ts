@@ -1,8 +1,6 @@
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import { listedCommand } from '../jobs/rules/part-title.ts';
-import { escapeControls } from '../util/escape.ts';
-import { ownCommand, withShortIds } from '../util/meshwork-command.ts';
-import { formatDuration, HOUR_MS } from '../util/units.ts';
+import { escapeControls, formatDuration, HOUR_MS, ownCommand, withShortIds } from '../util/index.ts';
 import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../jobs/rules/node-away-text.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
 import { type Cell, type Colour, fitted, headerOf, narrowed, painter, textTable, withoutColumn } from './text-table.ts';

@@ -1,5 +1,4 @@
-import { MeshError, systemCodeOf } from '../util/errors.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { MeshError, ownCommand, systemCodeOf } from '../util/index.ts';
 import type { ApiClient, LogsIo } from '../client/api-client.ts';
 import { offsetOfTail } from '../client/log-tail.ts';
 import { gapText } from '../client/logs.ts';

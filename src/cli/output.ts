@@ -1,11 +1,7 @@
 // Writes to stdout and stderr for the command line: text and JSON, with escaping and detection of write errors.
 import { fstatSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { messageOf, systemCodeOf } from '../util/errors.ts';
-import { escapeControls } from '../util/escape.ts';
-import { HeadAndTail } from '../util/head-and-tail.ts';
-import { withShortIds } from '../util/meshwork-command.ts';
-import { MIB } from '../util/units.ts';
+import { escapeControls, HeadAndTail, messageOf, MIB, systemCodeOf, withShortIds } from '../util/index.ts';
 import type { RunReport } from '../client/refusal.ts';
 
 /** How much of each stream `--json` holds; beyond it head and tail are kept and `truncated` is set. */

@@ -1,7 +1,15 @@
+// The command line.
+//
+// This file defines the commands that people type most, and `other-commands.ts` the rest, which is loaded only when it
+// is needed. Each command has a file named `…-command.ts`, and a larger one a folder: `run/`, `map/`, `attach/` for
+// `shell` and `attach`, `add/` for installing meshwork through ssh, and `mesh/` for the daemon and its mesh. `help/` makes
+// the help, the manual page and the completions from the same definitions.
+// A command parses its words, asks the daemon through `src/client`, and prints the answer as text (the files named
+// `…-view.ts`) or as JSON. The options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
+
 import { Command, CommanderError } from 'commander';
-import { MeshError } from '../util/errors.ts';
+import { MeshError, nameOwnHome } from '../util/index.ts';
 import { NO_HOME } from '../protocol/launch-files.ts';
-import { nameOwnHome } from '../util/meshwork-command.ts';
 import { connectNextDaemon, type ApiClient } from '../client/api-client.ts';
 import { isUsualHome, resolveHome, VERSION } from '../client/daemon-control.ts';
 import { quote, wordsAsTyped } from './argument-bytes.ts';

@@ -1,5 +1,4 @@
-import { escapeControls } from '../util/escape.ts';
-import { formatDuration, MS_PER_SECOND } from '../util/units.ts';
+import { escapeControls, formatDuration, MS_PER_SECOND } from '../util/index.ts';
 import type { JobEvent } from '../client/types.ts';
 import type { Progress } from '../client/batch/batch.ts';
 import { printDimError } from './output.ts';

@@ -1,7 +1,4 @@
-import { MeshError } from '../util/errors.ts';
-import { escapeControls } from '../util/escape.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
-import { formatDuration, formatSize } from '../util/units.ts';
+import { escapeControls, formatDuration, formatSize, MeshError, ownCommand } from '../util/index.ts';
 import { currentFolder } from '../platform/current-folder.ts';
 import type { SecretsReport, WorkspacesReport } from '../client/types.ts';
 import { type Connect, withApi } from './connect.ts';

@@ -1,5 +1,4 @@
-import { MeshError } from '../util/errors.ts';
-import { MS_PER_SECOND } from '../util/units.ts';
+import { MeshError, MS_PER_SECOND } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { awayAfter, awayText, backText } from '../jobs/rules/node-away-text.ts';

@@ -1,8 +1,6 @@
 import { dirname } from 'node:path';
 import { Argument, type Command } from 'commander';
-import { MeshError } from '../util/errors.ts';
-import { escapeControls } from '../util/escape.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { escapeControls, MeshError, ownCommand } from '../util/index.ts';
 import { resolveHome } from '../client/daemon-control.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
 import type { CliContext } from './connect.ts';

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { MeshError } from '../util/errors.ts';
+import { MeshError } from '../util/index.ts';
 import { currentFolder, shownFolder } from '../platform/current-folder.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import type { ApplyReport, DiffFile, DiffReport } from '../client/types.ts';

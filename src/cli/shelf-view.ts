@@ -1,8 +1,6 @@
 // Formats the output of `apply`, `undo` and `diff`.
-import { escapeControls } from '../util/escape.ts';
-import { ownCommand, withShortIds } from '../util/meshwork-command.ts';
+import { escapeControls, ownCommand, pathWord, withShortIds } from '../util/index.ts';
 import type { ApplyReport, Changes, DiffFile } from '../client/types.ts';
-import { pathWord } from '../util/shell-text.ts';
 import { leftText } from './run/changes-view.ts';
 import type { Colour, Paint } from './text-table.ts';
 

@@ -1,6 +1,6 @@
 // `meshwork shims`: prints the shell code that routes heavy commands, such as `make`, through meshwork.
 import { Argument, type Command } from 'commander';
-import { MeshError } from '../util/errors.ts';
+import { MeshError } from '../util/index.ts';
 import { makeShims } from '../agents/shims/folder.ts';
 import { SHELL_CODE } from '../agents/shims/shell-code.ts';
 import type { CliContext } from './connect.ts';

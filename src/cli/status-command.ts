@@ -1,6 +1,5 @@
 // `meshwork status`: shows the nodes and their jobs, once or every second.
-import { hasCode, MeshError } from '../util/errors.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { hasCode, MeshError, ownCommand } from '../util/index.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { nodeNamed } from '../client/nodes.ts';
 import type { JobRecord, StatusReport } from '../client/types.ts';

@@ -1,6 +1,5 @@
 import { listedCommand } from '../jobs/rules/part-title.ts';
-import { escapeControls } from '../util/escape.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { escapeControls, ownCommand } from '../util/index.ts';
 import {
   type JobRecord,
   LOAD_FIELDS,

@@ -1,6 +1,6 @@
 // `meshwork ui`: serves the mesh's web page on localhost, and opens it in the browser.
 import type { Command } from 'commander';
-import { PORT_MAX } from '../util/units.ts';
+import { PORT_MAX } from '../util/index.ts';
 import type { CliContext } from './connect.ts';
 import { wholeNumber } from './job-options.ts';
 import { printError, printJson, printLine } from './output.ts';

@@ -1,5 +1,14 @@
+// How does a program use the daemon?
+//
+// The CLI, the MCP server and the page are clients: processes that talk to their machine's daemon through its control
+// socket. This folder has what they share. `ApiClient` is the connection; it opens the socket again after a restart of
+// the daemon. `job-spec.ts` makes a job from a command and its options, `job-session.ts` follows one submitted job with
+// its input and output, and `logs.ts` reads the output of any job.
+// `batch/` runs many jobs for `map` and `parallel_execute`, and `split/` builds on it to run one test suite on several
+// nodes. `daemon-control.ts` and `system-service.ts` start and stop the daemon itself.
+
 import { statSync } from 'node:fs';
-import { hasCode, MeshError, systemCodeOf } from '../util/errors.ts';
+import { hasCode, MeshError, systemCodeOf } from '../util/index.ts';
 import { DEFAULT_TIMINGS } from '../protocol/timings.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';

@@ -1,13 +1,20 @@
 import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
-import { err, ok, type Result } from '../util/result.ts';
-import { withoutShims } from '../util/paths.ts';
+import {
+  err,
+  type ErrorCode,
+  KIB,
+  MeshError,
+  messageOf,
+  ok,
+  ownCommand,
+  type Result,
+  systemCodeOf,
+  withoutShims,
+} from '../util/index.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
-import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../util/errors.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
 import { withoutJobServer } from '../protocol/inherited-variables.ts';
-import { KIB } from '../util/units.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import type {
   ApiDaemonMessage,

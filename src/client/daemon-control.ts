@@ -2,11 +2,18 @@
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { isTable, parseJson } from '../util/json.ts';
-import { withoutShims } from '../util/paths.ts';
+import {
+  type ErrorCode,
+  isTable,
+  MeshError,
+  messageOf,
+  nullOn,
+  ownCommand,
+  parseJson,
+  VERSION,
+  withoutShims,
+} from '../util/index.ts';
 import { environmentOf } from '../platform/system/linux.ts';
-import { type ErrorCode, MeshError, messageOf, nullOn } from '../util/errors.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
 import { connectDaemon, type ApiClient } from './api-client.ts';
@@ -15,7 +22,6 @@ import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../s
 import type { SystemService } from './system-service.ts';
 import { keepName } from '../settings/host-name.ts';
 import { ensureHome, isUsualHome, removeHome, resolveHome, type Home } from '../settings/home-paths.ts';
-import { VERSION } from '../util/version.ts';
 
 export { isUsualHome, keepName, mergedFlags, removeHome, resolveHome, settingsOfEnv, VERSION, type Home };
 

@@ -1,9 +1,7 @@
 import type { Readable } from 'node:stream';
-import { hasCode, MeshError, messageOf } from '../util/errors.ts';
+import { hasCode, type JobId, MeshError, messageOf, ownCommand } from '../util/index.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../protocol/control-socket.ts';
 import type { JobSpec, TerminalSize } from '../protocol/job-spec.ts';
-import type { JobId } from '../util/ids.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
 import type { StopSignal } from '../protocol/jobs.ts';
 import type { Steered, Steering } from '../protocol/steering.ts';
 import { STREAM_WINDOW_BYTES, type StreamMux } from '../protocol/stream-mux.ts';

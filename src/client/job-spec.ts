@@ -1,7 +1,5 @@
 import { availableParallelism } from 'node:os';
-import { splitAtEquals } from '../util/text.ts';
-import { withoutShims } from '../util/paths.ts';
-import { MeshError } from '../util/errors.ts';
+import { MeshError, splitAtEquals, withoutShims } from '../util/index.ts';
 import {
   inheritedVariables,
   isInheritedVariable,

@@ -1,5 +1,4 @@
-import { ownCommand } from '../util/meshwork-command.ts';
-import { namesOf } from '../util/text.ts';
+import { namesOf, ownCommand } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
 import type { PeerFindings } from '../protocol/doctor.ts';
 import { mayBeBarred } from '../platform/local-network-advice.ts';

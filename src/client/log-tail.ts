@@ -1,6 +1,4 @@
-import { NEWLINE } from '../util/text.ts';
-import { hasCode } from '../util/errors.ts';
-import { KIB } from '../util/units.ts';
+import { hasCode, KIB, NEWLINE } from '../util/index.ts';
 import type { ApiClient } from './api-client.ts';
 import type { LogsRequest } from './logs.ts';
 

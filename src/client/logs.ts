@@ -1,4 +1,4 @@
-import { MeshError } from '../util/errors.ts';
+import { MeshError } from '../util/index.ts';
 import type { ApiResults } from '../protocol/control-socket.ts';
 import type { LogStream } from '../protocol/job-query.ts';
 import { STREAM_WINDOW_BYTES } from '../protocol/stream-mux.ts';

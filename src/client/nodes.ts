@@ -1,5 +1,4 @@
-import { MeshError } from '../util/errors.ts';
-import type { NodeId } from '../util/ids.ts';
+import { MeshError, type NodeId } from '../util/index.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
 import type { NodeReport, StatusReport } from '../protocol/control-socket.ts';
 

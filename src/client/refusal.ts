@@ -1,4 +1,4 @@
-import { errorCodeOf, messageOf } from '../util/errors.ts';
+import { errorCodeOf, messageOf } from '../util/index.ts';
 import type { RunObject } from '../protocol/control-socket.ts';
 import { NO_RECORD, runObjectOf } from '../jobs/rules/run-object.ts';
 

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { DAY_MS } from '../util/units.ts';
+import { DAY_MS } from '../util/index.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import type { Home } from './home-paths.ts';
 

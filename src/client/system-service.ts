@@ -1,14 +1,11 @@
 import { createHash } from 'node:crypto';
 import { chmodSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
-import { isShimFolder } from '../util/paths.ts';
+import { isShimFolder, KIB, MeshError, messageOf, ownCommand } from '../util/index.ts';
 import { isOfOneVersion, lastingPath } from '../platform/service/lasting-path.ts';
 import { Launchd } from '../platform/service/launchd.ts';
 import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from '../platform/service/service-host.ts';
 import { Systemd } from '../platform/service/systemd.ts';
-import { MeshError, messageOf } from '../util/errors.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
-import { KIB } from '../util/units.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';

@@ -1,10 +1,7 @@
 // Finds the servers on localhost that a command may need, such as a database. The command may run elsewhere only if
 // tunnels can lead their ports back here.
 import { relative, resolve } from 'node:path';
-import { escapeControls } from '../util/escape.ts';
-import type { JobId, NodeId } from '../util/ids.ts';
-import { isAtOrBelow } from '../util/paths.ts';
-import { KIB } from '../util/units.ts';
+import { escapeControls, isAtOrBelow, type JobId, KIB, type NodeId } from '../util/index.ts';
 import {
   localPortsInFile,
   localPortsInWords,

@@ -1,9 +1,7 @@
 // Finds the files outside the project that a command reads or changes, which tie the command to this machine.
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
-import { escapeControls } from '../util/escape.ts';
-import { namesOf } from '../util/text.ts';
-import { isAtOrBelow } from '../util/paths.ts';
+import { escapeControls, isAtOrBelow, namesOf } from '../util/index.ts';
 import { isChange, type LineNeeds, type NamedFile } from './rules/line-needs.ts';
 import { isPackagedPath, isSystemPath } from './rules/system-paths.ts';
 import type { StaysHere } from './rules/placement-request.ts';

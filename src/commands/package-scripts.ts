@@ -1,7 +1,7 @@
 // Reads a project's package.json scripts and the files that pin its tool versions, such as `.nvmrc`.
 import { join } from 'node:path';
 import { z } from 'zod';
-import { parseJson } from '../util/json.ts';
+import { parseJson } from '../util/index.ts';
 import { PIN_FILES, type PinFile } from './rules/tools/compatible-versions.ts';
 import { withParents } from '../platform/with-parents.ts';
 import { SmallFileReader } from '../platform/small-file-reader.ts';

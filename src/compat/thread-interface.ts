@@ -1,7 +1,6 @@
-import type { Result } from '../util/result.ts';
+import type { NodeId, Result } from '../util/index.ts';
 import type { ManifestHash } from '../protocol/sync/manifest.ts';
 import type { WsOpen } from '../protocol/sync/tree-session.ts';
-import type { NodeId } from '../util/ids.ts';
 import type { TreeRefusal } from '../sync/thread/executor-interface.ts';
 import type { RoundOutcome, RoundProgress, RoundRequest } from '../sync/thread/origin-interface.ts';
 

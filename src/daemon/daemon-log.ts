@@ -1,7 +1,6 @@
 // The daemon's log file, with rotation by size and a rate limit for each kind of line.
 import pino from 'pino';
-import type { LogFields, Logger } from '../util/log.ts';
-import { RecentMap } from '../util/recent-map.ts';
+import { type LogFields, type Logger, RecentMap } from '../util/index.ts';
 import { RotatingFile } from '../platform/storage/rotating-file.ts';
 
 function ignoreFailure(): void {}

@@ -1,31 +1,45 @@
+// How is a node joined together?
+//
+// This file starts and ends the daemon: it takes the lock of MESHWORK_HOME, reads the settings, opens the logs, and
+// waits for a signal or for `down`. `local-node.ts` then builds the parts of the node, which are the mesh, the origin and
+// executor of jobs, the runner and the ports, and gives each its neighbours. `local-projects.ts` does the same for
+// project files, and `sync-worker.ts` for the thread that moves them.
+// `control/` serves the socket through which the CLI, the MCP server and the page use the node. `doctor/` has the checks
+// of `meshwork doctor`; most of them run in the client's process, so that they work without a daemon.
+// No rule about jobs, files or trust belongs in this folder.
+
 import { randomBytes, randomInt } from 'node:crypto';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createDirectories } from '../platform/machine/directory-proofs.ts';
 import { resolveExecUser } from '../platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../platform/machine/login-environment.ts';
 import { createSystemProbe } from '../platform/machine/system-probe.ts';
-import { leaveJobGroup } from '../processes/control-groups.ts';
-import { loadOrCreateIdentity } from '../mesh/identity/identity.ts';
-import { errorCodeOf, hasCode, MeshError, messageOf } from '../util/errors.ts';
-import { base32, type LeaseId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
-import { seededRandom } from '../util/random.ts';
+import { leaveJobGroup } from '../processes/index.ts';
+import { loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';
+import {
+  base32,
+  errorCodeOf,
+  hasCode,
+  type LeaseId,
+  type Logger,
+  MeshError,
+  messageOf,
+  seededRandom,
+  VERSION,
+} from '../util/index.ts';
 import { classListsWith } from '../commands/rules/classify.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { replaceFile } from '../platform/replace-file.ts';
 import { dieIfBlocked } from '../platform/user-files.ts';
 import { connectDaemon } from '../client/api-client.ts';
-import { openLauncher } from '../jobs/cluster/open-launcher.ts';
+import { HistoryStore, openLauncher } from '../jobs/index.ts';
 import { serveControl } from './control/server.ts';
 import { LocalNode, type Ending } from './local-node.ts';
-import { HistoryStore } from '../jobs/origin/history-store.ts';
-import { openAuditLog } from '../mesh/audit/audit-log.ts';
 import { loadConfig, nodeName, type ConfigFlags } from '../settings/load-config.ts';
 import { openDaemonLog } from './daemon-log.ts';
 import { ensureHome, type Home } from '../settings/home-paths.ts';
 import { keepHostName } from '../settings/host-name.ts';
 import { acquireLock } from '../settings/daemon-lock.ts';
-import { VERSION } from '../util/version.ts';
 
 export interface DaemonFlags extends ConfigFlags {
   /** Started by `up`, which learns from stderr why a start failed. */

@@ -1,14 +1,8 @@
-import { messageOf } from '../util/errors.ts';
-import type { NodeId } from '../util/ids.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
-import { formatSize } from '../util/units.ts';
-import { namesOf } from '../util/text.ts';
-import type { ExecutorJobs } from '../jobs/executor/executor-options.ts';
-import type { MeshJobs } from '../jobs/queries/mesh-jobs.ts';
+import { formatSize, messageOf, namesOf, type NodeId, ownCommand } from '../util/index.ts';
+import type { ExecutorJobs, MeshJobs, OriginJobs } from '../jobs/index.ts';
 import type { LocalProjects } from './local-projects.ts';
-import type { ThisNode } from '../mesh/this-node.ts';
-import type { OriginJobs } from '../jobs/origin/origin-service.ts';
-import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
+import type { ThisNode } from '../mesh/index.ts';
+import type { ExecutorFiles } from '../sync/index.ts';
 
 export interface DataLeftBehindOptions extends ThisNode {
   readonly originJobs: Pick<OriginJobs, 'records'>;

@@ -1,22 +1,17 @@
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { unreachable } from '../util/assert.ts';
-import { MeshError } from '../util/errors.ts';
-import type { NodeId } from '../util/ids.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { MeshError, type NodeId, ownCommand, unreachable } from '../util/index.ts';
 import { quoteWord } from '../commands/rules/package-runner.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
 import { replaceFile, flushPath } from '../platform/replace-file.ts';
 import type { ApiParams, DrainReport } from '../protocol/control-socket.ts';
 import type { DrainQuestion, JobAnswer } from '../protocol/job-query.ts';
-import { errorOf, type PeerQuestions } from '../jobs/queries/peer-questions.ts';
-import { errorAnswer } from '../jobs/queries/own-jobs.ts';
-import { requireAdmin } from '../mesh/require-admin.ts';
+import { errorAnswer, errorOf, type PeerQuestions } from '../jobs/index.ts';
+import { requireAdmin, type ThisNode } from '../mesh/index.ts';
 import type { Origin } from '../jobs/rules/scheduling/origin.ts';
 import { nodesWithNames } from './node-views.ts';
 import type { OwnLoad } from './own-load.ts';
 import { nowMs } from '../platform/machine-loop.ts';
-import type { ThisNode } from '../mesh/this-node.ts';
 
 /** The protocol version since which nodes understand `DrainQuestion`. */
 const DRAIN_PROTOCOL = 2;

@@ -1,7 +1,5 @@
 import { closeSync, constants, openSync, readFileSync, writeSync } from 'node:fs';
-import { messageOf } from '../util/errors.ts';
-import type { Logger } from '../util/log.ts';
-import { MS_PER_SECOND } from '../util/units.ts';
+import { type Logger, messageOf, MS_PER_SECOND } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { LOAD_SAMPLE_S, LOAD_SAMPLES_MAX, type LoadSample } from '../protocol/job-query.ts';
 import type { Load } from '../protocol/load-fields.ts';

@@ -1,38 +1,31 @@
 import { join } from 'node:path';
-import { DAY_MS, HOUR_MS } from '../util/units.ts';
-import type { PathViews } from '../processes/views/path-views.ts';
-import { unreachable } from '../util/assert.ts';
-import { messageOf } from '../util/errors.ts';
-import type { JobId, NodeId } from '../util/ids.ts';
+import { DAY_MS, HOUR_MS, type JobId, messageOf, type NodeId, unreachable } from '../util/index.ts';
+import type { PathViews } from '../processes/index.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
 import { whenAnswering } from '../platform/user-files.ts';
-import type { ProjectFiles, ShelfTerms } from '../sync/thread/origin-interface.ts';
+import {
+  DependencyInstaller,
+  type ExecutorFiles,
+  JobStarts,
+  LiveRounds,
+  type ProjectFiles,
+  type ProjectPlace,
+  ProjectRegistry,
+  ProjectService,
+  reportRemoved,
+  RoundQueue,
+  SecretDecisions,
+  type ShelfTerms,
+  TemporaryProjects,
+  TreeJobs,
+  TreeSessions,
+} from '../sync/index.ts';
 import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
-import { Mirrors } from '../compat/executors/mirrors.ts';
-import { AllJobEnds } from '../compat/executors/old-ends.ts';
-import { OldStarts } from '../compat/executors/old-starts.ts';
-import { ShippedJobs } from '../compat/executors/shipped-jobs.ts';
-import { OldOrigins } from '../compat/origins/old-origins.ts';
-import type { ProjectSync } from '../jobs/origin/active-job.ts';
-import { ProjectRegistry } from '../sync/origin/project-registry.ts';
-import { JobStarts } from '../sync/origin/job-starts.ts';
-import { TemporaryProjects } from '../sync/origin/temporary-projects.ts';
-import { SecretDecisions } from '../sync/origin/secret-decisions.ts';
-import { ProjectService } from '../sync/origin/project-service.ts';
-import { LiveRounds } from '../sync/origin/live-rounds.ts';
-import { TreeJobs } from '../sync/origin/tree-jobs.ts';
-import type { ProjectPlace } from '../sync/executor/project-path.ts';
-import { TreeSessions } from '../sync/executor/tree-sessions.ts';
-import { DependencyInstaller } from '../sync/executor/dependency-installer.ts';
+import { AllJobEnds, type CompatFiles, Mirrors, OldOrigins, OldStarts, ShippedJobs } from '../compat/index.ts';
+import type { ExecutorService, OriginService, ProjectSync } from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
-import type { ExecutorService } from '../jobs/executor/executor-service.ts';
-import type { OriginService } from '../jobs/origin/origin-service.ts';
 import { nowMs } from '../platform/machine-loop.ts';
-import type { ThisNode } from '../mesh/this-node.ts';
-import type { CompatFiles } from '../compat/thread-interface.ts';
-import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
-import { reportRemoved } from '../sync/origin/removed-work-trees.ts';
-import { RoundQueue } from '../sync/origin/round-queue.ts';
+import type { ThisNode } from '../mesh/index.ts';
 
 const SWEEP_MS = HOUR_MS;
 /** The first cleanup comes late enough that it does not delay jobs, which need the same thread. */

@@ -1,50 +1,54 @@
 import { join } from 'node:path';
-import { DAY_MS } from '../util/units.ts';
-import { createDiscovery } from '../mesh/discovery/discovery.ts';
-import { PathViews } from '../processes/views/path-views.ts';
+import { DAY_MS, type LeaseId, messageOf, type NodeId, type Random, stackOf, VERSION } from '../util/index.ts';
+import {
+  createDiscovery,
+  JoinAndLeave,
+  type LoadedIdentity,
+  Mesh,
+  type MeshOptions,
+  type MeshSeed,
+  type OpenAuditLog,
+  type ThisNode,
+} from '../mesh/index.ts';
+import { PathViews } from '../processes/index.ts';
 import { KNOWN_TOOLS } from '../platform/machine/version-questions.ts';
 import { compatible, pinSatisfied } from '../commands/rules/tools/compatible-versions.ts';
-import { messageOf, stackOf } from '../util/errors.ts';
-import type { NodeId, LeaseId } from '../util/ids.ts';
 import { Executor } from '../jobs/rules/executor/executor.ts';
 import { Origin } from '../jobs/rules/scheduling/origin.ts';
 import type { ToolRules } from '../commands/rules/placement-request.ts';
 import { haveOnePlatform } from '../protocol/facts.ts';
 import type { JobMessage } from '../protocol/jobs.ts';
 import { ExplainService, type ExplainBasis } from './control/explain.ts';
-import { MeshJobs } from '../jobs/queries/mesh-jobs.ts';
+import {
+  AttemptJournal,
+  checkJob,
+  CommandMarks,
+  EnvironmentPassing,
+  ExecutorService,
+  type HistoryStore,
+  isForExecutor,
+  JobLinks,
+  JobStore,
+  MeshJobs,
+  OriginService,
+  type OriginServiceOptions,
+  type PreparationContext,
+  prepareJob,
+  RunnerHost,
+} from '../jobs/index.ts';
 import { DrainControl } from './drain-control.ts';
-import { AttemptJournal } from '../jobs/executor/attempt-journal.ts';
-import { checkJob } from '../jobs/executor/job-check.ts';
-import { RunnerHost } from '../jobs/executor/runner-host.ts';
-import { ExecutorService } from '../jobs/executor/executor-service.ts';
-import { isForExecutor, JobLinks } from '../jobs/job-links.ts';
 import { DataLeftBehind } from './data-left-behind.ts';
 import { LocalProjects } from './local-projects.ts';
-import { JoinAndLeave, type MeshSeed } from '../mesh/join-and-leave.ts';
-import { Mesh, type MeshOptions } from '../mesh/mesh.ts';
 import { nodeViews, unheardMembers } from './node-views.ts';
-import { CommandMarks } from '../jobs/origin/command-marks.ts';
-import { EnvironmentPassing } from '../jobs/origin/sent-environment.ts';
-import { JobStore } from '../jobs/origin/job-store.ts';
-import { prepareJob, type PreparationContext } from '../jobs/origin/job-preparation.ts';
-import type { ServerAccess } from '../commands/local-servers.ts';
-import { OriginService } from '../jobs/origin/origin-service.ts';
+import type { ServerAccess } from '../commands/index.ts';
 import { OwnLoad } from './own-load.ts';
 import { timingsOfConfig } from '../settings/config-schema.ts';
 import { MachineLoop, nowMs } from '../platform/machine-loop.ts';
-import { VERSION } from '../util/version.ts';
-import { PortService } from '../ports/port-service.ts';
+import { PortService } from '../ports/index.ts';
 import type { LocalDirectories } from '../platform/machine/directory-proofs.ts';
-import type { LoadedIdentity } from '../mesh/identity/identity.ts';
-import type { Random } from '../util/random.ts';
 import type { ClassLists } from '../commands/rules/classify.ts';
-import type { HistoryStore } from '../jobs/origin/history-store.ts';
-import type { OpenAuditLog } from '../mesh/audit/audit-log.ts';
-import type { OriginServiceOptions } from '../jobs/origin/active-job.ts';
-import type { ThisNode } from '../mesh/this-node.ts';
-import { SyncThread } from '../sync/thread/sync-thread.ts';
-import type { CompatFiles } from '../compat/thread-interface.ts';
+import { SyncThread } from '../sync/index.ts';
+import type { CompatFiles } from '../compat/index.ts';
 
 const TOOL_RULES: ToolRules = { compatible, pinSatisfied, isCatalogued: (tool) => KNOWN_TOOLS.has(tool) };
 

@@ -1,6 +1,5 @@
 // Describes the nodes of the mesh for placement and for `meshwork status`.
-import { ID_CHARS_SHOWN, type NodeId } from '../util/ids.ts';
-import { namesOf } from '../util/text.ts';
+import { ID_CHARS_SHOWN, namesOf, type NodeId } from '../util/index.ts';
 import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';
 import type { TrustSet } from '../mesh/rules/trust/trust-set.ts';
 import { isSshUrl } from '../platform/ssh.ts';
@@ -8,12 +7,10 @@ import type { NodeReport, StatusReport, ReportedLoad } from '../protocol/control
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { Away } from '../protocol/job-record.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
-import { clusterNotices } from '../jobs/cluster/notices.ts';
-import type { Mesh } from '../mesh/mesh.ts';
-import { sameNames } from '../mesh/same-names.ts';
+import { clusterNotices } from '../jobs/index.ts';
+import { type Mesh, sameNames, type ThisNode } from '../mesh/index.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { localNetworkAdvice, mayBeBarred, meansNoRoute } from '../platform/local-network-advice.ts';
-import type { ThisNode } from '../mesh/this-node.ts';
 
 /** Assumed for every link. Only its ratio to seconds of work matters. */
 const RTT_MS = 1;

@@ -1,6 +1,5 @@
 import { WakeLock } from '../platform/machine/wake-lock.ts';
-import { MeshError } from '../util/errors.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { MeshError, ownCommand, VERSION } from '../util/index.ts';
 import { freeDiskSpace } from '../platform/disk-space.ts';
 import { every } from '../platform/intervals.ts';
 import { ifThere } from '../platform/if-there.ts';
@@ -15,8 +14,7 @@ import { formatHostPort } from '../settings/config-schema.ts';
 import { slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { LoadHistory } from './load-history.ts';
-import { VERSION } from '../util/version.ts';
-import type { ThisNode } from '../mesh/this-node.ts';
+import type { ThisNode } from '../mesh/index.ts';
 
 export interface OwnStateOptions extends ThisNode {
   readonly origin: Origin;

@@ -1,26 +1,36 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { bytesOfText, textOfBytes } from '../util/byte-text.ts';
-import { hasCode, MeshError, messageOf } from '../util/errors.ts';
-import { escapeControls } from '../util/escape.ts';
-import type { JobId } from '../util/ids.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import {
+  bytesOfText,
+  escapeControls,
+  hasCode,
+  type JobId,
+  MeshError,
+  messageOf,
+  ownCommand,
+  textOfBytes,
+} from '../util/index.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { userFiles, whenAnswering } from '../platform/user-files.ts';
 import { describesMachine, isAgentCredential, looksSecret } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
-import type { ProjectFiles, ShelvedJob, Taken, TakeRequest } from '../sync/thread/origin-interface.ts';
-import type { Project, ExecutorFiles } from '../sync/thread/executor-interface.ts';
+import {
+  type ExecutorFiles,
+  type Project,
+  type ProjectFiles,
+  settingsOf,
+  type ShelvedJob,
+  type Taken,
+  type TakeRequest,
+  variableKey,
+} from '../sync/index.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-socket.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';
 import { changeCounts } from '../client/changes.ts';
 import type { LocalProjects } from './local-projects.ts';
-import { settingsOf } from '../sync/origin/project-parts.ts';
-import { variableKey } from '../sync/origin/secret-decisions.ts';
-import type { CommandMarks } from '../jobs/origin/command-marks.ts';
-import type { OriginService } from '../jobs/origin/origin-service.ts';
-import type { ThisNode } from '../mesh/this-node.ts';
+import type { CommandMarks, OriginService } from '../jobs/index.ts';
+import type { ThisNode } from '../mesh/index.ts';
 
 export interface ProjectRequestsOptions extends ThisNode {
   readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove'>;

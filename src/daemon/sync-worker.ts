@@ -1,7 +1,6 @@
 import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
-import { assert } from '../util/assert.ts';
-import { nameOwnHome } from '../util/meshwork-command.ts';
+import { assert, nameOwnHome } from '../util/index.ts';
 import { fullDiskFault } from '../platform/file-fault.ts';
 import { workspaceTrail } from '../platform/thread-position.ts';
 import { MirrorOperations } from '../compat/executors/thread/mirror-operations.ts';

@@ -1,8 +1,8 @@
-import type { NodeId } from '../util/ids.ts';
+import type { NodeId } from '../util/index.ts';
 import type { JobMessage } from '../protocol/jobs.ts';
 import { StreamMux, type SendFrame } from '../protocol/stream-mux.ts';
 import type { JobLink } from './executor/executor-streams.ts';
-import type { ThisNode } from '../mesh/this-node.ts';
+import type { ThisNode } from '../mesh/index.ts';
 
 /** Gets the messages that this node sends to itself. */
 type Receive = (from: NodeId, message: JobMessage) => void;

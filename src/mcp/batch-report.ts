@@ -1,4 +1,4 @@
-import { messageOf } from '../util/errors.ts';
+import { messageOf } from '../util/index.ts';
 import { boundedRun, brief, briefChanges, isNoChange, RESULT_CHARS_MAX, type BatchEntry } from './run-report.ts';
 import type { OutputFile } from './output-files.ts';
 import { fitText, jsonChars, shown } from './shown-text.ts';

@@ -1,5 +1,4 @@
-import { MeshError, messageOf } from '../util/errors.ts';
-import { MIB } from '../util/units.ts';
+import { MeshError, messageOf, MIB } from '../util/index.ts';
 import { awayText, awayAfter } from '../jobs/rules/node-away-text.ts';
 import { refusalReport, type RunReport } from '../client/refusal.ts';
 import type { Away, JobEvent, JobSpec, Target } from '../client/types.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { hasCode, MeshError, messageOf } from '../util/errors.ts';
+import { hasCode, MeshError, messageOf } from '../util/index.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import type { SettingsReport } from '../client/types.ts';
 

@@ -1,5 +1,5 @@
 // The MCP tool `job_output`: reads a piece of a job's output, and says how to read on.
-import { hasCode, MeshError } from '../util/errors.ts';
+import { hasCode, MeshError } from '../util/index.ts';
 import { readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
 import { gapText } from '../client/logs.ts';

@@ -1,6 +1,5 @@
 // The MCP tools and resources for jobs that were submitted earlier.
-import { hasCode, MeshError } from '../util/errors.ts';
-import { MS_PER_SECOND } from '../util/units.ts';
+import { hasCode, MeshError, MS_PER_SECOND } from '../util/index.ts';
 import type { JobRecord } from '../client/types.ts';
 import { endJob } from '../client/batch/halt.ts';
 import type { DaemonApi, DaemonConnection } from './daemon-connection.ts';

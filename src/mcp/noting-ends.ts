@@ -1,4 +1,4 @@
-import { isTable } from '../util/json.ts';
+import { isTable } from '../util/index.ts';
 import type { SeenEnds } from '../client/seen-ends.ts';
 import type { Tool, ToolResult } from './tool.ts';
 

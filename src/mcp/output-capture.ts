@@ -1,6 +1,4 @@
-import { HeadAndTail } from '../util/head-and-tail.ts';
-import { KIB } from '../util/units.ts';
-import { messageOf } from '../util/errors.ts';
+import { HeadAndTail, KIB, messageOf } from '../util/index.ts';
 import { bytesOfText, shown, textCharsUpTo } from './shown-text.ts';
 import type { OutputFile } from './output-files.ts';
 

@@ -1,6 +1,6 @@
 import { closeSync, constants, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { MIB } from '../util/units.ts';
+import { MIB } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { writeWhole } from '../platform/file-bytes.ts';
 

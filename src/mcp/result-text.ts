@@ -1,5 +1,4 @@
-import { JOB_ID_CHARS } from '../util/ids.ts';
-import { isTable } from '../util/json.ts';
+import { isTable, JOB_ID_CHARS } from '../util/index.ts';
 import type { JsonDocument } from './tool.ts';
 
 const NODE_ID_CHARS = 10;

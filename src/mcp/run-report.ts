@@ -1,6 +1,5 @@
 // Builds the MCP result of one command within the size that clients accept, cutting output where necessary.
-import { countOf } from '../util/text.ts';
-import { formatSize } from '../util/units.ts';
+import { countOf, formatSize } from '../util/index.ts';
 import { NO_CHANGES } from '../protocol/sync/changes.ts';
 import { changeCounts } from '../client/changes.ts';
 import { refusalReport, type RunReport } from '../client/refusal.ts';

@@ -1,5 +1,5 @@
 // The MCP tools that run commands, one at a time or as a batch.
-import { assert } from '../util/assert.ts';
+import { assert } from '../util/index.ts';
 import type { Target } from '../client/types.ts';
 import { parseHalt } from '../client/batch/halt.ts';
 import { batchDocument } from './batch-report.ts';

@@ -16,8 +16,7 @@ import {
   RootsListChangedNotificationSchema,
   type Tool as ListedTool,
 } from '@modelcontextprotocol/sdk/types.js';
-import { errorCodeOf, messageOf } from '../util/errors.ts';
-import { formatDuration, MIB } from '../util/units.ts';
+import { errorCodeOf, formatDuration, messageOf, MIB } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
 import { jobResource, type JobResources } from './job-tools.ts';
 import { resultText } from './result-text.ts';

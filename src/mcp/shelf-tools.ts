@@ -1,5 +1,5 @@
 // The MCP tools that show, take back or apply what a job changed in a project.
-import { ownCommand } from '../util/meshwork-command.ts';
+import { ownCommand } from '../util/index.ts';
 import type { DiffFile, DiffReport } from '../client/types.ts';
 import type { Daemon } from './daemon-connection.ts';
 import { jobNameOf } from './job-facts.ts';

@@ -1,5 +1,5 @@
 // Makes output safe and short enough for a model: escapes control characters, and cuts text to a size within JSON.
-import { escapeControls } from '../util/escape.ts';
+import { escapeControls } from '../util/index.ts';
 
 const KEPT_CONTROLS = '\n\t';
 /** The share of the space that the beginning of a text gets. The end of an output usually says more. */

@@ -1,9 +1,17 @@
 // The schemas of the MCP tools' arguments, and their conversion into jobs.
 import { z } from 'zod';
-import { MeshError } from '../util/errors.ts';
-import { ARCH_ALIASES, OS_ALIASES } from '../util/platform-alias.ts';
-import { err, ok, type Result } from '../util/result.ts';
-import { DURATION_MS_MAX, KIB, MIB, MS_PER_SECOND } from '../util/units.ts';
+import {
+  ARCH_ALIASES,
+  DURATION_MS_MAX,
+  err,
+  KIB,
+  MeshError,
+  MIB,
+  MS_PER_SECOND,
+  ok,
+  OS_ALIASES,
+  type Result,
+} from '../util/index.ts';
 import type { Command, Target } from '../client/types.ts';
 import { environmentOf, type JobTemplate, jobTemplateOf, locksAsked } from '../client/job-spec.ts';
 import { sessionOf } from '../client/session-name.ts';

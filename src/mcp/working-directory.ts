@@ -2,9 +2,7 @@ import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { isAtOrBelow } from '../util/paths.ts';
-import { MeshError } from '../util/errors.ts';
-import { err, ok, type Result } from '../util/result.ts';
+import { err, isAtOrBelow, MeshError, ok, type Result } from '../util/index.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 
 const WORKTREES_SHOWN_MAX = 20;

@@ -1,9 +1,7 @@
 import { renewIdentity, type LoadedIdentity } from './identity/identity.ts';
 import { loadRoster, saveRoster } from './identity/roster-file.ts';
 import { createGenesis, signGrant, signRevoke } from './identity/signatures.ts';
-import { MeshError } from '../util/errors.ts';
-import type { NodeId } from '../util/ids.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { MeshError, type NodeId, ownCommand } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
 import type { Address } from './transport/link-interface.ts';
 import type {

@@ -1,5 +1,5 @@
 import { networkInterfaces } from 'node:os';
-import type { NodeId } from '../util/ids.ts';
+import type { NodeId } from '../util/index.ts';
 import { isSameAddress, orderAddresses, type AddressCandidate, type LocalSubnet } from './rules/membership/dialling.ts';
 import type { Address } from './transport/link-interface.ts';
 import { parseHostPort } from '../settings/config-schema.ts';

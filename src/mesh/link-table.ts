@@ -1,8 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import type { NodeId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
-import type { Random } from '../util/random.ts';
-import { err, ok, type Result } from '../util/result.ts';
+import { err, type Logger, type NodeId, ok, type Random, type Result } from '../util/index.ts';
 import { DIAL_STAGGER_MS, DialSchedule, chooseLink } from './rules/membership/dialling.ts';
 import { pause } from '../platform/pause.ts';
 import type { Address, DialFailure, PeerLink } from './transport/link-interface.ts';

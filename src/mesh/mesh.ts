@@ -1,12 +1,7 @@
-import { DAY_MS } from '../util/units.ts';
+import { DAY_MS, type Logger, type MeshId, messageOf, type NodeId, ownCommand, type Random } from '../util/index.ts';
 import type { LoadedIdentity } from './identity/identity.ts';
 import { type Genuine, isSigned, nodeIdOf } from './identity/signatures.ts';
 import { WebSocketTransport } from './transport/peer-transport.ts';
-import { messageOf } from '../util/errors.ts';
-import type { MeshId, NodeId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
-import type { Random } from '../util/random.ts';
 import type { Member, MembershipEffect, MembershipInput } from './rules/membership/membership-types.ts';
 import { Membership } from './rules/membership/membership.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';

@@ -1,5 +1,4 @@
-import { HOUR_MS } from '../util/units.ts';
-import { RecentMap } from '../util/recent-map.ts';
+import { HOUR_MS, RecentMap } from '../util/index.ts';
 import type { PeerHint } from './discovery/discovery-interface.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 

@@ -1,9 +1,6 @@
 import { makeInviteSecret, checkPairProof, makePairProof } from './identity/pair-proof.ts';
 import { type Genuine, signGrant, verifySet } from './identity/signatures.ts';
-import { MeshError } from '../util/errors.ts';
-import type { NodeId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { type Logger, MeshError, type NodeId, ownCommand } from '../util/index.ts';
 import { InviteTable, type Redemption } from './rules/trust/invites.ts';
 import { evaluate } from './rules/trust/trust-set.ts';
 import type { Identity } from './identity/identity-interface.ts';

@@ -1,5 +1,4 @@
-import type { NodeId } from '../util/ids.ts';
-import { RecentMap } from '../util/recent-map.ts';
+import { type NodeId, RecentMap } from '../util/index.ts';
 import type { Address, DialFailure } from './transport/link-interface.ts';
 import type { DialAnswer } from '../protocol/doctor.ts';
 import type { MemberMessage, MemberMessageOf } from '../protocol/membership.ts';

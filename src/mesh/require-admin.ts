@@ -1,6 +1,4 @@
-import { MeshError } from '../util/errors.ts';
-import type { NodeId } from '../util/ids.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { MeshError, type NodeId, ownCommand } from '../util/index.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 
 const NAMES_SHOWN_MAX = 8;

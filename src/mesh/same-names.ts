@@ -1,4 +1,4 @@
-import { ID_CHARS_SHOWN } from '../util/ids.ts';
+import { ID_CHARS_SHOWN } from '../util/index.ts';
 
 /** For each name that several nodes have, a line that tells people how to tell these nodes apart. */
 export function sameNames(nodes: readonly { readonly id: string; readonly name: string }[]): string[] {

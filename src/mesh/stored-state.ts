@@ -1,8 +1,6 @@
 // What a node stores about its mesh between starts: its incarnation number and its peers' last addresses.
 import { z } from 'zod';
-import { messageOf } from '../util/errors.ts';
-import type { NodeId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
+import { type Logger, messageOf, type NodeId } from '../util/index.ts';
 import { formatSshUrl, parseSshDestination } from '../platform/ssh.ts';
 import type { Address } from './transport/link-interface.ts';
 import { INCARNATION_MAX, memberAddressSchema } from '../protocol/membership.ts';

@@ -1,11 +1,9 @@
-import type { NodeId } from '../util/ids.ts';
+import type { Logger, NodeId } from '../util/index.ts';
 import type { Timings } from '../protocol/timings.ts';
 import type { Mesh } from './mesh.ts';
 import type { MachineLoop } from '../platform/machine-loop.ts';
 import type { NodeProbe } from '../platform/machine/system-probe.ts';
-import type { Logger } from '../util/log.ts';
-import type { Launcher } from '../processes/launcher-interface.ts';
-import type { RunRequest, Runner } from '../processes/runner-interface.ts';
+import type { Launcher, Runner, RunRequest } from '../processes/index.ts';
 import type { LoginEnvironment } from '../platform/machine/machine-interface.ts';
 import type { Config } from '../settings/config-schema.ts';
 import type { Home } from '../settings/home-paths.ts';

@@ -1,10 +1,7 @@
 import type { LoadedIdentity } from './identity/identity.ts';
 import { saveRoster } from './identity/roster-file.ts';
 import { type Genuine, signGrant, verifyItems } from './identity/signatures.ts';
-import { messageOf } from '../util/errors.ts';
-import type { MeshId, NodeId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
-import { pick, type Random } from '../util/random.ts';
+import { type Logger, type MeshId, messageOf, type NodeId, pick, type Random } from '../util/index.ts';
 import { TrustMachine, type TrustEffect, type TrustInput } from './rules/trust/trust-machine.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 import type { Statement, TrustMessage } from '../protocol/trust.ts';

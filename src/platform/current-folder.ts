@@ -1,5 +1,5 @@
 import { realpathSync } from 'node:fs';
-import { MeshError } from '../util/errors.ts';
+import { MeshError } from '../util/index.ts';
 
 /** The user's current directory, with links resolved. @throws MeshError `cwd_missing` if it was removed since */
 export function currentFolder(): string {

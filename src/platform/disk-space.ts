@@ -1,5 +1,5 @@
 import { statfsSync } from 'node:fs';
-import { MIB } from '../util/units.ts';
+import { MIB } from '../util/index.ts';
 
 /** Part of the disk that long output of commands may not fill, because journals and results need it. */
 const RESERVE_BYTES_MAX = 16 * MIB;

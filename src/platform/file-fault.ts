@@ -1,7 +1,6 @@
 import { statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { MeshError, systemCodeOf } from '../util/errors.ts';
-import { MIB } from '../util/units.ts';
+import { MeshError, MIB, systemCodeOf } from '../util/index.ts';
 import { ifThere, UNSEEN } from './if-there.ts';
 
 const REMEDIES: Readonly<Record<string, string>> = {

@@ -1,5 +1,5 @@
 // Runs a file operation and turns expected errors, such as a missing file, into null.
-import { systemCodeOf } from '../util/errors.ts';
+import { systemCodeOf } from '../util/index.ts';
 
 /** For meshwork's own files: any error but a missing file is thrown. */
 export const ABSENT: readonly string[] = ['ENOENT'];

@@ -1,8 +1,7 @@
 import { mkdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { z } from 'zod';
-import { messageOf, systemCodeOf } from '../util/errors.ts';
-import { err, ok, type Result } from '../util/result.ts';
+import { err, messageOf, ok, type Result, systemCodeOf } from '../util/index.ts';
 import { replaceFile } from './replace-file.ts';
 
 /** Why a JSON file cannot be used. `what` is for people, and follows the file's path in a sentence. */

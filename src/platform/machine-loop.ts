@@ -1,4 +1,4 @@
-import { assert } from '../util/assert.ts';
+import { assert } from '../util/index.ts';
 
 /** A pure state machine. It does no I/O itself: `step` returns effects, which the caller carries out. */
 export interface Machine<I, E> {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import type { Readable } from 'node:stream';
-import { messageOf, systemCodeOf } from '../util/errors.ts';
+import { messageOf, systemCodeOf } from '../util/index.ts';
 import { signalGroup } from './signals.ts';
 import { deadline } from './pause.ts';
 

@@ -1,4 +1,4 @@
-import { systemCodeOf } from '../util/errors.ts';
+import { systemCodeOf } from '../util/index.ts';
 
 /** Whether a process has this id; a zombie counts. A negative id names a process group. */
 export function isIdInUse(id: number): boolean {

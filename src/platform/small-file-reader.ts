@@ -1,7 +1,6 @@
 import { basename, dirname, join } from 'node:path';
 import { isSettled } from './disk-clock.ts';
-import { RecentMap } from '../util/recent-map.ts';
-import { MIB } from '../util/units.ts';
+import { MIB, RecentMap } from '../util/index.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { userFiles } from './user-files.ts';
 

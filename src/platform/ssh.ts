@@ -1,7 +1,7 @@
 // Parses ssh destinations, builds ssh's command line, and explains its failures.
 import { existsSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
-import { err, ok, type Result } from '../util/result.ts';
+import { err, ok, type Result } from '../util/index.ts';
 
 export interface SshDestination {
   /** `[USER@]HOST`, as ssh takes it: a name may be one of the user's ssh settings. */

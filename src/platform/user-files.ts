@@ -5,12 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
 import { join } from 'node:path';
-import { err, ok, type Result } from '../util/result.ts';
-import { shortened } from '../util/text.ts';
-import { messageOf } from '../util/errors.ts';
-import { escapeControls } from '../util/escape.ts';
-import { isAtOrBelow } from '../util/paths.ts';
-import { KeyedQueue } from '../util/keyed-queue.ts';
+import { err, escapeControls, isAtOrBelow, KeyedQueue, messageOf, ok, type Result, shortened } from '../util/index.ts';
 import { Pending } from './pending-requests.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { workspaceTrail } from './thread-position.ts';

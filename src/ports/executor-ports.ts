@@ -1,9 +1,6 @@
 import type { Socket } from 'node:net';
-import type { JobTree } from '../processes/process-tree.ts';
-import { messageOf } from '../util/errors.ts';
-import type { JobId, NodeId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
-import { KeyedQueue } from '../util/keyed-queue.ts';
+import type { JobTree } from '../processes/index.ts';
+import { type JobId, KeyedQueue, type Logger, messageOf, type NodeId } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import { PORTS_MAX } from '../protocol/job-spec.ts';
 import type { TunnelMessageOf } from '../protocol/ports.ts';

@@ -1,5 +1,5 @@
-import { carriesCookie, isServerOfView, type JobTree, membersOf } from '../processes/process-tree.ts';
-import { type AttemptKey, attemptName } from '../util/ids.ts';
+import { carriesCookie, isServerOfView, type JobTree, membersOf } from '../processes/index.ts';
+import { type AttemptKey, attemptName } from '../util/index.ts';
 import type { Listener } from '../platform/system/system-interface.ts';
 import { system } from '../platform/system/this-system.ts';
 import { nowMs } from '../platform/machine-loop.ts';

@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { connect, createServer, isIP, type Server, type Socket } from 'node:net';
-import { messageOf, systemCodeOf } from '../util/errors.ts';
-import type { Logger } from '../util/log.ts';
+import { type Logger, messageOf, systemCodeOf } from '../util/index.ts';
 
 export type LoopbackHost = '127.0.0.1' | '::1';
 export const LOCALHOST: readonly LoopbackHost[] = ['127.0.0.1', '::1'];

@@ -1,9 +1,14 @@
-import { MeshError, messageOf } from '../util/errors.ts';
-import type { AttemptKey, JobId, NodeId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
-import { KeyedQueue } from '../util/keyed-queue.ts';
-import { PORT_MAX } from '../util/units.ts';
+import {
+  type AttemptKey,
+  type JobId,
+  KeyedQueue,
+  type Logger,
+  MeshError,
+  messageOf,
+  type NodeId,
+  ownCommand,
+  PORT_MAX,
+} from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiResults, ListedPort } from '../protocol/control-socket.ts';
 import type { JobPort } from '../protocol/job-record.ts';

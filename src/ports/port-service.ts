@@ -1,5 +1,4 @@
-import { unreachable } from '../util/assert.ts';
-import type { NodeId } from '../util/ids.ts';
+import { type NodeId, unreachable } from '../util/index.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
 import { ExecutorPorts, type ExecutorPortsOptions } from './executor-ports.ts';
 import { OriginPorts } from './origin-ports.ts';

@@ -1,10 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
-import type { JobId, NodeId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
+import type { JobId, Logger, NodeId } from '../util/index.ts';
 import { STREAMS_MAX } from '../protocol/stream-mux.ts';
 import { type TunnelMessageOf, TUNNELS_PROTOCOL } from '../protocol/ports.ts';
-import type { Peer } from '../mesh/link-table.ts';
+import type { Peer } from '../mesh/index.ts';
 import { dialLoopback, type LoopbackHost } from './loopback.ts';
 import { Tunnel } from './tunnel.ts';
 

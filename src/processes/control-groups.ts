@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto';
 import { accessSync, constants, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { messageOf, systemCodeOf } from '../util/errors.ts';
-import type { Logger } from '../util/log.ts';
+import { type Logger, messageOf, systemCodeOf } from '../util/index.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';

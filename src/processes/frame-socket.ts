@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { messageOf } from '../util/errors.ts';
+import { messageOf } from '../util/index.ts';
 import {
   type Channel,
   CHANNEL_CONTROL,

@@ -2,8 +2,7 @@
 // it wraps the command in programs that pass on what their process was given.
 import { failed, findExecutable, type NotStarted, type Program } from './program-search.ts';
 import { COOKIE_NAME, cookieOf } from './process-tree.ts';
-import type { JobId } from '../util/ids.ts';
-import { droppedByShell, shellStart } from '../util/shell-start.ts';
+import { droppedByShell, type JobId, shellStart } from '../util/index.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 
 /** The order for one process. For an item of a group, it has that item's command and id. */

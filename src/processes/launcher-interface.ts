@@ -1,4 +1,4 @@
-import type { AttemptKey } from '../util/ids.ts';
+import type { AttemptKey } from '../util/index.ts';
 import type { Load } from '../protocol/facts.ts';
 import type { JobMessageOf, Outcome, Reason } from '../protocol/jobs.ts';
 import type { RunRequest } from './runner-interface.ts';

@@ -1,8 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
-import { messageOf } from '../util/errors.ts';
-import type { Logger } from '../util/log.ts';
-import { filled } from '../util/shell-text.ts';
+import { filled, type Logger, messageOf } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import MAKE_PIPES from './make-pipes.sh' with { type: 'text' };
 

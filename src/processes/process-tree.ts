@@ -1,7 +1,5 @@
 import { groupIdOf } from '../protocol/groups.ts';
-import { type AttemptKey, attemptName, isJobId } from '../util/ids.ts';
-import { messageOf, systemCodeOf } from '../util/errors.ts';
-import type { Logger } from '../util/log.ts';
+import { type AttemptKey, attemptName, isJobId, type Logger, messageOf, systemCodeOf } from '../util/index.ts';
 import { SERVER_SIGNS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
 import { pause } from '../platform/pause.ts';
 import { DEFAULT_PATIENCE } from '../protocol/timings.ts';

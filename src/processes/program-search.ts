@@ -1,6 +1,6 @@
 import { constants } from 'node:fs';
 import path from 'node:path';
-import { messageOf, systemCodeOf } from '../util/errors.ts';
+import { messageOf, systemCodeOf } from '../util/index.ts';
 import { userFiles } from '../platform/user-files.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 

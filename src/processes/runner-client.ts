@@ -1,9 +1,14 @@
 import type { Socket } from 'node:net';
-import { parseJson } from '../util/json.ts';
-import { unreachable } from '../util/assert.ts';
-import { messageOf } from '../util/errors.ts';
-import { attemptKey, type AttemptKey, attemptName, type JobId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
+import {
+  attemptKey,
+  type AttemptKey,
+  attemptName,
+  type JobId,
+  type Logger,
+  messageOf,
+  parseJson,
+  unreachable,
+} from '../util/index.ts';
 import { within } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
 import type { HeldAttempt, ReadRequest, Runner, RunHandlers, RunRequest, SteerEnd } from './runner-interface.ts';

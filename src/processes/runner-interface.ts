@@ -1,4 +1,4 @@
-import type { AttemptKey, JobId } from '../util/ids.ts';
+import type { AttemptKey, JobId } from '../util/index.ts';
 import type { ItemEnd, RunResult, StopSignal } from '../protocol/jobs.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
 import type { ReadEnd, RunnerRead, RunnerRun } from '../protocol/runner.ts';

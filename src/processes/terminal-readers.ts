@@ -1,7 +1,7 @@
 // Tells whether a command wants keys from its terminal, so that its client can leave other keys to the user's shell.
 // No call answers that, but proc(5) shows for each thread in which system call it waits, and with which arguments.
 import { open, readdir, readFile, readlink } from 'node:fs/promises';
-import { systemCodeOf } from '../util/errors.ts';
+import { systemCodeOf } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import { settingsOf } from './suspend-key.ts';
 

@@ -1,8 +1,7 @@
 import { chownSync, constants, openSync, writeSync } from 'node:fs';
 import { constants as osConstants } from 'node:os';
 import { Readable, Writable } from 'node:stream';
-import { messageOf, systemCodeOf } from '../util/errors.ts';
-import type { Logger } from '../util/log.ts';
+import { type Logger, messageOf, systemCodeOf } from '../util/index.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';

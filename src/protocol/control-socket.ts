@@ -1,6 +1,6 @@
 // Messages of `MESHWORK_HOME/control.sock`, framed by framing.ts. Stream frames there carry jobs' output and input.
 import { z } from 'zod';
-import { DAY_MS } from '../util/units.ts';
+import { DAY_MS } from '../util/index.ts';
 import { INVITE_TTL_MS_MAX } from './limits.ts';
 import type { ResultName } from './result-fields.ts';
 import type { ArchName, OsName } from './facts.ts';

@@ -1,6 +1,6 @@
 // What a node says of itself in its signed member record. Load changes more often and is sent in heartbeats.
 import { z } from 'zod';
-import { NODE_NAME_CHARS_MAX } from '../util/ids.ts';
+import { NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import { type Load, LOAD_FIELDS, LOAD_NAMES, LOAD_TEXT_CHARS_MAX } from './load-fields.ts';
 
 export const TOOLS_MAX = 256;

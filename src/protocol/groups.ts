@@ -1,6 +1,6 @@
 // Short items of a batch travel in groups. A group is one job, which runs its items one after the other in one slot.
 // Each item has an id of its own, which follows from the group's id and the item's place in it.
-import { type JobId, ULID_ALPHABET } from '../util/ids.ts';
+import { type JobId, ULID_ALPHABET } from '../util/index.ts';
 
 export const GROUP_ITEMS_MAX = 128;
 /** No item begins later than this after the first. The others go back to their batch. */

@@ -1,8 +1,6 @@
 // The handshake of a link between two nodes: WebSocket subprotocols, headers and the first message.
 import { z } from 'zod';
-import { parseJson } from '../util/json.ts';
-import { isMeshId, type MeshId, NODE_NAME_CHARS_MAX } from '../util/ids.ts';
-import { err, ok, type Result } from '../util/result.ts';
+import { err, isMeshId, type MeshId, NODE_NAME_CHARS_MAX, ok, parseJson, type Result } from '../util/index.ts';
 import type { ProtocolRange } from './version.ts';
 
 /** Subprotocols of the WebSocket upgrade. Their number is not the version of the messages (version.ts). */

@@ -1,6 +1,6 @@
 // Questions to another member about its jobs, on the link's control socket. Only `submit` and `admin` get answers.
 import { z } from 'zod';
-import { countOf } from '../util/text.ts';
+import { countOf } from '../util/index.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';
 import { steeredSchema, steeringSchema } from './steering.ts';

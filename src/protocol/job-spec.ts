@@ -1,9 +1,8 @@
 // The schemas that describe a job: its command, requirements, environment and sync options.
 import { z } from 'zod';
 import { GROUP_ITEMS_MAX } from './groups.ts';
-import { isJobId } from '../util/ids.ts';
+import { isJobId, PORT_MAX } from '../util/index.ts';
 import { FUNCTION_NAME } from './inherited-variables.ts';
-import { PORT_MAX } from '../util/units.ts';
 import { LOCK_NAME, LOCKS_MAX, PRIORITY_MAX, RETRIES_MAX, SUBMITTER_CHARS_MAX } from './limits.ts';
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
 import { nodeIdSchema } from './trust.ts';

@@ -1,7 +1,7 @@
 // Messages between an origin and an executor, on the control socket of their link.
 import { z } from 'zod';
 import { GROUP_ITEMS_MAX } from './groups.ts';
-import { isJobId, isLeaseId, type JobId, type LeaseId } from '../util/ids.ts';
+import { isJobId, isLeaseId, type JobId, type LeaseId } from '../util/index.ts';
 import { mapFields, MEASURED_FIELDS } from './result-fields.ts';
 import { loadSchema } from './facts.ts';
 import {

@@ -1,4 +1,4 @@
-import { DAY_MS } from '../util/units.ts';
+import { DAY_MS } from '../util/index.ts';
 
 /** Bounds of the schemas that the command line checks, too. They stand here because it does not load zod. */
 

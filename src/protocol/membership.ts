@@ -1,7 +1,6 @@
 // Messages about members, on the control socket between any two linked nodes (docs/protocol.md).
 import { z } from 'zod';
-import { isMeshId, isNodeId, type MeshId, type NodeId } from '../util/ids.ts';
-import { KIB, MS_PER_SECOND } from '../util/units.ts';
+import { isMeshId, isNodeId, KIB, type MeshId, MS_PER_SECOND, type NodeId } from '../util/index.ts';
 import { factsSchema, loadSchema } from './facts.ts';
 
 export const ADDRESSES_MAX = 16;

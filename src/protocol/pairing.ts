@@ -1,8 +1,18 @@
 // The invitation token, and the messages by which a new node joins a mesh with it.
 import { z } from 'zod';
-import { assert } from '../util/assert.ts';
-import { base32, isInviteId, isMeshId, isNodeId, type InviteId, type MeshId, type NodeId } from '../util/ids.ts';
-import { err, ok, type Result } from '../util/result.ts';
+import {
+  assert,
+  base32,
+  err,
+  type InviteId,
+  isInviteId,
+  isMeshId,
+  isNodeId,
+  type MeshId,
+  type NodeId,
+  ok,
+  type Result,
+} from '../util/index.ts';
 import { nodeIdSchema, ROLES, statementSchema, type Role } from './trust.ts';
 
 /** So many fit into one frame of 1 MiB. Gossip brings the rest. */

@@ -1,5 +1,5 @@
 import type { z } from 'zod';
-import { err, ok, type Result } from '../util/result.ts';
+import { err, ok, type Result } from '../util/index.ts';
 import { queryMessageSchema, type QueryMessage } from './job-query.ts';
 import { jobMessageSchema, type JobMessage } from './jobs.ts';
 import { memberMessageSchema, type MemberMessage } from './membership.ts';

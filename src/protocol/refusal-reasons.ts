@@ -1,6 +1,5 @@
 // Helpers for the reasons with which a node refuses a job.
-import { bounded } from '../util/text.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { bounded, ownCommand } from '../util/index.ts';
 import { REASON_CHARS_MAX, REASONS_MAX, type Reason } from './jobs.ts';
 
 export function reasonOf(code: Reason['code'], text: string): Reason {

@@ -1,5 +1,5 @@
 // The timeouts whose lengths depend on each other. Those that concern a single module are defined there.
-import { MS_PER_SECOND } from '../util/units.ts';
+import { MS_PER_SECOND } from '../util/index.ts';
 
 /** Each node tells its linked peers its load this often, and sooner where it changed much. */
 export const HEARTBEAT_MS = 2 * MS_PER_SECOND;

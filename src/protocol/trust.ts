@@ -1,7 +1,7 @@
 // Signed statements about who may do what in a mesh (docs/protocol.md). Every node keeps and verifies all of them. The
 // first is the genesis, in which a node grants itself all roles. Its hash is the mesh's id, so its own `mesh` is ''.
 import { z } from 'zod';
-import { isMeshId, isNodeId, NODE_NAME_CHARS_MAX, type MeshId, type NodeId } from '../util/ids.ts';
+import { isMeshId, isNodeId, type MeshId, NODE_NAME_CHARS_MAX, type NodeId } from '../util/index.ts';
 
 export const ROLES = ['submit', 'run', 'admin'] as const;
 export type Role = (typeof ROLES)[number];

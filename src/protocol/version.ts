@@ -1,5 +1,5 @@
 // The protocol versions that this release speaks, and how messages are trimmed for older nodes.
-import { ownCommand } from '../util/meshwork-command.ts';
+import { ownCommand } from '../util/index.ts';
 
 /** Version of the messages within one MESHWORK_HOME. It stays at 1: each side ignores fields that it does not know. */
 export const PROTOCOL_VERSION = 1;

@@ -1,9 +1,21 @@
 // Every setting of config.toml, with its type, range and default.
 import { isIPv6 } from 'node:net';
 import { z } from 'zod';
-import { isNodeId, isNodeName, NODE_NAME_CHARS_MAX } from '../util/ids.ts';
-import { err, ok, type Result } from '../util/result.ts';
-import { DURATION_MS_MAX, durationMs, GIB, KIB, MIB, MS_PER_SECOND, parseSize } from '../util/units.ts';
+import {
+  DURATION_MS_MAX,
+  durationMs,
+  err,
+  GIB,
+  isNodeId,
+  isNodeName,
+  KIB,
+  MIB,
+  MS_PER_SECOND,
+  NODE_NAME_CHARS_MAX,
+  ok,
+  parseSize,
+  type Result,
+} from '../util/index.ts';
 import { patternFaults } from './rules/command-pattern.ts';
 import { DEFAULT_PATIENCE, timingsOf, type Timings } from '../protocol/timings.ts';
 import { formatSshUrl, isSshUrl, parseSshDestination } from '../platform/ssh.ts';

@@ -3,10 +3,8 @@ import { linkSync, readFileSync, rmSync, statfsSync, unlinkSync, writeFileSync }
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
-import { parseJson } from '../util/json.ts';
+import { hasCode, MeshError, messageOf, ownCommand, parseJson, systemCodeOf } from '../util/index.ts';
 import { readPidNamespace } from '../platform/system/linux.ts';
-import { hasCode, MeshError, messageOf, systemCodeOf } from '../util/errors.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere, UNREADABLE } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';

@@ -14,8 +14,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import envPaths from 'env-paths';
-import { MeshError, messageOf, systemCodeOf } from '../util/errors.ts';
-import { KIB } from '../util/units.ts';
+import { KIB, MeshError, messageOf, systemCodeOf } from '../util/index.ts';
 import { currentFolder } from '../platform/current-folder.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere } from '../platform/if-there.ts';

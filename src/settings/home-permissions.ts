@@ -1,5 +1,5 @@
 // Checks whether another account could replace MESHWORK_HOME, which holds the node's key.
-import { ownCommand } from '../util/meshwork-command.ts';
+import { ownCommand } from '../util/index.ts';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';

@@ -2,11 +2,18 @@
 import { closeSync, constants, fstatSync, openSync, readFileSync } from 'node:fs';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import type { z } from 'zod';
-import { textOfBytes, unifiedText } from '../util/byte-text.ts';
-import { editDistance, shortened } from '../util/text.ts';
-import { messageOf, systemCodeOf } from '../util/errors.ts';
-import { err, ok, type Result } from '../util/result.ts';
-import { MIB } from '../util/units.ts';
+import {
+  editDistance,
+  err,
+  messageOf,
+  MIB,
+  ok,
+  type Result,
+  shortened,
+  systemCodeOf,
+  textOfBytes,
+  unifiedText,
+} from '../util/index.ts';
 import { type FileStart, userFiles } from '../platform/user-files.ts';
 
 const SETTINGS_FILE_BYTES_MAX = MIB;

@@ -1,10 +1,7 @@
 // The requests that the page of `meshwork ui` sends, and how its server answers them.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import { MeshError } from '../util/errors.ts';
-import { withoutShims } from '../util/paths.ts';
-import { namesOf } from '../util/text.ts';
-import { KIB } from '../util/units.ts';
+import { KIB, MeshError, namesOf, withoutShims } from '../util/index.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import type { ApplyReport, Check, JobRecord } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';

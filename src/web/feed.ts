@@ -1,7 +1,5 @@
-import { MeshError, messageOf } from '../util/errors.ts';
+import { MeshError, messageOf, MS_PER_SECOND, namesOf } from '../util/index.ts';
 import { isListed } from '../protocol/groups.ts';
-import { namesOf } from '../util/text.ts';
-import { MS_PER_SECOND } from '../util/units.ts';
 import { within } from '../platform/pause.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import type { JobRecord, LoadSample, StatusReport } from '../client/types.ts';

@@ -1,5 +1,4 @@
-import { shortened } from '../util/text.ts';
-import { escapeControls } from '../util/escape.ts';
+import { escapeControls, shortened } from '../util/index.ts';
 import { listedCommand, readPartTitle } from '../jobs/rules/part-title.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord } from '../client/types.ts';

@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo, Socket } from 'node:net';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { MeshError, messageOf } from '../util/errors.ts';
+import { MeshError, messageOf } from '../util/index.ts';
 import type { Answer } from './api-routes.ts';
 
 const HOST = '127.0.0.1';

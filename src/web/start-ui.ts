@@ -1,3 +1,11 @@
+// The page of `meshwork ui`.
+//
+// The command runs a small HTTP server on localhost (`server.ts`), which admits only the browser that brings the token
+// of its address. The server is a client of the daemon like any other. While a page is open, `feed.ts` gathers the jobs
+// and the load of all nodes, and sends the page what is new to it; `api-routes.ts` answers its other requests.
+// `page/` runs in the browser, and has its own tsconfig.json. It is written with Preact, and begins at `page/main.tsx`.
+// `api-types.ts` is all that server and page share. docs/ui.md has the user's view.
+
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';

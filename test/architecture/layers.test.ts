@@ -23,6 +23,18 @@ function mayImport(from: string, target: string): boolean {
   return SUBJECTS.includes(other) && SUBJECTS.indexOf(other) < SUBJECTS.indexOf(own);
 }
 
+/** Other subjects use these only through their index.ts and their pure rules. */
+const WITH_INDEX = 'util commands processes mesh sync ports jobs compat'.split(' ');
+/** Code in the process of a client, or in the sync thread, takes single files: an index would load the whole daemon. */
+const TAKES_SINGLE_FILES = ['client', 'daemon/doctor', 'daemon/sync-worker.ts', 'main.ts', 'cli.ts'];
+
+function bypassesIndex(from: string, target: string): boolean {
+  const [own, other] = [subjectOf(from), subjectOf(target)];
+  if (own === other || !WITH_INDEX.includes(other) || under(target, `${other}/index.ts`, `${other}/rules`))
+    return false;
+  return target.endsWith('.ts') && !under(from, ...TAKES_SINGLE_FILES) && !(own === 'compat' && other === 'sync');
+}
+
 /** The folders of `sync` that run in its thread, from the top: a lower one imports nothing of a higher one. */
 const SYNC_THREAD = 'thread trees packages round shelf endpoint scan repository git files patterns'.split(' ');
 
@@ -106,6 +118,10 @@ describe('the subjects', () => {
 
   it('import only downwards, types too', () => {
     expect(importsWhere((from, target) => !mayImport(from, target))).toEqual([]);
+  });
+
+  it('use each other through index.ts', () => {
+    expect(importsWhere(bypassesIndex)).toEqual([]);
   });
 
   it('have rules that import only pure code', () => {

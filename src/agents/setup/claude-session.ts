@@ -1,8 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { execa } from 'execa';
-import { MeshError } from '../../util/errors.ts';
-import { isShimFolder } from '../../util/paths.ts';
+import { isShimFolder, MeshError } from '../../util/index.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { ANSWER_MS_MAX } from './agent-interface.ts';
 

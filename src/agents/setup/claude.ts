@@ -1,15 +1,12 @@
 import { lstatSync, mkdirSync, readFileSync, readlinkSync, renameSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { withoutMark } from '../../util/text.ts';
-import { MeshError } from '../../util/errors.ts';
-import { ok } from '../../util/result.ts';
+import { isTable, MeshError, ok, withoutMark } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { placesOf, realFolder } from '../claude-settings.ts';
 import { meetsShim } from './claude-session.ts';
 import type { AgentClient, Change } from './agent-interface.ts';
 import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
-import { isTable } from '../../util/json.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;

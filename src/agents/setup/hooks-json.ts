@@ -1,8 +1,7 @@
 // Adds meshwork's hook to an agent's JSON file of hooks, finds it there, and removes it.
 import type { JSONPath } from 'jsonc-parser';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, isTable, ok, type Result } from '../../util/index.ts';
 import { readObject, withoutValue, withValue } from './json-text.ts';
-import { isTable } from '../../util/json.ts';
 import type { Entry } from './settings-file.ts';
 
 interface Handler {

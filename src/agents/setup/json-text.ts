@@ -11,10 +11,7 @@ import {
   parseTree,
   printParseErrorCode,
 } from 'jsonc-parser';
-import { isTable } from '../../util/json.ts';
-import { BYTE_ORDER_MARK } from '../../util/text.ts';
-import { messageOf } from '../../util/errors.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { BYTE_ORDER_MARK, err, isTable, messageOf, ok, type Result } from '../../util/index.ts';
 
 const OPTIONS = { allowTrailingComma: true };
 

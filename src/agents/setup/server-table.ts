@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { parse, TomlError } from 'smol-toml';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, ok, type Result } from '../../util/index.ts';
 import type { Entry } from './settings-file.ts';
 
 const TABLE = 'mcp_servers.meshwork';

@@ -11,9 +11,7 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { createTwoFilesPatch } from 'diff';
-import { BYTE_ORDER_MARK, withoutMark } from '../../util/text.ts';
-import { MeshError } from '../../util/errors.ts';
-import { ok, type Result } from '../../util/result.ts';
+import { BYTE_ORDER_MARK, MeshError, ok, type Result, withoutMark } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
 import type { Change } from './agent-interface.ts';

@@ -1,8 +1,7 @@
 // The logic of `meshwork setup`: which coding agents it knows, how it applies its changes, and how it tests them.
 import { readlinkSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { MeshError, messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import type { Check } from '../../client/types.ts';

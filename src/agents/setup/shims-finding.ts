@@ -1,6 +1,6 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { isShimFolder } from '../../util/paths.ts';
+import { isShimFolder } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import type { Check } from '../../client/types.ts';
 import { neededByShims } from '../shims/folder.ts';

@@ -13,8 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
-import { quoted } from '../../util/shell-text.ts';
-import { isShimFolder, SHIM_FOLDER_PREFIX } from '../../util/paths.ts';
+import { isShimFolder, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { shownFolder } from '../../platform/current-folder.ts';

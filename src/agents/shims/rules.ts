@@ -1,6 +1,6 @@
 // Derives from the class lists the shell tests by which a shim decides, without Node.js, whether a call may be heavy.
 import { type CommandPattern, parsePattern, SAME_AS, VERSIONED } from '../../settings/rules/command-pattern.ts';
-import { SHIM_FOLDER_PREFIX } from '../../util/paths.ts';
+import { SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { defaultClassPatterns, smallSteps } from '../../commands/rules/default-class-patterns.ts';
 import { heavyWords } from '../../commands/rules/heavy-words.ts';
 import { projectLaunchers } from '../../commands/rules/wrappers.ts';

@@ -1,6 +1,5 @@
 // The code that `meshwork shims` prints for bash, zsh and fish, which puts the shims first in the shell's PATH.
-import { filled, quoted } from '../../util/shell-text.ts';
-import { SHIM_FOLDER_PREFIX } from '../../util/paths.ts';
+import { filled, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import START_FISH from './start.fish' with { type: 'text' };
 import START from './start.sh' with { type: 'text' };

@@ -1,6 +1,4 @@
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { isNodeName, NODE_NAME_CHARS_MAX } from '../../util/ids.ts';
-import { MIB } from '../../util/units.ts';
+import { isNodeName, MeshError, messageOf, MIB, NODE_NAME_CHARS_MAX } from '../../util/index.ts';
 import { formatSshUrl, parseSshDestination, type SshDestination } from '../../platform/ssh.ts';
 import type { JoinReport, StatusReport } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';

@@ -1,6 +1,5 @@
 // The steps of `meshwork add` that new machines and updates share, and the state that they pass on.
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
+import { MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import type { StatusReport } from '../../client/types.ts';

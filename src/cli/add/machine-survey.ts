@@ -1,7 +1,5 @@
 // Finds out over ssh whether a machine can become a node: its platform, Node.js, disk space and earlier installs.
-import { MeshError } from '../../util/errors.ts';
-import { filled } from '../../util/shell-text.ts';
-import { KIB, MIB } from '../../util/units.ts';
+import { filled, KIB, MeshError, MIB } from '../../util/index.ts';
 import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
 import type { Build } from './own-package.ts';
 

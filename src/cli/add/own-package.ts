@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 
 interface PackageJson {

@@ -1,8 +1,6 @@
 import { dirname, join } from 'node:path';
 import { execa } from 'execa';
-import { parseJson } from '../../util/json.ts';
-import { MeshError, type ErrorCode } from '../../util/errors.ts';
-import { filled } from '../../util/shell-text.ts';
+import { type ErrorCode, filled, MeshError, parseJson } from '../../util/index.ts';
 import type { StatusReport } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import INSTALL from './install.sh' with { type: 'text' };

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { execa } from 'execa';
-import { MeshError, systemCodeOf } from '../../util/errors.ts';
+import { MeshError, systemCodeOf } from '../../util/index.ts';
 import { quote } from '../argument-bytes.ts';
 import {
   destinationWords,

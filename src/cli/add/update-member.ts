@@ -1,5 +1,4 @@
-import { MeshError } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { MeshError, ownCommand } from '../../util/index.ts';
 import { formatSshUrl, type SshDestination } from '../../platform/ssh.ts';
 import type { StatusReport } from '../../client/types.ts';
 import { ifDown } from '../connect.ts';

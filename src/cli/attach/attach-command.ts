@@ -2,9 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import type { Command } from 'commander';
-import { hasCode, MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { TerminalModes } from '../../util/terminal-modes.ts';
+import { hasCode, MeshError, messageOf, ownCommand, systemCodeOf, TerminalModes } from '../../util/index.ts';
 import { pause, within } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { gapText } from '../../client/logs.ts';

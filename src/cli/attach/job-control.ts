@@ -1,5 +1,4 @@
-import { hasCode, messageOf } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { hasCode, messageOf, ownCommand } from '../../util/index.ts';
 import type { JobHandle } from '../../client/api-client.ts';
 import type { JobOptions } from '../job-options.ts';
 import { printError } from '../output.ts';

@@ -1,8 +1,7 @@
 import { homedir } from 'node:os';
 import { basename } from 'node:path';
 import type { Command } from 'commander';
-import { MeshError } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { MeshError, ownCommand } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import type { NodeReport } from '../../client/types.ts';
 import { type CliContext, withApi } from '../connect.ts';

@@ -1,4 +1,4 @@
-import { MeshError, messageOf } from '../../util/errors.ts';
+import { MeshError, messageOf } from '../../util/index.ts';
 import { within } from '../../platform/pause.ts';
 import type { Steered, Steering } from '../../client/types.ts';
 import { printError } from '../output.ts';

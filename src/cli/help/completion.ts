@@ -1,6 +1,6 @@
 // Tab completion: works out what may follow in a command line, including the names of nodes and jobs.
 import type { Command } from 'commander';
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { optionOf, splitAtCommand, takesCommand } from '../command-words.ts';
 import { COMPLETION_SCRIPTS } from './completion-scripts.ts';

@@ -1,5 +1,5 @@
 import { basename, dirname } from 'node:path';
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import { indexOfMark, markOf, MARKS, type TextPlace, textPlaces } from '../../commands/rules/quoting-contexts.ts';
 import { quote } from '../argument-bytes.ts';
 

@@ -1,7 +1,5 @@
 import { homedir } from 'node:os';
-import { NEWLINE } from '../../util/text.ts';
-import { MeshError } from '../../util/errors.ts';
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls, MeshError, NEWLINE } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import type { RunReport } from '../../client/refusal.ts';
 import type { JobSpec, NodeReport, StatusReport } from '../../client/types.ts';

@@ -1,7 +1,6 @@
 import { closeSync, fstatSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { formatSize, MIB, MS_PER_SECOND } from '../../util/units.ts';
+import { formatSize, MeshError, messageOf, MIB, MS_PER_SECOND } from '../../util/index.ts';
 import type { RunReport } from '../../client/refusal.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
 import { writeWhole } from '../../platform/file-bytes.ts';

@@ -1,8 +1,7 @@
 // Reads the arguments of `map` from stdin, one per line or separated by NUL bytes.
 import type { Readable } from 'node:stream';
 import { TextDecoder } from 'node:util';
-import { escapedText } from '../../util/byte-text.ts';
-import { KIB } from '../../util/units.ts';
+import { escapedText, KIB } from '../../util/index.ts';
 import { isUtf8, quote } from '../argument-bytes.ts';
 
 /** Linux takes no longer argument. The rest of a longer line is dropped, and its job is refused. */

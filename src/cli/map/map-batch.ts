@@ -1,5 +1,4 @@
-import { NEWLINE, shortened } from '../../util/text.ts';
-import { MeshError } from '../../util/errors.ts';
+import { MeshError, NEWLINE, shortened } from '../../util/index.ts';
 import type { RunReport } from '../../client/refusal.ts';
 import type { JobEvent, JobSpec, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';

@@ -1,4 +1,4 @@
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { parseHalt, type Halt } from '../../client/batch/halt.ts';
 import { onSignal } from '../run/exit-code.ts';

@@ -1,9 +1,7 @@
 import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MeshError, systemCodeOf } from '../../util/errors.ts';
-import { HeadAndTail } from '../../util/head-and-tail.ts';
-import { GIB, KIB, MIB } from '../../util/units.ts';
+import { GIB, HeadAndTail, KIB, MeshError, MIB, systemCodeOf } from '../../util/index.ts';
 import { writeWhole } from '../../platform/file-bytes.ts';
 
 export interface SpoolLimits {

@@ -1,6 +1,5 @@
 import type { Command } from 'commander';
-import { MeshError } from '../../util/errors.ts';
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls, MeshError } from '../../util/index.ts';
 import { withDaemon, type CliContext } from '../connect.ts';
 import type { AddOptions } from '../add/install-steps.ts';
 import { onSignal, signalExitCode } from '../run/exit-code.ts';

@@ -1,7 +1,5 @@
 import type { Command } from 'commander';
-import { countOf } from '../../util/text.ts';
-import { MeshError } from '../../util/errors.ts';
-import { escapeControls } from '../../util/escape.ts';
+import { countOf, escapeControls, MeshError } from '../../util/index.ts';
 import { type AuditCheck, verifyAudit } from '../../client/audit.ts';
 import { type CliContext, type Connect, withApi } from '../connect.ts';
 import { printJson, printLine } from '../output.ts';

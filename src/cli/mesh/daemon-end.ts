@@ -1,6 +1,5 @@
 // Stops the daemon and its service, and waits until its process has gone.
-import { MeshError } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { MeshError, ownCommand } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { type Home, installedService, isRunning } from '../../client/daemon-control.ts';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls } from '../../util/index.ts';
 import type { Check } from '../../client/types.ts';
 import type { CliContext } from '../connect.ts';
 import { colourWanted, printJson, printLine, terminalColumns } from '../output.ts';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { ownCommand } from '../../util/index.ts';
 import { quote } from '../argument-bytes.ts';
 import { type CliContext, withApi } from '../connect.ts';
 import { printAnswer } from '../output.ts';

@@ -1,7 +1,6 @@
 import { connect } from 'node:net';
 import type { Command } from 'commander';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { MeshError, messageOf, ownCommand } from '../../util/index.ts';
 import { withApi, type CliContext } from '../connect.ts';
 import { example, type Wiring } from '../command-context.ts';
 

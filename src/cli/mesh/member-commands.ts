@@ -1,9 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { MeshError } from '../../util/errors.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { isNodeName, NODE_NAME_CHARS_MAX } from '../../util/ids.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { escapeControls, isNodeName, MeshError, NODE_NAME_CHARS_MAX, ownCommand } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkSettings, installedService, keepName, mergedFlags } from '../../client/daemon-control.ts';
 import { nodeMeant } from '../../client/nodes.ts';

@@ -1,9 +1,15 @@
 // The commands `up`, `down`, `invite`, `join` and `leave`.
 import { existsSync } from 'node:fs';
-import { countOf } from '../../util/text.ts';
-import { hasCode, MeshError } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { DAY_MS, durationMs, formatDuration, parseDuration } from '../../util/units.ts';
+import {
+  countOf,
+  DAY_MS,
+  durationMs,
+  formatDuration,
+  hasCode,
+  MeshError,
+  ownCommand,
+  parseDuration,
+} from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkSettings, ensureDaemon, installedService, keepName, removeHome } from '../../client/daemon-control.ts';
 import { type CliContext, ifDown, withApi, withDaemon } from '../connect.ts';

@@ -1,7 +1,6 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
 import type { Command } from 'commander';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { MeshError, messageOf, ownCommand } from '../../util/index.ts';
 import { checkSettings, ensureDaemon, isUsualHome, settingsOfEnv } from '../../client/daemon-control.ts';
 import type { SystemService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';

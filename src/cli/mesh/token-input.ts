@@ -1,6 +1,5 @@
 import type { Readable } from 'node:stream';
-import { MeshError } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { MeshError, ownCommand } from '../../util/index.ts';
 
 /** Longer than any token with all its addresses. */
 const TOKEN_CHARS_MAX = 4096;

@@ -1,5 +1,5 @@
 // Checks the options of `meshwork up`, and compares them with the settings of a daemon that already runs.
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import { mergedFlags } from '../../client/daemon-control.ts';
 import type { SettingsReport } from '../../client/types.ts';
 

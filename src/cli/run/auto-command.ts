@@ -3,20 +3,25 @@ import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import type { Writable } from 'node:stream';
 import { isatty } from 'node:tty';
-import { withoutShims } from '../../util/paths.ts';
-import { hasCode, MeshError, messageOf } from '../../util/errors.ts';
+import {
+  droppedByShell,
+  fitLimits,
+  hasCode,
+  MeshError,
+  messageOf,
+  MS_PER_SECOND,
+  shellStart,
+  withoutShims,
+} from '../../util/index.ts';
 import type { ApiClient, JobHandle } from '../../client/api-client.ts';
 import { askSplitOffer, splitWords } from '../../client/split/own-run.ts';
 import type { JobSpec } from '../../client/types.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
-import { fitLimits } from '../../util/ulimits.ts';
 import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-variables.ts';
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { deadline } from '../../platform/pause.ts';
 import { printAside } from './changes-view.ts';
 import { withApi, type CliContext, type Connect } from '../connect.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
-import { droppedByShell, shellStart } from '../../util/shell-start.ts';
 import { jobSpecOf, type JobOptions } from '../job-options.ts';
 import { terminalSize } from './terminal.ts';
 import { inOneLine } from './one-line.ts';

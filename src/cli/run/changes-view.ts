@@ -1,9 +1,7 @@
 // Prints what a job changed: which files came back, and which stayed on other nodes.
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { escapeControls } from '../../util/escape.ts';
-import { literalGlob } from '../../util/paths.ts';
-import { formatSize } from '../../util/units.ts';
+import { escapeControls, formatSize, literalGlob } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { changeCounts } from '../../client/changes.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';

@@ -1,5 +1,4 @@
-import { MeshError } from '../../util/errors.ts';
-import { TokenBucket } from '../../util/token-bucket.ts';
+import { MeshError, TokenBucket } from '../../util/index.ts';
 import { pause, within } from '../../platform/pause.ts';
 import type { Steer } from '../attach/suspension.ts';
 

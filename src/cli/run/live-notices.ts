@@ -1,5 +1,5 @@
 // Prints the notices of a running job between its output, without tearing a program that draws the whole screen.
-import { TerminalModes } from '../../util/terminal-modes.ts';
+import { TerminalModes } from '../../util/index.ts';
 import { type OutStream, printError, writeTo } from '../output.ts';
 
 /** So many notices wait for the screen, and so many are remembered. The oldest go first. */

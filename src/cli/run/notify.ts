@@ -1,5 +1,4 @@
-import { escapeControls } from '../../util/escape.ts';
-import { formatDuration, MS_PER_SECOND } from '../../util/units.ts';
+import { escapeControls, formatDuration, MS_PER_SECOND } from '../../util/index.ts';
 import { withApi, type Connect } from '../connect.ts';
 import { commandText } from '../map/map-arguments.ts';
 import { signalExitCode } from './exit-code.ts';

@@ -1,7 +1,6 @@
 // `run --auto` stands in for a command that was typed without it, such as `make 2>&1 | tail -5`. Each line of meshwork
 // would take the place of one of that command's, so outside of a terminal there is at most one.
-import { escapeControls } from '../../util/escape.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { escapeControls, ownCommand } from '../../util/index.ts';
 import { quote } from '../argument-bytes.ts';
 import { changeCounts } from '../../client/changes.ts';
 import type { JobSpec, RunObject } from '../../client/types.ts';

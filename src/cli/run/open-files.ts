@@ -1,7 +1,7 @@
 // A command may use another descriptor of its caller, as in `cat <(echo one)` or `cat <&3`. A job can't have those, so
 // such a command runs as a child of this process, or is refused.
 import { fstatSync, lstatSync, readdirSync, type Stats } from 'node:fs';
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nodeMeant } from '../../client/nodes.ts';
 import type { JobOptions } from '../job-options.ts';

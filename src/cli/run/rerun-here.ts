@@ -1,6 +1,6 @@
 // With MESHWORK=off a command runs here without a job. If it has just failed on another node, its end tells the daemon
 // whether it needs this machine.
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import type { JobSpec } from '../../client/types.ts';
 import { type Connect, withApi } from '../connect.ts';
 import { printError } from '../output.ts';

@@ -1,7 +1,6 @@
 import { fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { MeshError } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { MeshError, ownCommand } from '../../util/index.ts';
 import { asOwnJob, withSplitNotices } from '../../client/split/own-run.ts';
 import type { JobSpec, RunObject } from '../../client/types.ts';
 import { shownFolder } from '../../platform/current-folder.ts';

@@ -1,7 +1,5 @@
 // Prints the end of a job for the user: notices, errors, and the summary of where it ran.
-import { errorCodeOf, messageOf } from '../../util/errors.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { formatDuration } from '../../util/units.ts';
+import { errorCodeOf, escapeControls, formatDuration, messageOf } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { adviceOf } from '../../jobs/rules/node-away-text.ts';
 import { refusalReport } from '../../client/refusal.ts';

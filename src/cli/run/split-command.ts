@@ -1,6 +1,6 @@
 import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { isJobId } from '../../util/ids.ts';
+import { isJobId } from '../../util/index.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { reportFileOf } from '../../client/split/own-run.ts';
 import type { Write } from '../../client/split/part-jobs.ts';

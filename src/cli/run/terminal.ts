@@ -1,8 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
 import { isatty } from 'node:tty';
-import { MeshError } from '../../util/errors.ts';
-import { TerminalModes } from '../../util/terminal-modes.ts';
+import { MeshError, TerminalModes } from '../../util/index.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { isIdInUse } from '../../platform/signals.ts';

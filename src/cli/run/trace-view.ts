@@ -1,6 +1,4 @@
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { formatDuration, formatSize } from '../../util/units.ts';
+import { escapeControls, formatDuration, formatSize, ownCommand } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { changeCounts } from '../../client/changes.ts';
 import type { JobTrace, RunObject } from '../../client/types.ts';

@@ -1,10 +1,6 @@
 // `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, and opens or closes one.
 import type { Command } from 'commander';
-import { JOB_ID_CHARS } from '../../util/ids.ts';
-import { PORT_MAX } from '../../util/units.ts';
-import { MeshError } from '../../util/errors.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { escapeControls, JOB_ID_CHARS, MeshError, ownCommand, PORT_MAX } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nodeNamed } from '../../client/nodes.ts';

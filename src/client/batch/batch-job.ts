@@ -1,5 +1,4 @@
-import { messageOf } from '../../util/errors.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient, JobIo } from '../api-client.ts';
 import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
 import type { JobSpec, StopSignal } from '../types.ts';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { makeJobId } from '../../util/ids.ts';
+import { makeJobId } from '../../util/index.ts';
 import { isOutcome, type RunReport } from '../refusal.ts';
 import { Dispatch } from './dispatch.ts';
 import { Durations } from './durations.ts';

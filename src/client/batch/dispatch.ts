@@ -1,4 +1,4 @@
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import type { ApiClient, JobHandle, JobIo } from '../api-client.ts';
 import { refusalReport, type RunReport } from '../refusal.ts';
 import type { JobSpec, StopSignal } from '../types.ts';

@@ -1,4 +1,4 @@
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import type { JobIo } from '../api-client.ts';
 import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
 import type { GroupEvent, JobEvent } from '../types.ts';

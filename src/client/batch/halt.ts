@@ -1,6 +1,5 @@
 import { hasSucceeded } from '../../jobs/rules/run-object.ts';
-import { hasCode } from '../../util/errors.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, hasCode, ok, type Result } from '../../util/index.ts';
 import type { BatchApi } from './batch-job.ts';
 
 /** When a batch gives up, as with GNU parallel's `--halt`: `now` ends the running jobs, `soon` lets them finish. */

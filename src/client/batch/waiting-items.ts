@@ -1,5 +1,4 @@
-import { assert } from '../../util/assert.ts';
-import { KIB, MS_PER_SECOND } from '../../util/units.ts';
+import { assert, KIB, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
 
 export interface Waiting<T> {

@@ -1,5 +1,5 @@
 import { parseXml, XmlElement } from '@rgrove/parse-xml';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { MS_PER_SECOND } from '../../util/index.ts';
 import type { TestCase } from './runner.ts';
 import { countsOf, type JudgedCase } from './verdict.ts';
 

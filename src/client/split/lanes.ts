@@ -1,5 +1,5 @@
 /** The nodes of a split run: what each is doing, and how fast it has turned out to be. */
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { MS_PER_SECOND } from '../../util/index.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
 import type { Started } from './part-jobs.ts';
 import { costOf, deal, nextPart, sharesOfTime, unitsOf, type Lane, type Piece } from './plan.ts';

@@ -1,7 +1,6 @@
 /** Finds out whether a command is a suite that can be split, before anything runs. */
 import { join } from 'node:path';
-import { MeshError } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { MeshError, ownCommand } from '../../util/index.ts';
 import { LONG_SUITE_MS } from '../../protocol/timings.ts';
 import type { SplitOffer } from '../../protocol/control-socket.ts';
 import { userFiles } from '../../platform/user-files.ts';

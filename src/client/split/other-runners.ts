@@ -1,7 +1,6 @@
 import { basename, join } from 'node:path';
 import { z } from 'zod';
-import { literalGlob } from '../../util/paths.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { literalGlob, MS_PER_SECOND } from '../../util/index.ts';
 import { readJunit, type JunitCase } from './junit.ts';
 import {
   Arguments,

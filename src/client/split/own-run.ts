@@ -4,8 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { makeJobId } from '../../util/ids.ts';
-import { KIB } from '../../util/units.ts';
+import { KIB, makeJobId } from '../../util/index.ts';
 import type { SplitOffer } from '../../protocol/control-socket.ts';
 import { LONG_SUITE_MS } from '../../protocol/timings.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';

@@ -5,9 +5,7 @@
 import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { formatDuration, MIB, MS_PER_SECOND } from '../../util/units.ts';
+import { err, formatDuration, MeshError, messageOf, MIB, MS_PER_SECOND, ok, type Result } from '../../util/index.ts';
 import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { pause } from '../../platform/pause.ts';

@@ -1,6 +1,6 @@
 /** A suite passes only if each listed unit is in the report of its own part and of no other, and nothing there failed. */
 import { stripVTControlCharacters } from 'node:util';
-import type { Result } from '../../util/result.ts';
+import type { Result } from '../../util/index.ts';
 import type { Report, TestCase, Unit } from './runner.ts';
 
 const FAILURES_MAX = 1000;

@@ -12,10 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { bytesOfText } from '../../util/byte-text.ts';
-import type { JobId } from '../../util/ids.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { DAY_MS } from '../../util/units.ts';
+import { bytesOfText, DAY_MS, type JobId, RecentMap } from '../../util/index.ts';
 import { type GitSetting, parseGitConfig, parseGitConfigList } from '../../protocol/sync/git-config.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { userFiles } from '../../platform/user-files.ts';

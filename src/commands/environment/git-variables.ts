@@ -2,8 +2,7 @@
 // and has only the repository that git finds without them. If the two differ, a check there would test other content
 // than is being committed here.
 import { join, resolve } from 'node:path';
-import { namesOf } from '../../util/text.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { isAtOrBelow, namesOf } from '../../util/index.ts';
 import { findOutsidePath } from '../rules/environment/named-paths.ts';
 import type { StaysHere } from '../rules/placement-request.ts';
 import { withParents } from '../../platform/with-parents.ts';

@@ -1,11 +1,7 @@
 // What a command inherits from its caller. The record (`JobContext`) is begun by the client with what only its process
 // knows, completed by the origin, and applied by the node that starts the command. A new item is a field of that type
 // and an entry in `ITEMS`. Variables and umask travel beside the record, where nodes of every release expect them.
-import { MeshError } from '../../util/errors.ts';
-import type { JobId } from '../../util/ids.ts';
-import { fitLimits } from '../../util/ulimits.ts';
-import { quoted } from '../../util/shell-text.ts';
-import { namesOf } from '../../util/text.ts';
+import { fitLimits, type JobId, MeshError, namesOf, quoted } from '../../util/index.ts';
 import { exportedFunctions, type Functions, variableOfFunction } from '../../protocol/inherited-variables.ts';
 import { namedFunctions } from '../rules/environment/shell-functions.ts';
 import { ownLimits } from '../../platform/system/limits.ts';

@@ -1,5 +1,5 @@
 // Builds the environment variables of a command, for jobs of other nodes and for jobs of this node.
-import type { JobId } from '../../util/ids.ts';
+import type { JobId } from '../../util/index.ts';
 import { functionIn, isInheritedVariable, withoutWrappers } from '../../protocol/inherited-variables.ts';
 import { withUsableLocales } from '../rules/environment/locales.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';

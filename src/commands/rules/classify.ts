@@ -1,8 +1,6 @@
 // Sorts a command into a class, which decides whether it is worth running elsewhere: `bound` (must stay on this
 // machine), `heavy`, `other` or `light`.
-import { bounded } from '../../util/text.ts';
-import { assert } from '../../util/assert.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { assert, bounded, err, ok, type Result } from '../../util/index.ts';
 import {
   canonicalName,
   type Operands,

@@ -1,5 +1,4 @@
-import { err, ok, type Result } from '../../util/result.ts';
-import { unreachable } from '../../util/assert.ts';
+import { err, ok, type Result, unreachable } from '../../util/index.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import type { Reason } from '../../protocol/jobs.ts';
 import {

@@ -1,5 +1,5 @@
 // `PlacementRequest`: everything that placement needs to know about a command in order to choose its node.
-import type { NodeId } from '../../util/ids.ts';
+import type { NodeId } from '../../util/index.ts';
 import { type Facts, haveOnePlatform } from '../../protocol/facts.ts';
 import type { Requirements, Target } from '../../protocol/job-spec.ts';
 

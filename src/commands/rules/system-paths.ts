@@ -1,4 +1,4 @@
-import { isAtOrBelow } from '../../util/paths.ts';
+import { isAtOrBelow } from '../../util/index.ts';
 
 /** Paths that every machine has for itself. A command that names one of them may still run on another node. */
 export const SYSTEM_PATHS: readonly string[] = [

@@ -1,6 +1,5 @@
 // Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This file lists them.
-import { splitAtEquals } from '../../util/text.ts';
-import { unreachable } from '../../util/assert.ts';
+import { splitAtEquals, unreachable } from '../../util/index.ts';
 import { type CommandArg, nextOperand } from '../../settings/rules/command-pattern.ts';
 
 /** Describes a command that runs another one, as `timeout` does, so that `unwrap` finds the inner command. */

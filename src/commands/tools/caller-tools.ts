@@ -1,7 +1,7 @@
 import { dirname, resolve } from 'node:path';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import type { ToolCaller } from '../../platform/machine/tool-versions.ts';
-import { familyOf } from '../../util/managed-tools.ts';
+import { familyOf } from '../../util/index.ts';
 import { pinSatisfied } from '../rules/tools/compatible-versions.ts';
 import type { PlacementRequest } from '../rules/placement-request.ts';
 import { UNSEEN, whenThere } from '../../platform/if-there.ts';

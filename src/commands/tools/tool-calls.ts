@@ -1,7 +1,7 @@
 // Lists the programs that a command runs, by also reading the makefiles and shell scripts that it calls.
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { RecentMap } from '../../util/recent-map.ts';
+import { RecentMap } from '../../util/index.ts';
 import { SHELLS } from '../rules/inner-commands.ts';
 import { canonicalName, type CommandArg, operandsOf } from '../../settings/rules/command-pattern.ts';
 import { type Invocation, walkCommand } from '../rules/command-walk.ts';

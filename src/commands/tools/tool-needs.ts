@@ -1,8 +1,6 @@
 // Finds what a command's tools need from outside the project, by checking on the disk what TOOL_READS lists.
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { escapeControls } from '../../util/escape.ts';
-import { namesOf } from '../../util/text.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { escapeControls, isAtOrBelow, namesOf } from '../../util/index.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import {
   type Files,

@@ -1,7 +1,6 @@
 // Looks up the output paths and the programs that variables and settings choose for the tools of TOOL_READS.
 import { dirname, join, relative, resolve } from 'node:path';
-import { namesOf } from '../../util/text.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { isAtOrBelow, namesOf } from '../../util/index.ts';
 import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';

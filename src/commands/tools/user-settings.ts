@@ -1,7 +1,7 @@
 // Compares the settings that tools have in the submitter's home with those in the executor's. Only hashes are sent.
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
-import { namesOf } from '../../util/text.ts';
+import { namesOf } from '../../util/index.ts';
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { TOOL_READS } from '../rules/tools/tool-reads.ts';
 import type { UserSettings } from '../rules/tools/tool-settings.ts';

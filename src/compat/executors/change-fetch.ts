@@ -1,6 +1,5 @@
 import { appendFileSync, renameSync, rmSync, statSync } from 'node:fs';
-import { attemptName, type JobId, type NodeId } from '../../util/ids.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { attemptName, err, type JobId, type NodeId, ok, type Result } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';

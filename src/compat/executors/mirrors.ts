@@ -1,7 +1,4 @@
-import { bytesOfText } from '../../util/byte-text.ts';
-import type { JobId, NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { bytesOfText, type JobId, KeyedQueue, type Logger, type NodeId } from '../../util/index.ts';
 import { type RoundRequest, type TreeTerms } from '../../sync/thread/origin-interface.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { ProjectRegistry } from '../../sync/origin/project-registry.ts';

@@ -1,8 +1,6 @@
 import { existsSync } from 'node:fs';
 import { OutputGlobs } from '../../sync/patterns/output-globs.ts';
-import { bytesOfText } from '../../util/byte-text.ts';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';
+import { type AttemptKey, bytesOfText, type JobId, MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import { CHANGES_PATIENCE_MS } from '../../protocol/timings.ts';
 import { bindsProject } from '../../sync/rules/newest-products.ts';
 import { pause } from '../../platform/pause.ts';

@@ -1,5 +1,4 @@
-import { MeshError } from '../../util/errors.ts';
-import { attemptName, type NodeId } from '../../util/ids.ts';
+import { attemptName, MeshError, type NodeId } from '../../util/index.ts';
 import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
 import type { RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';

@@ -1,9 +1,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { messageOf } from '../../util/errors.ts';
-import { type AttemptKey, attemptName, type JobId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
+import { type AttemptKey, attemptName, type JobId, type Logger, messageOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Project } from '../../sync/thread/executor-interface.ts';

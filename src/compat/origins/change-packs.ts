@@ -1,9 +1,14 @@
 import { closeSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { DAY_MS } from '../../util/units.ts';
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
-import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
+import {
+  type AttemptKey,
+  attemptName,
+  DAY_MS,
+  type Logger,
+  messageOf,
+  type NodeId,
+  systemCodeOf,
+} from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';

@@ -1,8 +1,7 @@
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, type NodeId, ok, type Result } from '../../util/index.ts';
 import type { TreeRefusal } from '../../sync/thread/executor-interface.ts';
 import { STREAM_CREDIT_BYTES_MAX, type IncomingStream, type StreamMux } from '../../protocol/stream-mux.ts';
 import { fileFrameReader, FRAME_HEAD_BYTES } from '../packs/workspace-frame.ts';
-import type { NodeId } from '../../util/ids.ts';
 import { MANIFEST_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 
 /**

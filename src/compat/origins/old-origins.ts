@@ -1,8 +1,5 @@
 import { join } from 'node:path';
-import { messageOf } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import { err, ok } from '../../util/result.ts';
+import { err, type Logger, messageOf, type NodeId, ok } from '../../util/index.ts';
 import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import type { Filler, Progress } from '../../sync/executor/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';

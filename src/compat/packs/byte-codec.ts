@@ -1,4 +1,4 @@
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, ok, type Result } from '../../util/index.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 
 /** The parts that all binary formats here share. Encoders return strings with one character for each byte. */

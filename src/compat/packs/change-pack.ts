@@ -1,4 +1,4 @@
-import { type Result } from '../../util/result.ts';
+import type { Result } from '../../util/index.ts';
 import { ByteReader, magic, Malformed, refusing } from './byte-codec.ts';
 import { encodeEntries, encodePaths, readEntries, readPaths } from './entry-codec.ts';
 import { type TreePath } from '../../protocol/sync/manifest.ts';

@@ -1,4 +1,4 @@
-import { type Result } from '../../util/result.ts';
+import type { Result } from '../../util/index.ts';
 import { ByteReader, magic, refusing } from './byte-codec.ts';
 import { encodeEntries, readEntries } from './entry-codec.ts';
 import { type Chunk } from '../../protocol/sync/manifest.ts';

@@ -1,6 +1,5 @@
 import { brotliDecompressSync } from 'node:zlib';
-import { messageOf } from '../../util/errors.ts';
-import type { Result } from '../../util/result.ts';
+import { messageOf, type Result } from '../../util/index.ts';
 import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PACK_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 import { hashOf } from '../../sync/files/file-content.ts';

@@ -1,5 +1,4 @@
-import type { NodeId } from '../../util/ids.ts';
-import type { Random } from '../../util/random.ts';
+import type { NodeId, Random } from '../../util/index.ts';
 import type { NodeView } from '../../jobs/rules/scheduling/candidate.ts';
 import type { Submission } from '../../jobs/rules/scheduling/origin-job.ts';
 import type { Origin } from '../../jobs/rules/scheduling/origin.ts';
@@ -12,8 +11,7 @@ import { pause } from '../../platform/pause.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import type { ExplainReport } from '../../protocol/control-socket.ts';
 import type { JobMessage, Reason } from '../../protocol/jobs.ts';
-import { clusterNotices } from '../../jobs/cluster/notices.ts';
-import type { PreparedJob } from '../../jobs/origin/job-preparation.ts';
+import { clusterNotices, type PreparedJob } from '../../jobs/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 
 /** How long a node may take to say whether it would run a job. */

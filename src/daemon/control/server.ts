@@ -2,12 +2,19 @@ import { setMaxListeners } from 'node:events';
 import { chmodSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { dirname } from 'node:path';
-import { FrameSocket } from '../../processes/frame-socket.ts';
-import { assert } from '../../util/assert.ts';
-import { errorCodeOf, MeshError, messageOf, stackOf, systemCodeOf } from '../../util/errors.ts';
+import { FrameSocket } from '../../processes/index.ts';
+import {
+  assert,
+  errorCodeOf,
+  isJobId,
+  type JobId,
+  type Logger,
+  MeshError,
+  messageOf,
+  stackOf,
+  systemCodeOf,
+} from '../../util/index.ts';
 import { groupIdOf } from '../../protocol/groups.ts';
-import { isJobId, type JobId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import {
   apiHelloSchema,
@@ -25,10 +32,7 @@ import { FRAME_BYTES_MAX } from '../../protocol/framing.ts';
 import { type ClientEnvironment, NESTING_MAX } from '../../protocol/job-spec.ts';
 import { PROTOCOL_VERSION } from '../../protocol/version.ts';
 import type { PlainMethod } from '../../client/connection.ts';
-import type { LogsTarget } from '../../jobs/queries/output-sink.ts';
-import type { ParentJob } from '../../jobs/origin/active-job.ts';
-import type { SubmittedJob } from '../../jobs/origin/origin-service.ts';
-import type { ClientStreams } from '../../jobs/origin/origin-streams.ts';
+import type { ClientStreams, LogsTarget, ParentJob, SubmittedJob } from '../../jobs/index.ts';
 import { socketAddress } from '../../settings/home-paths.ts';
 import { deadline } from '../../platform/pause.ts';
 

@@ -1,8 +1,7 @@
 import { existsSync, lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
-import { messageOf } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { messageOf, ownCommand } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { tableOf } from '../../settings/toml-file.ts';
 import { fault, type Finding, well } from './check.ts';

@@ -6,9 +6,7 @@ import { captureLoginEnvironment } from '../../platform/machine/login-environmen
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { groupsTrouble } from '../../processes/control-groups.ts';
 import { PathViews } from '../../processes/views/path-views.ts';
-import { silentLogger } from '../../util/log.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { formatDuration } from '../../util/units.ts';
+import { formatDuration, ownCommand, silentLogger } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import { system } from '../../platform/system/this-system.ts';

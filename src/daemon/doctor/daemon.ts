@@ -1,13 +1,10 @@
 import { readFileSync } from 'node:fs';
-import { isTable, parseJson } from '../../util/json.ts';
-import { hasCode, messageOf } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { hasCode, isTable, messageOf, NODE_VERSION_MIN, ownCommand, parseJson, VERSION } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { DoctorReport } from '../../protocol/doctor.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
-import { NODE_VERSION_MIN, VERSION } from '../../util/version.ts';
 import { type ApiClient, connectDaemon } from '../../client/api-client.ts';
 import { fault, type Finding, well } from './check.ts';
 

@@ -1,8 +1,7 @@
 // `doctor`'s checks of free disk space, and of the limits on open files and processes.
 import { existsSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { formatSize, MIB } from '../../util/units.ts';
+import { formatSize, MIB, ownCommand } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { fault, type Finding, well } from './check.ts';

@@ -1,5 +1,4 @@
-import { messageOf } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { messageOf, ownCommand } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
 import { sameNames } from '../../mesh/same-names.ts';

@@ -1,5 +1,5 @@
 import { groupsTrouble } from '../../processes/control-groups.ts';
-import type { NodeId } from '../../util/ids.ts';
+import type { NodeId } from '../../util/index.ts';
 import type { DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import { isOwnHost } from '../../mesh/known-addresses.ts';
 import { targetOf } from '../../mesh/link-table.ts';

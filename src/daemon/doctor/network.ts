@@ -1,4 +1,4 @@
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { ownCommand } from '../../util/index.ts';
 import { connect } from 'node:net';
 import type { DoctorReport } from '../../protocol/doctor.ts';
 import { DEFAULT_PORT } from '../../settings/config-schema.ts';

@@ -1,13 +1,10 @@
 // `doctor`'s checks of each peer: link, version, clock, load, and whether it accepts jobs.
-import { messageOf } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { formatDuration } from '../../util/units.ts';
+import { formatDuration, messageOf, ownCommand, VERSION } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import { PROTOCOLS } from '../../protocol/version.ts';
 import { mayBeBarred } from '../../platform/local-network-advice.ts';
-import { VERSION } from '../../util/version.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
 

@@ -1,10 +1,8 @@
 // `doctor`'s checks of the settings files, MESHWORK_HOME and the audit log.
 import { accessSync, constants, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { countOf } from '../../util/text.ts';
+import { countOf, messageOf, ownCommand } from '../../util/index.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
-import { messageOf } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { ifThere } from '../../platform/if-there.ts';

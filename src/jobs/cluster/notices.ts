@@ -1,4 +1,4 @@
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls } from '../../util/index.ts';
 import type { NodeView } from '../rules/scheduling/candidate.ts';
 
 /** Builds the notices for `status` and `explain`: one for each reachable node that reports on its cluster. */

@@ -1,8 +1,7 @@
 import { realpathSync } from 'node:fs';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { MeshError } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
-import { AS_CHILD, type Launcher } from '../../processes/launcher-interface.ts';
+import { type Logger, MeshError } from '../../util/index.ts';
+import { AS_CHILD, type Launcher } from '../../processes/index.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { Home } from '../../settings/home-paths.ts';

@@ -1,5 +1,5 @@
 // Parses the output of Slurm's `sinfo` and `squeue`.
-import { MIB } from '../../util/units.ts';
+import { MIB } from '../../util/index.ts';
 
 /** One line for each machine in each partition. Without `--all`, hidden partitions and their jobs are left out. */
 export const SINFO_WORDS = ['--noheader', '--all', '--Node', '--format=%N|%P|%C|%m|%G|%f|%l'];

@@ -1,9 +1,5 @@
-import { findExecutable } from '../../processes/program-search.ts';
-import { viewTrialWords } from '../../processes/views/view-making.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { MIB, MS_PER_SECOND } from '../../util/units.ts';
+import { findExecutable, viewTrialWords } from '../../processes/index.ts';
+import { err, escapeControls, MIB, MS_PER_SECOND, ok, ownCommand, type Result } from '../../util/index.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { withoutClusterVariables } from './launcher.ts';
 import { type Machine, machinesOf, reasonsOf, SINFO_WORDS, SQUEUE_WORDS } from './slurm-answers.ts';

@@ -1,16 +1,20 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { messageOf } from '../../util/errors.ts';
-import { type AttemptKey, attemptKey, attemptName } from '../../util/ids.ts';
+import {
+  type AttemptKey,
+  attemptKey,
+  attemptName,
+  formatSize,
+  type Logger,
+  messageOf,
+  RecentMap,
+} from '../../util/index.ts';
 import { LAUNCH_FILES } from '../../protocol/launch-files.ts';
-import type { Logger } from '../../util/log.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { formatSize } from '../../util/units.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { whenThere } from '../../platform/if-there.ts';
 import { within } from '../../platform/pause.ts';
-import type { Launchable, Launcher, OtherMachines } from '../../processes/launcher-interface.ts';
+import type { Launchable, Launcher, OtherMachines } from '../../processes/index.ts';
 import type { DetectedFacts } from '../../platform/machine/machine-interface.ts';
 import { CORES_MAX, GPUS_MAX, LABEL_KEY, LABELS_MAX, type Load, SLOTS_MAX } from '../../protocol/facts.ts';
 import type { JobMessageOf, Outcome, Reason } from '../../protocol/jobs.ts';

@@ -3,9 +3,7 @@
 // then keeps their ids. If the file was damaged, a `lacking` entry says that attempts of one runner may be missing.
 // That holds until another runner process, with another id (`instance`), has taken its place.
 import { z } from 'zod';
-import type { MeshId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import { MIB } from '../../util/units.ts';
+import { type Logger, type MeshId, MIB } from '../../util/index.ts';
 import { AttemptRecords, type KeepBounds } from '../rules/executor/attempt-records.ts';
 import type { OpenedJournal } from '../../platform/storage/journal-interface.ts';
 import {

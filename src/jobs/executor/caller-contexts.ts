@@ -2,19 +2,11 @@
 // locale, shell functions, git identity, and local ports that should lead back to the origin (`leadBack`). This file
 // checks that context when a slot is asked for, and applies it at the start. `differs` lists, for notices, what can't
 // be matched.
-import { messageOf } from '../../util/errors.ts';
-import type { JobId, NodeId } from '../../util/ids.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, type JobId, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../protocol/jobs.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { IdentityFiles } from '../../commands/environment/git-identity.ts';
-import {
-  type Applied,
-  applyContext,
-  checkContext,
-  type ContextTarget,
-} from '../../commands/environment/job-context.ts';
+import { type Applied, applyContext, checkContext, type ContextTarget, IdentityFiles } from '../../commands/index.ts';
 import type { ExecutorServiceOptions, Verdict } from './executor-options.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import { tellIfBlocked } from '../../platform/user-files.ts';

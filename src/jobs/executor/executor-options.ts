@@ -1,17 +1,16 @@
 // What `ExecutorService` needs from the rest of the daemon, and what it offers to job queries.
-import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/ids.ts';
+import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/index.ts';
 import type { ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { Executor } from '../rules/executor/executor.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ClientEnvironment } from '../../protocol/job-spec.ts';
 import type { JobMessageOf } from '../../protocol/jobs.ts';
-import type { ExecutorPorts } from '../../ports/executor-ports.ts';
-import type { ProjectPlace } from '../../sync/executor/project-path.ts';
-import type { AttemptTrees } from '../../sync/executor/tree-sessions.ts';
+import type { ExecutorPorts } from '../../ports/index.ts';
+import type { AttemptTrees, ProjectPlace } from '../../sync/index.ts';
 import type { AttemptJournal } from './attempt-journal.ts';
 import type { GroupItems } from './group-items.ts';
 import type { JobLinks } from '../job-links.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 export type Verdict = Extract<ExecutorInput, { kind: 'checked' }>['verdict'];
 

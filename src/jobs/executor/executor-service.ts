@@ -2,21 +2,29 @@
 // their streams, and writes the journal and the audit log. A `durable` job runs in the background and outlives its
 // client. `workspaces` manages the trees, and a job `isShipped` if it runs in one. A `launcher`, such as Slurm's
 // `srun`, starts commands on another machine. `instance` is the id of the runner's process.
-import { type JobTree, killTrees } from '../../processes/process-tree.ts';
-import { unreachable } from '../../util/assert.ts';
-import { attemptKey, type AttemptKey, attemptName, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { groupsLeft, type JobTree, killTrees, type Runner } from '../../processes/index.ts';
+import {
+  attemptKey,
+  type AttemptKey,
+  attemptName,
+  err,
+  type JobId,
+  type MeshId,
+  MS_PER_SECOND,
+  type NodeId,
+  ok,
+  ownCommand,
+  type Result,
+  unreachable,
+} from '../../util/index.ts';
 import { endedEntry, startedEntry, type AttemptFacts } from '../rules/executor/attempt-records.ts';
 import { RUNNER_SILENT } from '../rules/executor/admission.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import { whyNoInput } from '../../commands/rules/exec-policy.ts';
 import { pause } from '../../platform/pause.ts';
 import { blockedPaths, blockedText } from '../../platform/user-files.ts';
-import type { Runner } from '../../processes/runner-interface.ts';
 import { SHELL_COMMAND } from '../rules/run-object.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../protocol/job-record.ts';
-import { err, ok, type Result } from '../../util/result.ts';
 import type { AttemptSpec, Command } from '../../protocol/job-spec.ts';
 import { emptyResult, type ItemEnd, type JobMessage, type JobMessageOf, type RunResult } from '../../protocol/jobs.ts';
 import type { AttemptEntry } from '../../protocol/journal-entries.ts';
@@ -25,14 +33,13 @@ import { MemoryWatch } from './memory-watch.ts';
 import { RunnerHeartbeat } from './runner-heartbeat.ts';
 import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
 import { streamsAreFree, ExecutorStreams, type JobLink } from './executor-streams.ts';
-import { AuditedRefusals } from '../../mesh/audit/audit-log.ts';
+import { AuditedRefusals } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
-import type { Applied } from '../../commands/environment/job-context.ts';
+import type { Applied } from '../../commands/index.ts';
 import { CallerContexts, NOTHING_APPLIED } from './caller-contexts.ts';
-import type { AttemptTrees } from '../../sync/executor/tree-sessions.ts';
+import type { AttemptTrees } from '../../sync/index.ts';
 import { takeOverWorkspaces } from './take-over-trees.ts';
-import { groupsLeft } from '../../processes/control-groups.ts';
 import { type RunEffect, runRequestOf, environmentOf } from './run-request.ts';
 import { attachOrigin } from './attach-origin.ts';
 import { recordsOfAttempts, shownCommand } from './job-end.ts';

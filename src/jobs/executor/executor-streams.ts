@@ -1,10 +1,9 @@
 // Pipes an attempt's stdin, stdout and stderr between the runner and the origin. A `mux` carries many streams over one
 // connection, and a receiver grants credit for the bytes that it will take. If the link is lost, the attempt is
 // "parked": the runner keeps its output until the origin attaches again and says how much it has.
-import { type AttemptKey, attemptKey, attemptName } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
+import { type AttemptKey, attemptKey, attemptName, type Logger } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
-import type { RunHandlers, RunRequest, Runner } from '../../processes/runner-interface.ts';
+import type { RunHandlers, Runner, RunRequest } from '../../processes/index.ts';
 import type { JobMessageOf, RunResult, JobMessage } from '../../protocol/jobs.ts';
 import { joinStreams, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
 

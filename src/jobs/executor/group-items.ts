@@ -1,12 +1,12 @@
 import { groupIdOf, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
-import { type AttemptKey, attemptName, isJobId, type JobId, type NodeId } from '../../util/ids.ts';
+import { type AttemptKey, attemptName, isJobId, type JobId, type NodeId } from '../../util/index.ts';
 import type { AttemptRecords, AttemptFacts } from '../rules/executor/attempt-records.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
-import type { Launcher } from '../../processes/launcher-interface.ts';
+import type { Launcher } from '../../processes/index.ts';
 import type { LogStream } from '../../protocol/job-query.ts';
 import type { Command, Group } from '../../protocol/job-spec.ts';
 import { emptyResult, type ItemEnd, type Reason, type RunResult } from '../../protocol/jobs.ts';
-import type { AuditEntry } from '../../mesh/audit/audit-log.ts';
+import type { AuditEntry } from '../../mesh/index.ts';
 import type { Config } from '../../settings/config-schema.ts';
 
 export const OUTCOME_CHARS_MAX = 200;

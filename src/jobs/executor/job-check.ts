@@ -4,8 +4,7 @@
 import { relative } from 'node:path';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { namesOf } from '../../util/text.ts';
-import type { NodeId } from '../../util/ids.ts';
+import { namesOf, type NodeId } from '../../util/index.ts';
 import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import { drainedReason, reasonOf } from '../../protocol/refusal-reasons.ts';
 import type { Requirements } from '../../protocol/job-spec.ts';
@@ -13,9 +12,8 @@ import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol
 import { groupRefusals } from './group-items.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { Verdict } from './executor-options.ts';
-import { maySet } from '../../commands/environment/job-environment.ts';
-import { otherSettings } from '../../commands/tools/user-settings.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import { maySet, otherSettings } from '../../commands/index.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 const TOOL_PREFIX = 'tool:';
 const SETTINGS_REMEDY = 'make that file alike on both nodes, or run the command with --local';

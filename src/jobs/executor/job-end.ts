@@ -1,6 +1,6 @@
 // Turns the outcome of an attempt into the reason, exit code and error that a job's record shows.
 import { constants } from 'node:os';
-import { unreachable } from '../../util/assert.ts';
+import { unreachable } from '../../util/index.ts';
 import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { JobReason } from '../../protocol/result-fields.ts';
@@ -9,7 +9,7 @@ import { quoteWord } from '../../commands/rules/package-runner.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import type { Outcome } from '../../protocol/jobs.ts';
 import { NO_RECORD } from '../rules/run-object.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 const TIMEOUT_CODE = 124;
 export const CANCELLED_CODE = 130;

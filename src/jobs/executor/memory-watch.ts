@@ -1,7 +1,5 @@
-import { carriesCookie, type JobTree, membersOf } from '../../processes/process-tree.ts';
-import { attemptKey, type AttemptKey, attemptName } from '../../util/ids.ts';
-import { messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
+import { carriesCookie, type JobTree, membersOf } from '../../processes/index.ts';
+import { attemptKey, type AttemptKey, attemptName, type Logger, messageOf } from '../../util/index.ts';
 import { environmentOf } from '../../platform/system/linux.ts';
 import type { ProcessTable } from '../../platform/system/system-interface.ts';
 import { system } from '../../platform/system/this-system.ts';

@@ -1,13 +1,11 @@
 // Builds the order by which the runner starts an attempt. If the job runs in a tree (`isShipped`), or is submitted by
 // one that does, its `place` wraps the command so that it enters the view and sees the project at the origin's path.
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { droppedByShell, isOfMacLoader, MS_PER_SECOND, shellStart } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
 import { type Command, executionOf } from '../../protocol/job-spec.ts';
 import { groupOrder } from './group-items.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
-import type { Applied } from '../../commands/environment/job-context.ts';
-import { environmentHere, jobEnvironment } from '../../commands/environment/job-environment.ts';
-import { droppedByShell, isOfMacLoader, shellStart } from '../../util/shell-start.ts';
+import { type Applied, environmentHere, jobEnvironment } from '../../commands/index.ts';
 import { isUsualHome } from '../../settings/home-paths.ts';
 import type { ResolvedRun } from './executor-streams.ts';
 

@@ -1,6 +1,6 @@
-import { makeJobId, type AttemptKey } from '../../util/ids.ts';
+import { type AttemptKey, makeJobId } from '../../util/index.ts';
 import { every } from '../../platform/intervals.ts';
-import type { Runner } from '../../processes/runner-interface.ts';
+import type { Runner } from '../../processes/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 
 const BEAT_MS = 1000;

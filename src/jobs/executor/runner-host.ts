@@ -1,8 +1,6 @@
-import type { RunnerProcess } from '../../processes/runner-client.ts';
-import { startRunner } from '../../processes/runner-start.ts';
-import { messageOf } from '../../util/errors.ts';
-import type { Runner } from '../../processes/runner-interface.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import { type Runner, type RunnerProcess, startRunner } from '../../processes/index.ts';
+import { messageOf } from '../../util/index.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 const RESTART_MIN_MS = 200;
 const RESTART_MAX_MS = 10_000;

@@ -1,6 +1,6 @@
 import { emptyResult } from '../../protocol/jobs.ts';
-import type { AttemptTrees } from '../../sync/executor/tree-sessions.ts';
-import { attemptKey, attemptName } from '../../util/ids.ts';
+import type { AttemptTrees } from '../../sync/index.ts';
+import { attemptKey, attemptName } from '../../util/index.ts';
 import type { AttemptFacts, KeptAttempt } from '../rules/executor/attempt-records.ts';
 
 /**

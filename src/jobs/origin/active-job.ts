@@ -1,5 +1,5 @@
 // The origin's in-memory state of an unfinished job, and the options of the classes that share this state.
-import type { JobId, NodeId } from '../../util/ids.ts';
+import type { JobId, NodeId } from '../../util/index.ts';
 import type { AttemptPlace, JobTerms, UnresolvedAttempt, OriginInput } from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
@@ -15,13 +15,12 @@ import type { JobStore } from './job-store.ts';
 import type { StepTimes } from './job-trace.ts';
 import type { PreparedJob } from './job-preparation.ts';
 import type { OriginStreams } from './origin-streams.ts';
-import type { JobEnds } from '../../sync/origin/job-ends.ts';
-import type { JobStarts } from '../../sync/origin/job-starts.ts';
-import type { OriginPorts } from '../../ports/origin-ports.ts';
+import type { JobEnds, JobStarts } from '../../sync/index.ts';
+import type { OriginPorts } from '../../ports/index.ts';
 import type { JobLinks } from '../job-links.ts';
 import type { CommandMarks } from './command-marks.ts';
 import type { HistoryStore } from './history-store.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 /** Sends projects' files to executors, and brings changes back. */
 export interface ProjectSync {

@@ -1,9 +1,7 @@
 // Builds the origin's answers for clients whose job is unfinished, or that reconnect after it has ended.
-import { MeshError } from '../../util/errors.ts';
-import type { JobId } from '../../util/ids.ts';
+import { type JobId, MeshError, ownCommand } from '../../util/index.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { awayText } from '../rules/node-away-text.ts';
 import { runObjectOf } from '../rules/run-object.ts';
@@ -13,7 +11,7 @@ import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
 import { liveRecordOf } from './job-records.ts';
 import type { OutputBytes } from './origin-streams.ts';
-import { wayBackAhead } from '../../commands/environment/job-context.ts';
+import { wayBackAhead } from '../../commands/index.ts';
 
 /** How long a background submission waits until nodes have answered, or count as silent. */
 const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;

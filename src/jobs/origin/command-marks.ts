@@ -3,15 +3,12 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { RecentMap } from '../../util/recent-map.ts';
+import { type Logger, MeshError, messageOf, ownCommand, RecentMap } from '../../util/index.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { Home } from '../../settings/home-paths.ts';
-import type { ProjectService } from '../../sync/origin/project-service.ts';
+import type { ProjectService } from '../../sync/index.ts';
 import type { HistoryStore } from './history-store.ts';
 
 const MARKS_MAX = 1024;

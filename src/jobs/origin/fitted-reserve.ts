@@ -1,6 +1,5 @@
-import { knowsContext } from '../../commands/environment/job-context.ts';
+import { knowsContext, settingsForOlder } from '../../commands/index.ts';
 import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
-import { settingsForOlder } from '../../commands/tools/user-settings.ts';
 import type { JobContext } from '../../protocol/job-spec.ts';
 import { type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../protocol/jobs.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';

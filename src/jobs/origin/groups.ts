@@ -1,7 +1,6 @@
 /** A group is several commands of a batch that run as one job. Each item that has run gets a record of its own. */
-import { MeshError } from '../../util/errors.ts';
+import { type JobId, MeshError } from '../../util/index.ts';
 import { GROUP_ITEMS_MAX, groupIdOf, isListed, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
-import type { JobId } from '../../util/ids.ts';
 import { groupLine } from '../../commands/rules/group-line.ts';
 import type { JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { GroupEvent } from '../../protocol/control-socket.ts';
@@ -9,7 +8,7 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import { COMMAND_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
 import { emptyResult, type Ended, endedByItself, type ItemEnd, type Outcome } from '../../protocol/jobs.ts';
 import { runObjectOf } from '../rules/run-object.ts';
-import type { Returned } from '../../sync/origin/job-ends.ts';
+import type { Returned } from '../../sync/index.ts';
 import { incomplete, withNotice } from './job-records.ts';
 import type { ActiveJob } from './active-job.ts';
 

@@ -2,12 +2,17 @@ import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { z } from 'zod';
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import {
+  err,
+  type Logger,
+  messageOf,
+  MS_PER_SECOND,
+  type NodeId,
+  ok,
+  RecentMap,
+  type Result,
+  systemCodeOf,
+} from '../../util/index.ts';
 import {
   commandKey,
   type CommandKey,

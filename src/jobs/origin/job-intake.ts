@@ -1,6 +1,6 @@
 // The first steps of a job: a background (`durable`) job is written to the disk, and then every job is "prepared": its
 // command and project are examined for placement. A failure or a cancellation on the way finishes the job.
-import { errorCodeOf, MeshError, messageOf } from '../../util/errors.ts';
+import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
 import { whatKeepsHere } from '../../commands/rules/placement-request.ts';

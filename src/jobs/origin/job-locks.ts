@@ -4,7 +4,7 @@ import { realPlace, type SmallFileReader } from '../../platform/small-file-reade
 import type { Command, JobSpec } from '../../protocol/job-spec.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { locksFor } from '../../commands/rules/command-locks.ts';
-import { PROJECT_SETTINGS_NAME, readProjectSettings } from '../../sync/origin/project-settings.ts';
+import { PROJECT_SETTINGS_NAME, readProjectSettings } from '../../sync/index.ts';
 
 /**
  * The locks of a job: those that it asks for, and those that its project gives its commands, wherever they run.

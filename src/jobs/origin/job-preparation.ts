@@ -5,10 +5,7 @@
 import { homedir } from 'node:os';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { unreachable } from '../../util/assert.ts';
-import { MeshError } from '../../util/errors.ts';
-import type { JobId, NodeId } from '../../util/ids.ts';
-import { familyOf, MANAGED_TOOLS } from '../../util/managed-tools.ts';
+import { familyOf, type JobId, MANAGED_TOOLS, MeshError, type NodeId, unreachable } from '../../util/index.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { withDefinitions } from '../../commands/rules/environment/shell-functions.ts';
 import { type ClassLists, classify, type Classification } from '../../commands/rules/classify.ts';
@@ -30,30 +27,38 @@ import type { LoginEnvironment } from '../../platform/machine/machine-interface.
 import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-spec.ts';
 import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 import { locksOf } from './job-locks.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
-import type { ProjectService } from '../../sync/origin/project-service.ts';
+import type { ProjectService } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { takeContext } from '../../commands/environment/job-context.ts';
-import { toolsAsCalled } from '../../commands/tools/caller-tools.ts';
-import { readPins, readScripts } from '../../commands/package-scripts.ts';
-import { whatGitHolds } from '../../commands/environment/git-variables.ts';
-import type { CommandMarks } from './command-marks.ts';
-import type { HistoryStore } from './history-store.ts';
 import {
+  type Caller,
+  callsOf,
+  directoryFrom,
   lacking,
+  NOT_SERVED,
   noticesThere,
+  programsChosen,
+  readPins,
+  readScripts,
   type ReasonToStay,
+  type ServerAccess,
+  takeContext,
+  toolsAsCalled,
+  toolSettings,
+  viewNeedsOf,
+  whatGitHolds,
+  whatIsOutside,
   whatItChanges,
   whatItSurelyChanges,
-} from '../../commands/outside-files.ts';
-import { NOT_SERVED, type ServerAccess, withServers } from '../../commands/local-servers.ts';
-import { callsOf, directoryFrom } from '../../commands/tools/tool-calls.ts';
-import { programsChosen, whatToolsChange } from '../../commands/tools/tool-writes.ts';
-import { viewNeedsOf } from '../../commands/view-needs.ts';
-import { type Caller, toolSettings, whatIsOutside, whatLocks } from '../../commands/tools/tool-needs.ts';
+  whatLocks,
+  whatToolsChange,
+  withServers,
+} from '../../commands/index.ts';
+import type { CommandMarks } from './command-marks.ts';
+import type { HistoryStore } from './history-store.ts';
 import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
 
 /** Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing NUL. */

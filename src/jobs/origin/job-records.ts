@@ -1,10 +1,14 @@
 // Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its result.
 import { homedir } from 'node:os';
-import { bounded } from '../../util/text.ts';
-import { unreachable } from '../../util/assert.ts';
-import { escapeControls } from '../../util/escape.ts';
-import type { JobId, MeshId, NodeId } from '../../util/ids.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import {
+  bounded,
+  escapeControls,
+  isAtOrBelow,
+  type JobId,
+  type MeshId,
+  type NodeId,
+  unreachable,
+} from '../../util/index.ts';
 import { staysBecause } from '../rules/scheduling/eligible-nodes.ts';
 import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
@@ -28,7 +32,7 @@ import { executorDown, isAdviceOn, originAway, waitsLong } from '../rules/node-a
 import { NO_RECORD, SHELL_COMMAND } from '../rules/run-object.ts';
 import { CANCELLED_CODE, endOfOutcome, type JobEnd, shownCommand } from '../executor/job-end.ts';
 import type { OutputBytes } from './origin-streams.ts';
-import { isAboutWayBack } from '../../commands/environment/job-context.ts';
+import { isAboutWayBack } from '../../commands/index.ts';
 import { MEASURED_FIELDS, pickFields } from '../../protocol/result-fields.ts';
 
 /** What the daemon knows of a job besides its scheduler. */

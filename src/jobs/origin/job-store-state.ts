@@ -1,6 +1,4 @@
-import { unreachable } from '../../util/assert.ts';
-import { attemptName, type JobId, type MeshId } from '../../util/ids.ts';
-import { RecentMap } from '../../util/recent-map.ts';
+import { attemptName, type JobId, type MeshId, RecentMap, unreachable } from '../../util/index.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { DroppedEntry, OpenEntry, OriginEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
 

@@ -1,8 +1,5 @@
 import { dirname, join } from 'node:path';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { JobId, MeshId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import { DAY_MS, MIB } from '../../util/units.ts';
+import { DAY_MS, type JobId, type Logger, MeshError, type MeshId, messageOf, MIB } from '../../util/index.ts';
 import type { OpenedJournal } from '../../platform/storage/journal-interface.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {

@@ -1,7 +1,7 @@
-import { unreachable } from '../../util/assert.ts';
+import { unreachable } from '../../util/index.ts';
 import type { ReportedState } from '../rules/scheduling/origin-job.ts';
 import type { JobTrace, TracedStep } from '../../protocol/job-record.ts';
-import type { SentFiles } from '../../sync/origin/job-starts.ts';
+import type { SentFiles } from '../../sync/index.ts';
 
 /** Measures how long a job is in each step, on this node's clock. Steps of several attempts are added up. */
 export class StepTimes {

@@ -1,6 +1,5 @@
 // Shells and typed commands outlast a sleeping origin, and shells also a closed terminal.
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { MS_PER_SECOND, ownCommand } from '../../util/index.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { Config } from '../../settings/config-schema.ts';

@@ -2,9 +2,7 @@
 // journal, sends the messages and tells the client. A `place` is the node and lease of an attempt. An "unresolved"
 // attempt was given up with an unknown outcome, and may still run. A `durable` job runs in the background. A "way back"
 // is a tunnel by which the command reaches a server on this machine.
-import { unreachable } from '../../util/assert.ts';
-import { messageOf } from '../../util/errors.ts';
-import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';
+import { type AttemptKey, type JobId, messageOf, type NodeId, unreachable } from '../../util/index.ts';
 import type { AttemptPlace, OriginEffect } from '../rules/scheduling/origin-job.ts';
 import { executionOf, type JobContext } from '../../protocol/job-spec.ts';
 import type { JobMessage, JobMessageOf } from '../../protocol/jobs.ts';
@@ -25,7 +23,7 @@ import {
 import { OriginStreams, type ClientStreams, type PassedOn } from './origin-streams.ts';
 import { fittedReserve } from './fitted-reserve.ts';
 import { oddNamesLost } from './sent-environment.ts';
-import { isAboutWayBack, knowsContext, withoutContext } from '../../commands/environment/job-context.ts';
+import { isAboutWayBack, knowsContext, withoutContext } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { OriginEnds } from './origin-ends.ts';
 

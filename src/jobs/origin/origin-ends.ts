@@ -1,12 +1,9 @@
 // An executor keeps an attempt's result until the origin acknowledges it. So a job ends in this order: its changes come
 // home, its record is written, and only then the end is acknowledged. If the outcome is unknown, the journal keeps the
 // attempt as `loose` (unresolved), since its end may still come late. A `durable` job runs in the background.
-import { messageOf } from '../../util/errors.ts';
-import type { JobId, NodeId, AttemptKey } from '../../util/ids.ts';
+import { type AttemptKey, type JobId, messageOf, type NodeId, ownCommand, RecentMap } from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/groups.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { RecentMap } from '../../util/recent-map.ts';
 import type { AttemptPlace, JobResult, OriginEffect } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
@@ -26,8 +23,7 @@ import {
 } from './groups.ts';
 import { lateRecordOf, outcomeText, recordOf, withNotice } from './job-records.ts';
 import { noticesOf, placeEntryOf, type ActiveJob, type OriginParts, factsOfJob } from './active-job.ts';
-import type { Returned } from '../../sync/origin/job-ends.ts';
-import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
+import { RepeatedNotices, type Returned } from '../../sync/index.ts';
 import type { PassedEnvironment } from './sent-environment.ts';
 
 /** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */

@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { MeshError, messageOf } from '../../util/errors.ts';
+import { isJobId, type JobId, makeJobId, MeshError, type MeshId, messageOf, type NodeId } from '../../util/index.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
-import { isJobId, makeJobId, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
 import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
 import type { ApiResults, GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
@@ -26,7 +25,7 @@ import {
 } from './active-job.ts';
 import { OriginRestore } from './restore-jobs.ts';
 import { OriginStreams, type ClientStreams, type OutputBytes } from './origin-streams.ts';
-import type { SentFiles } from '../../sync/origin/job-starts.ts';
+import type { SentFiles } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import { OriginEnds } from './origin-ends.ts';

@@ -1,8 +1,7 @@
 // After a restart, the journal lists the jobs that were unfinished. A background (`durable`) job goes back to the
 // scheduler at once, and a foreground job when its client has reconnected. An entry's `place` is the node that its
 // attempt was sent to, or null if it was still queued.
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { JobId } from '../../util/ids.ts';
+import { type JobId, MeshError, messageOf } from '../../util/index.ts';
 import type { JobView, RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';

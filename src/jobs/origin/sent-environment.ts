@@ -1,7 +1,5 @@
 import { readdirSync } from 'node:fs';
-import { MeshError } from '../../util/errors.ts';
-import type { JobId, NodeId } from '../../util/ids.ts';
-import { namesOf } from '../../util/text.ts';
+import { type JobId, MeshError, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
 import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
 import {
   noticesOf,
@@ -14,12 +12,9 @@ import {
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
-import type { SecretDecisions } from '../../sync/origin/secret-decisions.ts';
-import type { ProjectService } from '../../sync/origin/project-service.ts';
-import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
+import { type ProjectService, RepeatedNotices, type SecretDecisions } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
-import { RecentMap } from '../../util/recent-map.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 import { namesInProject, VariableMentions } from './variable-mentions.ts';
 
 const TOP_NAMES_MS = 1000;

@@ -1,4 +1,4 @@
-import { assert } from '../../util/assert.ts';
+import { assert } from '../../util/index.ts';
 import {
   STREAM_WINDOW_BYTES,
   type IncomingStream,

@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { isJobId, type JobId } from '../../util/ids.ts';
+import { isJobId, type JobId } from '../../util/index.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { replaceFileMeanwhile, temporaryOf } from '../../platform/replace-file.ts';

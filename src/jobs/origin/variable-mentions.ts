@@ -1,5 +1,5 @@
 // A shell has many variables that stay here, and few matter to a command. Notices name only those that are mentioned.
-import { MIB } from '../../util/units.ts';
+import { MIB } from '../../util/index.ts';
 import { outputOf } from '../../platform/run-program.ts';
 
 const SEARCH_MS_MAX = 10_000;

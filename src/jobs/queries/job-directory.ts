@@ -1,9 +1,14 @@
 import { setMaxListeners } from 'node:events';
-import { shortened } from '../../util/text.ts';
-import { hasCode, MeshError } from '../../util/errors.ts';
-import { isJobId, type JobId, type NodeId } from '../../util/ids.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { RecentMap } from '../../util/recent-map.ts';
+import {
+  hasCode,
+  isJobId,
+  type JobId,
+  MeshError,
+  type NodeId,
+  ownCommand,
+  RecentMap,
+  shortened,
+} from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiResults, JobsReport } from '../../protocol/control-socket.ts';
 import type { JobAnswer, PlainQuestion } from '../../protocol/job-query.ts';
@@ -23,7 +28,7 @@ import {
 import type { OwnJobs } from './own-jobs.ts';
 import { errorOf, type PeerQuestions } from './peer-questions.ts';
 import { withWaits } from './queue-reasons.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long to wait for a member whose answer is optional. */
 const ANSWER_MS_MAX = 2000;

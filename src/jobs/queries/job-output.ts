@@ -1,5 +1,5 @@
 import { pause } from '../../platform/pause.ts';
-import { hasCode, MeshError } from '../../util/errors.ts';
+import { hasCode, MeshError } from '../../util/index.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';

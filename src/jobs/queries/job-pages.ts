@@ -1,6 +1,5 @@
 // Serves `meshwork ui`, which polls each node for the jobs that have changed there, one page at a time.
-import { MeshError } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
+import { MeshError, type NodeId } from '../../util/index.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import { JOBS_LISTED_MAX, type JobAnswer, type JobQuestion, type WatchQuestion } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';

@@ -1,7 +1,5 @@
 // Merges, checks, sorts and limits the job records that the nodes of the mesh report.
-import { DAY_MS } from '../../util/units.ts';
-import type { JobId, NodeId } from '../../util/ids.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { DAY_MS, type JobId, type NodeId, ownCommand } from '../../util/index.ts';
 import { JOBS_LISTED_MAX, type PlainQuestion } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 

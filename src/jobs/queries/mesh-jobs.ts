@@ -1,4 +1,4 @@
-import { isJobId, type NodeId } from '../../util/ids.ts';
+import { isJobId, type NodeId } from '../../util/index.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import type { QueryMessage } from '../../protocol/job-query.ts';
 import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';

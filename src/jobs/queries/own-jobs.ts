@@ -1,6 +1,5 @@
-import { unreachable } from '../../util/assert.ts';
-import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/ids.ts';
-import type { Runner } from '../../processes/runner-interface.ts';
+import { type AttemptKey, type JobId, type MeshId, type NodeId, unreachable } from '../../util/index.ts';
+import type { Runner } from '../../processes/index.ts';
 import {
   type JobAnswer,
   type LoadOfDay,
@@ -18,7 +17,7 @@ import { watchedPage } from './job-pages.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import type { OriginJobs } from '../origin/origin-service.ts';
 import { isListed } from '../../protocol/groups.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 export interface OwnJobsOptions extends ThisNode {
   readonly originJobs: OriginJobs;

@@ -1,10 +1,9 @@
-import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
-import { RecentMap } from '../../util/recent-map.ts';
+import { type AttemptKey, attemptName, type NodeId, RecentMap } from '../../util/index.ts';
 import type { JobAnswer, SteerQuestion } from '../../protocol/job-query.ts';
 import { whyNotSteered } from '../executor/job-check.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import { errorAnswer } from './own-jobs.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 /** The audit log gets one line for each job and node that types into it. So many of these pairs are remembered. */
 const AUDITED_MAX = 1024;

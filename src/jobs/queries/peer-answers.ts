@@ -1,11 +1,9 @@
-import { messageOf, stackOf } from '../../util/errors.ts';
-import { isJobId, type NodeId } from '../../util/ids.ts';
-import { TokenBucket } from '../../util/token-bucket.ts';
+import { isJobId, messageOf, type NodeId, stackOf, TokenBucket } from '../../util/index.ts';
 import type { DrainQuestion, JobAnswer, JobQuestion, QueryMessage, ReadQuestion } from '../../protocol/job-query.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { OutputSink } from './output-sink.ts';
 import { errorAnswer, type OwnJobs } from './own-jobs.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 import type { OwnSteering } from './own-steering.ts';
 
 /** Questions of one member that may be unanswered at once, `wait` and followed reads included. */

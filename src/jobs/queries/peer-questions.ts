@@ -1,8 +1,7 @@
-import { type ErrorCode, MeshError } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
+import { type ErrorCode, MeshError, type NodeId } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import type { JobAnswer, JobQuestion } from '../../protocol/job-query.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 /** Unanswered questions of this node to all members together. */
 const OPEN_MAX = 1024;

@@ -1,6 +1,4 @@
-import { hasCode, MeshError } from '../../util/errors.ts';
-import type { JobId, NodeId } from '../../util/ids.ts';
-import { RecentMap } from '../../util/recent-map.ts';
+import { hasCode, type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiParams } from '../../protocol/control-socket.ts';
 import type { JobAnswer } from '../../protocol/job-query.ts';

@@ -1,7 +1,5 @@
 // The messages about jobs whose node is out of reach or was shut down, and about results that arrive late.
-import { shortened } from '../../util/text.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { formatDuration, MS_PER_SECOND } from '../../util/units.ts';
+import { formatDuration, MS_PER_SECOND, ownCommand, shortened } from '../../util/index.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { Away, JobRecord } from '../../protocol/job-record.ts';
 

@@ -1,4 +1,4 @@
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { ownCommand } from '../../util/index.ts';
 import type { RunObject } from '../../protocol/control-socket.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';

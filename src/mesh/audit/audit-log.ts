@@ -1,10 +1,4 @@
-import { countOf } from '../../util/text.ts';
-import { messageOf } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { TokenBucket } from '../../util/token-bucket.ts';
+import { countOf, type Logger, messageOf, type NodeId, ownCommand, RecentMap, TokenBucket } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { chainedLine, checkAudit, hashOf } from './audit-chain.ts';
 import { type Gap, gapEntry } from './audit-gap.ts';

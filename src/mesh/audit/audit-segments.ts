@@ -1,10 +1,7 @@
 // Opens and reads the files ("segments") of the audit log, which the daemon may rotate meanwhile.
 import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { NEWLINE } from '../../util/text.ts';
-import { MeshError } from '../../util/errors.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { KIB, MIB } from '../../util/units.ts';
+import { KIB, MeshError, MIB, NEWLINE, ownCommand } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { ifThere } from '../../platform/if-there.ts';
 

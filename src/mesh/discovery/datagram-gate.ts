@@ -1,5 +1,4 @@
-import { RecentMap } from '../../util/recent-map.ts';
-import { TokenBucket } from '../../util/token-bucket.ts';
+import { RecentMap, TokenBucket } from '../../util/index.ts';
 
 /** Our announcements have about 400 bytes. One packet should fit into an Ethernet frame (RFC 6762 §17). */
 export const DATAGRAM_BYTES_MAX = 2048;

@@ -1,9 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import type { Readable } from 'node:stream';
-import { assert, unreachable } from '../../util/assert.ts';
-import { messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
-import { HOUR_MS, MS_PER_SECOND } from '../../util/units.ts';
+import { assert, HOUR_MS, type Logger, messageOf, MS_PER_SECOND, unreachable } from '../../util/index.ts';
 import type { Announcement, Discovery, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
 import { fromThreadSchema, MESSAGE_CHARS_MAX, type ThreadSettings, type ToThread } from './worker-messages.ts';
 import { within } from '../../platform/pause.ts';

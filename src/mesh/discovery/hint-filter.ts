@@ -1,7 +1,5 @@
 import { isIP } from 'node:net';
-import { isNodeId, isNodeName } from '../../util/ids.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { TokenBucket } from '../../util/token-bucket.ts';
+import { isNodeId, isNodeName, RecentMap, TokenBucket } from '../../util/index.ts';
 import type { PeerHint } from './discovery-interface.ts';
 
 /** Number of announcements remembered. The one not heard for the longest time is dropped first. */

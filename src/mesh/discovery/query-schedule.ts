@@ -1,4 +1,4 @@
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { MS_PER_SECOND } from '../../util/index.ts';
 
 const FIRST_WAIT_MS = 1 * MS_PER_SECOND;
 export const WAIT_MS_MAX = 3600 * MS_PER_SECOND;

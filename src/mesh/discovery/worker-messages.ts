@@ -1,6 +1,6 @@
 // Messages between the daemon and its mDNS thread, which are checked, since that thread reads the network.
 import { z } from 'zod';
-import { isNodeName } from '../../util/ids.ts';
+import { isNodeName } from '../../util/index.ts';
 
 export const MESSAGE_CHARS_MAX = 500;
 const port = z.int().min(1).max(65_535);

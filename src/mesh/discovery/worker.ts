@@ -1,7 +1,6 @@
 /** Entry point of the mDNS thread. It keeps errors of the library and floods of forged names away from the daemon. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { assert, unreachable } from '../../util/assert.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { assert, MS_PER_SECOND, unreachable } from '../../util/index.ts';
 import { DatagramGate } from './datagram-gate.ts';
 import { HintFilter, type Sighting } from './hint-filter.ts';
 import { InterfacePresence } from './interface-presence.ts';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../util/ids.ts';
+import type { NodeId } from '../../util/index.ts';
 
 /** This node's key. The private half never leaves identity.ts. */
 export interface Identity {

@@ -21,9 +21,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { DAY_MS } from '../../util/units.ts';
-import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
+import { DAY_MS, MeshError, messageOf, type NodeId, systemCodeOf } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { flushPath } from '../../platform/replace-file.ts';
 import type { Identity } from './identity-interface.ts';

@@ -1,6 +1,5 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import { base32, isInviteId, type InviteId, type NodeId } from '../../util/ids.ts';
-import { assert } from '../../util/assert.ts';
+import { assert, base32, type InviteId, isInviteId, type NodeId } from '../../util/index.ts';
 import { PAIR_EXPORTER_BYTES } from '../../protocol/hello.ts';
 import { INVITE_ID_BYTES, INVITE_SECRET_BYTES } from '../../protocol/pairing.ts';
 

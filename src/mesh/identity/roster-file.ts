@@ -1,8 +1,6 @@
 // Reads and writes the roster (`trust.json`): the signed statements that say who belongs to this node's mesh.
 import { z } from 'zod';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { MeshId } from '../../util/ids.ts';
-import { MIB } from '../../util/units.ts';
+import { MeshError, type MeshId, messageOf, MIB } from '../../util/index.ts';
 import { meshIdSchema, statementSchema, STATEMENTS_MAX, type Statement } from '../../protocol/trust.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
 import { type Genuine, verifySet } from './signatures.ts';

@@ -1,7 +1,6 @@
 // Signs and verifies the statements (grants and revocations) on which trust in a mesh rests.
 import { createHash, createPublicKey, verify, type KeyObject } from 'node:crypto';
-import { assert } from '../../util/assert.ts';
-import { base32, isMeshId, type MeshId, type NodeId } from '../../util/ids.ts';
+import { assert, base32, isMeshId, type MeshId, type NodeId } from '../../util/index.ts';
 import type { Identity } from './identity-interface.ts';
 import {
   hashedText,

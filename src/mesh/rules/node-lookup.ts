@@ -1,7 +1,13 @@
-import { editDistance } from '../../util/text.ts';
-import type { ErrorCode } from '../../util/errors.ts';
-import { ID_CHARS_SHOWN, NODE_ID_PREFIX_CHARS_MIN, type NodeId } from '../../util/ids.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import {
+  editDistance,
+  err,
+  type ErrorCode,
+  ID_CHARS_SHOWN,
+  NODE_ID_PREFIX_CHARS_MIN,
+  type NodeId,
+  ok,
+  type Result,
+} from '../../util/index.ts';
 
 interface Named {
   readonly id: NodeId;

@@ -1,5 +1,4 @@
-import type { NodeId } from '../../util/ids.ts';
-import { TokenBucket } from '../../util/token-bucket.ts';
+import { type NodeId, TokenBucket } from '../../util/index.ts';
 import { addressGroup } from './address-text.ts';
 
 /** Limits for the connections of one address that have not shown a trusted key: open ones, and failures per second. */

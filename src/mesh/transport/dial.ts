@@ -1,9 +1,7 @@
 // Opens a TLS connection to another node, directly or through ssh, and checks that node's key.
 import type { IncomingMessage } from 'node:http';
 import { connect, type TLSSocket } from 'node:tls';
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, messageOf, type NodeId, ok, type Result, systemCodeOf } from '../../util/index.ts';
 import { deadline, pause } from '../../platform/pause.ts';
 import type { Address, DialFailure } from './link-interface.ts';
 import { type HelloFault, type HelloRefusal, REVOKED_TEXT } from '../../protocol/hello.ts';

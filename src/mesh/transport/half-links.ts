@@ -1,5 +1,5 @@
 import type { WebSocket } from 'ws';
-import type { NodeId } from '../../util/ids.ts';
+import type { NodeId } from '../../util/index.ts';
 import type { ListenOptions, PeerRefusal } from './link-interface.ts';
 import { type Hello, type HelloFault, type HelloRefusal, readHello } from '../../protocol/hello.ts';
 import { commonProtocol, PROTOCOLS, protocolsText, type ProtocolRange } from '../../protocol/version.ts';

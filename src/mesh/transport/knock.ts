@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { base32, type MeshId } from '../../util/ids.ts';
+import { base32, type MeshId } from '../../util/index.ts';
 
 /** Limits for connections whose first bytes are awaited. A knock comes within one round trip. */
 const KNOCKS_MAX = 32;

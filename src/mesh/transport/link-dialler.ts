@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { type RawData, WebSocket } from 'ws';
-import { base32 } from '../../util/ids.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { base32, err, ok, type Result } from '../../util/index.ts';
 import type { DialFailure, PeerLink } from './link-interface.ts';
 import {
   BULK_SUBPROTOCOL,

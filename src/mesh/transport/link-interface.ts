@@ -1,6 +1,5 @@
 // The interfaces between the mesh and its transport: links to peers, dialling, listening and pairing.
-import type { MeshId, NodeId } from '../../util/ids.ts';
-import type { Result } from '../../util/result.ts';
+import type { MeshId, NodeId, Result } from '../../util/index.ts';
 import type { DialAddress } from '../../protocol/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
 

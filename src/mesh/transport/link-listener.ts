@@ -3,10 +3,7 @@ import { type AddressInfo, createServer as createNetServer, type Socket } from '
 import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
-import type { LogFields } from '../../util/log.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { KIB } from '../../util/units.ts';
+import { err, KIB, type LogFields, MeshError, messageOf, ok, type Result, systemCodeOf } from '../../util/index.ts';
 import type { Listening, ListenOptions } from './link-interface.ts';
 import {
   BULK_SUBPROTOCOL,

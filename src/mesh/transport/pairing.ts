@@ -1,8 +1,5 @@
 import type { WebSocket } from 'ws';
-import { parseJson } from '../../util/json.ts';
-import { assert } from '../../util/assert.ts';
-import { messageOf } from '../../util/errors.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { assert, err, messageOf, ok, parseJson, type Result } from '../../util/index.ts';
 import type { DialFailure, PairContext, PairOptions } from './link-interface.ts';
 import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../protocol/hello.ts';
 import { connectSecure, type Dial, keyCheckForKey, onDue, remoteOf } from './dial.ts';

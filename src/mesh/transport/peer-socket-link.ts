@@ -1,6 +1,5 @@
 import type { RawData, WebSocket } from 'ws';
-import { assert } from '../../util/assert.ts';
-import { MIB } from '../../util/units.ts';
+import { assert, MIB } from '../../util/index.ts';
 import { every } from '../../platform/intervals.ts';
 import type { PeerLink, PeerLinkHandlers } from './link-interface.ts';
 import type { Hello } from '../../protocol/hello.ts';

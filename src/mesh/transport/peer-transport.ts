@@ -1,7 +1,4 @@
-import type { NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { err, type Result } from '../../util/result.ts';
+import { err, type Logger, type NodeId, RecentMap, type Result } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
 import type {
   Address,

@@ -1,4 +1,4 @@
-import type { LogFields, Logger } from '../../util/log.ts';
+import type { LogFields, Logger } from '../../util/index.ts';
 
 export const REFUSAL_LOG_INTERVAL_MS = 10_000;
 

@@ -1,7 +1,6 @@
 import { spawn } from 'node:child_process';
 import { Duplex } from 'node:stream';
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls, messageOf, systemCodeOf } from '../../util/index.ts';
 import { destinationWords, keyWords, REMOTE_LINK, sshFaultOf, SSH_FAILED, UNATTENDED } from '../../platform/ssh.ts';
 import type { Address, DialFailure } from './link-interface.ts';
 import { LINGER_MS } from './web-socket.ts';

@@ -1,7 +1,7 @@
 // The TLS settings of links, and how the other side's key is read from its certificate.
 import { constants, type KeyObject } from 'node:crypto';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
-import type { NodeId } from '../../util/ids.ts';
+import type { NodeId } from '../../util/index.ts';
 import type { HelloFacts, Trust } from './link-interface.ts';
 import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../protocol/hello.ts';
 

@@ -1,6 +1,6 @@
 // Helpers for closing a WebSocket with a reason, and for reading the reason of the other side.
 import type { RawData, WebSocket } from 'ws';
-import { MIB } from '../../util/units.ts';
+import { MIB } from '../../util/index.ts';
 
 export const MESSAGE_BYTES_MAX = MIB;
 const FRAGMENTS_MAX = 64;

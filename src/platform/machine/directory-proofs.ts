@@ -1,5 +1,5 @@
 import { isAbsolute, join, relative } from 'node:path';
-import { MeshError, systemCodeOf } from '../../util/errors.ts';
+import { MeshError, systemCodeOf } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../if-there.ts';
 import type { Directories } from './machine-interface.ts';
 import type { CwdEvidence } from '../../protocol/job-spec.ts';

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { userInfo } from 'node:os';
-import { MeshError, systemCodeOf } from '../../util/errors.ts';
+import { MeshError, systemCodeOf } from '../../util/index.ts';
 import { outputOf } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
 import { findExecutable } from './path-scan.ts';

@@ -1,8 +1,7 @@
 // MESHWORK_FACTS_FILE: a file whose values override the detected facts and load of this machine, mostly for tests.
 import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
-import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
+import { type Logger, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
 import type { DetectedFacts, MeasuredLoad } from './machine-interface.ts';
 import { factsSchema, loadSchema } from '../../protocol/facts.ts';
 

@@ -1,7 +1,5 @@
 import { dirname, join } from 'node:path';
-import type { JobId } from '../../util/ids.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { installedName, MANAGED_TOOLS, toolOfPlugin } from '../../util/managed-tools.ts';
+import { installedName, type JobId, MANAGED_TOOLS, RecentMap, toolOfPlugin } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../if-there.ts';
 import { userFiles } from '../user-files.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';

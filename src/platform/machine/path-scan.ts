@@ -1,6 +1,6 @@
 import { constants } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
-import { isShimFolder } from '../../util/paths.ts';
+import { isShimFolder } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../if-there.ts';
 import { userFiles } from '../user-files.ts';
 import { TOOLS_MAX } from '../../protocol/facts.ts';

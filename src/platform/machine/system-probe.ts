@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
+import { type Logger, MeshError, messageOf } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../if-there.ts';
 import type { MemoryReading } from '../system/system-interface.ts';
 import { userFiles } from '../user-files.ts';

@@ -1,9 +1,6 @@
 import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
-import { parseJson } from '../../util/json.ts';
-import { messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
-import { RecentMap } from '../../util/recent-map.ts';
+import { type Logger, messageOf, parseJson, RecentMap } from '../../util/index.ts';
 import { UNSEEN, whenThere } from '../if-there.ts';
 import { runProgram } from '../run-program.ts';
 import { throughShell, userFiles } from '../user-files.ts';

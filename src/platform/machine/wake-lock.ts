@@ -1,7 +1,6 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
-import { messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
+import { type Logger, messageOf } from '../../util/index.ts';
 import type { System } from '../system/system-interface.ts';
 import { system } from '../system/this-system.ts';
 

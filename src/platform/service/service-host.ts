@@ -1,5 +1,5 @@
 // The interface that systemd and launchd both implement, and helpers for calling their programs.
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import { type ProgramEnd, runProgram } from '../run-program.ts';
 
 /** Whose service manager starts the daemon: the account's own, or that of the whole machine, as root. */

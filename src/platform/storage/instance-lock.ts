@@ -1,5 +1,5 @@
 import { linkSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
-import { messageOf } from '../../util/errors.ts';
+import { messageOf } from '../../util/index.ts';
 import { ifThere } from '../if-there.ts';
 import { system } from '../system/this-system.ts';
 

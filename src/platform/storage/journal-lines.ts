@@ -1,6 +1,6 @@
 // A record is a line `crc32 of the JSON (8 hex digits) SPACE json NEWLINE`. So damage affects only single lines.
 import { crc32 } from 'node:zlib';
-import { NEWLINE } from '../../util/text.ts';
+import { NEWLINE } from '../../util/index.ts';
 import type { JournalDamage } from './journal-interface.ts';
 
 const HEADER_BYTES = 9;

@@ -13,9 +13,7 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { assert } from '../../util/assert.ts';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { MIB } from '../../util/units.ts';
+import { assert, MeshError, messageOf, MIB } from '../../util/index.ts';
 import { fileFault } from '../file-fault.ts';
 import { flushPath } from '../replace-file.ts';
 import { readAt, writeWhole } from '../file-bytes.ts';

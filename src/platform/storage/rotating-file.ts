@@ -9,7 +9,7 @@ import {
   rmSync,
   writeSync,
 } from 'node:fs';
-import { NEWLINE } from '../../util/text.ts';
+import { NEWLINE } from '../../util/index.ts';
 import { writeWhole } from '../file-bytes.ts';
 
 /** A file of lines whose size is bounded: a full one becomes `<path>.1`, and older ones move up to `<path>.N`. */

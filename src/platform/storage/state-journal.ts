@@ -1,8 +1,6 @@
 import type { z } from 'zod';
-import { DAY_MS } from '../../util/units.ts';
+import { DAY_MS, type Logger, MeshError, messageOf } from '../../util/index.ts';
 import { openJournal } from './journal.ts';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
 import type { Journal, OpenedJournal } from './journal-interface.ts';
 
 const REWRITE_GROWTH = 2;

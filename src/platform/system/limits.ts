@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { type Limits, LIMITS, limitsToCarry, UNLIMITED } from '../../util/ulimits.ts';
+import { type Limits, LIMITS, limitsToCarry, UNLIMITED } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../if-there.ts';
 import { system } from './this-system.ts';
 

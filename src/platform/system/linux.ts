@@ -1,6 +1,6 @@
 import { promises, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { KIB } from '../../util/units.ts';
+import { KIB } from '../../util/index.ts';
 import { ifThere, UNREADABLE, UNSEEN, whenThere } from '../if-there.ts';
 import type { FileToAsk, Listener, ProcessRow, ProcessTable, System } from './system-interface.ts';
 

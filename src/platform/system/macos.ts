@@ -1,8 +1,7 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { statfsSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import { MeshError } from '../../util/errors.ts';
-import { KIB, MIB } from '../../util/units.ts';
+import { KIB, MeshError, MIB } from '../../util/index.ts';
 import { pause } from '../pause.ts';
 import { isIdInUse } from '../signals.ts';
 import type { FileToAsk, Listener, MemoryReading, ProcessRow, ProcessTable, System } from './system-interface.ts';

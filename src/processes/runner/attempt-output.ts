@@ -1,4 +1,4 @@
-import type { Logger } from '../../util/log.ts';
+import type { Logger } from '../../util/index.ts';
 import type { LogStream } from '../../protocol/job-query.ts';
 import type { ReadEnd, RunnerRun } from '../../protocol/runner.ts';
 import { STREAM_CREDIT_BYTES_MAX, type StreamMux } from '../../protocol/stream-mux.ts';

@@ -1,7 +1,4 @@
-import { attemptName } from '../../util/ids.ts';
-import { messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
-import { DURATION_MS_MAX } from '../../util/units.ts';
+import { attemptName, DURATION_MS_MAX, type Logger, messageOf } from '../../util/index.ts';
 import { closeQuietly, type PipePool } from '../pipe-pool.ts';
 import type { ControlGroup, ControlGroups } from '../control-groups.ts';
 import { findProgram, type Lookup, type NotStarted, type Program } from '../program-search.ts';

@@ -1,7 +1,6 @@
 import { rmSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
-import { unreachable } from '../../util/assert.ts';
-import { messageOf } from '../../util/errors.ts';
+import { messageOf, unreachable } from '../../util/index.ts';
 import type { ControlGroup } from '../control-groups.ts';
 import { FrameSocket } from '../frame-socket.ts';
 import type { ToRunner, ToRunnerOf } from '../../protocol/runner.ts';

@@ -1,6 +1,5 @@
-import { assert } from '../../util/assert.ts';
+import { assert, type JobId } from '../../util/index.ts';
 import { GROUP_MS_MAX, itemIdOf, SLOW_ITEM_MS } from '../../protocol/groups.ts';
-import type { JobId } from '../../util/ids.ts';
 import type { Command, Group } from '../../protocol/job-spec.ts';
 import type { ItemEnd, RunResult } from '../../protocol/jobs.ts';
 

@@ -1,5 +1,5 @@
 import { closeSync, openSync, readSync } from 'node:fs';
-import { messageOf } from '../../util/errors.ts';
+import { messageOf } from '../../util/index.ts';
 import {
   RECORD_BYTES_MAX,
   RECORD_HEADER_BYTES,

@@ -1,6 +1,5 @@
 // Validates orders without zod, which would take most of the runner's memory. A test compares it with the schemas.
-import { isTable, parseJson } from '../../util/json.ts';
-import { isJobId, type JobId } from '../../util/ids.ts';
+import { isJobId, isTable, type JobId, parseJson } from '../../util/index.ts';
 import type { ItemEnd, Outcome, RunResult } from '../../protocol/jobs.ts';
 import type { RunnerRefused, RunnerRun, ToRunner } from '../../protocol/runner.ts';
 import type { Steering } from '../../protocol/steering.ts';

@@ -1,8 +1,6 @@
 import { closeSync, ftruncateSync, mkdirSync, openSync, readdirSync, rmSync, unlinkSync, writevSync } from 'node:fs';
 import path from 'node:path';
-import { assert } from '../../util/assert.ts';
-import { messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
+import { assert, type Logger, messageOf } from '../../util/index.ts';
 import { freeDiskSpace } from '../../platform/disk-space.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { LogStream } from '../../protocol/job-query.ts';

@@ -1,6 +1,5 @@
 import type { Readable, Writable } from 'node:stream';
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
+import { type Logger, messageOf, systemCodeOf } from '../../util/index.ts';
 import type { AttemptOutput } from './attempt-output.ts';
 import type { OutputStream } from './output-log.ts';
 import type { IncomingStream, StreamMux } from '../../protocol/stream-mux.ts';

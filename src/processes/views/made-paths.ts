@@ -1,7 +1,6 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { systemCodeOf } from '../../util/errors.ts';
-import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { KeyedQueue, systemCodeOf } from '../../util/index.ts';
 import { ifThere, UNSEEN, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { userFiles } from '../../platform/user-files.ts';

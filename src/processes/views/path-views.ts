@@ -4,9 +4,7 @@ import { chownSync, lstatSync, mkdirSync, realpathSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { isAtOrBelow, type Logger, messageOf } from '../../util/index.ts';
 import {
   keptFolderOf,
   type ServerPlaces,

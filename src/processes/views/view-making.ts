@@ -1,8 +1,6 @@
 /** The command lines that make a view: one that a sleeping process keeps, or one that a command makes for itself. */
 import { join, relative } from 'node:path';
-import { isAtOrBelow, isShimFolder } from '../../util/paths.ts';
-import { shellStart } from '../../util/shell-start.ts';
-import { filled, quoted } from '../../util/shell-text.ts';
+import { filled, isAtOrBelow, isShimFolder, quoted, shellStart } from '../../util/index.ts';
 import { SERVER_VARIABLES, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
 import type { ShownFolder } from '../rules/shown-folder.ts';
 import type { Command } from '../../protocol/job-spec.ts';

@@ -1,6 +1,6 @@
 // The shell scripts that lie in a view's own folder, and keep its commands from servers outside. Their variables begin
 // with `mw_`, since an assignment would also change an exported variable of the same name.
-import { filled, quoted } from '../../util/shell-text.ts';
+import { filled, quoted } from '../../util/index.ts';
 import {
   APPENDED_WORDS,
   CONTAINER_CLIENTS,

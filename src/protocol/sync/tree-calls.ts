@@ -2,7 +2,7 @@
 // body of bytes beside it (`sync/endpoint/call-frame.ts`). The executor decides nothing, and the origin trusts no
 // answer.
 import { z } from 'zod';
-import { MIB } from '../../util/units.ts';
+import { MIB } from '../../util/index.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
 import { gitFingerprintsSchema } from './git-calls.ts';

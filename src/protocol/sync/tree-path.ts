@@ -1,7 +1,5 @@
 // Validates the paths that other nodes send, and has the helpers for such paths. Only this file makes a TreePath.
-import { isUtf8, textOfBytes } from '../../util/byte-text.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, escapeControls, isUtf8, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { TREE_PATH_BYTES_MAX, type TreePath } from './manifest.ts';
 
 const SLASH = 0x2f;

@@ -1,4 +1,4 @@
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, ok, type Result } from '../../util/index.ts';
 
 /** `bound` acts on this machine's state, `heavy` is worth sending away, `light` is not, `other` is unknown. */
 export type CommandClass = 'bound' | 'heavy' | 'other' | 'light';

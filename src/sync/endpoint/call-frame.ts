@@ -1,6 +1,5 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { KIB } from '../../util/units.ts';
+import { KIB, MeshError, messageOf } from '../../util/index.ts';
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { zeroBytesIn } from '../files/sparse-files.ts';
 

@@ -15,9 +15,7 @@ import {
   statSync,
 } from 'node:fs';
 import { basename, join } from 'node:path';
-import { bytesOfText } from '../../util/byte-text.ts';
-import { MeshError } from '../../util/errors.ts';
-import { HOUR_MS, MIB } from '../../util/units.ts';
+import { bytesOfText, HOUR_MS, MeshError, MIB } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';

@@ -1,5 +1,5 @@
 import { closeSync, constants, fstatSync, ftruncateSync, futimesSync, openSync, rmSync, type Stats } from 'node:fs';
-import { KIB } from '../../util/units.ts';
+import { KIB } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { readAt, writeWhole } from '../../platform/file-bytes.ts';
 import { writeWithHoles, zeroBytesIn } from '../files/sparse-files.ts';

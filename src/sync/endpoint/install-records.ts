@@ -1,5 +1,5 @@
 import { type BigIntStats, lstatSync, realpathSync } from 'node:fs';
-import { textOfBytes } from '../../util/byte-text.ts';
+import { textOfBytes } from '../../util/index.ts';
 import { type FileAt, timeOf } from '../rules/round/path-states.ts';
 import { codeFolderOf, isUvRecord } from '../rules/sent-dependencies.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';

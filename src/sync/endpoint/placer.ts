@@ -22,7 +22,7 @@ import {
   unlinkSync,
   utimesSync,
 } from 'node:fs';
-import { systemCodeOf } from '../../util/errors.ts';
+import { systemCodeOf } from '../../util/index.ts';
 import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '../../protocol/sync/file-entry.ts';

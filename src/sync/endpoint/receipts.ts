@@ -10,7 +10,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import { lstatOrNull } from '../files/byte-files.ts';

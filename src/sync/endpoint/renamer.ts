@@ -1,5 +1,5 @@
 import { lstatSync, renameSync } from 'node:fs';
-import { systemCodeOf } from '../../util/errors.ts';
+import { systemCodeOf } from '../../util/index.ts';
 import type { Rename } from '../rules/round/renames.ts';
 import { foldedPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listNames } from '../files/byte-files.ts';

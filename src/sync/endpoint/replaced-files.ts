@@ -9,9 +9,7 @@ import {
   rmSync,
   type Stats,
 } from 'node:fs';
-import { bytesOfText } from '../../util/byte-text.ts';
-import { systemCodeOf } from '../../util/errors.ts';
-import { MIB } from '../../util/units.ts';
+import { bytesOfText, MIB, systemCodeOf } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { below, folderOf } from '../../protocol/sync/tree-path.ts';

@@ -1,6 +1,5 @@
 import { join } from 'node:path';
-import { textOfBytes } from '../../util/byte-text.ts';
-import { filled } from '../../util/shell-text.ts';
+import { filled, textOfBytes } from '../../util/index.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import FUNCTIONS from './copy.sh' with { type: 'text' };

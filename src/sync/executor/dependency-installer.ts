@@ -1,17 +1,24 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { killTrees } from '../../processes/process-tree.ts';
+import { killTrees, type Runner, type RunRequest } from '../../processes/index.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { makeJobId, type NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import { namesOf, shortened } from '../../util/text.ts';
-import { isBroughtBy } from '../../util/managed-tools.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { KeyedQueue } from '../../util/keyed-queue.ts';
-import { formatDuration } from '../../util/units.ts';
+import {
+  bytesOfText,
+  err,
+  escapeControls,
+  formatDuration,
+  isBroughtBy,
+  KeyedQueue,
+  type Logger,
+  makeJobId,
+  namesOf,
+  type NodeId,
+  ok,
+  type Result,
+  shortened,
+  textOfBytes,
+} from '../../util/index.ts';
 import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import { makersOf, recipeOf } from '../rules/dependency-recipes.ts';
 import {
@@ -21,14 +28,13 @@ import {
   differencesText,
   isUntouched,
 } from '../rules/package-differences.ts';
-import type { Runner, RunRequest } from '../../processes/runner-interface.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { OpenedTree, SiblingTree, ExecutorFiles, TreeRefusal } from '../thread/executor-interface.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import type { InstalledPackage, PrepareStep, TreeWish } from '../../protocol/sync/tree-session.ts';
-import type { AuditLog } from '../../mesh/audit/audit-log.ts';
+import type { AuditLog } from '../../mesh/index.ts';
 import type { Config } from '../../settings/config-schema.ts';
-import { jobEnvironment } from '../../commands/environment/job-environment.ts';
+import { jobEnvironment } from '../../commands/index.ts';
 import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
 import { InstallReader } from './install-reader.ts';
 import type { ProjectPlace } from './project-path.ts';

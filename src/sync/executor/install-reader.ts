@@ -1,5 +1,4 @@
-import { RecentMap } from '../../util/recent-map.ts';
-import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { KeyedQueue, RecentMap } from '../../util/index.ts';
 import type { InstallRequest, PackageMemory, ReadInstall, ExecutorFiles } from '../thread/executor-interface.ts';
 
 const REMEMBERED_MAX = 32;

@@ -1,8 +1,5 @@
-import { unreachable } from '../../util/assert.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { HeadAndTail } from '../../util/head-and-tail.ts';
-import { formatDuration, KIB, MS_PER_SECOND } from '../../util/units.ts';
-import type { Runner, RunRequest } from '../../processes/runner-interface.ts';
+import { escapeControls, formatDuration, HeadAndTail, KIB, MS_PER_SECOND, unreachable } from '../../util/index.ts';
+import type { Runner, RunRequest } from '../../processes/index.ts';
 import type { RunResult } from '../../protocol/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 

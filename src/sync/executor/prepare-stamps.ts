@@ -1,11 +1,9 @@
 import { hash as digest } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { z } from 'zod';
-import { parseJson } from '../../util/json.ts';
+import { isBroughtBy, isJobId, parseJson } from '../../util/index.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
-import { isBroughtBy } from '../../util/managed-tools.ts';
-import { isJobId } from '../../util/ids.ts';
 import { recipeOf } from '../rules/dependency-recipes.ts';
 import { whenThere } from '../../platform/if-there.ts';
 import { type InstalledPackage, PREPARE_INPUTS_MAX, type PrepareStep } from '../../protocol/sync/tree-session.ts';

@@ -1,11 +1,8 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import type { PathViews } from '../../processes/views/path-views.ts';
+import type { PathViews } from '../../processes/index.ts';
 import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
-import { textOfBytes } from '../../util/byte-text.ts';
-import { messageOf } from '../../util/errors.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, isAtOrBelow, messageOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { belowHome, shownFolders, translated, whyNotShown, withHomeSpelledOut } from '../rules/own-path.ts';
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 import { ifThere, UNREADABLE, whenThere } from '../../platform/if-there.ts';

@@ -1,9 +1,6 @@
 import { basename } from 'node:path';
-import { HOUR_MS } from '../../util/units.ts';
-import type { PathViews } from '../../processes/views/path-views.ts';
-import { messageOf } from '../../util/errors.ts';
-import { attemptKey, type NodeId } from '../../util/ids.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { attemptKey, err, HOUR_MS, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
+import type { PathViews } from '../../processes/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
 import type { LeaseInput, LeaseKey } from '../rules/sync-events.ts';
@@ -15,7 +12,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { type AskedPlace, folderWithin, placeOf, type ProjectPlace, whatShunsView } from './project-path.ts';
 import { type DependencyInstaller, wrongStepPath } from './dependency-installer.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 const PROGRESS_MS_MIN = 200;
 const NOTICES_MAX = 16;

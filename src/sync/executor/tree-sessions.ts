@@ -1,7 +1,5 @@
 import { existsSync } from 'node:fs';
-import { unreachable } from '../../util/assert.ts';
-import { messageOf } from '../../util/errors.ts';
-import { type AttemptKey, attemptKey, attemptName, type NodeId } from '../../util/ids.ts';
+import { type AttemptKey, attemptKey, attemptName, messageOf, type NodeId, unreachable } from '../../util/index.ts';
 import type { LeaseKey } from '../rules/sync-events.ts';
 import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../protocol/sync/changes.ts';
 import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs.ts';

@@ -1,6 +1,6 @@
 import { createHash, hash as digest } from 'node:crypto';
 import { chmodSync, closeSync, constants, fstatSync, openSync, readSync, type Stats } from 'node:fs';
-import { systemCodeOf } from '../../util/errors.ts';
+import { systemCodeOf } from '../../util/index.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 import { readAt } from '../../platform/file-bytes.ts';
 import { ifThere } from '../../platform/if-there.ts';

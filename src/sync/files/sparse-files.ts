@@ -1,5 +1,5 @@
 import { constants, copyFileSync, fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
-import { KIB, MIB } from '../../util/units.ts';
+import { KIB, MIB } from '../../util/index.ts';
 import { readAt, writeWhole } from '../../platform/file-bytes.ts';
 import { closing } from '../../platform/closing.ts';
 

@@ -1,7 +1,6 @@
 import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { NEWLINE } from '../../util/text.ts';
-import { parseJson } from '../../util/json.ts';
+import { NEWLINE, parseJson } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 

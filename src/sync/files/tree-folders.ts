@@ -16,8 +16,7 @@ import {
   type Dirent,
   type Stats,
 } from 'node:fs';
-import { bytesOfText } from '../../util/byte-text.ts';
-import { systemCodeOf } from '../../util/errors.ts';
+import { bytesOfText, systemCodeOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { nativePath } from './byte-files.ts';

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { structuredPatch } from 'diff';
-import { KIB } from '../../util/units.ts';
+import { KIB } from '../../util/index.ts';
 
 /** One side of a change. `content` is null if the file is binary or too large; `target` is a byte string. */
 export type Version =

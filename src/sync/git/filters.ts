@@ -1,5 +1,4 @@
-import { textOfBytes } from '../../util/byte-text.ts';
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls, textOfBytes } from '../../util/index.ts';
 import type { GitSetting } from '../../protocol/sync/git-config.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { below } from '../../protocol/sync/tree-path.ts';

@@ -2,7 +2,7 @@ import { hash } from 'node:crypto';
 import { chownSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, ok, type Result } from '../../util/index.ts';
 import { INDEX } from '../rules/git-state.ts';
 import { OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { statOrNull, pathOf, readBytes } from '../files/byte-files.ts';

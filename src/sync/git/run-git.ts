@@ -1,8 +1,6 @@
 import { spawn, type SpawnOptions } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, escapeControls, messageOf, ok, type Result, systemCodeOf } from '../../util/index.ts';
 import { signalGroup } from '../../platform/signals.ts';
 import { deadline } from '../../platform/pause.ts';
 

@@ -1,9 +1,7 @@
 // A round holds a job's changes to "protected" files, which tools here obey, and deletions of most sources. It need not
 // if the user's command names the paths, as `rm -r src` does. This file finds the paths in a parsed command (`Typed`).
 import { relative, resolve } from 'node:path';
-import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { bytesOfText, escapeControls, ownCommand, textOfBytes } from '../../util/index.ts';
 import { directoryAt, type Typed } from '../../commands/rules/command-walk.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';

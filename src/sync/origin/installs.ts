@@ -1,11 +1,7 @@
 // If `node_modules` or the like can't be sent, the node installs it from the lockfile, and may get other packages than
 // those here. So the origin adds its own list of packages to each install step, for the node to compare. A node whose
 // install differed or failed is avoided for a while, unless the job has to leave this machine (`mustGo`).
-import { bytesOfText } from '../../util/byte-text.ts';
-import type { NodeId } from '../../util/ids.ts';
-import { namesOf } from '../../util/text.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { MIB } from '../../util/units.ts';
+import { bytesOfText, MIB, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
 import { isAgentCredential, looksSecret } from '../../commands/rules/environment/variable-tables.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';

@@ -1,10 +1,7 @@
 // Brings a job's changes home when it ends, and tells the user if that fails. The job's `stage` is `running`, then
 // `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is `home`, or `owed` while changes are still
 // there. Its `terms` name the tree and its node. A "second copy" is a batch's duplicate of a slow job.
-import { MeshError } from '../../util/errors.ts';
-import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';
-import { namesOf } from '../../util/text.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { type AttemptKey, type JobId, MeshError, namesOf, type NodeId, ownCommand } from '../../util/index.ts';
 import { CHANGES_PATIENCE_MS } from '../../protocol/timings.ts';
 import { pause } from '../../platform/pause.ts';
 import { otherPlaceText, type RoundOutcome } from '../thread/origin-interface.ts';

@@ -4,11 +4,17 @@
 // A "private" tree serves one job alone, as with `--clean`; all other jobs of a project share one tree on each node.
 import { basename } from 'node:path';
 import { hashOf } from '../files/file-content.ts';
-import { unreachable } from '../../util/assert.ts';
-import { bytesOfText } from '../../util/byte-text.ts';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { JobId, LeaseId, NodeId } from '../../util/ids.ts';
-import { formatDuration, MS_PER_SECOND } from '../../util/units.ts';
+import {
+  bytesOfText,
+  formatDuration,
+  type JobId,
+  type LeaseId,
+  MeshError,
+  messageOf,
+  MS_PER_SECOND,
+  type NodeId,
+  unreachable,
+} from '../../util/index.ts';
 import type { SyncInput, SyncKey } from '../rules/sync-events.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { tellIfBlocked } from '../../platform/user-files.ts';
@@ -38,7 +44,7 @@ import { reportRemoved } from './removed-work-trees.ts';
 import { RepeatedNotices } from './repeated-notices.ts';
 import { unsyncedNotices } from './unsent-paths.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 const WITHHELD_MAX = 64;
 const LABEL_CHARS_MAX = 255;

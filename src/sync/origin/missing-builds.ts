@@ -1,4 +1,4 @@
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import type { Typed } from '../../commands/rules/command-walk.ts';
 import type { Survey } from '../thread/origin-interface.ts';
 import { below, folderOf } from '../../protocol/sync/tree-path.ts';

@@ -1,11 +1,7 @@
 // Plans the "preparation" of a tree: the commands, such as `npm ci`, by which a node installs the dependencies that are
 // not sent. A "recipe" describes one package manager; its `mark` is a file that shows that this manager was used.
 import { hashOf } from '../files/file-content.ts';
-import { bytesOfText } from '../../util/byte-text.ts';
-import type { NodeId } from '../../util/ids.ts';
-import { namesOf } from '../../util/text.ts';
-import { ok, type Result } from '../../util/result.ts';
-import { MIB } from '../../util/units.ts';
+import { bytesOfText, MIB, namesOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { Typed } from '../../commands/rules/command-walk.ts';

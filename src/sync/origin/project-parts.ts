@@ -1,6 +1,5 @@
 import { join, relative } from 'node:path';
-import { bytesOfText } from '../../util/byte-text.ts';
-import { literalGlob } from '../../util/paths.ts';
+import { bytesOfText, literalGlob } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import type { Project } from '../thread/executor-interface.ts';

@@ -1,12 +1,7 @@
 // What placement remembers about each project: which nodes have a tree of it (are `warm`), which node has its newest
 // products or container images, and which nodes have installed its dependencies (`prepared`).
 import { z } from 'zod';
-import { messageOf } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import { namesOf } from '../../util/text.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { isAtOrBelow, type Logger, messageOf, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { PATH_CHARS_MAX } from '../../protocol/job-spec.ts';

@@ -3,16 +3,23 @@
 // "Preparation" is a node's own install of the dependencies that are not sent. The `budget` limits the ignored files
 // that are sent.
 import { join, posix, relative, resolve } from 'node:path';
-import { namesOf } from '../../util/text.ts';
-import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { JobId, NodeId } from '../../util/ids.ts';
-import { literalGlob } from '../../util/paths.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { KeyedQueue } from '../../util/keyed-queue.ts';
-import { formatSize } from '../../util/units.ts';
+import {
+  bytesOfText,
+  err,
+  formatSize,
+  type JobId,
+  KeyedQueue,
+  literalGlob,
+  MeshError,
+  messageOf,
+  namesOf,
+  type NodeId,
+  ok,
+  ownCommand,
+  RecentMap,
+  type Result,
+  textOfBytes,
+} from '../../util/index.ts';
 import { userFiles, whenAnswering } from '../../platform/user-files.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { type Purpose, wordsWithoutTask } from '../../commands/rules/purpose.ts';
@@ -53,7 +60,7 @@ import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './pr
 import { leadsUp, type ProjectSettings } from './project-settings.ts';
 import { unsyncedNotices, whyUnsynced } from './unsent-paths.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 /** An older scan is repeated before the project's files are sent, unless scanning is slow. */
 const SCAN_AGE_MS_MAX = 1000;

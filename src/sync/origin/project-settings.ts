@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { z } from 'zod';
-import { MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/index.ts';
 import { SYNC_GLOBS_MAX } from '../../protocol/job-spec.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { patternFaults } from '../../settings/rules/command-pattern.ts';

@@ -1,10 +1,9 @@
 import { dirname, join, resolve } from 'node:path';
-import { messageOf } from '../../util/errors.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { isAtOrBelow, messageOf } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { blockedPaths, userFiles } from '../../platform/user-files.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 import type { ProjectRegistry, WorkTree } from './project-registry.ts';
 
 /** Tells the nodes in reach of the git work trees that were removed here. They delete the trees that hold nothing unique. */

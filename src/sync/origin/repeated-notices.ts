@@ -1,5 +1,4 @@
-import type { JobId } from '../../util/ids.ts';
-import { RecentMap } from '../../util/recent-map.ts';
+import { type JobId, RecentMap } from '../../util/index.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 
 /** Notices that hold for every job of a project are repeated after this time. */

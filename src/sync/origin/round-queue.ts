@@ -2,11 +2,7 @@
 // wishes for one tree share the next round. For batches, a recent round "serves" further items without a new one, and
 // ended items "linger" to share one. A job's `stage` is `running`, then `done`, `cut` or `lost`; after a full round it
 // is `home`, or `owed` while changes are still there. The fault `rests` means that rounds pause, as during a rebase.
-import { bytesOfText } from '../../util/byte-text.ts';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { JobId } from '../../util/ids.ts';
-import { namesOf } from '../../util/text.ts';
-import { RecentMap } from '../../util/recent-map.ts';
+import { bytesOfText, type JobId, MeshError, messageOf, namesOf, RecentMap } from '../../util/index.ts';
 import { bindsProject } from '../rules/newest-products.ts';
 import type {
   Ask,
@@ -27,7 +23,7 @@ import type { ProjectRegistry } from './project-registry.ts';
 import { decisionsOf, goneBackText, isOldExecutor } from './project-parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long a node may be silent in the round before a start, and in others, which are tried again. */
 const PATIENCE_MS = 30_000;

@@ -1,6 +1,5 @@
 import { z } from 'zod';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { isAtOrBelow, MeshError, messageOf } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';

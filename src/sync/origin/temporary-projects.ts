@@ -1,5 +1,4 @@
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
+import { MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ProjectFiles } from '../thread/origin-interface.ts';
 import type { Project } from '../thread/executor-interface.ts';
@@ -9,7 +8,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
 import type { TreeJobs } from './tree-jobs.ts';
-import type { ThisNode } from '../../mesh/this-node.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 const OPEN_MAX = 256;
 /** A cancelled job has 5 s before it is killed. */

@@ -1,8 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '../../util/errors.ts';
-import { type AttemptKey, attemptName, type JobId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
+import { type AttemptKey, attemptName, type JobId, type Logger, messageOf } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';

@@ -1,6 +1,5 @@
 import { join, relative, resolve, sep } from 'node:path';
-import { textOfBytes } from '../../util/byte-text.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { isAtOrBelow, textOfBytes } from '../../util/index.ts';
 import type { NamedFile } from '../../commands/rules/line-needs.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { Survey } from '../thread/origin-interface.ts';

@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { lstatOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { readManifest } from './node-modules.ts';

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { posix } from 'node:path';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { isAtOrBelow } from '../../util/index.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 
 const PRINT_CHARS = 10;

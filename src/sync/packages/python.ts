@@ -1,7 +1,7 @@
 import { posix } from 'node:path';
 import { parse, TomlError } from 'smol-toml';
 import { z } from 'zod';
-import { MIB } from '../../util/units.ts';
+import { MIB } from '../../util/index.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { listFolder, readBytes } from '../files/byte-files.ts';

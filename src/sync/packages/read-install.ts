@@ -1,6 +1,5 @@
 import { posix } from 'node:path';
-import { bytesOfText } from '../../util/byte-text.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { bytesOfText, isAtOrBelow } from '../../util/index.ts';
 import type { InstallRequest, PackageMemory, ReadInstall } from '../thread/executor-interface.ts';
 import { below, nameOf } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';

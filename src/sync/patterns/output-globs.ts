@@ -1,4 +1,4 @@
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import { matchesPath, mayMatchBelow, type PathPattern, pathPattern } from './path-pattern.ts';
 
 const ALTERNATIVES_MAX = 64;

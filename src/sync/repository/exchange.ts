@@ -2,7 +2,7 @@
 // settings), and the states here and there are merged against the agreed one. The node's changes come home first, or go
 // on the shelf; then the result is sent there. A `mark` is a fingerprint of a state, '' if unknown. In mode `full`
 // changes go both ways, in `outward` only there, and `overwrite` discards those of the node.
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { ownCommand } from '../../util/index.ts';
 import {
   areSplit,
   branchOf,

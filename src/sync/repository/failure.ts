@@ -1,4 +1,4 @@
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import { messageOf, systemCodeOf } from '../../util/index.ts';
 
 /** A failure of git for one repository. Its message becomes a notice, and the files travel all the same. */
 export class GitFailure extends Error {}

@@ -1,4 +1,4 @@
-import { RecentMap } from '../../util/recent-map.ts';
+import { RecentMap } from '../../util/index.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';

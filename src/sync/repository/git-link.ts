@@ -1,7 +1,6 @@
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { z } from 'zod';
-import { parseJson } from '../../util/json.ts';
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls, parseJson } from '../../util/index.ts';
 import { GIT_PIECE_BYTES, gitAnswerSchema, type GitRequest } from '../../protocol/sync/git-calls.ts';
 import { GitFailure } from './failure.ts';
 import { readPiece, withFile } from './git-files.ts';

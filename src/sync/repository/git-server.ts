@@ -3,7 +3,7 @@
 // `move` a repository is to apply a delta. `places` has its `own` git folder, and the one `shared` by its work trees.
 import { randomUUID } from 'node:crypto';
 import { constants, copyFileSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { RecentMap } from '../../util/recent-map.ts';
+import { RecentMap } from '../../util/index.ts';
 import { describesDisk, writeGitConfig } from '../../protocol/sync/git-config.ts';
 import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../rules/git-state.ts';
 import { ifThere } from '../../platform/if-there.ts';

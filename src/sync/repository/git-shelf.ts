@@ -1,9 +1,6 @@
 // Lets `undo`, `apply` and `diff` handle what a job did in git, such as a commit or a new branch. The shelf keeps each
 // changed ref, index entry or setting with its value before and after. The objects stay in the repository.
-import { countOf } from '../../util/text.ts';
-import { textOfBytes } from '../../util/byte-text.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { countOf, err, escapeControls, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
   BRANCHES,
   CONFIG,

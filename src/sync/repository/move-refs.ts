@@ -3,7 +3,7 @@
 // folder, and `places.shared` the one that all work trees share.
 import { randomUUID } from 'node:crypto';
 import { renameSync, lutimesSync } from 'node:fs';
-import { isUtf8 } from '../../util/byte-text.ts';
+import { isUtf8 } from '../../util/index.ts';
 import {
   BRANCHES,
   CONFIG,

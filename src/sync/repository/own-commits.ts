@@ -1,7 +1,7 @@
 // A job that runs `git checkout other` may change files such as `.envrc`, which a round would hold as dangerous. That
 // is needless if the new content comes from a commit or stash that the user already had. This file finds such changes.
 // A state maps keys (`HEAD`, refs, `INDEX + path`) to their values, and `own` is the user's state from before the jobs.
-import { MIB } from '../../util/units.ts';
+import { MIB } from '../../util/index.ts';
 import { branchOf, commitOf, type GitState, INDEX, objectsOf, stagesOf, tipsOf } from '../rules/git-state.ts';
 import type { MaybeEntry } from '../rules/round/path-states.ts';
 import { hashOf } from '../files/file-content.ts';

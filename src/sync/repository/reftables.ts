@@ -1,4 +1,4 @@
-import { isUtf8 } from '../../util/byte-text.ts';
+import { isUtf8 } from '../../util/index.ts';
 import { FILE, firstWord, linesOf, SYMBOLIC } from '../rules/git-state.ts';
 
 /** Reads and writes, by git's plumbing, what a repository with reftables does not keep in files of their own. */

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { foldersAbove } from '../rules/round/path-states.ts';
-import { bytesOfText, isUtf8, textOfBytes } from '../../util/byte-text.ts';
+import { bytesOfText, isUtf8, textOfBytes } from '../../util/index.ts';
 import { isRepositoryFolder, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { lstatOrNull, pathOf, resolveLinks } from '../files/byte-files.ts';
 import { createGit } from '../git/run-git.ts';

@@ -3,7 +3,7 @@
 // `places.shared` the one that all work trees share. `isHere` is true for the user's own repository, and false for one
 // in a tree.
 import { posix } from 'node:path';
-import { isUtf8, textOfBytes } from '../../util/byte-text.ts';
+import { isUtf8, textOfBytes } from '../../util/index.ts';
 import {
   allowedValues,
   describesDisk,

@@ -1,6 +1,6 @@
 import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import { GIT_CONFIG_BYTES_MAX, type GitSetting, parseGitConfig } from '../../protocol/sync/git-config.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';

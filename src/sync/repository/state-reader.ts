@@ -1,7 +1,7 @@
 // Every round must learn whether a repository has changed, and starting git each time would be too slow. So this file
 // reads `.git` directly. `places.own` is the work tree's git folder, and `places.shared` the one that all work trees
 // share.
-import { MIB } from '../../util/units.ts';
+import { MIB } from '../../util/index.ts';
 import {
   EXCLUDE,
   FILE,

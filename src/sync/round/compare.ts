@@ -3,7 +3,7 @@
 // origin stores about this project and this tree. An entry's `top` is its topmost ignored folder, and its `twin`
 // another path of the same hard-linked file. A `mark` is the fingerprint of a git repository's state.
 import { randomBytes } from 'node:crypto';
-import { ownCommand } from '../../util/meshwork-command.ts';
+import { ownCommand } from '../../util/index.ts';
 import { stampOf } from '../rules/round/renames.ts';
 import { type Budget, type Scope, scopeOf } from '../rules/round/carried-products.ts';
 import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';

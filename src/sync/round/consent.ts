@@ -1,8 +1,7 @@
 // Checks the changed files there whose content decides whether they are held. A job could edit `.meshworkignore` so
 // that the next round sends a secret, or write a dot file that a tool here runs. So these files are fetched and read
 // before the plan is made. A change "exposes" if a file that stays here now would be sent afterwards.
-import { bytesOfText, unifiedText } from '../../util/byte-text.ts';
-import { KIB } from '../../util/units.ts';
+import { bytesOfText, KIB, unifiedText } from '../../util/index.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
 import { fileOf, filesOf, foldersAbove, pathsWhere, type States } from '../rules/round/path-states.ts';
 import { changedThere, type HoldRules } from '../rules/round/held-changes.ts';

@@ -3,7 +3,7 @@
 // writing, fetches what comes home, and sets file times. The rules are in `../rules/round`; this file does their I/O. A
 // "unit" is a build folder or a database, whose files go together. A "second copy" is a batch's duplicate of a slow
 // job.
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import { mergeKindOf } from '../rules/round/merge-kinds.ts';
 import { notOutward, postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
 import { type Loser, reconcile, type Reconciled } from '../rules/round/reconcile.ts';

@@ -1,7 +1,7 @@
 // Some build tools keep a record of what they have built, such as `.tsbuildinfo`. If a round replaces the products but
 // not the record, the tool would trust the wrong files. So the round deletes such records, and the tool rebuilds.
 import { readdirSync } from 'node:fs';
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import { outdatedRecords } from '../rules/round/tool-records.ts';
 import { fileOf, pathsWhere, type SideName, timeOf } from '../rules/round/path-states.ts';
 import { recordOf } from '../rules/tool-caches.ts';

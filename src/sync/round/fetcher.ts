@@ -1,7 +1,7 @@
 // A round downloads all that it needs before it changes the project. Contents wait as "staged" files in a private
 // folder, from which they are placed, merged or put on the shelf. An entry without a `top` (ignored root) is a source.
 import { readFileSync, rmSync, statfsSync } from 'node:fs';
-import { formatSize } from '../../util/units.ts';
+import { formatSize } from '../../util/index.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { type FileAt, fileOf } from '../rules/round/path-states.ts';
 import type { Entries, FileEntry } from '../../protocol/sync/file-entry.ts';

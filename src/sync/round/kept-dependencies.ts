@@ -2,7 +2,7 @@
 // never both. The scan here lists all such folders; this file hides from a round those that its tree installs itself.
 // In a request, `installed` names the folders that are synced, and `prepared` the paths that the node installs. An
 // entry's `top` is its topmost ignored folder.
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import { isNamedAsInstalled, PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { filesOf, pathsWhere } from '../rules/round/path-states.ts';
 import type { RoundRequest } from '../thread/origin-interface.ts';

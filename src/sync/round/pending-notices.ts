@@ -2,7 +2,7 @@
 // node; a job that starts learns which files it lacks. "Unportable" build folders work only on their own platform and
 // at their own path. "Folded" names collide on a disk that ignores case. `pair` is the stored state of project and
 // tree.
-import { formatDuration } from '../../util/units.ts';
+import { formatDuration } from '../../util/index.ts';
 import { bindsProject } from '../rules/newest-products.ts';
 import { leftThereOf, newestUnportable } from '../rules/round/carried-products.ts';
 import { isSame, pathsWhere, withWholeUnits } from '../rules/round/path-states.ts';

@@ -2,7 +2,7 @@
 // rsync, a large file is cut into chunks, and the receiver takes those that it has from its own older version. The file
 // is put together as a "staged" file in a private folder, so that an interrupted copy can be resumed.
 import { createHash } from 'node:crypto';
-import { MIB } from '../../util/units.ts';
+import { MIB } from '../../util/index.ts';
 import { CHUNK_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';

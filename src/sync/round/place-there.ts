@@ -2,7 +2,7 @@
 // Small files go in the body of the call that places them. Large ones are first copied to a "staged" file on the node.
 // A file's `twin` is another path of the same hard-linked file, and its `top` the ignored folder that it lies in.
 import { closeSync } from 'node:fs';
-import { systemCodeOf } from '../../util/errors.ts';
+import { systemCodeOf } from '../../util/index.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
 import {

@@ -2,7 +2,7 @@
 // the shelf and stored contents. A `Pair` has what belongs to the project and one tree, above all their agreed state.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
-import { RecentMap } from '../../util/recent-map.ts';
+import { RecentMap } from '../../util/index.ts';
 import type { Rename } from '../rules/round/renames.ts';
 import type { MaybeEntry, SideName } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';

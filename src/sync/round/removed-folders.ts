@@ -2,7 +2,7 @@
 // other endpoint has no copy. They stay, and a notice names them. A file is deleted along with the folder only if a
 // tool can make it again (`remakeable`) or the user asked for that (`unwanted`). The plan says what each path is to
 // hold after the round, and a scan's `excluded` gives the reason for each path that it leaves out.
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import { type MaybeEntry, foldersAbove, isFileOrLink, pathsWhere } from '../rules/round/path-states.ts';
 import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';

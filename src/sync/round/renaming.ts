@@ -1,4 +1,4 @@
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import {
   afterRenames,
   type Moved,

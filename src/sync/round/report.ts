@@ -1,7 +1,4 @@
-import { textOfBytes } from '../../util/byte-text.ts';
-import { namesOf } from '../../util/text.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { pathWord } from '../../util/shell-text.ts';
+import { namesOf, ownCommand, pathWord, textOfBytes } from '../../util/index.ts';
 import { type MaybeEntry, isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
 import { cappedChanges, type Changes, type LeftThere } from '../../protocol/sync/changes.ts';

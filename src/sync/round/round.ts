@@ -2,8 +2,7 @@
 // `outward` round runs while a job does, and brings only logs home. An `overwrite` round resets a tree that one job has
 // to itself. `pair` is the stored state of project and tree, the `plan` says what each path is to hold afterwards, and
 // a `verdict` is a reason to hold all changes there. The fault `rests` means that rounds pause until its cause is gone.
-import { textOfBytes } from '../../util/byte-text.ts';
-import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import { MeshError, messageOf, systemCodeOf, textOfBytes } from '../../util/index.ts';
 import { leftThereOf } from '../rules/round/carried-products.ts';
 import { type MaybeEntry, fileOf, isFileOrLink, isSame, isEquivalent } from '../rules/round/path-states.ts';
 import { SourceTimes } from '../rules/round/file-times.ts';

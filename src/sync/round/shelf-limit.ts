@@ -2,8 +2,7 @@
 // round, for one reason. What is most valuable stays: the newest round's sets, then held sets, then texts for merges,
 // then sets that only serve `undo` (`isOnlyRecord`), newer ones first. A held set has the only copy of its files. So a
 // notice warns of it (it is `named`) once held sets fill half of the shelf, and only a later command can push it out.
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
-import { formatSize } from '../../util/units.ts';
+import { formatSize, messageOf, systemCodeOf } from '../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { fileOf } from '../rules/round/path-states.ts';
 import type { RoundRequest, ShelfTerms } from '../thread/origin-interface.ts';

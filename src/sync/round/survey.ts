@@ -6,10 +6,7 @@ import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { posix } from 'node:path';
-import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
-import { ok, type Result } from '../../util/result.ts';
-import { KIB } from '../../util/units.ts';
+import { bytesOfText, isAtOrBelow, KIB, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isCompiledSource } from '../rules/machine-code.ts';
 import { bindsProject } from '../rules/newest-products.ts';
 import {

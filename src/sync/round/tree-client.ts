@@ -1,6 +1,6 @@
 // The origin's end of the calls by which a round scans, reads and changes a tree (`protocol/sync/tree-calls.ts`). On
 // the wire, a scan is called `look`, and its excluded paths `out`. A "placing" writes or deletes one path.
-import { messageOf } from '../../util/errors.ts';
+import { messageOf } from '../../util/index.ts';
 import type { Rename } from '../rules/round/renames.ts';
 import type { Ask, RoundFault, RoundProgress, RoundRequest } from '../thread/origin-interface.ts';
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';

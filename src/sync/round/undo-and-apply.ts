@@ -3,8 +3,7 @@
 // the two. So edits made since are merged or kept, as in a round. To "turn" a file is to note in its set that it is now
 // applied or undone. A "unit" is a build folder or a database, taken whole. An entry's `top` is its ignored root.
 import { closeSync } from 'node:fs';
-import { MeshError } from '../../util/errors.ts';
-import { ok, type Result } from '../../util/result.ts';
+import { MeshError, ok, type Result } from '../../util/index.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
 import { postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
 import { reconcile } from '../rules/round/reconcile.ts';

@@ -1,4 +1,4 @@
-import { formatSize, MIB } from '../../util/units.ts';
+import { formatSize, MIB } from '../../util/index.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 
 const SHOWN_MAX = 10;

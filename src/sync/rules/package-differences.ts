@@ -1,5 +1,4 @@
-import { textOfBytes } from '../../util/byte-text.ts';
-import { namesOf } from '../../util/text.ts';
+import { namesOf, textOfBytes } from '../../util/index.ts';
 import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 

@@ -1,6 +1,4 @@
-import { textOfBytes } from '../../util/byte-text.ts';
-import { namesOf } from '../../util/text.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { PREPARE_INPUTS_MAX, PREPARE_STEPS_MAX, type PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { type Typed, walkCommand } from '../../commands/rules/command-walk.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';

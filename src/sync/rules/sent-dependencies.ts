@@ -1,5 +1,4 @@
-import { escapeControls } from '../../util/escape.ts';
-import { managedVersions } from '../../util/managed-tools.ts';
+import { escapeControls, managedVersions } from '../../util/index.ts';
 import { below, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
 import { isBuildFolder, makersOf, RECIPES } from './dependency-recipes.ts';

@@ -1,6 +1,6 @@
 // The events that the transfer of a project's files sends to the state machines of jobs, at origin and executor.
 import type { Reason } from '../../protocol/jobs.ts';
-import type { AttemptKey, JobId, LeaseId } from '../../util/ids.ts';
+import type { AttemptKey, JobId, LeaseId } from '../../util/index.ts';
 
 /** `syncing`: a project's files are sent. `preparing`: their dependencies are installed at the executor. */
 export type SyncPhase = 'syncing' | 'preparing';

@@ -1,6 +1,6 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { systemCodeOf } from '../../util/errors.ts';
+import { systemCodeOf } from '../../util/index.ts';
 import { UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { below, nameOf } from '../../protocol/sync/tree-path.ts';

@@ -3,7 +3,7 @@
 // that hold in one folder; `enter` makes that of a subfolder. The "parts" of a project are its root, or the folders
 // that `--sync` joins. Dependencies are "installed" if their files are listed, and "prepared" if the node installs them
 // itself.
-import { isUtf8, unifiedText } from '../../util/byte-text.ts';
+import { isUtf8, unifiedText } from '../../util/index.ts';
 import {
   excludesBeside,
   isBuildFolder,

@@ -1,9 +1,7 @@
 import { createHash } from 'node:crypto';
 import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
-import { bytesOfText, isUtf8, textOfBytes } from '../../util/byte-text.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { isAtOrBelow } from '../../util/paths.ts';
+import { bytesOfText, err, isAtOrBelow, isUtf8, ok, type Result, textOfBytes } from '../../util/index.ts';
 import type { Project, ScanRefusal } from '../thread/executor-interface.ts';
 import { lstatOrNull, statOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 

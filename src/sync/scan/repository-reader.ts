@@ -4,9 +4,7 @@
 // `places.own` is the work tree's git folder, and `places.shared` the one that all work trees share.
 import { dirname, isAbsolute } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { isUtf8, textOfBytes } from '../../util/byte-text.ts';
-import { escapeControls } from '../../util/escape.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, escapeControls, isUtf8, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { type GitSetting, parseGitConfigList } from '../../protocol/sync/git-config.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { below, shownPath } from '../../protocol/sync/tree-path.ts';

@@ -1,5 +1,5 @@
 import type { Stats } from 'node:fs';
-import type { Result } from '../../util/result.ts';
+import type { Result } from '../../util/index.ts';
 import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
 import type { Entries, Entry, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';

@@ -3,8 +3,7 @@
 // "parts" of a project are its root, or the folders that `--sync` joins. A path's `top` is its topmost ignored folder.
 import type { Stats } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { bytesOfText, err, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { DecidedSecrets } from '../../commands/rules/secret-files.ts';
 import type { ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';

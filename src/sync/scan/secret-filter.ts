@@ -2,7 +2,7 @@
 // decides to `send` or `skip` it, and a symbolic link that leads out of the project is excluded, too. `verdict` is what
 // the ignore rules said of the path; its `top` is the topmost ignored folder, or null for a source.
 import { posix } from 'node:path';
-import { bytesOfText } from '../../util/byte-text.ts';
+import { bytesOfText } from '../../util/index.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
 import { meansTheSame } from '../rules/own-path.ts';
 import { type DecidedSecrets, holdsSecret, classifySecret, mayHoldLogin } from '../../commands/rules/secret-files.ts';

@@ -1,8 +1,7 @@
 // Derives from a finished walk what others need: the refusal of a project that is too large, facts and notices for the
 // user, and the rules by which an executor scans its tree (`TreeRules`). `scopes` has the rules of each folder, and
 // `remarks` what is to be said about single paths, such as withheld secrets. An entry without a `top` is a source.
-import { textOfBytes } from '../../util/byte-text.ts';
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls, textOfBytes } from '../../util/index.ts';
 import { isDependencyFile } from '../rules/dependency-recipes.ts';
 import { whyTooLarge } from '../rules/largest-folders.ts';
 import { needsOwnPath } from '../rules/own-path.ts';

@@ -3,7 +3,7 @@
 // (`Scope`). A path ends up as an entry or as excluded. An entry's `top` is its topmost ignored folder. A folder is
 // "locked" if its mode keeps its owner from reading it.
 import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
-import { systemCodeOf } from '../../util/errors.ts';
+import { systemCodeOf } from '../../util/index.ts';
 import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { workspaceTrail } from '../../platform/thread-position.ts';

@@ -1,6 +1,6 @@
 import { constants, mkdirSync, openSync, readdirSync, renameSync, rmSync, statSync, writevSync } from 'node:fs';
 import { join } from 'node:path';
-import { MIB } from '../../util/units.ts';
+import { MIB } from '../../util/index.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';

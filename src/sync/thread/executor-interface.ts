@@ -1,5 +1,4 @@
-import type { AttemptKey, NodeId } from '../../util/ids.ts';
-import type { Result } from '../../util/result.ts';
+import type { AttemptKey, NodeId, Result } from '../../util/index.ts';
 import type { ChangePack } from '../../protocol/sync/changes.ts';
 import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure } from '../../protocol/sync/tree-session.ts';
 

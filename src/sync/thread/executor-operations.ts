@@ -1,7 +1,14 @@
-import { MeshError, messageOf } from '../../util/errors.ts';
-import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { KeyedQueue } from '../../util/keyed-queue.ts';
+import {
+  type AttemptKey,
+  attemptName,
+  err,
+  KeyedQueue,
+  MeshError,
+  messageOf,
+  type NodeId,
+  ok,
+  type Result,
+} from '../../util/index.ts';
 import type { KeptTree, OpenedTree, OpenRequest, ExecutorFiles, TreeRefusal } from './executor-interface.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';

@@ -1,5 +1,4 @@
-import type { JobId, NodeId } from '../../util/ids.ts';
-import type { Result } from '../../util/result.ts';
+import type { JobId, NodeId, Result } from '../../util/index.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobInTree } from '../rules/round/held-changes.ts';
 import type { Installed } from '../rules/sent-dependencies.ts';

@@ -1,9 +1,6 @@
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { DAY_MS } from '../../util/units.ts';
-import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
-import { ok, type Result } from '../../util/result.ts';
-import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { bytesOfText, DAY_MS, KeyedQueue, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { Ask, ProjectFiles, RoundRequest, ShelvedJob, SurveyRequest, TakeRequest } from './origin-interface.ts';

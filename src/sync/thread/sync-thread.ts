@@ -1,10 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { namedOwnHome } from '../../util/meshwork-command.ts';
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { type Logger, MeshError, messageOf, MS_PER_SECOND, namedOwnHome } from '../../util/index.ts';
 import { pause, within } from '../../platform/pause.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { workspaceTrail } from '../../platform/thread-position.ts';

@@ -1,5 +1,4 @@
-import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../util/errors.ts';
-import { err, ok, type Result } from '../../util/result.ts';
+import { err, type ErrorCode, MeshError, messageOf, ok, type Result, systemCodeOf } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 
 /** Both ends are of one build, so shapes are not checked. */

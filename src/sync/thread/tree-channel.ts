@@ -1,7 +1,4 @@
-import { MeshError, messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { formatDuration, MIB } from '../../util/units.ts';
+import { err, formatDuration, type Logger, MeshError, messageOf, MIB, ok, type Result } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/stream-frame.ts';
 import {

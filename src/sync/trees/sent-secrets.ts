@@ -1,6 +1,6 @@
 import { realpathSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
-import { textOfBytes } from '../../util/byte-text.ts';
+import { textOfBytes } from '../../util/index.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';

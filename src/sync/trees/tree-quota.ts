@@ -1,6 +1,5 @@
 import { lstatSync, readdirSync, statfsSync } from 'node:fs';
-import type { NodeId } from '../../util/ids.ts';
-import { DAY_MS, formatSize, MIB } from '../../util/units.ts';
+import { DAY_MS, formatSize, MIB, type NodeId } from '../../util/index.ts';
 import { keptFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';

@@ -1,9 +1,7 @@
 import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { bytesOfText } from '../../util/byte-text.ts';
-import { attemptName, isNodeId, type NodeId } from '../../util/ids.ts';
-import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { attemptName, bytesOfText, isNodeId, KeyedQueue, type NodeId } from '../../util/index.ts';
 import { keptFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { restorePlainPath } from '../../platform/plain-path.ts';

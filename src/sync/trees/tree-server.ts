@@ -1,10 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { unreachable } from '../../util/assert.ts';
-import { bytesOfText } from '../../util/byte-text.ts';
-import type { JobId } from '../../util/ids.ts';
-import { err, ok, type Result } from '../../util/result.ts';
-import { KIB } from '../../util/units.ts';
+import { bytesOfText, err, type JobId, KIB, ok, type Result, unreachable } from '../../util/index.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import { type TreeAnswer, type TreeCall, type TreeCallOf, type TreeFault } from '../../protocol/sync/tree-calls.ts';

@@ -2,8 +2,7 @@ import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { parseJson } from '../../util/json.ts';
-import { attemptName, isJobId, type NodeId } from '../../util/ids.ts';
+import { attemptName, isJobId, type NodeId, parseJson } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
 

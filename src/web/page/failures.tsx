@@ -1,7 +1,7 @@
 // The banner at the top of the page, which shows the latest failures until they are mended or dismissed.
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { HOUR_MS } from '../../util/units.ts';
+import { HOUR_MS } from '../../util/index.ts';
 import { failuresOf, type Mesh } from './mesh.ts';
 import { clockText, counted, JobLink } from './parts.tsx';
 

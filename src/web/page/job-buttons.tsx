@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { messageOf } from '../../util/errors.ts';
+import { messageOf } from '../../util/index.ts';
 import type { DiffFile, DiffReport, JobRecord } from '../../client/types.ts';
 import type { Requests } from '../api-types.ts';
 import { linkTo, Message } from './parts.tsx';

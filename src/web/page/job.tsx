@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { formatDuration, formatSize } from '../../util/units.ts';
+import { formatDuration, formatSize } from '../../util/index.ts';
 import type { DiffFile, DiffReport, JobRecord } from '../../client/types.ts';
 import type { Requests } from '../api-types.ts';
 import type { JobPort } from '../../protocol/job-record.ts';

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { formatDuration } from '../../util/units.ts';
+import { formatDuration } from '../../util/index.ts';
 import type { Check } from '../../client/types.ts';
 import type { Row } from '../api-types.ts';
 import { blockersOf, offloadedTimesOf, matches, type Mesh } from './mesh.ts';

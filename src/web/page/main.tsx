@@ -1,7 +1,7 @@
 // The entry point and the top-level layout of the page of `meshwork ui`.
 import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { namesOf } from '../../util/text.ts';
+import { namesOf } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
 import { Failures } from './failures.tsx';
 import { Job } from './job.tsx';

@@ -1,7 +1,7 @@
 // The part of the page that shows each node's present state, with curves of its load.
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { messageOf } from '../../util/errors.ts';
+import { messageOf } from '../../util/index.ts';
 import type { LoadSample } from '../../client/types.ts';
 import type { Machine, Requests, Row } from '../api-types.ts';
 import { isWork, type Mesh } from './mesh.ts';

@@ -1,7 +1,7 @@
 import Anser from 'anser';
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls } from '../../util/index.ts';
 import { Message } from './parts.tsx';
 import { ask, POLL_MS, useRepeated } from './server.tsx';
 import { withColoursAlone } from './terminal-text.ts';

@@ -1,7 +1,6 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { withShortIds } from '../../util/meshwork-command.ts';
-import { formatDuration } from '../../util/units.ts';
+import { formatDuration, withShortIds } from '../../util/index.ts';
 import type { Result, Row } from '../api-types.ts';
 
 /** Small pieces that several parts of the page show. */

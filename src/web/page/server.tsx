@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { messageOf } from '../../util/errors.ts';
+import { messageOf } from '../../util/index.ts';
 import type { Requests } from '../api-types.ts';
 
 /** How the page sends requests to its server, once or repeatedly. */

@@ -1,4 +1,4 @@
-import { escapeControls } from '../../util/escape.ts';
+import { escapeControls } from '../../util/index.ts';
 
 /* oxlint-disable no-control-regex -- Escape sequences begin with a control character. */
 

@@ -1,7 +1,7 @@
 // The page's time line: a lane for each node and a bar for each job, which can be zoomed and dragged.
 import { Fragment, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { DAY_MS } from '../../util/units.ts';
+import { DAY_MS } from '../../util/index.ts';
 import type { Result, Row } from '../api-types.ts';
 import { type Bar, barsOf, beginOf, pxOf, ticksOf, type View } from './lanes.ts';
 import type { Mesh } from './mesh.ts';

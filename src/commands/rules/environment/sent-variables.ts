@@ -1,6 +1,5 @@
 // Decides which of the submitter's environment variables are sent to another node, and explains what was left out.
-import { namesOf } from '../../../util/text.ts';
-import { ownCommand } from '../../../util/meshwork-command.ts';
+import { namesOf, ownCommand } from '../../../util/index.ts';
 import { functionIn } from '../../../protocol/inherited-variables.ts';
 import { withoutServers } from './server-tools.ts';
 import {

@@ -1,5 +1,5 @@
 // Compares versions (docs/placement.md) as tools print them: `v20.11.1`, `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
-import { toolOfPlugin } from '../../../util/managed-tools.ts';
+import { toolOfPlugin } from '../../../util/index.ts';
 import { lookup } from '../../../settings/rules/command-pattern.ts';
 
 /** Only the major versions of these are compared, because their minor releases promise to be compatible. */

@@ -1,9 +1,6 @@
 import { createHash } from 'node:crypto';
 import { fstatSync } from 'node:fs';
-import { MeshError } from '../../../util/errors.ts';
-import { RecentMap } from '../../../util/recent-map.ts';
-import type { Result } from '../../../util/result.ts';
-import { formatSize } from '../../../util/units.ts';
+import { formatSize, MeshError, RecentMap, type Result } from '../../../util/index.ts';
 import { CHANGE_HEAD_BYTES, type ChangeList, decodeChangeHead, decodeChangeList } from '../../packs/change-pack.ts';
 import { BLOCK_HEAD_BYTES, blockBytes, decodePack } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';

@@ -1,6 +1,6 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { MeshError } from '../../../util/errors.ts';
+import { MeshError } from '../../../util/index.ts';
 import {
   type Ask,
   type RoundOutcome,

@@ -1,8 +1,6 @@
 import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { bytesOfText } from '../../../util/byte-text.ts';
-import { messageOf } from '../../../util/errors.ts';
-import { err } from '../../../util/result.ts';
+import { bytesOfText, err, messageOf } from '../../../util/index.ts';
 import { sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
 import { FAULT_CHARS_MAX, type TreeCall, type TreeFault } from '../../../protocol/sync/tree-calls.ts';
 import { lstatOrNull, readBytes } from '../../../sync/files/byte-files.ts';

@@ -1,5 +1,5 @@
 import { closeSync } from 'node:fs';
-import { MeshError } from '../../../util/errors.ts';
+import { MeshError } from '../../../util/index.ts';
 import { decodeWant, objectsOf } from '../../packs/manifest-codec.ts';
 import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';

@@ -1,6 +1,5 @@
 import { brotliCompressSync, constants } from 'node:zlib';
-import { unifiedText } from '../../../util/byte-text.ts';
-import { MeshError } from '../../../util/errors.ts';
+import { MeshError, unifiedText } from '../../../util/index.ts';
 import { excludesBeside, PLAIN_EXCLUDES, PLAIN_IGNORED } from '../../../sync/rules/dependency-recipes.ts';
 import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
 import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';

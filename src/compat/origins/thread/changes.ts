@@ -1,5 +1,5 @@
 import type { Stats } from 'node:fs';
-import { textOfBytes } from '../../../util/byte-text.ts';
+import { textOfBytes } from '../../../util/index.ts';
 import { isToolCache } from '../../../sync/rules/tool-caches.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';

@@ -1,6 +1,5 @@
 import { readlinkSync } from 'node:fs';
-import { bytesOfText, textOfBytes } from '../../../util/byte-text.ts';
-import { systemCodeOf } from '../../../util/errors.ts';
+import { bytesOfText, systemCodeOf, textOfBytes } from '../../../util/index.ts';
 import { system } from '../../../platform/system/this-system.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import type { ChangeList } from '../../packs/change-pack.ts';

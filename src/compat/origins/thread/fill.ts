@@ -1,7 +1,5 @@
 import { join } from 'node:path';
-import { attemptName } from '../../../util/ids.ts';
-import { err, ok, type Result } from '../../../util/result.ts';
-import { KIB } from '../../../util/units.ts';
+import { attemptName, err, KIB, ok, type Result } from '../../../util/index.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
 import type { TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import { encodeWant, objectsOf } from '../../packs/manifest-codec.ts';

@@ -1,6 +1,6 @@
 import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { err, ok, type Result } from '../../../util/result.ts';
+import { err, ok, type Result } from '../../../util/index.ts';
 import { decodeManifest } from '../../packs/manifest-codec.ts';
 import type { Chunk, ManifestHash } from '../../../protocol/sync/manifest.ts';
 import { decodePack, decompressed } from '../../packs/object-pack.ts';

@@ -1,9 +1,15 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { bytesOfText } from '../../../util/byte-text.ts';
-import { messageOf } from '../../../util/errors.ts';
-import { err, type Result } from '../../../util/result.ts';
-import { KeyedQueue } from '../../../util/keyed-queue.ts';
+import {
+  type AttemptKey,
+  attemptName,
+  bytesOfText,
+  err,
+  KeyedQueue,
+  messageOf,
+  type NodeId,
+  type Result,
+} from '../../../util/index.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import type { ExecutorFiles, OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../protocol/sync/changes.ts';
@@ -19,7 +25,6 @@ import { fillTree } from './fill.ts';
 import { GONE, Ledger, ledgerFolderOf, packFileOf, readFacts, writeFacts } from './tree-state.ts';
 import { foldersAbove, TreeReader } from './tree-reader.ts';
 import { CHANGE_PACKS_FOLDER, type OldOriginFiles, type OldTalk } from '../../thread-interface.ts';
-import { type AttemptKey, attemptName, type NodeId } from '../../../util/ids.ts';
 import { attemptOf, ExecutorOperations } from '../../../sync/thread/executor-operations.ts';
 import { closingAsync } from '../../../platform/closing.ts';
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, type Stats } from 'node:fs';
 import { dirname } from 'node:path';
-import { GIB } from '../../../util/units.ts';
+import { GIB } from '../../../util/index.ts';
 import { type ChangeList, encodeChangeList } from '../../packs/change-pack.ts';
 import {
   type Chunk,

@@ -1,6 +1,6 @@
 import { renameSync, rmdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
-import { MeshError } from '../../../util/errors.ts';
+import { MeshError } from '../../../util/index.ts';
 import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
 import { type Placing } from '../../../protocol/sync/tree-calls.ts';

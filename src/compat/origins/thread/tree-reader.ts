@@ -1,6 +1,5 @@
 import { lstatSync, readlinkSync, type Stats } from 'node:fs';
-import { systemCodeOf } from '../../../util/errors.ts';
-import { MIB } from '../../../util/units.ts';
+import { MIB, systemCodeOf } from '../../../util/index.ts';
 import { isBuildFolder, isDependencyFolder } from '../../../sync/rules/dependency-recipes.ts';
 import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';

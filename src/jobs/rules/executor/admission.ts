@@ -1,6 +1,4 @@
-import { assert } from '../../../util/assert.ts';
-import type { AttemptKey, NodeId } from '../../../util/ids.ts';
-import { RecentMap } from '../../../util/recent-map.ts';
+import { assert, type AttemptKey, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { AttemptTable } from './attempt-table.ts';
 import type { ExecutorInput, Grant } from './executor-state.ts';
 import { usableMemory, shortOfMemory } from './available-memory.ts';

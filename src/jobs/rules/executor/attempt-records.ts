@@ -1,6 +1,13 @@
-import { unreachable } from '../../../util/assert.ts';
-import { attemptKey, type AttemptKey, attemptName, type JobId, type MeshId, type NodeId } from '../../../util/ids.ts';
-import { RecentMap } from '../../../util/recent-map.ts';
+import {
+  attemptKey,
+  type AttemptKey,
+  attemptName,
+  type JobId,
+  type MeshId,
+  type NodeId,
+  RecentMap,
+  unreachable,
+} from '../../../util/index.ts';
 import type { AttemptEntry } from '../../../protocol/journal-entries.ts';
 import { attemptResultSchema, emptyResult } from '../../../protocol/jobs.ts';
 import type { AttemptResult, GivenAttempt, RestoredAttempt } from './executor-state.ts';

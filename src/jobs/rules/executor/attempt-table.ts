@@ -1,8 +1,7 @@
 // An attempt must never run twice, so the executor also remembers attempts that are over: as "given" if a runner got
 // the command, or as "unused" if none did. Only of an unused one may it tell the origin that nothing ran.
-import { type AttemptKey, attemptName, type JobId, type LeaseId, type NodeId } from '../../../util/ids.ts';
+import { type AttemptKey, attemptName, type JobId, type LeaseId, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
-import { RecentMap } from '../../../util/recent-map.ts';
 import type { AttemptResult, GivenAttempt, Grant, RestoredAttempt } from './executor-state.ts';
 
 /** Ended attempts whose results are kept until they are acknowledged. Beyond that the oldest are dropped. */

@@ -1,4 +1,4 @@
-import { formatSize } from '../../../util/units.ts';
+import { formatSize } from '../../../util/index.ts';
 import { MEMORY_NOTED_BYTES_MIN } from '../history/memory-history.ts';
 
 export interface MemoryUse {

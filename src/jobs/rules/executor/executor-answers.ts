@@ -1,4 +1,4 @@
-import { attemptKey, type AttemptKey, type NodeId } from '../../../util/ids.ts';
+import { attemptKey, type AttemptKey, type NodeId } from '../../../util/index.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import type { JobMessage, Reason } from '../../../protocol/jobs.ts';
 import { boundedReasons } from '../../../protocol/refusal-reasons.ts';

@@ -1,7 +1,7 @@
 // The inputs, effects and shared types of the `Executor` state machine.
 import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
 import type { ChangePack } from '../../../protocol/sync/changes.ts';
-import type { AttemptKey, JobId, NodeId } from '../../../util/ids.ts';
+import type { AttemptKey, JobId, NodeId } from '../../../util/index.ts';
 import type { JobMessage, JobMessageOf, Reason, RunResult, StopSignal } from '../../../protocol/jobs.ts';
 import type { TerminalSize } from '../../../protocol/job-spec.ts';
 

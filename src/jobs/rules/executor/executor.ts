@@ -1,5 +1,11 @@
-import { unreachable } from '../../../util/assert.ts';
-import { attemptKey, type AttemptKey, type JobId, type LeaseId, type NodeId } from '../../../util/ids.ts';
+import {
+  attemptKey,
+  type AttemptKey,
+  type JobId,
+  type LeaseId,
+  type NodeId,
+  unreachable,
+} from '../../../util/index.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import { type Attempt, type AttemptOf, AttemptTable, dueMs } from './attempt-table.ts';
 import { ExecutorAnswers } from './executor-answers.ts';

@@ -1,6 +1,6 @@
 // A lease begins with `job.reserve`, and is used up by `job.start`. If the project's files are sent first (the request
 // has `workspace`, and the job is "shipped"), the lease is renewed meanwhile, and is `ready` once they are in place.
-import type { LeaseId, NodeId } from '../../../util/ids.ts';
+import type { LeaseId, NodeId } from '../../../util/index.ts';
 import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { AttemptOf, AttemptTable } from './attempt-table.ts';

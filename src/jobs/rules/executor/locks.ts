@@ -1,5 +1,4 @@
-import type { AttemptKey, NodeId } from '../../../util/ids.ts';
-import { RecentMap } from '../../../util/recent-map.ts';
+import { type AttemptKey, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
 import type { AttemptTable } from './attempt-table.ts';
 

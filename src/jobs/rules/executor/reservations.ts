@@ -1,8 +1,7 @@
 // A "nested" job is submitted by another job, its parent, which waits for it. If both needed a slot, a full node would
 // deadlock. So the parent (the `lender`) lends its slot, cpus and memory to one nested job at a time (the borrower). A
 // `slotless` job, such as a shell, runs beside the slots.
-import { formatSize } from '../../../util/units.ts';
-import { type AttemptKey, attemptKey, attemptName, type JobId, type NodeId } from '../../../util/ids.ts';
+import { type AttemptKey, attemptKey, attemptName, formatSize, type JobId, type NodeId } from '../../../util/index.ts';
 import type { Facts } from '../../../protocol/facts.ts';
 import { NESTING_MAX } from '../../../protocol/job-spec.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';

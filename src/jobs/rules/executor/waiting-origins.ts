@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../util/ids.ts';
+import type { NodeId } from '../../../util/index.ts';
 
 /** Origins that wait to be told of a free slot. Further ones ask again by their own timers. */
 export const WAITERS_MAX = 1024;

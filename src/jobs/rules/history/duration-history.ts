@@ -1,6 +1,5 @@
 import type { Command } from '../../../protocol/job-spec.ts';
-import { assert } from '../../../util/assert.ts';
-import type { NodeId } from '../../../util/ids.ts';
+import { assert, type NodeId } from '../../../util/index.ts';
 
 export interface ProjectPlace {
   /** The same for all work trees of one repository. */

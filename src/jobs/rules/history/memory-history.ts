@@ -1,4 +1,4 @@
-import { MIB } from '../../../util/units.ts';
+import { MIB } from '../../../util/index.ts';
 import { type CommandKey, dropOldest, GENERAL_SPREAD_MAX, KEYS_MAX, spreadOf } from './duration-history.ts';
 
 export const PEAKS_MAX = 5;

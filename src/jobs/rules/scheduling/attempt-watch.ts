@@ -1,5 +1,4 @@
-import { unreachable } from '../../../util/assert.ts';
-import type { JobId, NodeId } from '../../../util/ids.ts';
+import { type JobId, type NodeId, unreachable } from '../../../util/index.ts';
 import { limitAdvice } from '../node-away-text.ts';
 import { avoiding, type OriginJob, termsOf, withRefusal } from './job-table.ts';
 import { UnresolvedAttempts } from './unresolved-attempts.ts';

@@ -1,5 +1,5 @@
 // What placement knows about each node that is a candidate for a job, and how many of its slots are free.
-import type { NodeId } from '../../../util/ids.ts';
+import type { NodeId } from '../../../util/index.ts';
 import type { Facts, Load } from '../../../protocol/facts.ts';
 import { type Reason, SLOTLESS_MAX } from '../../../protocol/jobs.ts';
 

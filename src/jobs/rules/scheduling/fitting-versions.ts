@@ -1,5 +1,5 @@
 import type { Facts } from '../../../protocol/facts.ts';
-import { companionsOf, familyOf, installedName, MANAGED_TOOLS, managedVersions } from '../../../util/managed-tools.ts';
+import { companionsOf, familyOf, installedName, MANAGED_TOOLS, managedVersions } from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { versionHere, versionOf } from './requirements.ts';
 

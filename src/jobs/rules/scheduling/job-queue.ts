@@ -1,6 +1,4 @@
-import { assert } from '../../../util/assert.ts';
-import type { JobId } from '../../../util/ids.ts';
-import { RecentMap } from '../../../util/recent-map.ts';
+import { assert, type JobId, RecentMap } from '../../../util/index.ts';
 
 /** Each time that a job has waited this long, its priority rises by 1, up to the highest that waits. */
 export const AGING_MS = 10_000;

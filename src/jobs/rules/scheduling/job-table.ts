@@ -1,5 +1,4 @@
-import { assert } from '../../../util/assert.ts';
-import type { JobId, NodeId } from '../../../util/ids.ts';
+import { assert, type JobId, type NodeId } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { JobQueue, type Waiting } from './job-queue.ts';
 import { PLAIN_TERMS, type AttemptPlace, type OriginJobState, type Submission, type WatchedJob } from './origin-job.ts';

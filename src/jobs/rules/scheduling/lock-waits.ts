@@ -1,5 +1,4 @@
-import type { JobId, NodeId } from '../../../util/ids.ts';
-import { RecentMap } from '../../../util/recent-map.ts';
+import { type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { JobTable } from './job-table.ts';
 import type { Submission } from './origin-job.ts';
 

@@ -1,7 +1,5 @@
 // One step of placement: collects the reasons why a node can't or shouldn't run a job.
-import { unreachable } from '../../../util/assert.ts';
-import type { NodeId } from '../../../util/ids.ts';
-import type { Random } from '../../../util/random.ts';
+import { type NodeId, type Random, unreachable } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { type Candidate, isDrained, type UnheardMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';

@@ -1,5 +1,4 @@
-import type { JobId, NodeId } from '../../../util/ids.ts';
-import { RecentMap } from '../../../util/recent-map.ts';
+import { type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import { freeSlots, hasSlotlessCapacity, type Candidate, type NodeView } from './candidate.ts';
 import { LockWaits } from './lock-waits.ts';

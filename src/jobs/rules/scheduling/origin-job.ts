@@ -1,7 +1,6 @@
 // The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
 import type { SyncInput, SyncKey, SyncPhase } from '../../../sync/rules/sync-events.ts';
-import type { ErrorCode } from '../../../util/errors.ts';
-import type { JobId, LeaseId, NodeId } from '../../../util/ids.ts';
+import type { ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import type { Away } from '../../../protocol/job-record.ts';
 import type { Ended, JobMessage, JobMessageOf } from '../../../protocol/jobs.ts';
 import type { Command, CwdEvidence } from '../../../protocol/job-spec.ts';

@@ -1,7 +1,4 @@
-import type { ErrorCode } from '../../../util/errors.ts';
-import type { JobId, NodeId } from '../../../util/ids.ts';
-import type { Random } from '../../../util/random.ts';
-import { ordinal } from '../../../util/units.ts';
+import { type ErrorCode, type JobId, type NodeId, ordinal, type Random } from '../../../util/index.ts';
 import type { Candidate, NodeView, Rejection, UnheardMember } from './candidate.ts';
 import { JobTable, type OriginJob } from './job-table.ts';
 import { NodeReplies } from './node-replies.ts';

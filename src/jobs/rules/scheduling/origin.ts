@@ -1,5 +1,4 @@
-import { assert, unreachable } from '../../../util/assert.ts';
-import type { JobId, NodeId } from '../../../util/ids.ts';
+import { assert, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
 import type { Away } from '../../../protocol/job-record.ts';
 import type { JobMessage } from '../../../protocol/jobs.ts';
 import { CHANGES_PATIENCE_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.ts';

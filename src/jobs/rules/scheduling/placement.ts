@@ -2,10 +2,14 @@
 // the rest by the command's class (`eligible-nodes.ts`), and orders them by estimated finish (`ranking.ts`). A `route`
 // is the sentence that tells the user why a node was chosen. An "unheard" member is one without any report since the
 // start.
-import { assert } from '../../../util/assert.ts';
-import type { ErrorCode } from '../../../util/errors.ts';
-import { ID_CHARS_SHOWN, type NodeId } from '../../../util/ids.ts';
-import { formatDuration, MS_PER_SECOND } from '../../../util/units.ts';
+import {
+  assert,
+  type ErrorCode,
+  formatDuration,
+  ID_CHARS_SHOWN,
+  MS_PER_SECOND,
+  type NodeId,
+} from '../../../util/index.ts';
 import { type Candidate, freeSlots, isDrained, type Rejection, type UnheardMember } from './candidate.ts';
 import { choose } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';

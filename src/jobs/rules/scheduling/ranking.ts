@@ -1,5 +1,4 @@
-import { pick, type Random } from '../../../util/random.ts';
-import { MS_PER_SECOND } from '../../../util/units.ts';
+import { MS_PER_SECOND, pick, type Random } from '../../../util/index.ts';
 import { type Candidate, committedSlots } from './candidate.ts';
 import type { JobClass } from '../../../commands/rules/placement-request.ts';
 import { type Expectation, scoreOf, type ScoreTerms } from './score.ts';

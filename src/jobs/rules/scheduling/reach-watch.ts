@@ -1,5 +1,4 @@
-import type { JobId, NodeId } from '../../../util/ids.ts';
-import { MS_PER_SECOND } from '../../../util/units.ts';
+import { type JobId, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import type { Away } from '../../../protocol/job-record.ts';
 import type { NodeView } from './candidate.ts';
 import type { WatchedJob } from './origin-job.ts';

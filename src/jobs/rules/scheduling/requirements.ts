@@ -1,5 +1,5 @@
 // Compares a job's requirements (system, tools, versions, labels, memory) with a node, and lists what is unmet.
-import { formatSize } from '../../../util/units.ts';
+import { formatSize } from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { Facts, Load } from '../../../protocol/facts.ts';

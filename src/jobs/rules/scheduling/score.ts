@@ -1,5 +1,4 @@
-import type { NodeId } from '../../../util/ids.ts';
-import { MS_PER_SECOND } from '../../../util/units.ts';
+import { MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import { committedSlots, freeSlots, hasSlotlessCapacity, tightMemory, type Candidate } from './candidate.ts';
 import type { JobHistory } from '../../../commands/rules/placement-request.ts';
 

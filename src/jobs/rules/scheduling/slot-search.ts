@@ -2,13 +2,8 @@
 // next. A full node sends `job.slot_free` later. A refusal is "passing" if waiting may help, and otherwise final. Jobs
 // with one `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's
 // slot.
-import { assert } from '../../../util/assert.ts';
+import { assert, formatSize, isBroughtBy, type JobId, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
 import { GROUP_MS_MAX } from '../../../protocol/groups.ts';
-import type { JobId, NodeId } from '../../../util/ids.ts';
-import { isBroughtBy } from '../../../util/managed-tools.ts';
-import { RecentMap } from '../../../util/recent-map.ts';
-import { namesOf } from '../../../util/text.ts';
-import { formatSize } from '../../../util/units.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
 import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
 import { type OriginJob, withSignature, termsOf, withRefusal } from './job-table.ts';

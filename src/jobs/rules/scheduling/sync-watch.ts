@@ -1,5 +1,4 @@
-import { unreachable } from '../../../util/assert.ts';
-import type { NodeId } from '../../../util/ids.ts';
+import { type NodeId, unreachable } from '../../../util/index.ts';
 import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
 import { withRefusal, withSyncFailure, type OriginJob } from './job-table.ts';
 import type { OriginJobState } from './origin-job.ts';

@@ -1,4 +1,4 @@
-import { attemptName, type AttemptKey, type NodeId } from '../../../util/ids.ts';
+import { type AttemptKey, attemptName, type NodeId } from '../../../util/index.ts';
 import type { UnresolvedAttempt } from './origin-job.ts';
 
 const LOOSE_ATTEMPTS_MAX = 4096;

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../util/ids.ts';
+import type { NodeId } from '../../../util/index.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import type { MemberMessageOf } from '../../../protocol/membership.ts';
 import { MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';

@@ -1,7 +1,5 @@
 import { ADDRESSES_MAX, type DialAddress } from '../../../protocol/membership.ts';
-import type { NodeId } from '../../../util/ids.ts';
-import { MS_PER_SECOND } from '../../../util/units.ts';
-import type { Random } from '../../../util/random.ts';
+import { MS_PER_SECOND, type NodeId, type Random } from '../../../util/index.ts';
 
 const DIAL_BACKOFF_MIN_MS = 250;
 const DIAL_BACKOFF_MAX_MS = 30 * MS_PER_SECOND;

@@ -1,6 +1,5 @@
-import { MS_PER_SECOND } from '../../../util/units.ts';
+import { MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import { SUSPICION_MS, MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
-import type { NodeId } from '../../../util/ids.ts';
 import {
   MEMBERS_MAX,
   TOMBSTONE_MS,

@@ -1,6 +1,5 @@
 // The options, inputs and effects of the `Membership` state machine.
-import type { MeshId, NodeId } from '../../../util/ids.ts';
-import type { Random } from '../../../util/random.ts';
+import type { MeshId, NodeId, Random } from '../../../util/index.ts';
 import type { Facts, Load } from '../../../protocol/facts.ts';
 import type { MemberAddress, MemberMessage, MemberState } from '../../../protocol/membership.ts';
 

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../util/ids.ts';
+import { MS_PER_SECOND, type NodeId, pick, unreachable } from '../../../util/index.ts';
 import type {
   RecordItem,
   DigestEntry,
@@ -9,9 +9,6 @@ import type {
 import type { MembershipEffect, Member, MembershipInput, MembershipOptions } from './membership-types.ts';
 import { recordBytes, recordFits, digestEntry, isNewer, pageRecords, type SignedRecord } from './record.ts';
 import { LOAD_FIELDS, LOAD_NAMES } from '../../../protocol/load-fields.ts';
-import { unreachable } from '../../../util/assert.ts';
-import { pick } from '../../../util/random.ts';
-import { MS_PER_SECOND } from '../../../util/units.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import { Contacts } from './contacts.ts';
 import { MemberTable, CATCH_UP_MS, FREEZE_LATE_MS, HEARTBEAT_MIN_MS, WAKE_SYNC_MS_MAX } from './member-table.ts';

@@ -1,5 +1,4 @@
-import { MeshError } from '../../../util/errors.ts';
-import type { MeshId, NodeId } from '../../../util/ids.ts';
+import { MeshError, type MeshId, type NodeId } from '../../../util/index.ts';
 import type { Facts } from '../../../protocol/facts.ts';
 import {
   INCARNATION_MAX,

@@ -1,5 +1,5 @@
 // Works out from a mesh's signed statements who is an admin (an "authority"), and which revocations count.
-import type { NodeId, MeshId } from '../../../util/ids.ts';
+import type { MeshId, NodeId } from '../../../util/index.ts';
 import type { Grant, StatementHash, Revoke, Statement } from '../../../protocol/trust.ts';
 
 /** A statement whose signature and hash were checked. The rules of trust reason about no others. */

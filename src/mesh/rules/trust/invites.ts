@@ -1,6 +1,4 @@
-import type { InviteId, NodeId } from '../../../util/ids.ts';
-import { err, ok, type Result } from '../../../util/result.ts';
-import { formatDuration } from '../../../util/units.ts';
+import { err, formatDuration, type InviteId, type NodeId, ok, type Result } from '../../../util/index.ts';
 import type { Grant, Role } from '../../../protocol/trust.ts';
 import { INVITE_TTL_MS_MAX } from '../../../protocol/limits.ts';
 

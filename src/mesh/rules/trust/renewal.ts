@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../util/ids.ts';
+import type { NodeId } from '../../../util/index.ts';
 import type { Statement, UnsignedGrant } from '../../../protocol/trust.ts';
 import type { VerifiedStatement } from './authority.ts';
 import type { TrustSet } from './trust-set.ts';

@@ -1,4 +1,4 @@
-import type { MeshId, NodeId } from '../../../util/ids.ts';
+import type { MeshId, NodeId } from '../../../util/index.ts';
 import type { Statement, StatementHash } from '../../../protocol/trust.ts';
 import { evaluateStatements, type Rulings, type VerifiedStatement, relevantStatements } from './authority.ts';
 import { EXPIRY_TOLERANCE_MS } from './trust-set.ts';

@@ -1,6 +1,4 @@
-import { unreachable } from '../../../util/assert.ts';
-import type { MeshId, NodeId } from '../../../util/ids.ts';
-import { KIB } from '../../../util/units.ts';
+import { KIB, type MeshId, type NodeId, unreachable } from '../../../util/index.ts';
 import type {
   Statement,
   StatementHash,

@@ -1,5 +1,4 @@
-import { DAY_MS } from '../../../util/units.ts';
-import type { MeshId, NodeId } from '../../../util/ids.ts';
+import { DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
 import type { Grant, Role, StatementHash } from '../../../protocol/trust.ts';
 import { namedNodes, evaluateStatements, type Rulings, type VerifiedStatement } from './authority.ts';
 

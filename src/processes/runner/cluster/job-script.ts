@@ -1,5 +1,4 @@
-import { droppedByShell, shellStart } from '../../../util/shell-start.ts';
-import { filled, quoted } from '../../../util/shell-text.ts';
+import { droppedByShell, filled, quoted, shellStart } from '../../../util/index.ts';
 import { cookieOf } from '../../process-tree.ts';
 import { IGNORE_SIGNALS } from '../../views/view-scripts.ts';
 import type { RunnerRun } from '../../../protocol/runner.ts';

@@ -1,9 +1,8 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Exit } from '../../spawn.ts';
-import { messageOf, systemCodeOf } from '../../../util/errors.ts';
+import { type Logger, messageOf, systemCodeOf } from '../../../util/index.ts';
 import { LAUNCH_FILES } from '../../../protocol/launch-files.ts';
-import type { Logger } from '../../../util/log.ts';
 import { whenThere } from '../../../platform/if-there.ts';
 import { pause } from '../../../platform/pause.ts';
 import { userFiles } from '../../../platform/user-files.ts';

@@ -1,7 +1,6 @@
 // Says which files may be merged when both endpoints changed them, and merges texts to which both only appended, such
 // as logs. The "base" is the agreed content from which both versions started.
-import { NEWLINE } from '../../../util/text.ts';
-import { MIB } from '../../../util/units.ts';
+import { MIB, NEWLINE } from '../../../util/index.ts';
 import { fileOf, roleOf, type States } from './path-states.ts';
 
 export const TEXT_BYTES_MAX = MIB;

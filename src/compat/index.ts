@@ -1,0 +1,16 @@
+// What do earlier releases need?
+//
+// Nodes that speak version 1 or 2 of the protocol know no rounds. Their origins send a manifest of a project with packs
+// of its files, and fetch a pack of changes when the job has ended. `packs/` has these formats.
+// `origins/` serves such an origin from today's trees. `executors/` sends jobs to such an executor: ordinary rounds fill
+// a mirror on this machine, which is sent as a manifest, and which later takes the job's changes. So the rules of
+// `src/sync` decide in both cases. The folders named `thread` run in the sync thread.
+// Only `src/daemon` imports this folder, so it can go as a whole when those releases are no longer supported. It is
+// written to be right and short, not fast.
+
+export { Mirrors } from './executors/mirrors.ts';
+export { AllJobEnds } from './executors/old-ends.ts';
+export { OldStarts } from './executors/old-starts.ts';
+export { ShippedJobs } from './executors/shipped-jobs.ts';
+export { OldOrigins } from './origins/old-origins.ts';
+export type { CompatFiles } from './thread-interface.ts';

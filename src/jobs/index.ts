@@ -1,0 +1,32 @@
+// Where and when does a command run, and how did it end?
+//
+// A job has an origin, the node at which it was submitted, and an executor, which may be the same node. Each role is a
+// pure state machine: `rules/scheduling` queues the job, ranks the nodes and watches the attempt, and `rules/executor`
+// grants slots. `origin/` and `executor/` carry out what their machine decides: they write journals, send messages,
+// connect streams and call the runner. With their journals, both take over running jobs after a restart.
+// `rules/history` remembers how long commands took, for the ranking. `queries/` answers `jobs`, `logs`, `wait` and
+// `cancel` for any job of the mesh, from any node. `cluster/` offers a Slurm cluster as one node.
+// Begin with "The way of a job" in ARCHITECTURE.md, then with `rules/scheduling/origin.ts`.
+
+export { clusterNotices } from './cluster/notices.ts';
+export { openLauncher } from './cluster/open-launcher.ts';
+export { AttemptJournal } from './executor/attempt-journal.ts';
+export type { ExecutorJobs } from './executor/executor-options.ts';
+export { ExecutorService } from './executor/executor-service.ts';
+export { checkJob } from './executor/job-check.ts';
+export { RunnerHost } from './executor/runner-host.ts';
+export { isForExecutor, JobLinks } from './job-links.ts';
+export type { OriginServiceOptions, ParentJob, ProjectSync } from './origin/active-job.ts';
+export { classOf } from './origin/command-class.ts';
+export { CommandMarks } from './origin/command-marks.ts';
+export { HistoryStore } from './origin/history-store.ts';
+export { type PreparationContext, type PreparedJob, prepareJob } from './origin/job-preparation.ts';
+export { JobStore } from './origin/job-store.ts';
+export { newJobId, type OriginJobs, OriginService, type SubmittedJob } from './origin/origin-service.ts';
+export type { ClientStreams } from './origin/origin-streams.ts';
+export { EnvironmentPassing } from './origin/sent-environment.ts';
+export { unknownEnds } from './queries/merge-lists.ts';
+export { MeshJobs } from './queries/mesh-jobs.ts';
+export type { LogsTarget } from './queries/output-sink.ts';
+export { errorAnswer } from './queries/own-jobs.ts';
+export { errorOf, type PeerQuestions } from './queries/peer-questions.ts';

@@ -1,0 +1,30 @@
+// How do a project's files move?
+//
+// A command that runs elsewhere gets a tree there: a copy of the user's project. A round compares project and tree with
+// the state that they last agreed on, and carries the changes both ways, git's commits and index included. Whatever a
+// round replaces, deletes or holds back goes to the shelf (`shelf/`), from which `undo` and `apply` take it.
+// `origin/` decides when rounds run for this node's projects. `executor/` gets a tree ready for another node's job, and
+// installs its dependencies. Both run in the daemon's main thread, and touch no project file themselves.
+// All other folders run in a thread of their own (`thread/`), since file calls may block: `scan/` lists a folder,
+// `round/` has the steps, `endpoint/` places files, `repository/` does git's part, and `trees/` serves an origin's calls.
+// Begin with the table above `reconcile` in `rules/round/reconcile.ts`. docs/files.md has the user's view.
+
+export { DependencyInstaller } from './executor/dependency-installer.ts';
+export type { ProjectPlace } from './executor/project-path.ts';
+export { type AttemptTrees, TreeSessions } from './executor/tree-sessions.ts';
+export type { JobEnds, Returned } from './origin/job-ends.ts';
+export { JobStarts, type SentFiles } from './origin/job-starts.ts';
+export { LiveRounds } from './origin/live-rounds.ts';
+export { settingsOf } from './origin/project-parts.ts';
+export { ProjectRegistry } from './origin/project-registry.ts';
+export { ProjectService } from './origin/project-service.ts';
+export { PROJECT_SETTINGS_NAME, readProjectSettings } from './origin/project-settings.ts';
+export { reportRemoved } from './origin/removed-work-trees.ts';
+export { RepeatedNotices } from './origin/repeated-notices.ts';
+export { RoundQueue } from './origin/round-queue.ts';
+export { SecretDecisions, variableKey } from './origin/secret-decisions.ts';
+export { TemporaryProjects } from './origin/temporary-projects.ts';
+export { TreeJobs } from './origin/tree-jobs.ts';
+export type { ExecutorFiles, Project } from './thread/executor-interface.ts';
+export type { ProjectFiles, ShelfTerms, ShelvedJob, Taken, TakeRequest } from './thread/origin-interface.ts';
+export { SyncThread } from './thread/sync-thread.ts';
