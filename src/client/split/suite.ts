@@ -235,6 +235,9 @@ export async function findSuite(
     const remedy = '[split] in .meshwork.toml can describe another';
     throw new RunsWhole(`no runner that meshwork knows is in it, alone or after \`&&\`; ${remedy}`);
   }
+  // Were `lint; test` replaced, it would pass without its lint.
+  if (same === undefined && step.words === null)
+    throw new RunsWhole('[split] stands for one plain command, not for a line with a pipe, `;` or a redirection');
   const up = relative(step.directory, own.root);
   const inRoot = { ...step, ...(up === '' ? {} : within(step, `cd ${quoted([up])}`)), directory: own.root };
   return { runner: ownRunner(own), step: inRoot, ...around(step), isReplaced: same === undefined };

@@ -131,4 +131,9 @@ describe('the steps around the runner', () => {
     });
     expect([suite.isReplaced, texts(suite)]).toEqual([isReplaced, around]);
   });
+
+  it.each(['lint; other', 'other | tee log'])("are not replaced by the project's own runner in `%s`", async (line) => {
+    const own = { list: 'ls', run: 'mocha {}', junit: null };
+    await expect(suiteOf(line, scripts({}), own)).rejects.toThrow('one plain command');
+  });
 });
