@@ -22,30 +22,16 @@ export interface JobIo {
   readonly onGroupEvent?: (event: GroupEvent) => void;
 }
 
-export interface JobHandle {
+export type JobHandle = Pick<JobSession, keyof JobSession>;
+
+/** One submitted job as its client sees it: submits the job, moves its bytes, and finds it again after a restart. */
+export class JobSession {
   /**
    * The run object without output, which the handlers have by then; unfinished for a job in the background. Rejects if
    * the daemon refused the job or went away for good, or if stdin or an output handler failed. The job is ended then.
    */
   readonly result: Promise<RunObject>;
   /** The job's id, once the daemon has accepted it. Rejects as `result` does if the daemon refuses. */
-  readonly job: Promise<string>;
-  /** Ends the job's processes; `result` then resolves. Only the first call counts. @param signal for the command */
-  cancel(signal?: StopSignal): void;
-  /** Leaves the job in the background; `result` is then unfinished. @returns false if the job had ended already */
-  detach(): Promise<boolean>;
-  resize(size: TerminalSize): void;
-  /** Stops or continues the command, or has it draw its terminal anew. @throws MeshError */
-  steer(steering: Steering): Promise<Steered>;
-  /** Stops reading one output. The job goes on, and its command gets SIGPIPE if it writes more there. */
-  closeOutput(name: 'stdout' | 'stderr'): void;
-  /** What was read of stdin if the job got none of it, such as one that was refused; null if the job got some. */
-  unusedInput(): readonly Uint8Array[] | null;
-}
-
-/** One submitted job as its client sees it: submits the job, moves its bytes, and finds it again after a restart. */
-export class JobSession implements JobHandle {
-  readonly result: Promise<RunObject>;
   readonly job: Promise<string>;
   readonly #link: DaemonLink;
   readonly #spec: JobSpec;
@@ -75,6 +61,7 @@ export class JobSession implements JobHandle {
     mayFail(this.job);
   }
 
+  /** Ends the job's processes; `result` then resolves. Only the first call counts. @param signal for the command */
   cancel(signal: StopSignal = 'SIGTERM'): void {
     if (this.#cancelled.signal.aborted) return;
     this.#stopSignal = signal;
@@ -82,6 +69,7 @@ export class JobSession implements JobHandle {
     if (this.#id !== null) this.#tryToCancel(this.#id);
   }
 
+  /** Leaves the job in the background; `result` is then unfinished. @returns false if the job had ended already */
   async detach(): Promise<boolean> {
     const job = (await this.job) as JobId;
     const { detached } = await this.#link.call('detach', { job });
@@ -93,15 +81,18 @@ export class JobSession implements JobHandle {
     if (this.#id !== null) this.#tryToResize(this.#id);
   }
 
+  /** Stops or continues the command, or has it draw its terminal anew. @throws MeshError */
   async steer(steering: Steering): Promise<Steered> {
     this.#wasContinued ||= steering.act === 'continue';
     return this.#link.call('steer', { job: await this.job, steering });
   }
 
+  /** Stops reading one output. The job goes on, and its command gets SIGPIPE if it writes more there. */
   closeOutput(name: 'stdout' | 'stderr'): void {
     (name === 'stdout' ? this.#stdout : this.#stderr).drop();
   }
 
+  /** What was read of stdin if the job got none of it, such as one that was refused; null if the job got some. */
   unusedInput(): readonly Uint8Array[] | null {
     return this.#stdin === null ? [] : this.#stdin.unused;
   }

@@ -10,7 +10,7 @@
 
 import { randomBytes, randomInt } from 'node:crypto';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { createDirectories } from '../platform/machine/directory-proofs.ts';
+import { LocalDirectories } from '../platform/machine/directory-proofs.ts';
 import { resolveExecUser } from '../platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../platform/machine/login-environment.ts';
 import { createSystemProbe } from '../platform/machine/system-probe.ts';
@@ -147,7 +147,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     login,
     user: user.own ? null : { uid: user.uid, gid: user.gid, groups: user.groups },
     ...openLauncher(config.exec, probe, { home, login, log }),
-    directories: createDirectories({
+    directories: new LocalDirectories({
       home: login.home,
       env: login.env,
       user: user.own ? null : { uid: user.uid, gid: user.gid },

@@ -1,13 +1,13 @@
 import { join } from 'node:path';
 import { DAY_MS, type LeaseId, messageOf, type NodeId, type Random, stackOf, VERSION } from '../util/index.ts';
 import {
-  createDiscovery,
+  Discovery,
   JoinAndLeave,
   type LoadedIdentity,
   Mesh,
   type MeshOptions,
   type MeshSeed,
-  type OpenAuditLog,
+  type ChainedLog,
   type ThisNode,
 } from '../mesh/index.ts';
 import { PathViews } from '../processes/index.ts';
@@ -54,7 +54,7 @@ const TOOL_RULES: ToolRules = { compatible, pinSatisfied, isCatalogued: (tool) =
 
 /** What the daemon has opened and found out before it joins the parts of its node. */
 export interface NodeSetup extends Pick<ThisNode, 'home' | 'config' | 'log' | 'name' | 'login' | 'user'> {
-  readonly audit: OpenAuditLog;
+  readonly audit: ChainedLog;
   readonly probe: ThisNode['probe'];
   readonly launcher: ThisNode['launcher'];
   readonly lists: ClassLists;
@@ -227,7 +227,7 @@ function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
       ownPaths: () => views.trouble === null,
       listen: { host: config.listen.host, port: seed.port ?? config.listen.port },
       peers: [...config.peers, ...seed.peers],
-      discovery: config.mdns ? createDiscovery({ workerUrl: parts.mdnsWorkerUrl, log }) : null,
+      discovery: config.mdns ? new Discovery({ workerUrl: parts.mdnsWorkerUrl, log }) : null,
       onJob: (from, message) => receiveJobMessage(parts, from, message),
       onQuery: (from, message) => jobs.receive(from, message),
       onWorkspace: (from, message) => projects.receive(from, message),

@@ -13,7 +13,7 @@ export { FrameSocket } from './frame-socket.ts';
 export { AS_CHILD, type Launchable, type Launcher, type OtherMachines } from './launcher-interface.ts';
 export { carriesCookie, isServerOfView, type JobTree, killTrees, membersOf } from './process-tree.ts';
 export { findExecutable } from './program-search.ts';
-export type { RunnerProcess } from './runner-client.ts';
+export type { RunnerClient } from './runner-client.ts';
 export type { RunHandlers, Runner, RunRequest } from './runner-interface.ts';
 export { startRunner } from './runner-start.ts';
 export { PathViews } from './views/path-views.ts';

@@ -39,14 +39,6 @@ const NOT_ALIVE = 'the runner is not running. Nothing was run.';
 const readFailed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
 const NO_RUNNER_READ = readFailed('the runner is not running');
 
-export interface RunnerProcess extends Runner {
-  readonly pid: number;
-  /** Calls back once the runner is dead. By then its attempts were killed, and their outcome reported as unknown. */
-  onDied(callback: (message: string) => void): void;
-  close(): Promise<void>;
-  release(): void;
-}
-
 export interface ClientOptions {
   readonly log: Logger;
   readonly logBytesMax: number;
@@ -65,7 +57,7 @@ interface OpenAttempt {
 }
 
 /** The daemon's end of `runner.sock`, see `Runner` in runner-interface.ts. */
-export class RunnerClient implements RunnerProcess {
+export class RunnerClient implements Runner {
   readonly kept: HeldAttempt[] = [];
   heardAtMs = performance.now();
   readonly #frames: FrameSocket;
@@ -212,6 +204,7 @@ export class RunnerClient implements RunnerProcess {
     this.#send({ t: 'runner.drop', ...attemptKey(name) });
   }
 
+  /** Calls back once the runner is dead. By then its attempts were killed, and their outcome reported as unknown. */
   onDied(callback: (message: string) => void): void {
     if (this.#state === 'dead') callback(this.#deathMessage);
     else this.#onDied.push(callback);

@@ -7,7 +7,7 @@ import { deadline, pause, within } from '../platform/pause.ts';
 import { DEFAULT_PATIENCE, type Patience } from '../protocol/timings.ts';
 import { groupsLeft } from './control-groups.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
-import { RunnerClient, type RunnerProcess } from './runner-client.ts';
+import { RunnerClient } from './runner-client.ts';
 import { watchChild, type WatchedProcess, watchFound } from './watched-process.ts';
 
 /** Linux allows 107 bytes in `sun_path`, macOS 103. */
@@ -43,7 +43,7 @@ export interface RunnerOptions {
  * Connects to the runner of this MESHWORK_HOME, which may have outlived an earlier daemon, or starts one. A runner that
  * does not answer or speaks another protocol is ended first, with its attempts.
  */
-export async function startRunner(options: RunnerOptions): Promise<RunnerProcess> {
+export async function startRunner(options: RunnerOptions): Promise<RunnerClient> {
   const { socketPath, log } = options;
   if (Buffer.byteLength(socketPath) > SOCKET_PATH_BYTES_MAX) {
     const message = `${socketPath} is too long for a socket (${SOCKET_PATH_BYTES_MAX} bytes): choose a shorter MESHWORK_HOME`;
@@ -77,7 +77,7 @@ async function end(runner: WatchedProcess): Promise<void> {
   await runner.gone();
 }
 
-async function spawnRunner(options: RunnerOptions): Promise<RunnerProcess> {
+async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
   const { runnerPath, socketPath, logPath, patience = DEFAULT_PATIENCE } = options;
   const logFd = openLog(logPath);
   const env = Object.fromEntries(
@@ -108,7 +108,7 @@ function openLog(logPath: string): number {
 }
 
 /** Connects, sends the key, and waits until the runner has listed its attempts. */
-async function reach(options: RunnerOptions, runner: WatchedProcess, withinMs: number): Promise<RunnerProcess> {
+async function reach(options: RunnerOptions, runner: WatchedProcess, withinMs: number): Promise<RunnerClient> {
   const { socketPath, log, logBytesMax, contain = true } = options;
   const home = path.dirname(socketPath);
   const clientOptions = { log, logBytesMax, contain, groupsLeft: () => groupsLeft(home, log) };

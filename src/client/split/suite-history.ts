@@ -3,12 +3,12 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { parseJson } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Home } from '../home-paths.ts';
 import type { JobSpec } from '../types.ts';
 import { lineOf } from './own-run.ts';
-import { jsonOrNull } from './suite.ts';
 
 const SUITES_MAX = 200;
 
@@ -36,7 +36,7 @@ const fileOf = (home: Home, { cwd, command }: Named): string =>
 
 export async function readSuiteHistory(home: Home, suite: Named): Promise<SuiteHistory> {
   const text = await whenThere(readFile(fileOf(home, suite), 'utf8'), UNREADABLE);
-  return historySchema.safeParse(jsonOrNull(text ?? '')).data ?? historySchema.parse({});
+  return historySchema.safeParse(parseJson(text ?? '')).data ?? historySchema.parse({});
 }
 
 /** Also forgets the suites that have not run for the longest time. @throws system errors */

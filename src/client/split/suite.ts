@@ -1,6 +1,7 @@
 /** Finds the test runner in a command, through `&&`, package scripts and programs such as `npx`. */
 import { join, relative, resolve } from 'node:path';
 import { z } from 'zod';
+import { parseJson } from '../../util/index.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { scriptCallOf } from '../../commands/rules/package-runner.ts';
@@ -150,7 +151,7 @@ async function scriptSteps(
     withParents(scope.directory).map((folder) => files.text(join(folder, 'package.json'))),
   );
   const at = found.findIndex((text) => text !== null);
-  const manifest = manifestSchema.safeParse(jsonOrNull(found[at] ?? '')).data;
+  const manifest = manifestSchema.safeParse(parseJson(found[at] ?? '')).data;
   const [directory, main] = [withParents(scope.directory)[at], manifest?.scripts[call.name]];
   if (manifest === undefined || directory === undefined || main === undefined || manifest.config !== undefined)
     return null;
@@ -181,15 +182,6 @@ async function scriptSteps(
     ...own,
     ...(await stepsOfScript(`post${call.name}`, post)),
   ].map((step) => (own.includes(step) ? step : { ...step, isHook: true }));
-}
-
-export function jsonOrNull(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    // Callers treat a damaged file as a missing one.
-    return null;
-  }
 }
 
 function runnerIn(step: Step, files: SmallFileReader): (() => Runner | Promise<Runner>) | null {

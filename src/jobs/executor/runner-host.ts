@@ -1,4 +1,4 @@
-import { type Runner, type RunnerProcess, startRunner } from '../../processes/index.ts';
+import { type Runner, type RunnerClient, startRunner } from '../../processes/index.ts';
 import { messageOf } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
@@ -23,7 +23,7 @@ function acknowledgeKept(runner: Runner): void {
 /** Starts the runner (the separate process that owns all commands), and restarts it if it dies. */
 export class RunnerHost {
   readonly #options: RunnerHostOptions;
-  #runner: RunnerProcess | null = null;
+  #runner: RunnerClient | null = null;
   #stopped = false;
   #failures = 0;
   #timer: NodeJS.Timeout | null = null;

@@ -41,20 +41,10 @@ export interface SubmittedJob {
 }
 
 /** The jobs that were submitted at this node, including ended ones that are still kept. */
-export interface OriginJobs {
-  /** Newest first. @param isWanted by default, groups that have ended are left out */
-  records(isWanted?: (record: JobRecord) => boolean): readonly JobRecord[];
-  find(prefix: string): readonly JobRecord[];
-  /** When a job with such an id was dropped, in wall-clock ms; null if unknown. @param only its mesh; null: any */
-  droppedAt(prefix: string, only: MeshId | null): number | null;
-  /** Resolves with the job once it has finished, `waitMs` have passed or `signal` is aborted; null if unknown. */
-  wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null>;
-  /** Cancels the job. @returns false if it is unknown or has finished */
-  cancel(job: JobId): boolean;
-}
+export type OriginJobs = Pick<OriginService, 'records' | 'find' | 'droppedAt' | 'wait' | 'cancel'>;
 
 /** Manages the jobs that were submitted at this node, from the client's request to the record that is kept. */
-export class OriginService implements OriginJobs {
+export class OriginService {
   readonly #options: OriginServiceOptions;
   readonly #jobs = new Map<JobId, ActiveJob>();
   /** Callers that wait for a job's end, each by the function that answers it. */
@@ -234,6 +224,7 @@ export class OriginService implements OriginJobs {
     return link?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false;
   }
 
+  /** Cancels the job. @returns false if it is unknown or has finished */
   cancel(job: JobId): boolean {
     return this.#endJob(this.#groupEndingWith(job)?.job ?? job, null);
   }
@@ -295,6 +286,7 @@ export class OriginService implements OriginJobs {
     await this.#options.store.close();
   }
 
+  /** Newest first. @param isWanted by default, groups that have ended are left out */
   records(isWanted: (record: JobRecord) => boolean = isListed): readonly JobRecord[] {
     return [...this.#all()].filter(isWanted).sort((a, b) => (a.job < b.job ? 1 : -1));
   }
@@ -309,6 +301,7 @@ export class OriginService implements OriginJobs {
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
 
+  /** When a job with such an id was dropped, in wall-clock ms; null if unknown. @param only its mesh; null: any */
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
     return droppedAt(this.#options.store.dropped, prefix, only);
   }
@@ -357,7 +350,10 @@ export class OriginService implements OriginJobs {
     return isResumed ? resumedRecordOf(record, Date.now()) : record;
   }
 
-  /** Resolves early, maybe with an unfinished job, if too many callers wait. */
+  /**
+   * Resolves with the job once it has finished, `waitMs` have passed or `signal` is aborted; null if unknown.
+   * Resolves early, maybe with an unfinished job, if too many callers wait.
+   */
   wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
     const now = this.record(job);
     const isOver = now === null || now.state === 'finished' || waitMs <= 0 || signal?.aborted === true;

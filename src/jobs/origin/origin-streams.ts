@@ -7,11 +7,8 @@ import {
 import { StdinBuffer, type StdinEvents } from './stdin-buffer.ts';
 
 /** The client's streams of a job on the control socket. The client opened them when it submitted the job. */
-export interface ClientStreams {
+export interface ClientStreams extends AttemptStreams {
   readonly mux: StreamMux;
-  readonly stdin: number | null;
-  readonly stdout: number;
-  readonly stderr: number;
   readonly windowBytes: number;
   /** The job outlasts its client, so a lost connection must close neither its input nor its output. */
   readonly isOutlasted?: boolean;

@@ -21,16 +21,6 @@ const valuesSchema = z.strictObject({
 /** Values that may be secrets. A job needs them to start, and nobody needs them after its end. */
 export type JobVariables = Readonly<z.infer<typeof valuesSchema>>;
 
-/** Stores the variables of unfinished jobs outside of the append-only journal, so that they can be deleted. */
-export interface VariableStore {
-  save(values: JobVariables): void;
-  saveDurably(values: JobVariables): Promise<void>;
-  /** Null if there are none, or if they can't be read. */
-  load(job: JobId): JobVariables | null;
-  remove(job: JobId): void;
-  jobs(): readonly JobId[];
-}
-
 export interface SplitEntry {
   /** The complete entry, for the state in memory. */
   readonly noted: OriginEntry;
@@ -66,8 +56,11 @@ export function withValues(entry: OpenEntry, { env, environment }: JobVariables)
   return environment === undefined ? whole : { ...whole, environment };
 }
 
+/** Stores the variables of unfinished jobs outside of the append-only journal, so that they can be deleted. */
+export type VariableStore = Pick<VariableFiles, keyof VariableFiles>;
+
 /** Stores each job's variables in a file in `MESHWORK_HOME/jobs/values`, readable only by its owner. */
-export class VariableFiles implements VariableStore {
+export class VariableFiles {
   readonly #folder: string;
 
   constructor(folder: string) {
@@ -89,6 +82,7 @@ export class VariableFiles implements VariableStore {
     }
   }
 
+  /** Null if there are none, or if they can't be read. */
   load(job: JobId): JobVariables | null {
     const read = readJsonFile(this.#pathOf(job), valuesSchema);
     return read.ok ? read.value : null;

@@ -174,15 +174,12 @@ export interface OutputRequest {
   readonly follow: boolean;
 }
 
-export interface OwnOutput {
-  /** Leaves `sink` open, and ends early if its reader leaves. The job does not wait for this reader. */
-  read(request: OutputRequest, sink: OutputSink): Promise<ReadEnd>;
-}
-
 const failed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
 
+export type OwnOutput = Pick<RunnerOutput, 'read'>;
+
 /** Reads output logs through this node's runner, which writes them. */
-export class RunnerOutput implements OwnOutput {
+export class RunnerOutput {
   readonly #runner: () => Runner | null;
 
   /** @param runner returns null while the runner is being restarted */
@@ -190,6 +187,7 @@ export class RunnerOutput implements OwnOutput {
     this.#runner = runner;
   }
 
+  /** Leaves `sink` open, and ends early if its reader leaves. The job does not wait for this reader. */
   read(request: OutputRequest, sink: OutputSink): Promise<ReadEnd> {
     const runner = this.#runner();
     if (runner === null) return Promise.resolve(failed('the runner is starting again'));

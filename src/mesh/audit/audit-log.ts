@@ -30,27 +30,20 @@ export interface AuditLog {
   close(): void;
 }
 
-export interface OpenAuditLog extends AuditLog {
-  /** A notice about what was wrong with the newest segment when it was opened; null if nothing was. */
-  readonly notice: string | null;
-  /** Which entries could not be written, as a phrase to follow the log's name; null if none are missing. */
-  loss(): string | null;
-  lastHash(): string;
-}
-
 export interface AuditLogOptions {
   readonly bytesMax: number;
   readonly segmentsMax: number;
 }
 
 /** Opens the audit log: chained JSON lines (audit-chain.ts) in segments, of which full ones are `<path>.1` … `.N`. */
-export function openAuditLog(path: string, options: AuditLogOptions, log: Logger): OpenAuditLog {
+export function openAuditLog(path: string, options: AuditLogOptions, log: Logger): ChainedLog {
   requireFile(path);
   return new ChainedLog(path, options, log);
 }
 
 /** A full disk must not stop the node. So entries that can't be written are counted, and the next line reports them. */
-class ChainedLog implements OpenAuditLog {
+export class ChainedLog implements AuditLog {
+  /** A notice about what was wrong with the newest segment when it was opened; null if nothing was. */
   readonly notice: string | null;
   readonly #path: string;
   readonly #log: Logger;
@@ -81,7 +74,10 @@ class ChainedLog implements OpenAuditLog {
     this.#lost = oneMore(this.#lost);
   }
 
-  /** Tries first to write the line about the gap. */
+  /**
+   * Which entries could not be written, as a phrase to follow the log's name; null if none are missing. Tries first to
+   * write the line about the gap.
+   */
   loss(): string | null {
     this.#writeGap();
     if (this.#lost === null) return null;

@@ -26,10 +26,3 @@ export interface DiscoveryHandlers {
   /** Reports failures, which never throw. The daemon goes on and `status` shows them. */
   readonly onState: (state: DiscoveryState) => void;
 }
-
-export interface Discovery {
-  start(announcement: Announcement, handlers: DiscoveryHandlers): void;
-  /** Announces and asks again, because the network interfaces changed. */
-  refresh(): void;
-  stop(): Promise<void>;
-}

@@ -1,8 +1,8 @@
 import { Worker } from 'node:worker_threads';
 import type { Readable } from 'node:stream';
 import { assert, HOUR_MS, type Logger, messageOf, MS_PER_SECOND, unreachable } from '../../util/index.ts';
-import type { Announcement, Discovery, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
-import { fromThreadSchema, MESSAGE_CHARS_MAX, type ThreadSettings, type ToThread } from './worker-messages.ts';
+import type { Announcement, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
+import { fromThreadSchema, MESSAGE_CHARS_MAX, type ToThread } from './worker-messages.ts';
 import { within } from '../../platform/pause.ts';
 
 export interface DiscoveryTiming {
@@ -33,18 +33,14 @@ export interface DiscoveryOptions {
 /**
  * Finds other nodes by multicast DNS (RFC 6762, 6763). After construction, nothing here throws or rejects. Hints of one
  * announcement come in the order in which to dial them, and again after 30 s at the earliest if it is unchanged.
+ * Starts the thread that does the work, and restarts it if it dies or hangs.
  */
-export function createDiscovery(options: DiscoveryOptions): Discovery {
-  return new MdnsDiscovery(options);
-}
-
-/** Starts the thread that does the work, and restarts it if it dies or hangs. */
-class MdnsDiscovery implements Discovery {
+export class Discovery {
   readonly #workerUrl: URL;
   readonly #log: Logger;
   readonly #timing: DiscoveryTiming;
   readonly #restarts: RestartBudget;
-  #started: { readonly settings: ThreadSettings; readonly handlers: DiscoveryHandlers } | null = null;
+  #started: { readonly settings: Announcement; readonly handlers: DiscoveryHandlers } | null = null;
   #thread: Worker | null = null;
   #isStopped = false;
   #stateText = '';
@@ -67,6 +63,7 @@ class MdnsDiscovery implements Discovery {
     this.#startThread();
   }
 
+  /** Announces and asks again, because the network interfaces changed. */
   refresh(): void {
     this.#post({ t: 'refresh' });
   }

@@ -6,7 +6,7 @@ import { assert, messageOf, MS_PER_SECOND, systemCodeOf } from '../../util/index
 import type { DatagramGate } from './datagram-gate.ts';
 import type { Sighting } from './hint-filter.ts';
 import type { LinkInterface } from './interfaces.ts';
-import type { ThreadSettings } from './worker-messages.ts';
+import type { Announcement } from './discovery-interface.ts';
 import type { QuerySchedule } from './query-schedule.ts';
 
 const SERVICE = { type: 'meshwork', protocol: 'tcp' } as const;
@@ -29,7 +29,7 @@ export type PresenceState =
 
 export interface PresenceOptions {
   readonly link: LinkInterface;
-  readonly settings: ThreadSettings;
+  readonly settings: Announcement;
   /** Addresses to announce on this interface. If empty, this node only searches. */
   readonly advertised: readonly string[];
   readonly gate: DatagramGate;

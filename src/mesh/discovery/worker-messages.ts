@@ -24,11 +24,3 @@ export const fromThreadSchema = z.discriminatedUnion('t', [
 export type FromThread = z.infer<typeof fromThreadSchema>;
 
 export type ToThread = { readonly t: 'ping' | 'refresh' | 'stop' };
-
-export interface ThreadSettings {
-  readonly nodeId: string;
-  readonly name: string;
-  readonly port: number;
-  readonly productVersion: string;
-  readonly onlyHost: string | null;
-}

@@ -6,7 +6,8 @@ import { HintFilter, type Sighting } from './hint-filter.ts';
 import { InterfacePresence } from './interface-presence.ts';
 import { isLoopback, listInterfaces, type LinkInterface } from './interfaces.ts';
 import { QuerySchedule } from './query-schedule.ts';
-import { MESSAGE_CHARS_MAX, type FromThread, type ThreadSettings, type ToThread } from './worker-messages.ts';
+import { MESSAGE_CHARS_MAX, type FromThread, type ToThread } from './worker-messages.ts';
+import type { Announcement } from './discovery-interface.ts';
 
 /** Time between two checks of the interfaces and due queries. It is random, so that nodes don't ask all at once. */
 const ROUND_MS_MIN = 10 * MS_PER_SECOND;
@@ -16,7 +17,7 @@ const NOTICE_EVERY_MS = 60 * MS_PER_SECOND;
 
 /** Represents this node on all network interfaces, and keeps track of interfaces that come and go. */
 class NodePresence {
-  readonly #settings: ThreadSettings;
+  readonly #settings: Announcement;
   readonly #post: (message: FromThread) => void;
   readonly #filter: HintFilter;
   readonly #gate: DatagramGate;
@@ -29,7 +30,7 @@ class NodePresence {
   #excess = 0;
   #noticeMs = Number.NEGATIVE_INFINITY;
 
-  constructor(settings: ThreadSettings, post: (message: FromThread) => void) {
+  constructor(settings: Announcement, post: (message: FromThread) => void) {
     this.#settings = settings;
     this.#post = post;
     this.#filter = new HintFilter(settings.nodeId, performance.now());
@@ -151,7 +152,7 @@ class NodePresence {
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;
 // Not checked, since both ends are of one build.
-const settings = workerData as ThreadSettings;
+const settings = workerData as Announcement;
 const presence = new NodePresence(settings, (message: FromThread) => port.postMessage(message));
 
 port.on('message', (message: ToThread) => {

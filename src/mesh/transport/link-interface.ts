@@ -1,5 +1,5 @@
 // The interfaces between the mesh and its transport: links to peers, dialling, listening and pairing.
-import type { MeshId, NodeId, Result } from '../../util/index.ts';
+import type { MeshId, NodeId } from '../../util/index.ts';
 import type { DialAddress } from '../../protocol/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
 
@@ -120,14 +120,4 @@ export interface PairOptions extends Address {
   readonly makeRequest: (context: PairContext) => unknown;
   readonly signal?: CancelSignal;
   readonly timeoutMs?: number;
-}
-
-export interface PeerTransport {
-  /** @throws MeshError `port_in_use`, or `io` if the address can't be used */
-  listen(options: ListenOptions): Promise<Listening>;
-  dial(options: DialOptions): Promise<Result<PeerLink, DialFailure>>;
-  pair(options: PairOptions): Promise<Result<unknown, DialFailure>>;
-  /** Closes all links to a peer, unfinished ones included, because its key is no longer trusted. */
-  closePeer(peer: NodeId, reason: string): void;
-  close(reason: string): Promise<void>;
 }

@@ -9,7 +9,6 @@ import type {
   ListenOptions,
   PairOptions,
   PeerLink,
-  PeerTransport,
 } from './link-interface.ts';
 import { AdmissionGate, PeerBounds } from './admission-gate.ts';
 import { LINK_PING_MS, LINK_SILENCE_MS } from '../../protocol/timings.ts';
@@ -35,7 +34,7 @@ const REFUSED_LOGIN_MS = 15 * 60_000;
 const REFUSED_LOGINS_MAX = 256;
 
 /** Connects nodes by links over WebSockets in mutual TLS 1.3. The daemon has one transport for all peers. */
-export class WebSocketTransport implements PeerTransport {
+export class WebSocketTransport {
   readonly #local: PeerTransportOptions;
   readonly #linkState: LinkState;
   readonly #refusals: RefusalLog;
@@ -54,6 +53,7 @@ export class WebSocketTransport implements PeerTransport {
     this.#refusals = new RefusalLog(options.log, () => performance.now());
   }
 
+  /** @throws MeshError `port_in_use`, or `io` if the address can't be used */
   async listen(options: ListenOptions): Promise<Listening> {
     const listener = new LinkListener({
       ...options,
@@ -99,6 +99,7 @@ export class WebSocketTransport implements PeerTransport {
     return this.#withDeadline(options, PAIR_MS, (dial) => pairWith(dial, options));
   }
 
+  /** Closes all links to a peer, unfinished ones included, because its key is no longer trusted. */
   closePeer(peer: NodeId, reason: string): void {
     for (const link of this.#linkState.links) if (link.peer === peer) link.close(reason);
   }

@@ -1,33 +1,22 @@
 import { isAbsolute, join, relative } from 'node:path';
 import { MeshError, systemCodeOf } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../if-there.ts';
-import type { Directories } from './machine-interface.ts';
 import type { CwdEvidence } from '../../protocol/job-spec.ts';
-import { createGitCheckouts, type GitCheckout, type GitCheckouts } from './git-checkout.ts';
+import { createGitCheckouts, type GitCheckout, type GitCheckouts, type GitOptions } from './git-checkout.ts';
 import { userFiles } from '../user-files.ts';
 import { system } from '../system/this-system.ts';
 
-export interface DirectoriesOptions {
-  readonly home: string;
-  readonly env: Readonly<Record<string, string>>;
-  readonly user?: { readonly uid: number; readonly gid: number } | null;
+export interface DirectoriesOptions extends GitOptions {
   readonly bootId?: string | null;
-  readonly timeoutMs?: number;
 }
 
-export interface LocalDirectories extends Directories {
-  /** `git: false` skips the git state, which takes milliseconds and is not needed for explicit targets. */
-  evidence(cwd: string, options?: { readonly git: boolean }): Promise<CwdEvidence>;
-}
-
-export function createDirectories(options: DirectoriesOptions): LocalDirectories {
-  return new MachineDirectories(options);
-}
-
-type Resolved = Awaited<ReturnType<Directories['resolve']>>;
+type Resolved =
+  /** `isOtherDirectory`: the user named this node, and nothing proves that its directory has the same files. */
+  | { readonly ok: true; readonly cwd: string; readonly isOtherDirectory?: boolean }
+  | { readonly ok: false; readonly code: 'files' | 'cwd_missing'; readonly message: string };
 
 /** At the origin, describes a directory and its files; at the executor, finds the directory that fits this evidence. */
-class MachineDirectories implements LocalDirectories {
+export class LocalDirectories {
   readonly #home: string;
   readonly #bootId: string | null;
   readonly #checkouts: GitCheckouts;
@@ -38,6 +27,10 @@ class MachineDirectories implements LocalDirectories {
     this.#checkouts = createGitCheckouts(options);
   }
 
+  /**
+   * Collects at the origin what the executor needs to match a directory. @throws MeshError `cwd_missing`
+   * `git: false` skips the git state, which takes milliseconds and is not needed for explicit targets.
+   */
   async evidence(cwd: string, options = { git: true }): Promise<CwdEvidence> {
     if (!isAbsolute(cwd))
       throw new MeshError('cwd_missing', `The directory "${cwd}" is not an absolute path; nothing was run.`);
@@ -58,6 +51,10 @@ class MachineDirectories implements LocalDirectories {
     };
   }
 
+  /**
+   * Finds the directory at the executor. `explicit`: at the same path, relative to the home if it lies there. Else it
+   * must be provably the same directory, or both must be clean checkouts of one commit.
+   */
   async resolve(evidence: CwdEvidence, explicit: boolean): Promise<Resolved> {
     return explicit ? this.#resolveExplicit(evidence) : this.#resolveProven(evidence);
   }

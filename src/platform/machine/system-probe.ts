@@ -4,7 +4,7 @@ import { UNREADABLE, whenThere } from '../if-there.ts';
 import type { MemoryReading } from '../system/system-interface.ts';
 import { userFiles } from '../user-files.ts';
 import { system } from '../system/this-system.ts';
-import type { DetectedFacts, MeasuredLoad, SystemProbe } from './machine-interface.ts';
+import type { DetectedFacts, MeasuredLoad } from './machine-interface.ts';
 import { ARCH_NAMES, OS_NAMES, type ArchName, type OsName, TOOLS_MAX } from '../../protocol/facts.ts';
 import { type FactsFile, openFactsFile, overrideFacts, overrideLoad } from './facts-file.ts';
 import { detectGpus } from './hardware.ts';
@@ -34,16 +34,7 @@ export interface SystemProbeOptions {
   readonly log: Logger;
 }
 
-export interface NodeProbe extends SystemProbe {
-  readonly managers: InstalledVersions;
-  facts(): DetectedFacts;
-  /** Resolves after the first full check. From then on, versions are known, except of tools that printed none. */
-  whenProbed(): Promise<void>;
-  /** Probes the managers' versions again, unless that was just done. Call it before a job is given one. */
-  refreshManagers(): Promise<void>;
-  hasTool(name: string): Promise<boolean>;
-  toolsOf(names: readonly string[], caller: ToolCaller): Promise<ReadonlyMap<string, CalledTool>>;
-}
+export type NodeProbe = Pick<MachineProbe, keyof MachineProbe>;
 
 export interface CalledTool {
   /** Null if the tool is known only from a facts file. */
@@ -56,8 +47,8 @@ export function createSystemProbe(options: SystemProbeOptions): NodeProbe {
   return new MachineProbe(options);
 }
 
-/** Detects this machine's facts every minute. A facts file overrides them. `NodeProbe` explains the methods. */
-class MachineProbe implements NodeProbe {
+/** Detects this machine's facts every minute. A facts file overrides them. */
+class MachineProbe {
   readonly managers: InstalledVersions;
   readonly #options: SystemProbeOptions;
   readonly #path: string;
@@ -99,7 +90,10 @@ class MachineProbe implements NodeProbe {
     });
   }
 
-  /** Resolves with the facts that are known after at most START_WAIT_MS. `onFacts` gets all later ones. */
+  /**
+   * Resolves with the facts that are known after at most START_WAIT_MS. `onFacts` gets all later ones, whenever they
+   * change: tools were scanned again, or MESHWORK_FACTS_FILE was edited.
+   */
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
     if (system.askMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
     this.#firstProbe = this.#detect();
@@ -117,6 +111,7 @@ class MachineProbe implements NodeProbe {
     return facts;
   }
 
+  /** Called at most once a second, and takes far less than a millisecond on Linux. */
   sampleLoad(): MeasuredLoad {
     const measured = this.#sampler.sample();
     if (this.#factsFile === null) return measured;
@@ -127,10 +122,12 @@ class MachineProbe implements NodeProbe {
     return this.#facts();
   }
 
+  /** Resolves after the first full check. From then on, versions are known, except of tools that printed none. */
   whenProbed(): Promise<void> {
     return this.#firstProbe;
   }
 
+  /** Probes the managers' versions again, unless that was just done. Call it before a job is given one. */
   async refreshManagers(): Promise<void> {
     if (performance.now() - this.#managersSeenMs >= MANAGERS_AGE_MS_MAX)
       await this.#logFailure(() => this.#detectInstalled());

@@ -42,7 +42,6 @@ export class Linux implements System {
   readonly hasAccountFiles = true;
   readonly foldsNames = false;
   readonly watchesRecursively = false;
-  readonly guardsLocalNetwork = false;
   readonly protectsOwnPrograms = false;
   readonly socketPathBytesMax = 107;
   readonly serviceManager = 'systemd';

@@ -36,7 +36,6 @@ export class Macos implements System {
   readonly hasAccountFiles = false;
   readonly foldsNames = true;
   readonly watchesRecursively = true;
-  readonly guardsLocalNetwork = true;
   readonly protectsOwnPrograms = true;
   readonly socketPathBytesMax = 103;
   readonly serviceManager = 'launchd';

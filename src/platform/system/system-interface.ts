@@ -49,8 +49,6 @@ export interface System {
   readonly foldsNames: boolean;
   /** One watch reports the changes of a whole tree, but late. Else each folder has one, which reports at once. */
   readonly watchesRecursively: boolean;
-  /** A program may need the user's permission to reach the local network. */
-  readonly guardsLocalNetwork: boolean;
   /** The system's own programs start without DYLD_* variables, and nobody can read their environments. */
   readonly protectsOwnPrograms: boolean;
   /** Size of `sun_path` (unix(7)) without its closing NUL. */

@@ -4,47 +4,8 @@ import { wrongWithFilePath } from './tree-path.ts';
 
 /** A file as a scan lists it. Paths and targets of links are bytes, one character each (see TreePath). */
 
-export interface FileEntry {
-  readonly kind: 'file';
-  readonly size: number;
-  /** Permission bits, at most 0o777. */
-  readonly mode: number;
-  /** The time of the last modification, in microseconds since 1970, rounded down. */
-  readonly timeUs: number;
-  /** SHA-256 of the content in hexadecimal; null until a round has needed to read the file. */
-  readonly hash: string | null;
-  /** For a hard link: the project's first path, in byte order, that names the same file. That first path has none. */
-  readonly twin?: string | undefined;
-  /** For an ignored path: the topmost ignored folder above it, or the path itself. Absent for sources. */
-  readonly top?: string | undefined;
-  /** The file is ignored, and is machine code or the state of a build tool. One such file of a `top` suffices. */
-  readonly isBuilt?: true | undefined;
-  /** The last change was written into the file in place, and is to arrive so. Nodes of protocol 3 ignore this. */
-  readonly isRewritten?: true | undefined;
-}
-
-export interface LinkEntry {
-  readonly kind: 'link';
-  readonly target: string;
-  readonly top?: string | undefined;
-}
-
 /** The permission bits, the sticky bit and setgid. On a folder, the last two give no program any rights. */
 export const FOLDER_MODE_BITS = 0o3777;
-
-export interface FolderEntry {
-  readonly kind: 'folder';
-  /** The folder's FOLDER_MODE_BITS. They are absent in rounds with nodes of protocols 1 and 2, which know none. */
-  readonly mode?: number | undefined;
-  /** The folder is not empty, but the scan lists nothing in it: it holds only a secret or dependencies, say. */
-  readonly isHollow?: true | undefined;
-  readonly top?: string | undefined;
-}
-
-export type Entry = FileEntry | LinkEntry | FolderEntry;
-
-/** Entries by path. Every folder above an entry has an entry, except the root. */
-export type Entries = ReadonlyMap<string, Entry>;
 
 /** Why a scan leaves out a path that exists. A round never takes such a path for deleted. */
 export const EXCLUSION_REASONS = [
@@ -73,30 +34,52 @@ export const filePathSchema = z.string().refine((path) => wrongWithFilePath(path
 export const contentHashSchema = z.string().regex(/^[0-9a-f]{64}$/);
 const top = z.string().max(TREE_PATH_BYTES_MAX).optional();
 
+const fileEntrySchema = z.object({
+  kind: z.literal('file'),
+  size: z.int().nonnegative(),
+  /** Permission bits, at most 0o777. */
+  mode: z.int().min(0).max(0o777),
+  /** The time of the last modification, in microseconds since 1970, rounded down. */
+  timeUs: z.int().nonnegative(),
+  /** SHA-256 of the content in hexadecimal; null until a round has needed to read the file. */
+  hash: contentHashSchema.nullable(),
+  /** For a hard link: the project's first path, in byte order, that names the same file. That first path has none. */
+  twin: filePathSchema.optional(),
+  /** For an ignored path: the topmost ignored folder above it, or the path itself. Absent for sources. */
+  top,
+  /** The file is ignored, and is machine code or the state of a build tool. One such file of a `top` suffices. */
+  isBuilt: z.literal(true).optional(),
+  /** The last change was written into the file in place, and is to arrive so. Nodes of protocol 3 ignore this. */
+  isRewritten: z.literal(true).optional(),
+});
+export type FileEntry = Readonly<z.infer<typeof fileEntrySchema>>;
+
+const linkEntrySchema = z.object({
+  kind: z.literal('link'),
+  target: z
+    .string()
+    .max(TREE_PATH_BYTES_MAX)
+    .regex(/^[^\0\u0100-\uffff]+$/),
+  top,
+});
+export type LinkEntry = Readonly<z.infer<typeof linkEntrySchema>>;
+
+const folderEntrySchema = z.object({
+  kind: z.literal('folder'),
+  /** The folder's FOLDER_MODE_BITS. They are absent in rounds with nodes of protocols 1 and 2, which know none. */
+  mode: z.int().min(0).max(FOLDER_MODE_BITS).optional(),
+  /** The folder is not empty, but the scan lists nothing in it: it holds only a secret or dependencies, say. */
+  isHollow: z.literal(true).optional(),
+  top,
+});
+export type FolderEntry = Readonly<z.infer<typeof folderEntrySchema>>;
+
 export const entrySchema: z.ZodType<Entry> = z.discriminatedUnion('kind', [
-  z.object({
-    kind: z.literal('file'),
-    size: z.int().nonnegative(),
-    mode: z.int().min(0).max(0o777),
-    timeUs: z.int().nonnegative(),
-    hash: contentHashSchema.nullable(),
-    twin: filePathSchema.optional(),
-    top,
-    isBuilt: z.literal(true).optional(),
-    isRewritten: z.literal(true).optional(),
-  }),
-  z.object({
-    kind: z.literal('link'),
-    target: z
-      .string()
-      .max(TREE_PATH_BYTES_MAX)
-      .regex(/^[^\0\u0100-\uffff]+$/),
-    top,
-  }),
-  z.object({
-    kind: z.literal('folder'),
-    mode: z.int().min(0).max(FOLDER_MODE_BITS).optional(),
-    isHollow: z.literal(true).optional(),
-    top,
-  }),
+  fileEntrySchema,
+  linkEntrySchema,
+  folderEntrySchema,
 ]);
+export type Entry = FileEntry | LinkEntry | FolderEntry;
+
+/** Entries by path. Every folder above an entry has an entry, except the root. */
+export type Entries = ReadonlyMap<string, Entry>;

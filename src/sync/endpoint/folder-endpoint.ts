@@ -37,7 +37,7 @@ import { readAt } from '../../platform/file-bytes.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { at, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
-import { timeUsOf } from '../scan/scanners.ts';
+import { timeUsOf } from '../scan/disk-facts.ts';
 import { ReplacedFiles } from './replaced-files.ts';
 import { type ScanCache, Placer } from './placer.ts';
 import { Receipts } from './receipts.ts';

@@ -5,7 +5,7 @@ import { readAt, writeWhole } from '../../platform/file-bytes.ts';
 import { writeWithHoles, zeroBytesIn } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
-import { timeUsOf } from '../scan/scanners.ts';
+import { timeUsOf } from '../scan/disk-facts.ts';
 
 const BLOCK_BYTES = 256 * KIB;
 const WRITE = constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK;

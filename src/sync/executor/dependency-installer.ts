@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { killTrees, type Runner, type RunRequest } from '../../processes/index.ts';
+import { killTrees, type Runner } from '../../processes/index.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import {
   bytesOfText,
@@ -10,7 +10,6 @@ import {
   formatDuration,
   isBroughtBy,
   KeyedQueue,
-  type Logger,
   makeJobId,
   namesOf,
   type NodeId,
@@ -28,11 +27,11 @@ import {
   differencesText,
   isUntouched,
 } from '../rules/package-differences.ts';
-import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
-import type { OpenedTree, SiblingTree, ExecutorFiles, TreeRefusal } from '../thread/executor-interface.ts';
+import type { OpenedTree, SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
+import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import type { InstalledPackage, PrepareStep, TreeWish } from '../../protocol/sync/tree-session.ts';
-import type { AuditLog } from '../../mesh/index.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { jobEnvironment } from '../../commands/index.ts';
 import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
@@ -58,15 +57,10 @@ const OUTCOME_CHARS_MAX = 200;
 /** Steps ask no questions and install no git hooks. */
 const UNATTENDED = { CI: 'true', HUSKY: '0', COREPACK_ENABLE_DOWNLOAD_PROMPT: '0' };
 
-export interface DependencyInstallerOptions {
-  readonly runner: () => Runner | null;
+export interface DependencyInstallerOptions extends Pick<ThisNode, 'runner' | 'login' | 'user' | 'audit' | 'log'> {
   readonly files: Pick<ExecutorFiles, 'digest' | 'readNote' | 'writeNote' | 'siblings' | 'readInstall'>;
   readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed' | 'hasTool'> & Partial<Pick<NodeProbe, 'managers'>>;
   readonly exec: Pick<Config['exec'], 'mode' | 'allow' | 'deny' | 'env_allow' | 'timeout_max_s'>;
-  readonly login: LoginEnvironment;
-  readonly user: RunRequest['user'];
-  readonly audit: AuditLog;
-  readonly log: Logger;
 }
 
 export interface PrepareRequest {

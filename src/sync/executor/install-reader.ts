@@ -1,5 +1,6 @@
 import { KeyedQueue, RecentMap } from '../../util/index.ts';
-import type { InstallRequest, PackageMemory, ReadInstall, ExecutorFiles } from '../thread/executor-interface.ts';
+import type { InstallRequest, PackageMemory, ReadInstall } from '../thread/executor-interface.ts';
+import type { ExecutorFiles } from '../thread/executor-operations.ts';
 
 const REMEMBERED_MAX = 32;
 

@@ -6,7 +6,8 @@ import { isAgentCredential, looksSecret } from '../../commands/rules/environment
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { Survey } from '../thread/origin-interface.ts';
-import type { Project, ReadInstall, ExecutorFiles } from '../thread/executor-interface.ts';
+import type { Project, ReadInstall } from '../thread/executor-interface.ts';
+import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';

@@ -6,7 +6,6 @@ import { bytesOfText, type JobId, MeshError, messageOf, namesOf, RecentMap } fro
 import { bindsProject } from '../rules/newest-products.ts';
 import type {
   Ask,
-  ProjectFiles,
   RoundFault,
   RoundJob,
   RoundOutcome,
@@ -14,6 +13,7 @@ import type {
   RoundRequest,
   TreeTerms,
 } from '../thread/origin-interface.ts';
+import type { ProjectFiles } from '../thread/origin-operations.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
 import { isUnchanged, joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';

@@ -1,6 +1,6 @@
 import { MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
-import type { ProjectFiles } from '../thread/origin-interface.ts';
+import type { ProjectFiles } from '../thread/origin-operations.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import { GONE_MAX } from '../../protocol/sync/tree-session.ts';

@@ -19,7 +19,7 @@ import { BODY_BYTES_MAX, type Placed, type Placing } from '../../protocol/sync/t
 import { isSettled } from '../../platform/disk-clock.ts';
 import { hashOf } from '../files/file-content.ts';
 import { readAt } from '../../platform/file-bytes.ts';
-import { timeUsOf } from '../scan/scanners.ts';
+import { timeUsOf } from '../scan/disk-facts.ts';
 import { isUnchanged, type OpenFile, resumableName } from '../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../endpoint/only-copy.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './pipeline.ts';

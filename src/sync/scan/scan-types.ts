@@ -1,7 +1,5 @@
-import type { Stats } from 'node:fs';
-import type { Result } from '../../util/index.ts';
-import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
-import type { Entries, Entry, ExclusionReason } from '../../protocol/sync/file-entry.ts';
+import type { ProjectFacts } from '../thread/executor-interface.ts';
+import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 
 /**
@@ -41,22 +39,4 @@ export interface ScanHere extends Scan {
   leavesOut(path: string, isFolder: boolean): boolean;
   /** Whether this ignored root, which need not exist here, is a folder of dependencies whose files are listed. */
   isInstalled(top: string): boolean;
-}
-
-/** Scans one folder repeatedly, and caches the hashes of its files across restarts of the daemon. */
-export interface Scanner<Rules, Seen extends Scan> {
-  /** One scan at a time; others wait. @returns `no_project` if the root is missing or can't be read */
-  scan(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>>;
-  /** The entry of the last scan or note, if `stat` shows that the file has not changed since; else null. */
-  known(path: string, stat: Stats): Entry | null;
-  /**
-   * Notes the content of a file that a round has just read or placed. Later scans give this hash and this time as long
-   * as `stat` stays the same, even if the disk stores a coarser time.
-   */
-  note(path: string, file: { readonly hash: string; readonly timeUs: number }, stat: Stats): void;
-  /** Notes the mode that a round gives a folder here. If that locks the owner out, later scans enter all the same. */
-  noteFolder(path: string, mode: number): void;
-  flush(): void;
-  /** Ends the watching. The next scan is thorough. */
-  rest(): void;
 }

@@ -16,13 +16,11 @@ import { foldsNamesIn, identityOf } from './disk-facts.ts';
 import { FolderWatch } from './folder-watch.ts';
 import { SecretFilter } from './secret-filter.ts';
 import { type Asked, PathClassifier, type Verdict } from './path-classifier.ts';
-import type { Scan, ScanDepth, Scanner, ScanHere } from './scan-types.ts';
+import type { Scan, ScanDepth, ScanHere } from './scan-types.ts';
 import { RepositoryReader } from './repository-reader.ts';
 import { NO_GIT, PathSet, type Repository, type Scope } from './path-set.ts';
 import { syncedRepositories, factsOfEntries, refusalOfSize, summaryOf } from './summaries.ts';
 import { type ScanRules, type Walked, Walker } from './walker.ts';
-
-export { timeUsOf } from './disk-facts.ts';
 
 /** File watchers miss some changes. So a thorough scan is repeated after this many times its own duration. */
 const TRUSTED_FOR_DURATIONS = 100;
@@ -64,8 +62,11 @@ type Complete<Seen> = (
 ) => Result<Seen, ScanRefusal>;
 type VerdictOf = (path: string, isFolder: boolean) => Verdict & { readonly isEntered?: boolean };
 
-/** The scanner of both endpoints. It decides how far to trust the file watcher, and has the `Walker` list the folder. */
-class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
+/**
+ * Scans one folder repeatedly, and caches the hashes of its files across restarts of the daemon.
+ * The scanner of both endpoints. It decides how far to trust the file watcher, and has the `Walker` list the folder.
+ */
+export class Scanner<Rules, Seen extends Scan> {
   readonly #root: string;
   readonly #scanRulesOf: (rules: Rules) => ScanRules;
   readonly #complete: Complete<Seen>;
@@ -91,6 +92,7 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
     this.#walker = new Walker(this.#root, memory);
   }
 
+  /** One scan at a time; others wait. @returns `no_project` if the root is missing or can't be read */
   scan(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
     const answer = this.#queue.then(() => this.#scanNow(rules, depth));
     // A failure goes to the caller of that scan, and must not block the queue.
@@ -98,14 +100,20 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
     return answer;
   }
 
+  /** The entry of the last scan or note, if `stat` shows that the file has not changed since; else null. */
   known(path: string, stat: Stats): Entry | null {
     return this.#walker.files.known(path, stat, this.#ignoredRootOf);
   }
 
+  /**
+   * Notes the content of a file that a round has just read or placed. Later scans give this hash and this time as long
+   * as `stat` stays the same, even if the disk stores a coarser time.
+   */
   note(path: string, file: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {
     this.#walker.files.note(path, file, stat);
   }
 
+  /** Notes the mode that a round gives a folder here. If that locks the owner out, later scans enter all the same. */
   noteFolder(path: string, mode: number): void {
     this.#walker.noteFolder(path, mode);
   }
@@ -114,6 +122,7 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
     this.#walker.files.flush();
   }
 
+  /** Ends the watching. The next scan is thorough. */
   rest(): void {
     this.#watch?.end();
     this.#watch = null;
@@ -179,7 +188,7 @@ export function scannerHere(
   const steadyRules = lastOf((rules: TreeRules) => rules, isDeepStrictEqual);
   const [ofEntries, summary] = [lastOf(factsOfEntries), lastOf(summaryOf)];
   const scanRulesOf = (request: ScanRequest): ScanRules => scanRulesHere(root, request, readers, options.env);
-  return new FolderScanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, verdictOf, scopeIn) => {
+  return new Scanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, verdictOf, scopeIn) => {
     for (const folder of readers.keys()) if (!scopes.has(folder)) readers.delete(folder);
     const missing = classifier.rules.parts.find(
       ({ folder }) => folder !== '' && scan.entries.get(folder)?.kind !== 'folder',
@@ -255,7 +264,7 @@ function scanRulesHere(
 
 /** Makes the scanner for a tree on an executor. */
 export function scannerThere(options: ScannerOptions): Scanner<RulesThere, Scan> {
-  return new FolderScanner(options, (rules: RulesThere) => scanRulesThere(bytesOfText(options.root), rules), ok<Scan>);
+  return new Scanner(options, (rules: RulesThere) => scanRulesThere(bytesOfText(options.root), rules), ok<Scan>);
 }
 
 function scanRulesThere(root: string, { rules, filesMax, ...asked }: RulesThere): ScanRules {

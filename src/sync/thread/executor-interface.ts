@@ -1,11 +1,7 @@
-import type { AttemptKey, NodeId, Result } from '../../util/index.ts';
-import type { ChangePack } from '../../protocol/sync/changes.ts';
+import type { AttemptKey, NodeId } from '../../util/index.ts';
 import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure } from '../../protocol/sync/tree-session.ts';
 
-/**
- * The executor's file operations on trees. They run in the sync thread, because they would block the daemon. Every
- * method may reject with MeshError `io`, or `internal` if the thread ended. Expected refusals are returned.
- */
+/** The requests and answers of the executor's file operations (`ExecutorFiles`). */
 
 export interface Project {
   /** The path is absolute, and has no symbolic links. */
@@ -163,44 +159,4 @@ export interface ReadInstall {
   readonly print: string;
   readonly changed: string;
   readonly memory: PackageMemory;
-}
-
-/** Trees of other nodes' projects, below `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`. */
-export interface ExecutorFiles {
-  /** Takes the project's tree, which it may share with other commands, or a private copy. */
-  open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>>;
-  /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller gives its buffer away. */
-  serve(origin: NodeId, call: Uint8Array): Promise<Uint8Array>;
-  /** Writes the change pack of an old origin's job. @param isCut it did not end by itself */
-  collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack>;
-  /** Notes that the command may run from now on. @param note for `reopen` @param returns its changes are to go home */
-  begin(id: string, note: string, returns: boolean): Promise<void>;
-  /** Hashes the parts of these files that affect an install; null for missing ones. Paths are relative to the root. */
-  digest(id: string, paths: readonly string[]): Promise<readonly (string | null)[]>;
-  /** Lists what lies in the folders that a step makes. @param before the `memory` of the last answer for that step */
-  readInstall(request: InstallRequest, before: PackageMemory): Promise<ReadInstall>;
-  /** Reads a small text stored beside the tree, such as the stamp of an install; null if there is none. */
-  readNote(id: string, name: string): Promise<string | null>;
-  writeNote(id: string, name: string, text: string): Promise<void>;
-  /** Finds the trees of other work trees of the same repository, the last used first, each with its note of that name. */
-  siblings(id: string, note: string): Promise<readonly SiblingTree[]>;
-  /** Releases the tree, whose files stay. @param isUnused the command has never started */
-  close(id: string, isUnused?: boolean): Promise<void>;
-  /** Finds the tree of an attempt again after a restart of the daemon; null if there is none. */
-  reopen(key: AttemptKey): Promise<(OpenedTree & { readonly note: string | null }) | null>;
-  /** Releases the trees that an earlier daemon left open, except for those of `attempts`. */
-  releaseAllBut(attempts: readonly AttemptKey[]): Promise<void>;
-  list(): Promise<{ readonly workspaces: readonly KeptTree[] }>;
-  /**
-   * Removes these trees, and returns their names. Null means all unused ones without changes that their origin lacks.
-   * @param of limits it to the trees of this origin. Then null also means those with such changes.
-   */
-  remove(
-    names: readonly string[] | null,
-    of?: NodeId,
-  ): Promise<{ readonly removed: readonly string[]; readonly bytes: number }>;
-  /** Removes the unused trees of projects that are gone at their origin; those with unsent changes only if `isForGood`. */
-  removeGone(origin: NodeId, projects: readonly string[], isForGood?: boolean): Promise<void>;
-  /** Removes trees that were unused for `keepDays`, and the oldest while a quota is exceeded. */
-  sweep(keepDays: number): Promise<void>;
 }

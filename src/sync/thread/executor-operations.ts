@@ -9,7 +9,8 @@ import {
   ok,
   type Result,
 } from '../../util/index.ts';
-import type { KeptTree, OpenedTree, OpenRequest, ExecutorFiles, TreeRefusal } from './executor-interface.ts';
+import type { KeptTree, OpenedTree, OldJob, OpenRequest, SiblingTree, TreeRefusal } from './executor-interface.ts';
+import type { ChangePack } from '../../protocol/sync/changes.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { isDiskFull } from '../files/file-content.ts';
@@ -27,8 +28,18 @@ export const KEY_CHARS_SHOWN = 8;
 const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
 
+/**
+ * The executor's file operations on trees. They run in the sync thread, because they would block the daemon. Every
+ * method may reject with MeshError `io`, or `internal` if the thread ended. Expected refusals are returned.
+ * The trees are below `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`.
+ */
+export interface ExecutorFiles extends Pick<ExecutorOperations, keyof ExecutorOperations> {
+  /** Writes the change pack of an old origin's job. @param isCut it did not end by itself */
+  collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack>;
+}
+
 /** Implements `ExecutorFiles` in the sync thread: it keeps the trees of other nodes' projects. */
-export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
+export class ExecutorOperations {
   protected readonly settings: ThreadSettings;
   protected readonly trees: TreeRegistry;
   protected readonly room: TreeQuota;
@@ -45,6 +56,7 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
     this.room = new TreeQuota(this.trees, settings.quotaBytes);
   }
 
+  /** Takes the project's tree, which it may share with other commands, or a private copy. */
   async open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
     if (!(await this.room.makeRoomFor(request.origin, request.project))) {
       return err({ code: 'busy', message: 'there are too many of your projects there, and all are in use' });
@@ -68,6 +80,7 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
     });
   }
 
+  /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller gives its buffer away. */
   async serve(origin: NodeId, frame: Uint8Array): Promise<Uint8Array> {
     let isFar = false;
     const answer = async (): Promise<Result<Served, TreeFault>> => {
@@ -91,17 +104,21 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
     return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
   }
 
+  /** Notes that the command may run from now on. @param note for `reopen` @param returns its changes are to go home */
   async begin(id: string, note: string, returns: boolean): Promise<void> {
     // This is queued, since a placing that is under way assumes that no command runs.
     await this.queue.take(this.treeOf(id).id, async () => this.treeOf(id).begin(attemptOf(id), note, returns));
   }
 
+  /** Hashes the parts of these files that affect an install; null for missing ones. Paths are relative to the root. */
   async digest(id: string, paths: readonly string[]): Promise<readonly (string | null)[]> {
     return digestsOf(this.treeOf(id).root, paths);
   }
 
+  /** Lists what lies in the folders that a step makes. @param before the `memory` of the last answer for that step */
   readonly readInstall = readInstall;
 
+  /** Reads a small text stored beside the tree, such as the stamp of an install; null if there is none. */
   async readNote(id: string, name: string): Promise<string | null> {
     return this.treeOf(id).readNote(name);
   }
@@ -110,11 +127,13 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
     this.treeOf(id).writeNote(name, text);
   }
 
-  async siblings(id: string, note: string): ReturnType<ExecutorFiles['siblings']> {
+  /** Finds the trees of other work trees of the same repository, the last used first, each with its note of that name. */
+  async siblings(id: string, note: string): Promise<readonly SiblingTree[]> {
     const others = this.trees.siblings(this.treeOf(id));
     return others.map((other) => ({ tree: other.root, note: other.readNote(note), isInUse: other.leases.size > 0 }));
   }
 
+  /** Releases the tree, whose files stay. @param isUnused the command has never started */
   async close(id: string, isUnused = false): Promise<void> {
     const tree = this.trees.find(id);
     if (tree === null) return;
@@ -124,12 +143,14 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
     if (isUnused && tree.name !== SHARED_TREE) tree.settle();
   }
 
-  async reopen(key: AttemptKey): ReturnType<ExecutorFiles['reopen']> {
+  /** Finds the tree of an attempt again after a restart of the daemon; null if there is none. */
+  async reopen(key: AttemptKey): Promise<(OpenedTree & { readonly note: string | null }) | null> {
     const attempt = attemptName(key);
     const tree = this.trees.all().find(({ leases }) => leases.has(attempt));
     return tree === undefined ? null : { ...opened(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
   }
 
+  /** Releases the trees that an earlier daemon left open, except for those of `attempts`. */
   async releaseAllBut(attempts: readonly AttemptKey[]): Promise<void> {
     const kept = new Set(attempts.map(attemptName));
     for (const tree of this.trees.all()) {
@@ -137,7 +158,7 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
     }
   }
 
-  async list(): ReturnType<ExecutorFiles['list']> {
+  async list(): Promise<{ readonly workspaces: readonly KeptTree[] }> {
     const workspaces: KeptTree[] = [];
     for (const { origin, name, root, trees } of this.#projects()) {
       let bytes = 0;
@@ -149,7 +170,14 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
     return { workspaces };
   }
 
-  async remove(names: readonly string[] | null, of?: NodeId): ReturnType<ExecutorFiles['remove']> {
+  /**
+   * Removes these trees, and returns their names. Null means all unused ones without changes that their origin lacks.
+   * @param of limits it to the trees of this origin. Then null also means those with such changes.
+   */
+  async remove(
+    names: readonly string[] | null,
+    of?: NodeId,
+  ): Promise<{ readonly removed: readonly string[]; readonly bytes: number }> {
     const removed: string[] = [];
     let bytes = 0;
     const isMeant = names !== null || of !== undefined;
@@ -162,11 +190,13 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
     return { removed, bytes };
   }
 
+  /** Removes the unused trees of projects that are gone at their origin; those with unsent changes only if `isForGood`. */
   async removeGone(origin: NodeId, projects: readonly string[], isForGood = false): Promise<void> {
     const trees = projects.flatMap((project) => this.trees.of(origin, project));
     for (const tree of trees) if (tree.isSpare || isForGood) await this.room.remove(tree);
   }
 
+  /** Removes trees that were unused for `keepDays`, and the oldest while a quota is exceeded. */
   async sweep(keepDays: number): Promise<void> {
     await this.room.sweep(keepDays);
   }

@@ -1,38 +1,10 @@
-import type { JobId, NodeId, Result } from '../../util/index.ts';
+import type { JobId, NodeId } from '../../util/index.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobInTree } from '../rules/round/held-changes.ts';
 import type { Installed } from '../rules/sent-dependencies.ts';
-import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-socket.ts';
 import type { Changes, LeftThere } from '../../protocol/sync/changes.ts';
 import type { WsFailure } from '../../protocol/sync/tree-session.ts';
 import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './executor-interface.ts';
-
-/** The origin's file operations on its own projects, in the sync thread. Methods reject as in `ExecutorFiles`. */
-export interface ProjectFiles {
-  /** Finds the project that `--sync` names (`named`, absolute) or in which `cwd` lies. Null if there is none. */
-  findProject(cwd: string, named: string | null): Promise<Result<Project | null, ScanRefusal>>;
-  /** Scans a project, for the choice of a node. No content is read or sent. */
-  survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>>;
-  /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project wait for each other. */
-  round(request: RoundRequest, ask: Ask): Promise<RoundOutcome>;
-  /** Finds the stored projects whose folder was renamed and holds `cwd` now. They get that root, and keep their key. */
-  followRenamed(cwd: string): Promise<readonly Project[]>;
-  /** Finds jobs and batches with sets on the shelf, by the beginning of their id. */
-  findShelved(prefix: string): Promise<readonly ShelvedJob[]>;
-  /** The job that last changed files of the project at `root`, or its batch if it has one. */
-  lastShelved(root: string): Promise<string | null>;
-  /** Applies or undoes what the shelf holds of a job. */
-  take(request: TakeRequest): Promise<Result<Taken, ScanRefusal>>;
-  /** @param offset the index of the first file */
-  diff(shelved: ShelvedJob, offset: number): Promise<DiffReport>;
-  listStores(): Promise<readonly OwnProjectReport[]>;
-  /** Empties the stores of these projects. With null it trims all, but keeps held changes and the texts for merges. */
-  freeStores(names: readonly string[] | null, conflicts: string): Promise<ApiResults['workspaces_rm']>;
-  /** Removes all that is stored about a project, its shelf and its mirrors included. */
-  forgetProject(project: Project): Promise<void>;
-  /** Deletes what is too old. @returns lines for the log about what was dropped from the shelf */
-  sweepProjects(shelfDays: number, stateDays: number, conflicts: string): Promise<readonly string[]>;
-}
 
 export interface SurveyRequest {
   readonly scan: ScanRequest;

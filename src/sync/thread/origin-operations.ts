@@ -3,7 +3,17 @@ import { basename, dirname, join } from 'node:path';
 import { bytesOfText, DAY_MS, KeyedQueue, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import type { Ask, ProjectFiles, RoundRequest, ShelvedJob, SurveyRequest, TakeRequest } from './origin-interface.ts';
+import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-socket.ts';
+import type {
+  Ask,
+  RoundOutcome,
+  RoundRequest,
+  ShelvedJob,
+  Survey,
+  SurveyRequest,
+  Taken,
+  TakeRequest,
+} from './origin-interface.ts';
 import type { Project, ScanRefusal, ScanRequest } from './executor-interface.ts';
 import { KEY_CHARS_SHOWN } from './executor-operations.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
@@ -29,8 +39,11 @@ const IDLE_STORES_MAX = 8;
 /** Mirrors stand in for executors of protocols 1 and 2. They count as part of their project's store. */
 export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirrors');
 
+/** The origin's file operations on its own projects, in the sync thread. Methods reject as in `ExecutorFiles`. */
+export type ProjectFiles = Omit<OriginOperations, 'enqueue'>;
+
 /** Implements `ProjectFiles` in the sync thread: it opens each project's store, and serialises the work on it. */
-export class OriginOperations implements ProjectFiles {
+export class OriginOperations {
   readonly #settings: ThreadSettings;
   readonly #folder: string;
   /** By the project's key. The least recently used comes first. */
@@ -42,17 +55,20 @@ export class OriginOperations implements ProjectFiles {
     this.#folder = join(settings.folder, 'projects');
   }
 
+  /** Finds the project that `--sync` names (`named`, absolute) or in which `cwd` lies. Null if there is none. */
   async findProject(cwd: string, named: string | null): Promise<Result<Project | null, ScanRefusal>> {
     return findProject(cwd, named, homeFolders([this.#settings.home]));
   }
 
-  survey(request: SurveyRequest): ReturnType<ProjectFiles['survey']> {
+  /** Scans a project, for the choice of a node. No content is read or sent. */
+  survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
     return this.#reading(request.scan.project, (store) =>
       survey(store, { ...request, scan: this.#withSent(request.scan) }),
     );
   }
 
-  round(request: RoundRequest, ask: Ask): ReturnType<ProjectFiles['round']> {
+  /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project wait for each other. */
+  round(request: RoundRequest, ask: Ask): Promise<RoundOutcome> {
     return this.enqueue(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
       if (request.isRetry === true) store.git.lastMs.clear();
@@ -61,7 +77,8 @@ export class OriginOperations implements ProjectFiles {
     });
   }
 
-  take(request: TakeRequest): ReturnType<ProjectFiles['take']> {
+  /** Applies or undoes what the shelf holds of a job. */
+  take(request: TakeRequest): Promise<Result<Taken, ScanRefusal>> {
     return this.enqueue(request.scan.project, async (store) => {
       const taken = await take(store, request);
       if (!taken.ok || request.shelf === undefined) return taken;
@@ -69,10 +86,12 @@ export class OriginOperations implements ProjectFiles {
     });
   }
 
-  diff({ job, project }: ShelvedJob, offset: number): ReturnType<ProjectFiles['diff']> {
+  /** @param offset the index of the first file */
+  diff({ job, project }: ShelvedJob, offset: number): Promise<DiffReport> {
     return this.#reading(project, (store) => diffOf(store, job, offset));
   }
 
+  /** Finds the stored projects whose folder was renamed and holds `cwd` now. They get that root, and keep their key. */
   async followRenamed(cwd: string): Promise<readonly Project[]> {
     const rootsOf = (path: string): string[] => (path === dirname(path) ? [] : [path, ...rootsOf(dirname(path))]);
     const identityAt = (root: string): string | null => {
@@ -92,6 +111,7 @@ export class OriginOperations implements ProjectFiles {
     return renamed;
   }
 
+  /** Finds jobs and batches with sets on the shelf, by the beginning of their id. */
   async findShelved(prefix: string): Promise<readonly ShelvedJob[]> {
     return this.#projects().flatMap((project) => {
       const names = this.#setsOf(project).flatMap(({ jobs, batch }) => jobs.concat(batch ?? []));
@@ -99,6 +119,7 @@ export class OriginOperations implements ProjectFiles {
     });
   }
 
+  /** The job that last changed files of the project at `root`, or its batch if it has one. */
   async lastShelved(root: string): Promise<string | null> {
     const isAround = (project: Project): boolean =>
       [{ folder: '' }, ...(project.parts ?? [])].some(({ folder }) => join(project.root, folder) === root);
@@ -112,7 +133,7 @@ export class OriginOperations implements ProjectFiles {
     return last?.batch ?? last?.jobs[0] ?? null;
   }
 
-  async listStores(): ReturnType<ProjectFiles['listStores']> {
+  async listStores(): Promise<readonly OwnProjectReport[]> {
     const stores = [];
     for (const project of this.#projects()) {
       const waiting = [...new Set(this.#setsOf(project).flatMap((set) => (isWaiting(set) ? set.jobs : [])))];
@@ -121,7 +142,8 @@ export class OriginOperations implements ProjectFiles {
     return stores;
   }
 
-  async freeStores(names: readonly string[] | null, conflicts: string): ReturnType<ProjectFiles['freeStores']> {
+  /** Empties the stores of these projects. With null it trims all, but keeps held changes and the texts for merges. */
+  async freeStores(names: readonly string[] | null, conflicts: string): Promise<ApiResults['workspaces_rm']> {
     const [removed, notices]: [string[], string[]] = [[], []];
     let bytes = 0;
     for (const project of this.#projects().filter((one) => names?.includes(nameOf(one)) !== false)) {
@@ -158,6 +180,7 @@ export class OriginOperations implements ProjectFiles {
     return [join(this.#folder, key), ...own.map((name) => join(mirrors, name))];
   }
 
+  /** Removes all that is stored about a project, its shelf and its mirrors included. */
   forgetProject(project: Project): Promise<void> {
     return this.#queue.take(project.key, async () => {
       this.#drop(project.key);
@@ -165,6 +188,7 @@ export class OriginOperations implements ProjectFiles {
     });
   }
 
+  /** Deletes what is too old. @returns lines for the log about what was dropped from the shelf */
   async sweepProjects(shelfDays: number, stateDays: number, conflicts: string): Promise<readonly string[]> {
     const lines: string[] = [];
     for (const project of this.#projects()) {

@@ -6,8 +6,8 @@ import { pause, within } from '../../platform/pause.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { workspaceTrail } from '../../platform/thread-position.ts';
 import { holdingThread } from '../../platform/user-files.ts';
-import type { ProjectFiles } from './origin-interface.ts';
-import type { ExecutorFiles } from './executor-interface.ts';
+import type { ProjectFiles } from './origin-operations.ts';
+import type { ExecutorFiles } from './executor-operations.ts';
 import { GIT_LEFTOVERS_FOLDER } from '../../protocol/sync/git-calls.ts';
 import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
 

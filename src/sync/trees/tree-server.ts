@@ -7,8 +7,8 @@ import { type TreeAnswer, type TreeCall, type TreeCallOf, type TreeFault } from 
 import { lstatOrNull } from '../files/byte-files.ts';
 import { unlockForGood } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
-import type { Scan, Scanner } from '../scan/scan-types.ts';
-import { scannerThere, type RulesThere } from '../scan/scanners.ts';
+import type { Scan } from '../scan/scan-types.ts';
+import { type Scanner, scannerThere, type RulesThere } from '../scan/scanners.ts';
 import { GitEndpoint } from '../repository/git-endpoint.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';

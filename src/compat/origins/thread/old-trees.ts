@@ -11,7 +11,8 @@ import {
   type Result,
 } from '../../../util/index.ts';
 import { ifThere } from '../../../platform/if-there.ts';
-import type { ExecutorFiles, OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
+import type { OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
+import { type ExecutorFiles, attemptOf, ExecutorOperations } from '../../../sync/thread/executor-operations.ts';
 import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../protocol/sync/changes.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
@@ -25,7 +26,6 @@ import { fillTree } from './fill.ts';
 import { GONE, Ledger, ledgerFolderOf, packFileOf, readFacts, writeFacts } from './tree-state.ts';
 import { foldersAbove, TreeReader } from './tree-reader.ts';
 import { CHANGE_PACKS_FOLDER, type OldOriginFiles, type OldTalk } from '../../thread-interface.ts';
-import { attemptOf, ExecutorOperations } from '../../../sync/thread/executor-operations.ts';
 import { closingAsync } from '../../../platform/closing.ts';
 
 /** Adds to an executor's operations those for old origins, and for trees that an earlier release has left here. */

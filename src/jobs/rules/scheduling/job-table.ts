@@ -88,10 +88,6 @@ export class JobTable {
     return this.#locking.size;
   }
 
-  get detachedCount(): number {
-    return this.#detached;
-  }
-
   get reservations(): ReadonlyMap<NodeId, number> {
     return this.#reservations;
   }

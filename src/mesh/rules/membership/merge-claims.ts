@@ -23,10 +23,7 @@ export interface VersionedState {
   readonly state: MemberState;
 }
 
-export interface Claim {
-  readonly incarnation: number;
-  readonly version: number;
-  readonly state: MemberState;
+export interface Claim extends VersionedState {
   /** The `state_claim` of the member's own verified record, or null if the claim came without a record. */
   readonly record: 'here' | 'left' | null;
 }

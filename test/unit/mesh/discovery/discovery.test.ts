@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { createDiscovery, RESTARTS_PER_HOUR_MAX, RestartBudget } from '../../../../src/mesh/discovery/discovery.ts';
+import { Discovery, RESTARTS_PER_HOUR_MAX, RestartBudget } from '../../../../src/mesh/discovery/discovery.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import type { Discovery, DiscoveryState, PeerHint } from '../../../../src/mesh/discovery/discovery-interface.ts';
+import type { DiscoveryState, PeerHint } from '../../../../src/mesh/discovery/discovery-interface.ts';
 
 const PEER = 'p'.repeat(52);
 const OWN = 'o'.repeat(52);
@@ -29,7 +29,7 @@ function run(workerUrl: URL, onlyHost: string | null = null, pingMs = PATIENT_MS
   const states: DiscoveryState[] = [];
   const hints: PeerHint[] = [];
   const logged: string[] = [];
-  const discovery = createDiscovery({
+  const discovery = new Discovery({
     workerUrl,
     log: { ...silentLogger, debug: (message, fields) => logged.push(`${message} ${JSON.stringify(fields)}`) },
     timing: { pingMs, startMsMax: 60_000, firstRestartMs: 20, stopMsMax: 1000 },
@@ -45,7 +45,7 @@ function run(workerUrl: URL, onlyHost: string | null = null, pingMs = PATIENT_MS
 const messageOf = (state: DiscoveryState | undefined): string => (state?.kind === 'failed' ? state.message : '');
 const until = async (check: () => void): Promise<void> => vi.waitFor(check, { timeout: 60_000, interval: 10 });
 
-describe('createDiscovery', () => {
+describe('Discovery', () => {
   afterEach(async () => {
     await Promise.all(running.splice(0).map(async (discovery) => discovery.stop()));
   });

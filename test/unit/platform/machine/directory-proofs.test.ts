@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, realpathSync, rmSync, statSync, symlinkSync, wri
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { createDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
+import { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
 import { createGitCheckouts } from '../../../../src/platform/machine/git-checkout.ts';
 import { cwdEvidenceSchema } from '../../../../src/protocol/job-spec.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
@@ -35,7 +35,7 @@ function repository(path: string): string {
   return git(path, 'rev-parse', 'HEAD').trim();
 }
 
-const machine = (home: string, bootId: string | null) => createDirectories({ home, env, bootId, timeoutMs });
+const machine = (home: string, bootId: string | null) => new LocalDirectories({ home, env, bootId, timeoutMs });
 
 describe('evidence', () => {
   it('names the directory as given, its numbers and its place in the home', async () => {

@@ -6,16 +6,16 @@ import path from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { HeldAttempt, RunHandlers } from '../../../../src/processes/runner-interface.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
-import type { RunnerProcess } from '../../../../src/processes/runner-client.ts';
+import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { alive, isAlive, makeDaemon, makeRig, newJob, read, run, until } from './rig.ts';
 
 const first = (job: HeldAttempt['job']) => ({ job, attempt: 1 });
-const adopted = (runner: RunnerProcess, name: HeldAttempt): Promise<RunResult> =>
+const adopted = (runner: RunnerClient, name: HeldAttempt): Promise<RunResult> =>
   new Promise((onEnded) => {
     const handlers: RunHandlers = { onStarted: () => undefined, onEnded };
     runner.adopt(name, handlers);
   });
-const kept = (runner: RunnerProcess): HeldAttempt => {
+const kept = (runner: RunnerClient): HeldAttempt => {
   const [one, ...more] = runner.kept;
   if (one === undefined || more.length > 0) throw new Error(`${runner.kept.length} attempts were kept`);
   return one;

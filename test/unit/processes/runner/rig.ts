@@ -8,7 +8,7 @@ import { buildSync } from 'esbuild';
 import { makeJobId, type JobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { enterGroup, baseName, ownGroup } from '../../../../src/processes/control-groups.ts';
-import type { RunnerProcess } from '../../../../src/processes/runner-client.ts';
+import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { type RunnerOptions, startRunner } from '../../../../src/processes/runner-start.ts';
 import type { ReadRequest, RunHandlers, RunRequest } from '../../../../src/processes/runner-interface.ts';
 import type { ReadEnd } from '../../../../src/protocol/runner.ts';
@@ -20,9 +20,9 @@ import { folderOfRun } from '../../../fixtures/run-folder.ts';
 /** A real runner, bundled from source, in a MESHWORK_HOME of its own. */
 export interface Rig {
   readonly home: string;
-  readonly runner: RunnerProcess;
+  readonly runner: RunnerClient;
   readonly runnerPath: string;
-  start(): Promise<RunnerProcess>;
+  start(): Promise<RunnerClient>;
   close(): Promise<void>;
 }
 
@@ -115,8 +115,8 @@ export async function makeRig(
   more: Partial<RunnerOptions> = {},
 ): Promise<Rig> {
   const runnerPath = bundle(RUNNER);
-  const runners: RunnerProcess[] = [];
-  const start = async (): Promise<RunnerProcess> => {
+  const runners: RunnerClient[] = [];
+  const start = async (): Promise<RunnerClient> => {
     const options = { runnerPath, socketPath: path.join(home, 'runner.sock'), logPath: path.join(home, 'runner.log') };
     const runner = await startRunner({ ...options, log: silentLogger, logBytesMax: 16 * 1024 * 1024, ...more });
     runners.push(runner);
@@ -153,7 +153,7 @@ export async function makePlainRig(programs: readonly string[] = []): Promise<Ri
 
 export const newJob = (): JobId => makeJobId(Date.now(), randomBytes(16));
 
-export function run(runner: RunnerProcess, command: string | readonly string[], options: RunOptions = {}): Run {
+export function run(runner: RunnerClient, command: string | readonly string[], options: RunOptions = {}): Run {
   const { mux } = runner;
   const job = options.job ?? newJob();
   const {
@@ -223,7 +223,7 @@ export interface Reading {
 
 /** @param options `stopAfter`: consumes no more once so many bytes came */
 export function read(
-  runner: RunnerProcess,
+  runner: RunnerClient,
   job: JobId,
   options: Partial<Omit<ReadRequest, 'job' | 'stream_id'>> & { readonly stopAfter?: number } = {},
 ): Reading {
@@ -259,7 +259,7 @@ export function read(
   return { end, bytes: () => Buffer.concat(chunks) };
 }
 
-function collect(runner: RunnerProcess, hash: Hash, stalled: boolean, onText?: (text: string) => void) {
+function collect(runner: RunnerClient, hash: Hash, stalled: boolean, onText?: (text: string) => void) {
   const id = runner.mux.nextId();
   const chunks: Buffer[] = [];
   let kept = 0;

@@ -1,8 +1,8 @@
 import { mkdirSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { RECIPES } from '../../../../src/sync/rules/dependency-recipes.ts';
-import type { Scan, ScanDepth, Scanner, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
-import { scannerHere, scannerThere, type RulesThere } from '../../../../src/sync/scan/scanners.ts';
+import type { Scan, ScanDepth, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
+import { type Scanner, scannerHere, scannerThere, type RulesThere } from '../../../../src/sync/scan/scanners.ts';
 import { findProject } from '../../../../src/sync/scan/project-root.ts';
 import type { Result } from '../../../../src/util/result.ts';
 import type { ScanRefusal, ScanRequest, ShipSettings } from '../../../../src/sync/thread/executor-interface.ts';

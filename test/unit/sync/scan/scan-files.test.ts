@@ -13,9 +13,8 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { foldsNamesIn } from '../../../../src/sync/scan/disk-facts.ts';
+import { foldsNamesIn, timeUsOf } from '../../../../src/sync/scan/disk-facts.ts';
 import type { Scan } from '../../../../src/sync/scan/scan-types.ts';
-import { timeUsOf } from '../../../../src/sync/scan/scanners.ts';
 import { isBuildState, isMachineCode } from '../../../../src/sync/rules/machine-code.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { Bench, outOf, sourcesOf, topsOf, valueOf } from './bench.ts';
