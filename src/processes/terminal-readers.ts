@@ -2,7 +2,6 @@
 // No call answers that, but proc(5) shows for each thread in which system call it waits, and with which arguments.
 import { open, readdir, readFile, readlink } from 'node:fs/promises';
 import { systemCodeOf } from '../util/index.ts';
-import { system } from '../platform/system/this-system.ts';
 import { settingsOf } from './suspend-key.ts';
 
 type Wait = 'read' | 'select' | 'poll' | 'epoll' | 'unknown';
@@ -20,13 +19,13 @@ const POLLIN = 1;
 const CHANGED_MODE = /\s-(?:icanon|echo|isig|opost|onlcr)\s/;
 
 /**
- * Whether a process waits for input from the terminal, or has changed its mode. True wherever that can't be known, as
- * on macOS, since a command must get the keys that it waits for.
+ * Whether a process waits for input from the terminal, or has changed its mode. It needs /proc. True wherever that
+ * can't be known, since a command must get the keys that it waits for.
  * @throws if a process may not be examined, such as sudo, or `stty` fails
  */
 export async function isTerminalRead(device: string, pids: readonly number[]): Promise<boolean> {
   const calls = CALLS[process.arch];
-  if (!system.hasProc || calls === undefined) return true;
+  if (calls === undefined) return true;
   const waits = await Promise.all(pids.map((pid) => unlessGone(waitsFor(device, `/proc/${pid}`, calls))));
   return waits.includes(true) || CHANGED_MODE.test(await settingsOf(device));
 }

@@ -109,7 +109,9 @@ describe('a hook of git that calls meshwork', () => {
     const { code, said } = await commit(hooked(`run --on tower -- '${CHECK}'`), 'git commit -am x');
     expect(code).toBe(1);
     expect(said).toMatch(/nothing ran:\s+tower: GIT_INDEX_FILE names \S+\/index\.lock/);
-    expect((await commit(hooked('explain -- make'), 'git commit -am x')).said).toMatch(/route +here: .*GIT_INDEX_FILE/);
+    expect((await commit(hooked('explain -- make'), 'git commit -am x')).said).toMatch(
+      /runs on desk: .*stays here: GIT_INDEX_FILE/,
+    );
   });
 
   it.each([

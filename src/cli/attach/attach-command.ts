@@ -158,8 +158,8 @@ async function follow(
       onBytes: async (bytes) => {
         // After leaving, this process still sends the last keys, but the terminal is the user's again.
         if (hasLeft) return;
-        await terminal?.onOutput(bytes);
-        await writeJobOutput(process.stdout, bytes);
+        const write = (shown: Uint8Array): Promise<void> => writeJobOutput(process.stdout, shown);
+        await (terminal?.show(bytes, write) ?? write(bytes));
       },
       onGap: (from, to) => printError(gapText('merged', from, to)),
       onAttempt: (attempt) => {

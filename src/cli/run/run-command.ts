@@ -137,9 +137,9 @@ async function runJob(
   const api = await connect();
   const stdout = new JsonOutput();
   const stderr = new JsonOutput();
-  const output = new OutputWriter((bytes) => {
+  const output = new OutputWriter((bytes, write) => {
     waitLine.clear();
-    return terminal?.onOutput(bytes) ?? bytes;
+    return terminal?.show(bytes, write) ?? write(bytes);
   });
   const job = api.submit(spec, {
     stdin,
@@ -221,17 +221,16 @@ async function reportToPeople(result: RunObject, { cwd, sync }: JobSpec, telling
   if (telling.last !== null) printError(telling.last);
 }
 
-/** Gives the bytes to show in place of these. */
-type BeforeOutput = (bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>;
+type Show = LentTerminal['show'];
 
 /** Writes the command's output to stdout and stderr, and notices when their reader has gone. */
 class OutputWriter {
   onReaderGone: (fd: number) => void = () => undefined;
   readonly #closed = new Set<number>();
-  readonly #beforeOutput: BeforeOutput;
+  readonly #show: Show;
 
-  constructor(beforeOutput: BeforeOutput) {
-    this.#beforeOutput = beforeOutput;
+  constructor(show: Show) {
+    this.#show = show;
   }
 
   get isReaderGone(): boolean {
@@ -243,9 +242,8 @@ class OutputWriter {
       const stream = process[name];
       // A restarted daemon does not know that this output is closed, so it is told again.
       if (this.#closed.has(stream.fd)) return this.onReaderGone(stream.fd);
-      const bytes = await this.#beforeOutput(written);
       try {
-        await writeJobOutput(stream, bytes);
+        await this.#show(written, (bytes) => writeJobOutput(stream, bytes));
       } catch {
         // The reader has gone, as in `run … | head`.
         this.#closed.add(stream.fd);

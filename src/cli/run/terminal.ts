@@ -139,20 +139,20 @@ export class LentTerminal {
   };
 
   /**
-   * Must be called before output is shown. An editor's first bytes may ask the terminal something, and the answer must
+   * Shows output of the command by `write`. An editor's first bytes may ask the terminal something, and the answer must
    * reach the editor. They may come before the event that the command runs.
-   * @returns the bytes to show
    */
-  async onOutput(bytes: Uint8Array): Promise<Uint8Array> {
+  async show(bytes: Uint8Array, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
     this.#setRunning(true);
-    this.#modes.read(text);
     // Only a raw terminal can show a line feed without a carriage return.
     if (this.#demand !== null && /[^\r]\n/.test(this.#lastShown + text)) this.#takeKeys();
     this.#lastShown = text.slice(-1);
-    await this.#demand?.beforeOutput(text);
+    if (this.#demand !== null) await this.#demand.beforeOutput(text);
+    // Nothing is awaited between noting the modes and writing them, or Ctrl-Z would reset modes that are not set.
+    this.#modes.read(text);
     // Unless it is raw, this terminal adds the carriage returns again.
-    return Buffer.from(this.#demand === null ? text : text.replaceAll('\r\n', '\n'), 'latin1');
+    await write(Buffer.from(this.#demand === null ? text : text.replaceAll('\r\n', '\n'), 'latin1'));
   }
 
   /** Gives the terminal to the user's shell, as it was before the program changed it. */

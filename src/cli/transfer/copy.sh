@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Both ends of `meshwork cp`. Only POSIX sh and the options that GNU tar, bsdtar and BusyBox share are used.
 # The stream between them is a tar archive, then `d` or `f` for a folder or a file, then a token. The command line adds
 # the token once the sender has succeeded, since tar takes some archives that were cut off for whole ones.

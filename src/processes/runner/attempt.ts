@@ -368,14 +368,15 @@ export class Attempt {
     const untilMs = areKept ? wroteAtMs + KEPT_LEFTOVER_WAIT_MS : Infinity;
     while (left.length > 0 && isAtWork && mayWait() && performance.now() < untilMs) {
       const bytesBefore = this.#writtenBytes();
-      const ticksBefore = new Map(left.map(({ pid }) => [pid, pipeReaderAt(pid)?.ticks ?? 0]));
+      const ticksBefore = new Map(left.map(({ pid }) => [pid, pipeReaderAt(pid)?.ticks]));
       left = await processTree.waitUntilGone(left, LEFTOVER_SETTLE_MS, []);
       const isWriting = this.#writtenBytes() > bytesBefore || this.#pumps.some((pump) => pump.isHeldBack);
       if (isWriting) wroteAtMs = performance.now();
       const mayCompute = performance.now() - wroteAtMs < LEFTOVER_COMPUTE_MS_MAX;
       const computes = ({ pid }: ProcessRow): boolean => {
-        const reader = pipeReaderAt(pid);
-        return reader !== null && (reader.isBusy || reader.ticks > (ticksBefore.get(pid) ?? 0));
+        const [reader, before] = [pipeReaderAt(pid), ticksBefore.get(pid)];
+        // One that has just closed its pipe is about to write its result and exit.
+        return reader === null ? before !== undefined : reader.isBusy || reader.ticks > (before ?? 0);
       };
       isAtWork = isWriting || (mayCompute && left.some(computes));
     }

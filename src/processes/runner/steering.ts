@@ -4,6 +4,7 @@ import { isTerminalRead } from '../terminal-readers.ts';
 import type { ProcessTree } from '../process-tree.ts';
 import { type Logger, messageOf, RecentMap, TerminalModes, unreachable } from '../../util/index.ts';
 import { isIdInUse } from '../../platform/signals.ts';
+import { system } from '../../platform/system/this-system.ts';
 import { pause } from '../../platform/pause.ts';
 import type { TerminalSize } from '../../protocol/job-spec.ts';
 import type { Steered, Steering } from '../../protocol/steering.ts';
@@ -87,10 +88,12 @@ export class CommandSteering {
   /** Whether the command may want keys now. Never rejects. */
   async isReading(): Promise<boolean> {
     const { pid, device } = this.#command;
+    // Only /proc tells. Without it, a scan of the processes would start several programs in vain.
+    if (device === undefined || !system.hasProc) return true;
     try {
       const pids = (await this.#processTree.scan()).map((row) => row.pid);
       // Only three Ctrl-C end a command that ignores one. Unread, they would be signals, and quick signals merge.
-      return device === undefined || (await isTerminalRead(device, pids)) || (await ignoresInterrupt(pid));
+      return (await isTerminalRead(device, pids)) || (await ignoresInterrupt(pid));
     } catch (error) {
       this.#log.debug('cannot tell whether a command reads its terminal', { pid, error: messageOf(error) });
       // The terminal of a command that has just ended is gone.
