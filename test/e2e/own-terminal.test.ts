@@ -46,6 +46,13 @@ describe.runIf(process.platform === 'linux')('keys', () => {
     await tmux.shows(/\nover\n[^]*ahead 42/);
   });
 
+  it('are asked about at each possible prompt, and the output keeps its order meanwhile', async () => {
+    const tmux = await terminal();
+    tmux.enter(`./mw run --on tower -- 'for i in $(seq 60); do printf $i,; sleep 0.002; done; echo'; echo code $?`);
+    await tmux.shows(/code 0/);
+    expect(tmux.screen).toContain(Array.from({ length: 60 }, (_, at) => `${at + 1},`).join(''));
+  });
+
   it('reach a command that asks late, and its password is not shown', async () => {
     rmSync(join(cwd, 'gate'), { force: true });
     const tmux = await terminal();

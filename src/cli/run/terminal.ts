@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
 import { isatty } from 'node:tty';
-import { MeshError, TerminalModes } from '../../util/index.ts';
+import { KeyedQueue, MeshError, TerminalModes } from '../../util/index.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { isIdInUse } from '../../platform/signals.ts';
@@ -70,6 +70,7 @@ export class LentTerminal {
   readonly #sparesKeys: boolean;
   /** Null once keys are read. */
   #demand: KeyDemand | null = null;
+  readonly #output = new KeyedQueue();
   #isRunning = false;
   #lastShown = '';
   #job: Borrower | null = null;
@@ -142,9 +143,14 @@ export class LentTerminal {
    * Shows output of the command by `write`. An editor's first bytes may ask the terminal something, and the answer must
    * reach the editor. They may come before the event that the command runs.
    */
-  async show(bytes: Uint8Array, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
+  show(bytes: Uint8Array, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
     this.#setRunning(true);
+    // A piece that may be a prompt waits for an answer, and later pieces must not overtake it.
+    return this.#output.take('', () => this.#showNext(text, write));
+  }
+
+  async #showNext(text: string, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     // Only a raw terminal can show a line feed without a carriage return.
     if (this.#demand !== null && /[^\r]\n/.test(this.#lastShown + text)) this.#takeKeys();
     this.#lastShown = text.slice(-1);
