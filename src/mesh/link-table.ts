@@ -253,7 +253,8 @@ export class LinkTable {
 
   /**
    * Tries the addresses of one target, each a moment after the one before (RFC 8305). The first that answers wins.
-   * @param key the peer's id, or `targetOf` a `--peer` address @param expected null: any member may answer
+   * @param key the peer's id, or `targetOf` a `--peer` address
+   * @param expected the peer that must answer; null accepts every member
    */
   async #dialTarget(
     key: string,

@@ -46,7 +46,7 @@ export class SmallFileReader {
     const known = kept.get(path);
     if (known?.stamp === found.stamp) return known.text;
     const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), UNREADABLE);
-    // `^` treats these characters as line ends, but `[^\n]` does not. A pattern with both would be very slow on them.
+    // Only \n is left as a line end: patterns with both `^` and `[^\n]` are very slow on \r, U+2028 and U+2029.
     const text =
       file?.bytes.toString().replaceAll(/\r\n?|[\u2028\u2029]/g, (end) => (end[0] === '\r' ? '\n' : ' ')) ?? null;
     if (text !== null && text.length <= KEPT_CHARS_MAX && found.isSettled) kept.set(path, { stamp: found.stamp, text });

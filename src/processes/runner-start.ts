@@ -14,7 +14,10 @@ import { watchChild, type WatchedProcess, watchFound } from './watched-process.t
 const SOCKET_PATH_BYTES_MAX = 103;
 /** An earlier runner may first have to end its processes, which takes less than this. */
 const START_DEADLINE_MS = 10_000;
-/** A slower runner is killed with all its commands. `meshwork up` waits longer than this plus END_DEADLINE_MS. */
+/**
+ * A runner that does not answer within this time is killed with all its commands. `meshwork up` waits longer than this
+ * plus END_DEADLINE_MS.
+ */
 const ANSWER_DEADLINE_MS = 8000;
 const CONNECT_RETRY_MS = 5;
 /** An earlier runner ends its processes: TERM, 5 s, KILL. */

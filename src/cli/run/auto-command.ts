@@ -73,8 +73,9 @@ export async function whyInPlace(
 }
 
 /**
- * Runs a long suite split, if its project asks for that. A child does it, since the build for quick commands lacks the
- * code. @returns the exit code; null if the command is to run whole
+ * Splits a long test suite if its project sets `[split] auto`. A child process does that, since the bundle for quick
+ * commands lacks src/client/split.
+ * @returns the exit code; null if the command is to run whole
  */
 export async function runSplitUnasked(
   context: CliContext,

@@ -20,7 +20,7 @@ export interface PlacementRequest {
   readonly mustLeave?: MustLeave | undefined;
   /** Set for a job that runs beside the slots, on nodes that know such jobs. */
   readonly slotless?: true;
-  /** The names that the job holds on its node, sorted. Absent if there are none. */
+  /** The sorted names of the locks that the job needs on its node. Absent if it needs none. */
   readonly locks?: readonly string[];
   /** Set for container commands, which keep to one node. */
   readonly usesContainers?: true;
@@ -48,7 +48,7 @@ export interface PlacementRequest {
   readonly staysHere?: StaysHere;
 }
 
-/** Whether the user has chosen where the job runs. What it might miss there is then only a warning. */
+/** Whether the user has chosen where the job runs. If so, a file or tool that may be lacking there only warns. */
 export const isChosen = ({ target, mustLeave }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
   target.kind === 'node' || mustLeave === 'requirement';
 

@@ -29,7 +29,7 @@ export interface ExecutorServiceOptions extends ThisNode {
 export interface ExecutorJobs {
   /** The jobs whose ids begin with `prefix`. Each record is built from the job's newest attempt here. */
   records(prefix: string, endedSinceMs?: number): readonly JobRecord[];
-  /** @param only the mesh that the job must be of; null: any */
+  /** When a job with such an id was dropped, in wall-clock ms. @param only the job's mesh; null accepts every mesh */
   droppedAt(prefix: string, only: MeshId | null): number | null;
   /** Ends the job's processes, whoever its origin is. @returns false if no attempt of it runs here */
   cancel(job: JobId): boolean;

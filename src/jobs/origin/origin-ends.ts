@@ -202,7 +202,7 @@ export class OriginEnds {
     streams?.finish();
     const hereMs = client === null ? null : timeHereOf(record, spec.cwd, store);
     const object = { ...runObjectOf(record), ...(hereMs === null ? {} : { here_ms: hereMs }) };
-    // The record's texts are cut off, but the waiting client gets every reason of every node.
+    // The stored record has a shortened refusal. The waiting client gets the whole one, with each node's reasons.
     const isRefusal = result.kind === 'refused';
     client?.resolve(isRefusal ? { ...object, error: { code: result.code, message: result.message } } : object);
     this.#onRecorded(record, active);

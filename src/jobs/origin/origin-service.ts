@@ -301,7 +301,10 @@ export class OriginService {
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
 
-  /** When a job with such an id was dropped, in wall-clock ms; null if unknown. @param only its mesh; null: any */
+  /**
+   * When a job with such an id was dropped, in wall-clock ms; null if that is not known.
+   * @param only the job's mesh; null accepts every mesh
+   */
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
     return droppedAt(this.#options.store.dropped, prefix, only);
   }

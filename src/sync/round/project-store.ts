@@ -157,7 +157,7 @@ export interface PairFacts {
   /** The tree's round counter, and the next value until the tree confirms it. Releases before 1.0 have none. */
   readonly count?: string | null | undefined;
   readonly nextCount?: string | undefined;
-  /** The round counters disagreed, so a backup was restored, and no full round has ended since. */
+  /** Set from the moment that unequal round counts show a restore from a backup, until a full round has ended. */
   readonly isRestored?: boolean | undefined;
   /** The unreported notice of that restore. The next command gets it, since nobody may wait for the backup's jobs. */
   readonly untold?: string | undefined;
