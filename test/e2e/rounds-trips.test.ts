@@ -1,0 +1,85 @@
+/** How many round trips of the link a command in a project waits for. No time is asserted. */
+import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
+import { lacks } from '../fixtures/needs.ts';
+import { type Counted, VirtualLink } from '../fixtures/virtual-link.ts';
+
+const [FOLDERS, FILES_PER_FOLDER] = [6, 100];
+const MAKEFILE = 'build/all.txt: src/0/0.txt\n\t@mkdir -p build && cp $< $@\n';
+
+let link: VirtualLink;
+let root: string;
+let projects = 0;
+let edits = 0;
+
+const git = (folder: string, ...args: string[]): string => gitRunner(gitEnvironment(link.mesh.root))(folder, ...args);
+const runIn = (cwd: string, ...words: string[]): Promise<Counted> =>
+  link.count(['run', '--on', 'there', '--', ...words], { cwd });
+const textOf = (path: string): string => readFileSync(join(root, path), 'utf8');
+const edit = (): void => appendFileSync(join(root, 'src/0/0.txt'), `edit ${++edits}\n`);
+
+function newProject(): string {
+  const folder = link.mesh.folder(`p${++projects}`);
+  for (let at = 0; at < FOLDERS * FILES_PER_FOLDER; at += 1) {
+    const below = join(folder, 'src', String(at % FOLDERS));
+    mkdirSync(below, { recursive: true });
+    writeFileSync(join(below, `${at}.txt`), `file ${at}\n`.repeat(100));
+  }
+  writeFileSync(join(folder, 'Makefile'), MAKEFILE);
+  writeFileSync(join(folder, '.gitignore'), 'build/\n');
+  for (const words of ['init -q -b main', 'add .', 'commit -qm start']) git(folder, ...words.split(' '));
+  return folder;
+}
+
+async function make(): Promise<Counted> {
+  const counted = await runIn(root, 'make');
+  expect(textOf('build/all.txt')).toBe(textOf('src/0/0.txt'));
+  return counted;
+}
+
+const ROWS: readonly (readonly [work: string, trips: number, count: () => Promise<Counted>])[] = [
+  ['`true` without files', 2, () => link.count(['run', '--on', 'there', '--no-sync', '--', 'true'], { cwd: '/' })],
+  ['`true` in an unchanged project', 7, () => runIn(root, 'true')],
+  [
+    'an edit and `make`, whose product comes home',
+    12,
+    () => {
+      edit();
+      return make();
+    },
+  ],
+  [
+    'a commit and `make`',
+    14,
+    () => {
+      edit();
+      git(root, 'commit', '-qam', 'next');
+      return make();
+    },
+  ],
+  [
+    'a formatter that changes 100 files',
+    10,
+    async () => {
+      const counted = await runIn(root, 'sh', '-c', `sed -i '1s/.*/formatted ${++edits}/' src/1/*`);
+      expect(textOf('src/1/595.txt')).toMatch(`formatted ${edits}\n`);
+      return counted;
+    },
+  ],
+  ['the first command in a project', 13, () => runIn(newProject(), 'true')],
+];
+
+describe.skipIf(lacks('make'))('round trips', () => {
+  beforeAll(async () => {
+    link = await VirtualLink.start();
+    root = newProject();
+    await link.here.must(['run', '--on', 'there', '--', 'make'], { cwd: root });
+  });
+  afterAll(() => link.stop());
+
+  it.each(ROWS)('%s waits for at most %d', async (_work, trips, count) => {
+    expect(await link.fewest(trips, count)).toBeLessThanOrEqual(trips);
+  });
+});
