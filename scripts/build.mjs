@@ -1,13 +1,13 @@
 // Bundles our code and the packages that it uses into dist/: one CommonJS file for each kind of process or thread.
-// The bundled packages are devDependencies; `dependencies` stay outside.
+// The package has no dependencies of its own, so it installs without a registry.
 import { build } from 'esbuild';
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { chmod, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const { dependencies, optionalDependencies } = JSON.parse(await readFile('package.json', 'utf8'));
+/** Where the two libraries that can't be a part of a bundle lie in dist/. package.json names them for the sources. */
+const imports = { '#node-pty': './terminals/lib/index.js', '#systeminformation': './systeminformation.cjs' };
 
 /** Bundles Zod without its texts in other languages. That takes 6 instead of 18 MiB in each daemon and thread. */
 const loadsLittle = {
@@ -61,7 +61,7 @@ const OPTIONS = {
   // The ES modules of a package are preferred, since esbuild can drop their unused code.
   mainFields: ['module', 'main'],
   target: 'node20.19',
-  external: Object.keys({ ...dependencies, ...optionalDependencies }),
+  external: Object.keys(imports),
   define: { 'import.meta.url': '__filename' },
   banner: { js: '"use strict";' },
   metafile: true,
@@ -144,13 +144,20 @@ await build({
   outExtension: { '.js': '.cjs' },
   define,
 });
-await writeFile('dist/package.json', JSON.stringify({ type: 'commonjs' }));
+await writeFile('dist/package.json', JSON.stringify({ type: 'commonjs', imports }));
 const { codexFilter } = await exportsOf('src/agents/codex-filter.ts');
 const filter = codexFilter(await readFile('src/agents/codex-hook.sh', 'utf8'));
 await writeFile('dist/codex-hook', filter, { mode: 0o755 });
 const { shimParts } = await exportsOf('src/agents/shims/rules.ts');
 await writeFile('dist/shims.json', JSON.stringify(shimParts(await readFile('src/agents/shims/shim.sh', 'utf8'))));
 builds.push(
+  await build({
+    ...OPTIONS,
+    entryPoints: { systeminformation: fileURLToPath(import.meta.resolve('systeminformation')) },
+    outExtension: { '.js': '.cjs' },
+    // The library uses these where they are installed, for temperatures, which meshwork does not read.
+    external: ['osx-temperature-sensor', 'macos-temperature-sensor'],
+  }),
   await build({
     entryPoints: { page: 'src/web/page/main.tsx', icon: 'src/web/page/icon.svg' },
     outdir: 'dist/web',
@@ -166,13 +173,9 @@ builds.push(
 await chmod('dist/cli.js', 0o755);
 await writeFile('dist/meshwork.1', execFileSync(process.execPath, ['dist/cli.js', 'manual']));
 
-// npm installs @lydell/node-pty for this platform alone, so `add` takes that of other machines from here. The package
-// node-pty has the same files, for all platforms.
+// The binaries of all platforms are taken, so that one package serves every machine.
 const TERMINALS = /^node_modules\/node-pty(\/(LICENSE|lib(\/\w+\.js)?|prebuilds(\/(darwin|linux)-.*)?))?$/;
-if (existsSync('node_modules/node-pty')) {
-  await cp('node_modules/node-pty', 'dist/terminals', { recursive: true, filter: (path) => TERMINALS.test(path) });
-  await writeFile('dist/terminals/package.json', JSON.stringify({ type: 'commonjs', main: 'lib/index.js' }));
-} else console.warn('node-pty is not installed, so `add` gives other platforms no terminals: run `npm ci`');
+await cp('node_modules/node-pty', 'dist/terminals', { recursive: true, filter: (path) => TERMINALS.test(path) });
 
 // Collects the licences of all bundled packages.
 const inputs = builds.flatMap(({ metafile }) => Object.keys(metafile.inputs)).join('\n');

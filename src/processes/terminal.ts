@@ -36,9 +36,7 @@ const SIGNALS = new Map(
     .toReversed()
     .map(([name, number]) => [number, name]),
 );
-const NO_TERMINALS =
-  'this node has no pseudo-terminals: the optional package @lydell/node-pty is missing or does not fit (install meshwork ' +
-  'without --omit=optional). Nothing was run.';
+const NO_TERMINALS = 'this node has no pseudo-terminals: the library node-pty does not load here. Nothing was run.';
 /** At this much unread output the terminal is paused. It is large because an exit loses output of a paused one. */
 const READ_AHEAD_BYTES = 1024 * 1024;
 /** The library reports an exit only once no process holds the terminal. So this code polls, ever less often. */
@@ -80,7 +78,7 @@ const withoutGpgTty = (env: RunnerRun['env']): RunnerRun['env'] =>
 
 async function loadLibrary(log: Logger): Promise<Library | null> {
   try {
-    return await import('@lydell/node-pty');
+    return await import('#node-pty');
   } catch (error) {
     log.warn('there are no pseudo-terminals', { error: messageOf(error) });
     return null;

@@ -41,10 +41,10 @@ const SYNC_THREAD = 'thread trees packages round shelf endpoint scan repository 
 /** The packages that each subject may use besides Node.js itself. */
 const MAY_USE: Record<string, RegExp> = {
   protocol: /^zod$/,
-  platform: /^(zod|systeminformation)$/,
+  platform: /^zod$/,
   settings: /^(zod|smol-toml|env-paths)$/,
   commands: /^(unbash|zod|smol-toml)$/,
-  processes: /^@lydell\/node-pty$/,
+  processes: /^#node-pty$/,
   mesh: /^(zod|ws|bonjour-service.*|@peculiar\/x509|reflect-metadata)$/,
   sync: /^(zod|diff|smol-toml)$/,
   jobs: /^zod$/,

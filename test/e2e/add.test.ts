@@ -133,10 +133,8 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   });
 
   it('makes the machine a node that runs commands, linked at its port, also from another platform', async () => {
-    // On a Mac, npm installs no terminals for Linux.
     const installed = join(made.mesh.root, 'installed');
     copyPackage('.', installed);
-    rmSync(join(installed, `node_modules/@lydell/node-pty-${process.platform}-${process.arch}`), { recursive: true });
     made.desk.install(join(installed, 'dist/cli.js'));
     const env = process.platform === 'linux' ? new ImitatedMac().env : {};
     const added = await made.desk.json(['add', 'box', '--name', 'box'], { env }).finally(() => made.desk.install(null));

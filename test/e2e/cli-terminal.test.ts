@@ -1,11 +1,11 @@
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join } from 'node:path';
 import { spawn } from '@lydell/node-pty';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, until, type Ran, type Running } from '../fixtures/nodes.ts';
 
-/** `run` as a person types it. `bare` is a node without the optional package that makes pseudo-terminals. */
+/** `run` as a person types it. `bare` is a node for whose platform the package has no pseudo-terminals. */
 const withoutTerminals = mkdtempSync(join(tmpdir(), 'mw-bare-'));
 let mesh: TestMesh;
 let folder: string;
@@ -23,9 +23,7 @@ function buildWithoutTerminals(): string {
   const root = withoutTerminals;
   cpSync(dirname(CLI), join(root, 'dist'), { recursive: true });
   cpSync('package.json', join(root, 'package.json'));
-  mkdirSync(join(root, 'node_modules'));
-  for (const name of readdirSync('node_modules').filter((entry) => entry !== '@lydell'))
-    symlinkSync(resolve('node_modules', name), join(root, 'node_modules', name));
+  rmSync(join(root, 'dist/terminals/prebuilds'), { recursive: true });
   return join(root, 'dist', 'cli.js');
 }
 

@@ -5,7 +5,7 @@ import type { StatusReport } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import INSTALL from './install.sh' with { type: 'text' };
 import type { MachineSurvey } from './machine-survey.ts';
-import { addTerminals, copyPackage } from './own-package.ts';
+import { copyPackage } from './own-package.ts';
 import type { SshSession } from './ssh-session.ts';
 
 /** Installs, restores and runs meshwork in ~/.local of another machine, over ssh. */
@@ -28,7 +28,6 @@ export class RemoteNode {
   async unpack(cliPath: string): Promise<void> {
     const folder = join(this.#ssh.folder, 'package');
     copyPackage(dirname(dirname(cliPath)), folder);
-    addTerminals(folder);
     const next = quote(`${this.#lib}.new`);
     const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], { buffer: false, reject: false });
     try {

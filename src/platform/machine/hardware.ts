@@ -61,7 +61,7 @@ const ASKS_FOR_CARDS =
 
 /** `systeminformation` runs programs synchronously here, so it gets its own process instead of blocking the daemon. */
 async function graphicsCards({ env, timeoutMs = PROBE_TIMEOUT_MS }: HardwareOptions): Promise<readonly string[]> {
-  const library = createRequire(import.meta.url).resolve('systeminformation');
+  const library = createRequire(import.meta.url).resolve('#systeminformation');
   const args = ['-e', ASKS_FOR_CARDS, library];
   const text = await outputOf({ file: process.execPath, args, env, timeoutMs });
   const cards = JSON.parse(text ?? '[]') as readonly { readonly vendor: string; readonly model: string }[];

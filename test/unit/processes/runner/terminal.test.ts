@@ -121,7 +121,7 @@ describe('a command on a pseudo-terminal', () => {
     const options = { runnerPath, socketPath: path.join(home, 'runner.sock'), logPath: path.join(home, 'runner.log') };
     const bare = await startRunner({ ...options, log: silentLogger, logBytesMax: 1024 * 1024 });
     const { outcome } = await run(bare, 'true', { terminal }).result;
-    expect(outcome).toMatchObject({ kind: 'spawn_failed', message: expect.stringContaining('@lydell/node-pty') });
+    expect(outcome).toMatchObject({ kind: 'spawn_failed', message: expect.stringContaining('node-pty') });
     await bare.close();
     rmSync(home, { recursive: true, force: true });
   });
