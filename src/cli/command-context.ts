@@ -1,9 +1,9 @@
-// The types and small helpers that all subcommands of the command line share.
-import type { Command } from 'commander';
+// How a command of the command line is declared, and what all of them share.
+import { Command, type CommandOptions } from 'commander';
 import { MeshError } from '../util/index.ts';
 import type { Home } from '../client/daemon-control.ts';
 import type { HookedAgent } from '../agents/hook-command.ts';
-import type { CliContext, Connect } from './connect.ts';
+import type { CliContext } from './connect.ts';
 import type { Check } from '../client/types.ts';
 import type { UpOptions } from './mesh/up-flags.ts';
 
@@ -27,26 +27,47 @@ export interface CliParts {
   readonly answerHook: (agent: HookedAgent) => Promise<number>;
 }
 
-/** What `program.ts` gives to the functions that add commands to the command line. */
-export interface Wiring {
+/** One call of the program. All of its commands share this. */
+export interface Invocation {
+  /** @throws MeshError if no command can use this MESHWORK_HOME */
   readonly context: () => CliContext;
-  readonly open: Connect;
-  /** The words of the user's command, as `run` and `map` take them. */
-  readonly words: () => readonly string[];
-  /** Makes an action for commander of a function that returns the exit code. */
-  readonly act: (action: (...args: never[]) => Promise<number>) => (...args: unknown[]) => Promise<void>;
+  exitCode: number;
 }
 
-const EXAMPLES = new WeakMap<Command, readonly string[]>();
+/** Gets the command's arguments, then its options. The exit code is 0 unless it returns another or throws. */
+type Action = (context: CliContext, ...args: never[]) => Promise<number | void>;
 
-/** Shows command lines in the help of a command, and on the manual page. */
-export function example(command: Command, ...lines: readonly string[]): Command {
-  EXAMPLES.set(command, lines);
-  const title = lines.length === 1 ? 'Example' : 'Examples';
-  return command.addHelpText('after', `\n${title}:\n${lines.map((line) => `  $ ${line}`).join('\n')}`);
+/** A command of commander that has examples, and whose action gets the context and decides the exit code. */
+export class CliCommand extends Command {
+  readonly invocation: Invocation;
+  examples: readonly string[] = [];
+
+  constructor(name: string, invocation: Invocation) {
+    super(name);
+    this.invocation = invocation;
+  }
+
+  override createCommand(name: string): CliCommand {
+    return new CliCommand(name, this.invocation);
+  }
+
+  subcommand(name: string, description: string, options?: CommandOptions): CliCommand {
+    return this.command(name, options).description(description);
+  }
+
+  /** Shows command lines in the help of this command, and on the manual page. */
+  example(...lines: readonly string[]): this {
+    this.examples = lines;
+    const title = lines.length === 1 ? 'Example' : 'Examples';
+    return this.addHelpText('after', `\n${title}:\n${lines.map((line) => `  $ ${line}`).join('\n')}`);
+  }
+
+  runs(action: Action): this {
+    return this.action(async (...args: unknown[]) => {
+      this.invocation.exitCode = (await action(this.invocation.context(), ...(args as never[]))) ?? 0;
+    });
+  }
 }
-
-export const examplesOf = (command: Command): readonly string[] => EXAMPLES.get(command) ?? [];
 
 export const repeat = (value: string, previous: readonly string[] | undefined): readonly string[] => [
   ...(previous ?? []),

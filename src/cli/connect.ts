@@ -2,6 +2,8 @@
 import { hasCode, nullOn, ownCommand } from '../util/index.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { ensureDaemon, type Home } from '../client/daemon-control.ts';
+import type { PlainMethod } from '../client/connection.ts';
+import type { ApiParams } from '../protocol/control-socket.ts';
 import { bringDown, stopService } from './mesh/daemon-end.ts';
 
 export interface CliContext {
@@ -9,6 +11,8 @@ export interface CliContext {
   readonly cliPath: string;
   readonly json: boolean;
   readonly connect: Connect;
+  /** The user's command, which follows the options of `run`, `map` and `explain`. */
+  readonly words: readonly string[];
 }
 
 export type Connect = () => Promise<ApiClient>;
@@ -21,6 +25,10 @@ export async function withApi<T>(open: Connect, use: (api: ApiClient) => Promise
     api.close();
   }
 }
+
+/** Makes one request on a connection of its own. */
+export const askDaemon = <M extends PlainMethod>(open: Connect, method: M, params: ApiParams<M>) =>
+  withApi(open, (api) => api.call(method, params));
 
 /** Turns the error that no daemon runs into null, and throws all others. */
 export const ifDown = nullOn('daemon_not_running');

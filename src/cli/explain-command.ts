@@ -1,11 +1,11 @@
 import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../util/index.ts';
 import type { ExplainReport } from '../client/types.ts';
-import { withApi, type Connect } from './connect.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { jobSpecOf, type JobOptions } from './job-options.ts';
-import { printJson, printLine } from './output.ts';
 import { checkRunsHere, namedOpenFiles, openFilesText } from './run/open-files.ts';
 import { getsTerminal, terminalSize } from './run/terminal.ts';
+import { type CliContext, askDaemon } from './connect.ts';
+import { printReport } from './output.ts';
 
 const TERM_TEXTS: Readonly<Record<string, string>> = {
   queue_wait: 'waiting',
@@ -15,25 +15,15 @@ const TERM_TEXTS: Readonly<Record<string, string>> = {
 };
 
 /** `explain`: shows where a command would run, with the score of each node that could take it. Runs nothing. */
-export async function explainCommand(
-  connect: Connect,
-  words: readonly string[],
-  options: JobOptions,
-  json: boolean,
-): Promise<number> {
+export async function explainCommand({ connect, json, words }: CliContext, options: JobOptions): Promise<number> {
   const spec = { ...jobSpecOf(words, options, false), terminal: getsTerminal(options, json) ? terminalSize() : null };
   const open = namedOpenFiles(words);
   if (open.length > 0) await checkRunsHere(open, options, connect);
-  return withApi(connect, async (api) => {
-    const here = { route: `here: ${openFilesText(open)}`, slotless: true } as const;
-    const report =
-      open.length === 0
-        ? await api.call('explain', { spec })
-        : { ...(await api.call('explain', { spec: { ...spec, target: { kind: 'local' } } })), ...here };
-    if (json) printJson(report);
-    else printLine(explainView(report));
-    return report.error === undefined ? 0 : EXIT_MESHWORK;
-  });
+  const isHere = open.length > 0;
+  const answer = await askDaemon(connect, 'explain', { spec: isHere ? { ...spec, target: { kind: 'local' } } : spec });
+  const report: ExplainReport = isHere ? { ...answer, route: `here: ${openFilesText(open)}`, slotless: true } : answer;
+  printReport({ json }, report, explainView);
+  return report.error === undefined ? 0 : EXIT_MESHWORK;
 }
 
 /** One sentence: where the command would run, and why. */

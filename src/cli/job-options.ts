@@ -50,7 +50,7 @@ export interface JobOptions extends SyncOptions {
 }
 
 /** Adds the options that `run`, `map` and `explain` share, and for `run` those that `map` lacks. */
-export function addJobOptions(program: Program, kind: 'run' | 'map'): Program {
+export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'): P {
   program
     .option('--on <node>', 'run it on this node: its name, or the start of its id; for `run` also all')
     .option('--os <os>', 'linux, darwin (macos) or any; default: like this machine')

@@ -5,7 +5,7 @@ import { runObjectOf } from '../jobs/rules/run-object.ts';
 import type { JobRecord, JobsReport, RunObject } from '../client/types.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from './run/changes-view.ts';
 import { shownFolder } from '../platform/current-folder.ts';
-import { withApi, type Connect } from './connect.ts';
+import { withApi, type CliContext } from './connect.ts';
 import { exitCodeOf } from './run/exit-code.ts';
 import { jobsView, stateText } from './jobs-view.ts';
 import { colourWanted, JsonOutput, printError, printJson, printLine, terminalColumns, withOutput } from './output.ts';
@@ -14,20 +14,17 @@ import { reportCancellation, reportEnd } from './run/run-report.ts';
 
 const ENDED_SHOWN_MAX = 20;
 
-export interface JobsOptions {
+interface JobsOptions {
   readonly all?: boolean;
   readonly on?: string;
 }
 
 /** `jobs`: lists the unfinished jobs of the whole mesh, and the last few ended ones or all that are stored. */
-export async function jobsCommand(connect: Connect, { all = false, on }: JobsOptions, json: boolean): Promise<number> {
-  return withApi(connect, async (api) => {
-    const report = on === undefined ? await api.call('jobs', { all }) : await jobsOn(api, on, all);
-    const facts = report.jobs.map(({ job, ...rest }) => ({ job_id: job, ...rest, mesh: undefined }));
-    if (json) printJson({ ...report, jobs: facts });
-    else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));
-    return 0;
-  });
+export async function jobsCommand({ connect, json }: CliContext, { all = false, on }: JobsOptions): Promise<void> {
+  const report = await withApi(connect, (api) => (on === undefined ? api.call('jobs', { all }) : jobsOn(api, on, all)));
+  const facts = report.jobs.map(({ job, ...rest }) => ({ job_id: job, ...rest, mesh: undefined }));
+  if (json) printJson({ ...report, jobs: facts });
+  else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));
 }
 
 /** The jobs that run or ran on a node, or wait for it. Its last ended ones may be older than those of the whole mesh. */
@@ -40,7 +37,7 @@ async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<Jobs
 }
 
 /** `wait`: waits until the job has ended, and exits as `run` would have. Ctrl-C leaves the job alone. */
-export async function waitCommand(connect: Connect, job: string, json: boolean): Promise<number> {
+export async function waitCommand({ connect, json }: CliContext, job: string): Promise<number> {
   return withApi(connect, async (api) => {
     const ended = api.call('wait', { job, wait_ms: null });
     const result = runObjectOf(await (json ? ended : tellingNews(api, job, ended, 'reach')));
@@ -58,15 +55,11 @@ async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
   if (result.attempts === 0) return result;
   const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
   let dropped = false;
+  const onGap = (): void => void (dropped = true);
   const read = (stream: 'stdout' | 'stderr', output: JsonOutput) =>
     api.logs(
       { job: result.job_id, stream, offset: 0, follow: false },
-      {
-        onBytes: (bytes) => output.push(bytes),
-        onGap: () => {
-          dropped = true;
-        },
-      },
+      { onBytes: (bytes) => output.push(bytes), onGap },
     );
   try {
     await Promise.all([read('stdout', stdout), read('stderr', stderr)]);
@@ -75,15 +68,13 @@ async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
   } catch (error) {
     // The job's result is known even if its output can't be read.
     if (!(error instanceof MeshError)) throw error;
-    return {
-      ...result,
-      notices: [...result.notices, `its output could not be read: ${error.message} [${error.code}]`],
-    };
+    const notice = `its output could not be read: ${error.message} [${error.code}]`;
+    return { ...result, notices: [...result.notices, notice] };
   }
 }
 
 /** `cancel`: waits until the job's process tree is gone. @returns 0, unless the job was lost or its end is unknown */
-export async function cancelCommand(connect: Connect, job: string, json: boolean): Promise<number> {
+export async function cancelCommand({ connect, json }: CliContext, job: string): Promise<number> {
   return withApi(connect, async (api) => {
     const { job: whole } = await api.call('cancel', { job });
     const record = await api.call('wait', { job: whole, wait_ms: null });

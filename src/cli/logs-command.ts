@@ -3,7 +3,7 @@ import type { ApiClient, LogsIo } from '../client/api-client.ts';
 import { offsetOfTail } from '../client/log-tail.ts';
 import { gapText } from '../client/logs.ts';
 import type { ApiResults, LogStream } from '../client/types.ts';
-import { withApi, type Connect } from './connect.ts';
+import { withApi, type CliContext } from './connect.ts';
 import { signalExitCode } from './run/exit-code.ts';
 import { stateText } from './jobs-view.ts';
 import { outputFault, printError, printJson } from './output.ts';
@@ -20,10 +20,9 @@ export interface LogsOptions {
 
 /** `logs`: a job's output from an offset on, byte for byte, or as JSON Lines. Ctrl-C leaves the job alone. */
 export async function logsCommand(
-  connect: Connect,
+  { connect, json }: CliContext,
   typed: string | undefined,
   options: LogsOptions,
-  json: boolean,
 ): Promise<number> {
   const stream = streamOf(options.stream);
   const since = offsetOf(options.sinceOffset);

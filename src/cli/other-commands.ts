@@ -1,23 +1,14 @@
-import { type Command, Option } from 'commander';
-import { VERSION } from '../client/daemon-control.ts';
+import { Option, Argument } from 'commander';
+import type { HookedAgent } from '../agents/hook-command.ts';
 import { addAddCommand } from './mesh/add-command.ts';
 import { addAuditCommand } from './mesh/audit-command.ts';
 import { addCopyCommand } from './transfer/copy-command.ts';
 import { addDoctorCommand } from './mesh/doctor-command.ts';
 import { addCompletionCommands } from './help/completion.ts';
-import { addDrainCommands } from './mesh/drain-command.ts';
+import { addDrainCommands, addMemberCommands } from './mesh/member-commands.ts';
 import { groupCommands } from './help/help-groups.ts';
-import { addHookCommand } from './hook-command.ts';
 import { addLinkCommand } from './mesh/link-command.ts';
-import {
-  downCommand,
-  inviteCommand,
-  joinCommand,
-  type JoinOptions,
-  leaveCommand,
-  upCommand,
-} from './mesh/mesh-commands.ts';
-import { addMemberCommands } from './mesh/member-commands.ts';
+import { downCommand, inviteCommand, joinCommand, leaveCommand, upCommand } from './mesh/mesh-commands.ts';
 import { addAttachCommand } from './attach/attach-command.ts';
 import { addShellCommand } from './attach/shell-command.ts';
 import { addPortsCommand } from './transfer/ports-command.ts';
@@ -28,34 +19,34 @@ import { addSetupCommand } from './setup-command.ts';
 import { addShelfCommands } from './shelf-commands.ts';
 import type { UpOptions } from './mesh/up-flags.ts';
 import { addUiCommand } from './ui-command.ts';
-import { type CliParts, example, repeat, type Wiring } from './command-context.ts';
+import { type CliCommand, type CliParts, repeat } from './command-context.ts';
 
 /** Adds all commands that are not in QUICK of first-word.ts. The build for the quick commands lacks this file. */
-export function addOtherCommands(program: Command, wiring: Wiring, parts: CliParts): void {
-  addMeshCommands(program, wiring, parts);
-  addMemberCommands(program, wiring);
-  addAddCommand(program, wiring);
-  addLinkCommand(program, wiring);
-  addDrainCommands(program, wiring);
-  addShellCommand(program, wiring);
-  addAttachCommand(program, wiring);
-  addPortsCommand(program, wiring);
-  addCopyCommand(program, wiring);
-  addProjectCommands(program, wiring);
-  addShelfCommands(program, wiring);
-  addServiceCommand(program, wiring);
-  addAuditCommand(program, wiring);
-  addDoctorCommand(program, wiring, parts.examine);
-  addUiCommand(program, wiring, parts.startUi);
-  addHookCommand(program, wiring, parts.answerHook);
-  addSetupCommand(program, wiring);
-  addCompletionCommands(program, wiring, VERSION);
+export function addOtherCommands(program: CliCommand, parts: CliParts): void {
+  addMeshCommands(program, parts);
+  addMemberCommands(program);
+  addAddCommand(program);
+  addLinkCommand(program);
+  addDrainCommands(program);
+  addShellCommand(program);
+  addAttachCommand(program);
+  addPortsCommand(program);
+  addCopyCommand(program);
+  addProjectCommands(program);
+  addShelfCommands(program);
+  addServiceCommand(program);
+  addAuditCommand(program);
+  addDoctorCommand(program, parts.examine);
+  addUiCommand(program, parts.startUi);
+  addHookCommand(program, parts.answerHook);
+  addSetupCommand(program);
+  addCompletionCommands(program);
   groupCommands(program);
 }
 
 const PEER_ADDRESS = 'HOST:PORT, or ssh://[USER@]HOST if only ssh reaches it; may be repeated';
 
-const addDaemonFlags = (command: Command): Command =>
+const addDaemonFlags = (command: CliCommand): CliCommand =>
   command
     .option('--name <name>', "name of this node; default: the host's name")
     .option('--listen <host:port>', 'where other nodes connect; default: 0.0.0.0:47470, on all addresses')
@@ -64,117 +55,113 @@ const addDaemonFlags = (command: Command): Command =>
     .option('--slots <n>', 'how many jobs may run here at once; default: one per core')
     .option('--label <key=value>', 'a label that `--need label:KEY=VALUE` finds; may be repeated', repeat);
 
-function addMeshCommands(program: Command, { context, act }: Wiring, parts: CliParts): void {
-  example(
-    addDaemonFlags(
-      program
-        .command('up')
-        .description("start this node's daemon; the first start makes its identity and a mesh of one")
-        .option('--foreground', 'stay in the foreground and log to stderr')
-        .addOption(new Option('--detached-child', 'internal: started by `up`').hideHelp()),
-    ),
-    'meshwork up --name desk --label room=office',
-  ).action(
-    act((options: UpOptions) =>
-      options.foreground === true ? parts.runDaemon(context().home, options) : upCommand(context(), options),
-    ),
-  );
-  example(
-    program.command('down').description('end all jobs, then the daemon').option('--drain', 'let jobs finish first'),
-    'meshwork down --drain',
-  ).action(act((options: { drain?: boolean }) => downCommand(context(), options.drain === true)));
-  example(
+function addMeshCommands(program: CliCommand, parts: CliParts): void {
+  addDaemonFlags(
     program
-      .command('invite')
-      .description('print a one-use token that lets one machine join this mesh')
-      .option('--ttl <duration>', 'how long the token is valid, such as 5m; at most 24h', '10m')
-      .option('--admin', 'let the new node invite and revoke nodes, too')
-      .option('--for <duration>', 'end its membership after this time, such as 90d, if no admin can renew it'),
-    'meshwork invite --ttl 5m',
-  ).action(act((options: { ttl?: string; admin?: boolean; for?: string }) => inviteCommand(context(), options)));
-  example(
-    program
-      .command('join')
-      .argument('[token]', 'better given on stdin or when asked, since other accounts can see it here')
-      .description('join the mesh of the node that made the token')
-      .option('--name <name>', 'new name of this node')
-      .option('--peer <address>', `another address of the node that made the token: ${PEER_ADDRESS}`, repeat)
-      .option('--submit-only', 'run no jobs of other nodes here')
-      .addOption(new Option('--passing-peer <host:port>', 'internal: the end of a tunnel of `add`').hideHelp()),
-    'meshwork join',
-  ).action(act((token: string | undefined, options: JoinOptions) => joinCommand(context(), token, options)));
-  example(
-    program
-      .command('leave')
-      .description('take this node out of its mesh')
-      .option('--purge', 'then end the daemon and remove all files of this node')
-      .option('--force', 'leave even if the other nodes then have no admin'),
-    'meshwork leave',
-  ).action(act((options: { purge?: boolean; force?: boolean }) => leaveCommand(context(), options)));
-  example(
-    program.command('mcp').description('the MCP server on stdio, for coding agents; starts the daemon if none runs'),
-    'claude mcp add meshwork -- meshwork mcp',
-  ).action(act(() => parts.runMcp(context().home, parts.cliPath)));
-  example(
-    addDaemonFlags(
-      program
-        .command('restart')
-        .description("restart this node's daemon with its earlier flags and those given here; jobs run on meanwhile"),
+      .subcommand('up', "start this node's daemon; the first start makes its identity and a mesh of one")
+      .option('--foreground', 'stay in the foreground and log to stderr')
+      .addOption(new Option('--detached-child', 'internal: started by `up`').hideHelp()),
+  )
+    .example('meshwork up --name desk --label room=office')
+    .runs((context, options: UpOptions) =>
+      options.foreground === true ? parts.runDaemon(context.home, options) : upCommand(context, options),
+    );
+  program
+    .subcommand('down', 'end all jobs, then the daemon')
+    .option('--drain', 'let jobs finish first')
+    .example('meshwork down --drain')
+    .runs(downCommand);
+  program
+    .subcommand('invite', 'print a one-use token that lets one machine join this mesh')
+    .option('--ttl <duration>', 'how long the token is valid, such as 5m; at most 24h', '10m')
+    .option('--admin', 'let the new node invite and revoke nodes, too')
+    .option('--for <duration>', 'end its membership after this time, such as 90d, if no admin can renew it')
+    .example('meshwork invite --ttl 5m')
+    .runs(inviteCommand);
+  program
+    .subcommand('join', 'join the mesh of the node that made the token')
+    .argument('[token]', 'better given on stdin or when asked, since other accounts can see it here')
+    .option('--name <name>', 'new name of this node')
+    .option('--peer <address>', `another address of the node that made the token: ${PEER_ADDRESS}`, repeat)
+    .option('--submit-only', 'run no jobs of other nodes here')
+    .addOption(new Option('--passing-peer <host:port>', 'internal: the end of a tunnel of `add`').hideHelp())
+    .example('meshwork join')
+    .runs(joinCommand);
+  program
+    .subcommand('leave', 'take this node out of its mesh')
+    .option('--purge', 'then end the daemon and remove all files of this node')
+    .option('--force', 'leave even if the other nodes then have no admin')
+    .example('meshwork leave')
+    .runs(leaveCommand);
+  program
+    .subcommand('mcp', 'the MCP server on stdio, for coding agents; starts the daemon if none runs')
+    .example('claude mcp add meshwork -- meshwork mcp')
+    .runs(({ home }) => parts.runMcp(home, parts.cliPath));
+  addDaemonFlags(
+    program.subcommand(
+      'restart',
+      "restart this node's daemon with its earlier flags and those given here; jobs run on meanwhile",
     ),
-    'npm install -g --prefix ~/.local ./meshwork-0.1.0.tgz && meshwork restart',
-  ).action(act((options: UpOptions) => restartCommand(context(), options)));
+  )
+    .example('npm install -g --prefix ~/.local ./meshwork-0.1.0.tgz && meshwork restart')
+    .runs(restartCommand);
 }
 
-function addProjectCommands(program: Command, { context, act, open }: Wiring): void {
-  const workspaces = example(
-    program
-      .command('workspaces')
-      .description("list or remove what this node keeps of other nodes' projects, and for its own"),
-    'meshwork workspaces rm',
-  );
-  example(
-    workspaces.command('ls', { isDefault: true }).description('list these projects, with their size and last use'),
-    'meshwork workspaces ls --json',
-  ).action(act(() => workspacesCommand(open, context().json)));
-  example(
-    workspaces
-      .command('rm')
-      .argument('[name...]', 'projects, as `ls` shows them; default: all that no job uses')
-      .description(
-        "remove copies of other nodes' projects, and what `undo` needs of your own; with a name, held changes too",
-      ),
-    'meshwork workspaces rm',
-  ).action(act((names: string[]) => removeWorkspacesCommand(open, names, context().json)));
-  example(
-    program
-      .command('unmark')
-      .argument('<id>', 'the mark, as `explain` names it')
-      .description('let a command leave again that stays here since it failed, or left processes, on another node'),
-    'meshwork unmark 3f9c0a17d2b4e865',
-  ).action(act((id: string) => unmarkCommand(open, id, context().json)));
-  const secrets = example(
-    program
-      .command('secrets')
-      .description('choose which secrets are sent with commands of this project: git-ignored files and variables'),
-    'meshwork secrets send .env',
-  );
-  example(
-    secrets.command('ls', { isDefault: true }).description('list the secrets, and whether they are sent'),
-    'meshwork secrets ls',
-  ).action(act(() => secretsCommand(open, 'ask', [], context().json)));
+function addProjectCommands(program: CliCommand): void {
+  const workspaces = program
+    .subcommand('workspaces', "list or remove what this node keeps of other nodes' projects, and for its own")
+    .example('meshwork workspaces rm');
+  workspaces
+    .subcommand('ls', 'list these projects, with their size and last use', { isDefault: true })
+    .example('meshwork workspaces ls --json')
+    .runs(workspacesCommand);
+  workspaces
+    .subcommand(
+      'rm',
+      "remove copies of other nodes' projects, and what `undo` needs of your own; with a name, held changes too",
+    )
+    .argument('[name...]', 'projects, as `ls` shows them; default: all that no job uses')
+    .example('meshwork workspaces rm')
+    .runs(removeWorkspacesCommand);
+  program
+    .subcommand(
+      'unmark',
+      'let a command leave again that stays here since it failed, or left processes, on another node',
+    )
+    .argument('<id>', 'the mark, as `explain` names it')
+    .example('meshwork unmark 3f9c0a17d2b4e865')
+    .runs(unmarkCommand);
+  const secrets = program
+    .subcommand(
+      'secrets',
+      'choose which secrets are sent with commands of this project: git-ignored files and variables',
+    )
+    .example('meshwork secrets send .env');
+  secrets
+    .subcommand('ls', 'list the secrets, and whether they are sent', { isDefault: true })
+    .example('meshwork secrets ls')
+    .runs((context) => secretsCommand(context, 'ask', []));
   for (const [decision, what] of [
     ['send', 'send these to the node that runs a command; only its account can read the files there'],
     ['skip', 'keep these on this machine'],
     ['forget', 'take back what was decided about these'],
   ] as const) {
-    example(
-      secrets
-        .command(decision)
-        .argument('<name...>', 'names of files or folders, relative to the current one, or of variables')
-        .description(what),
-      `meshwork secrets ${decision} .env`,
-    ).action(
-      act((names: string[]) => secretsCommand(open, decision === 'forget' ? 'ask' : decision, names, context().json)),
-    );
+    secrets
+      .subcommand(decision, what)
+      .argument('<name...>', 'names of files or folders, relative to the current one, or of variables')
+      .example(`meshwork secrets ${decision} .env`)
+      .runs((context, names: string[]) => secretsCommand(context, decision === 'forget' ? 'ask' : decision, names));
   }
+}
+
+/** A coding agent calls `hook` before each of its shell commands. It needs no node, and so no context. */
+function addHookCommand(program: CliCommand, answer: CliParts['answerHook']): void {
+  program
+    .subcommand(
+      'hook',
+      'answer a hook of a coding agent, so that its heavy commands wait for a slot; the agent runs this by itself',
+    )
+    .addArgument(new Argument('<client>', 'whose hook it is').choices(['claude', 'codex']))
+    .example('meshwork hook claude < call.json')
+    .action(async (agent: HookedAgent) => void (program.invocation.exitCode = await answer(agent)));
 }

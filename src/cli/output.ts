@@ -1,7 +1,15 @@
 // Writes to stdout and stderr for the command line: text and JSON, with escaping and detection of write errors.
 import { fstatSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { escapeControls, HeadAndTail, messageOf, MIB, systemCodeOf, withShortIds } from '../util/index.ts';
+import {
+  escapeControls,
+  HeadAndTail,
+  messageOf,
+  MIB,
+  systemCodeOf,
+  withShortIds,
+  ID_CHARS_SHOWN,
+} from '../util/index.ts';
 import type { RunReport } from '../client/refusal.ts';
 
 /** How much of each stream `--json` holds; beyond it head and tail are kept and `truncated` is set. */
@@ -51,11 +59,20 @@ export function printJson(document: unknown, indent = 2): boolean {
   return printLine(jsonText(document, indent));
 }
 
+/** Prints a report as JSON, or else its `view`, which has to escape what other nodes wrote. */
+export function printReport<R>({ json }: { readonly json: boolean }, report: R, view: (report: R) => string): void {
+  if (json) printJson(report);
+  else printLine(view(report));
+}
+
 export function printAnswer({ json }: { readonly json: boolean }, document: object, lines: readonly string[]): void {
   if (json) printJson(document);
   // Names and notices may come from other nodes.
   else for (const line of lines) printLine(escapeControls(line));
 }
+
+/** A node as messages name it, such as `desk (k3j9x2ma)`. */
+export const nameAndId = (name: string, id: string): string => `${name} (${id.slice(0, ID_CHARS_SHOWN)})`;
 
 /** Characters that JSON leaves as they are and a terminal may obey: DEL, C1, separators, bidirectional controls. */
 const TERMINAL_CONTROLS = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;

@@ -7,7 +7,7 @@
 // A command parses its words, asks the daemon through `src/client`, and prints the answer as text (the files named
 // `…-view.ts`) or as JSON. The options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
 
-import { Command, CommanderError } from 'commander';
+import { type Command, CommanderError } from 'commander';
 import { MeshError, nameOwnHome } from '../util/index.ts';
 import { NO_HOME } from '../protocol/launch-files.ts';
 import { connectNextDaemon, type ApiClient } from '../client/api-client.ts';
@@ -23,43 +23,35 @@ import { firstWord, QUICK } from './first-word.ts';
 import { HELP } from './help/help-groups.ts';
 import { DAILY_HELP, usageFault } from './help/usage-fault.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
-import { cancelCommand, jobsCommand, type JobsOptions, waitCommand } from './jobs-command.ts';
-import { logsCommand, type LogsOptions } from './logs-command.ts';
+import { cancelCommand, jobsCommand, waitCommand } from './jobs-command.ts';
+import { logsCommand } from './logs-command.ts';
 import type { MapOptions } from './map/map-command.ts';
 import { printError, printText } from './output.ts';
 import { ringing } from './run/notify.ts';
 import { runCommand } from './run/run-command.ts';
 import { reportFailure, reportOutputFault, reportRefusal } from './run/run-report.ts';
 import { addShimsCommand } from './shims-command.ts';
-import { shortStatusCommand } from './short-status.ts';
 import { statusCommand } from './status-command.ts';
-import { type CliParts, example, givenJobId, type Wiring } from './command-context.ts';
+import { type CliParts, givenJobId, CliCommand } from './command-context.ts';
 
 const INSIDE_CLUSTER_JOB =
   'a command on a cluster cannot call meshwork, since the daemon is on the login machine; nothing was done. Run the program directly, or call meshwork on your own machine';
 
 /** Parses the command line, runs the subcommand and prints the result. @param argv without node and the script */
 export async function runCli(argv: readonly string[], parts: CliParts): Promise<number> {
-  let exitCode = 0;
   let split: SplitCommand = { command: undefined, own: argv, words: [] };
   const isJson = (): boolean => optionsOf(split.own).includes('--json');
-  const program = new Command('meshwork');
-  let made: CliContext | undefined;
-  const context = (): CliContext => (made ??= makeContext());
-  const makeContext = (): CliContext => {
+  const context = (): CliContext => {
     const { home } = program.opts<{ home?: string }>();
     const ours = resolveHome(home, process.env);
     if (ours.path === NO_HOME) throw new MeshError('refused', INSIDE_CLUSTER_JOB);
     nameOwnHome(isUsualHome(ours) ? null : quote(ours.path));
     const connect = (): Promise<ApiClient> => connectNextDaemon(ours);
-    return { home: ours, cliPath: parts.cliPath, json: isJson(), connect };
+    return { home: ours, cliPath: parts.cliPath, json: isJson(), connect, words: split.words };
   };
-  const act =
-    (action: (...args: never[]) => Promise<number>) =>
-    async (...args: unknown[]): Promise<void> => {
-      exitCode = await (action as (...args: unknown[]) => Promise<number>)(...args);
-    };
-  example(program, 'meshwork up && meshwork run -- make -j8')
+  const invocation = { context, exitCode: 0 };
+  const program: CliCommand = new CliCommand('meshwork', invocation)
+    .example('meshwork up && meshwork run -- make -j8')
     .description('Run commands on the least-loaded machine of your desk and LAN, with no server in the middle.')
     .option('--home <dir>', 'folder with all files of this node, instead of MESHWORK_HOME')
     .option('--json', 'print one JSON document on stdout and nothing else there')
@@ -68,8 +60,7 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     .configureOutput({ writeOut: printText, writeErr: () => undefined })
     .configureHelp(HELP)
     .showSuggestionAfterError(true);
-  const wiring: Wiring = { context, act, open: () => context().connect(), words: () => split.words };
-  await addCommands(program, wiring, parts, firstWord(argv));
+  await addCommands(program, parts, firstWord(argv));
   try {
     split = splitAtCommand(program, wordsAsTyped(argv));
     const version = split.words.length === 0 ? undefined : split.own.find((word) => /^(?:-v|--version)$/.test(word));
@@ -78,32 +69,35 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     await program.parseAsync([...split.own], { from: 'user' });
   } catch (thrown) {
     const error = fileFault(thrown, "MESHWORK_HOME's disk") ?? thrown;
-    const { command } = split;
-    if (error instanceof CommanderError) exitCode = usageEnd(error, isJson(), program, command);
-    else if (command?.name() === 'run') exitCode = reportRefusal(error, isJson(), shownFolder());
-    else exitCode = reportFailure(error, isJson());
+    invocation.exitCode = reportThrown(error, isJson(), program, split.command);
   }
-  const misplaced = exitCode === 0 ? null : misplacedOption(split);
+  const misplaced = invocation.exitCode === 0 ? null : misplacedOption(split);
   if (misplaced !== null) printError(misplaced);
-  return reportOutputFault() ?? exitCode;
+  return reportOutputFault() ?? invocation.exitCode;
 }
 
 /** Adds the commands. For a QUICK `name` only its group is added, since adding all takes milliseconds. */
-async function addCommands(program: Command, wiring: Wiring, parts: CliParts, name: string): Promise<void> {
-  if (QUICK.job.includes(name)) return addJobCommands(program, wiring);
-  if (QUICK.keptJob.includes(name)) return addJobRecordCommands(program, wiring);
-  addStatusCommand(program, wiring);
-  addShimsCommand(program, wiring);
+async function addCommands(program: CliCommand, parts: CliParts, name: string): Promise<void> {
+  if (QUICK.job.includes(name)) return addJobCommands(program);
+  if (QUICK.keptJob.includes(name)) return addJobRecordCommands(program);
+  addStatusCommand(program);
+  addShimsCommand(program);
   if (QUICK.other.includes(name)) return;
-  addJobCommands(program, wiring);
-  addJobRecordCommands(program, wiring);
-  (await import('./other-commands.ts')).addOtherCommands(program, wiring, parts);
+  addJobCommands(program);
+  addJobRecordCommands(program);
+  (await import('./other-commands.ts')).addOtherCommands(program, parts);
 }
 
 /** The words before `--`. Later words are no options, even if they look so. */
 function optionsOf(own: readonly string[]): readonly string[] {
   const end = own.indexOf('--');
   return end < 0 ? own : own.slice(0, end);
+}
+
+/** Reports why a command has failed. @returns the exit code */
+function reportThrown(error: unknown, json: boolean, program: Command, command: Command | undefined): number {
+  if (error instanceof CommanderError) return usageEnd(error, json, program, command);
+  return command?.name() === 'run' ? reportRefusal(error, json, shownFolder()) : reportFailure(error, json);
 }
 
 /** Reports a wrong command line, or shows the help if no command was given. @returns the exit code */
@@ -123,129 +117,95 @@ function usageEnd(error: CommanderError, json: boolean, program: Command, comman
   const mayBeProgram = error.code === 'commander.unknownCommand' || ['ls', 'ps'].includes(program.args[0] ?? '');
   const run = mayBeProgram ? '. To run a program: `meshwork run -- COMMAND`' : '';
   const refusal = new MeshError('bad_argument', `${usageFault(error, command)}; see \`${where}\`${run}`);
-  return command?.name() === 'run' ? reportRefusal(refusal, json, shownFolder()) : reportFailure(refusal, json);
+  return reportThrown(refusal, json, program, command);
 }
 
-interface StatusOptions {
-  readonly watch?: boolean;
-  readonly short?: boolean;
-}
-
-const showStatus = (context: CliContext, node: string | undefined, { watch, short }: StatusOptions): Promise<number> =>
-  short === true ? shortStatusCommand(context, node) : statusCommand(context, watch === true, node);
-
-function addStatusCommand(program: Command, { context, act }: Wiring): void {
-  example(
-    program
-      .command('status')
-      .alias('ls')
-      .argument('[node]', 'show only this node and its jobs')
-      .description('show every node with its load, and machines nearby that have not joined; also `ls`')
-      .option('--watch', 'show it again every second until you press q')
-      .option('--short', 'print only the slots in use, in one line, such as for the status line of an editor'),
-    'meshwork status --watch',
-  ).action(act((node: string | undefined, options: StatusOptions) => showStatus(context(), node, options)));
+function addStatusCommand(program: CliCommand): void {
+  program
+    .subcommand('status', 'show every node with its load, and machines nearby that have not joined; also `ls`')
+    .alias('ls')
+    .argument('[node]', 'show only this node and its jobs')
+    .option('--watch', 'show it again every second until you press q')
+    .option('--short', 'print only the slots in use, in one line, such as for the status line of an editor')
+    .example('meshwork status --watch')
+    .runs(statusCommand);
 }
 
 /** Adds the commands for jobs that were submitted before, on any node of the mesh. */
-function addJobRecordCommands(program: Command, { context, act, open }: Wiring): void {
+function addJobRecordCommands(program: CliCommand): void {
   const jobId = 'its id, or the beginning of it';
-  example(
-    program
-      .command('jobs')
-      .alias('ps')
-      .description('list jobs of the whole mesh: those that have not ended, and the last few that have; also `ps`')
-      .option('-a, --all', 'list all jobs that are kept')
-      .option('--on <node>', 'list only jobs that run or ran on this node, or wait for it'),
-    'meshwork jobs --all',
-  ).action(act((options: JobsOptions) => jobsCommand(open, options, context().json)));
-  example(
-    program
-      .command('logs')
-      .argument('[job]', `${jobId}; default: the last job that was submitted on this node`, givenJobId)
-      .description('print the output of a job; Ctrl-C does not end the job')
-      .option('-f, --follow', 'go on printing until the job has ended')
-      .option('-n, --tail <n>', 'begin with the last n lines')
-      .option('--since-offset <n>', 'begin at this byte of the stream, or without --stream of both together')
-      .option('--stream <name>', 'print only stdout or only stderr; default: both, in the order written'),
-    'meshwork logs -f 01JD8Z3K',
-    'meshwork logs --tail 20',
-  ).action(act((job: string | undefined, options: LogsOptions) => logsCommand(open, job, options, context().json)));
-  example(
-    program
-      .command('wait')
-      .argument('<job>', jobId, givenJobId)
-      .description('wait until a job has ended, and exit with its exit code; Ctrl-C does not end the job'),
-    'meshwork wait 01JD8Z3K',
-  ).action(act((job: string) => waitCommand(open, job, context().json)));
-  example(
-    program
-      .command('cancel')
-      .aliases(['stop', 'kill'])
-      .argument('<job>', jobId, givenJobId)
-      .description('end a job; returns once its process tree is gone; also `stop` and `kill`'),
-    'meshwork cancel 01JD8Z3K',
-  ).action(act((job: string) => cancelCommand(open, job, context().json)));
+  program
+    .subcommand('jobs', 'list jobs of the whole mesh: those that have not ended, and the last few that have; also `ps`')
+    .alias('ps')
+    .option('-a, --all', 'list all jobs that are kept')
+    .option('--on <node>', 'list only jobs that run or ran on this node, or wait for it')
+    .example('meshwork jobs --all')
+    .runs(jobsCommand);
+  program
+    .subcommand('logs', 'print the output of a job; Ctrl-C does not end the job')
+    .argument('[job]', `${jobId}; default: the last job that was submitted on this node`, givenJobId)
+    .option('-f, --follow', 'go on printing until the job has ended')
+    .option('-n, --tail <n>', 'begin with the last n lines')
+    .option('--since-offset <n>', 'begin at this byte of the stream, or without --stream of both together')
+    .option('--stream <name>', 'print only stdout or only stderr; default: both, in the order written')
+    .example('meshwork logs -f 01JD8Z3K', 'meshwork logs --tail 20')
+    .runs(logsCommand);
+  program
+    .subcommand('wait', 'wait until a job has ended, and exit with its exit code; Ctrl-C does not end the job')
+    .argument('<job>', jobId, givenJobId)
+    .example('meshwork wait 01JD8Z3K')
+    .runs(waitCommand);
+  program
+    .subcommand('cancel', 'end a job; returns once its process tree is gone; also `stop` and `kill`')
+    .aliases(['stop', 'kill'])
+    .argument('<job>', jobId, givenJobId)
+    .example('meshwork cancel 01JD8Z3K')
+    .runs(cancelCommand);
 }
 
-function addJobCommands(program: Command, { context, act, open, words }: Wiring): void {
-  const run = example(
-    program
-      .command('run')
-      .usage('[options] -- COMMAND…')
-      .description(
-        'run one command on the best node; one word is a line for the shell, several are a program and its arguments',
-      ),
-    "meshwork run -- 'npm test'",
-    'meshwork run --on desk --timeout 10m -- cargo build --release',
-    'meshwork run --split -- npm test',
-    'meshwork run --on all -- uptime',
-    'meshwork run --on desk --live -- ./render-frames.sh',
-    'job=$(meshwork run --background -- ./train.sh) && meshwork logs -f $job',
+function addJobCommands(program: CliCommand): void {
+  const run = program
+    .subcommand(
+      'run',
+      'run one command on the best node; one word is a line for the shell, several are a program and its arguments',
+    )
+    .usage('[options] -- COMMAND…')
+    .example(
+      "meshwork run -- 'npm test'",
+      'meshwork run --on desk --timeout 10m -- cargo build --release',
+      'meshwork run --split -- npm test',
+      'meshwork run --on all -- uptime',
+      'meshwork run --on desk --live -- ./render-frames.sh',
+      'job=$(meshwork run --background -- ./train.sh) && meshwork logs -f $job',
+    );
+  addJobOptions(run, 'run').runs((context, options: JobOptions) =>
+    ringing({ ...context, notify: options.notify }, () => runCommand(context, context.words, options)),
   );
-  addJobOptions(run, 'run').action(
-    act((options: JobOptions) =>
-      ringing({ connect: open, words: words(), notify: options.notify }, () =>
-        runCommand({ ...context(), connect: open }, words(), options),
-      ),
+  const map = program
+    .subcommand('map', 'run a command for each argument or line of stdin, which replaces {}; output stays in order')
+    .usage('[options] -- COMMAND… [::: ARG…]')
+    .option('-j, --jobs <n>', 'how many jobs may run or wait at once; default: 64')
+    .option('--tag', 'start every line of output with its argument')
+    .option('-0, --null', 'arguments on stdin end with a null byte instead of a newline, as `find -print0` gives them')
+    .option('--bar', 'show progress on stderr, with the time that the rest will take')
+    .option(
+      '--halt <when>',
+      'after N failures (or N% of finished jobs), end all jobs (now,fail=N) or only start no more (soon,fail=N)',
+    )
+    .option('--joblog <file>', 'write a line when a job ends, in the format of GNU parallel')
+    .option('--resume-failed', 'run only the jobs that failed or are missing in the --joblog of an earlier run')
+    .example(
+      "meshwork map --tag -- 'gzip -9 {}' ::: *.log",
+      'ls *.wav | meshwork map --bar --joblog flac.log --halt soon,fail=3 -- flac --best {}',
+    );
+  addJobOptions(map, 'map').runs((context, options: MapOptions) =>
+    ringing({ ...context, notify: options.notify }, async () =>
+      (await import('./map/map-command.ts')).mapCommand(context.connect, context.words, options, context.json),
     ),
   );
-  const map = example(
-    program
-      .command('map')
-      .usage('[options] -- COMMAND… [::: ARG…]')
-      .description('run a command for each argument or line of stdin, which replaces {}; output stays in order')
-      .option('-j, --jobs <n>', 'how many jobs may run or wait at once; default: 64')
-      .option('--tag', 'start every line of output with its argument')
-      .option(
-        '-0, --null',
-        'arguments on stdin end with a null byte instead of a newline, as `find -print0` gives them',
-      )
-      .option('--bar', 'show progress on stderr, with the time that the rest will take')
-      .option(
-        '--halt <when>',
-        'after N failures (or N% of finished jobs), end all jobs (now,fail=N) or only start no more (soon,fail=N)',
-      )
-      .option('--joblog <file>', 'write a line when a job ends, in the format of GNU parallel')
-      .option('--resume-failed', 'run only the jobs that failed or are missing in the --joblog of an earlier run'),
-    "meshwork map --tag -- 'gzip -9 {}' ::: *.log",
-    'ls *.wav | meshwork map --bar --joblog flac.log --halt soon,fail=3 -- flac --best {}',
-  );
-  addJobOptions(map, 'map').action(
-    act((options: MapOptions) =>
-      ringing({ connect: open, words: words(), notify: options.notify }, async () =>
-        (await import('./map/map-command.ts')).mapCommand(open, words(), options, context().json),
-      ),
-    ),
-  );
-  const explain = example(
-    program
-      .command('explain')
-      .usage('[options] -- COMMAND…')
-      .description('show where a command would run, and why; runs nothing'),
-    "meshwork explain -- 'cargo test'",
-  );
-  addJobOptions(explain, 'run').action(
-    act((options: JobOptions) => explainCommand(open, words(), options, context().json)),
-  );
+  const explain = program
+    .subcommand('explain', 'show where a command would run, and why; runs nothing')
+    .usage('[options] -- COMMAND…')
+    .example("meshwork explain -- 'cargo test'");
+  addJobOptions(explain, 'run').runs(explainCommand);
 }

@@ -1,8 +1,8 @@
 import { escapeControls, formatDuration, formatSize, MeshError, ownCommand } from '../util/index.ts';
 import { currentFolder } from '../platform/current-folder.ts';
 import type { SecretsReport, WorkspacesReport } from '../client/types.ts';
-import { type Connect, withApi } from './connect.ts';
-import { colourWanted, printJson, printLine, terminalColumns } from './output.ts';
+import { withApi, type CliContext, askDaemon } from './connect.ts';
+import { colourWanted, terminalColumns, printReport, printAnswer } from './output.ts';
 import { type Cell, fitted, headerOf, painter, textTable } from './text-table.ts';
 
 /** One of the named workspaces was not removed. rm(1) uses 1, too. */
@@ -11,56 +11,37 @@ const EXIT_KEPT = 1;
 const NAMES_MAX = 64;
 
 /** `workspaces [ls]`: what this node keeps of the projects of others, and for its own. */
-export async function workspacesCommand(connect: Connect, json: boolean): Promise<number> {
-  return withApi(connect, async (api) => {
-    const report = await api.call('workspaces', {});
-    if (json) printJson(report);
-    else printLine(workspacesView(report, Date.now(), terminalColumns(), colourWanted()));
-    return 0;
-  });
+export async function workspacesCommand(context: CliContext): Promise<void> {
+  const report = await askDaemon(context.connect, 'workspaces', {});
+  printReport(context, report, () => workspacesView(report, Date.now(), terminalColumns(), colourWanted()));
 }
 
 /** `workspaces rm`: removes those named, or all that no job uses. Returns 1 if one of those named stays. */
-export async function removeWorkspacesCommand(
-  connect: Connect,
-  names: readonly string[],
-  json: boolean,
-): Promise<number> {
+export async function removeWorkspacesCommand(context: CliContext, names: string[]): Promise<number> {
   refuseEmptyNameOrTooMany(names, 'workspace');
-  return withApi(connect, async (api) => {
-    const report = await api.call('workspaces_rm', { names: [...names] });
-    if (json) printJson(report);
-    else {
-      for (const name of report.removed) printLine(`removed ${escapeControls(name)}`);
-      if (report.removed.length === 0 && report.bytes === 0) printLine('nothing was removed');
-      else printLine(`${formatSize(report.bytes)} are free again`);
-      for (const notice of report.notices) printLine(`! ${escapeControls(notice)}`);
-    }
-    return names.every((name) => report.removed.includes(name)) ? 0 : EXIT_KEPT;
-  });
+  const report = await askDaemon(context.connect, 'workspaces_rm', { names });
+  const { removed, bytes, notices } = report;
+  printAnswer(context, report, [
+    ...removed.map((name) => `removed ${name}`),
+    removed.length === 0 && bytes === 0 ? 'nothing was removed' : `${formatSize(bytes)} are free again`,
+    ...notices.map((notice) => `! ${notice}`),
+  ]);
+  return names.every((name) => removed.includes(name)) ? 0 : EXIT_KEPT;
 }
 
 /** `secrets`: decides on files or variables, and lists this project's secrets. `ask` takes a decision back. */
-export async function secretsCommand(
-  connect: Connect,
-  decision: 'send' | 'skip' | 'ask',
-  names: readonly string[],
-  json: boolean,
-): Promise<number> {
-  refuseEmptyNameOrTooMany(names, 'name');
-  return withApi(connect, async (api) => {
-    const report = await api.call('secrets', { cwd: currentFolder(), decision, files: [...names] });
-    if (json) printJson(report);
-    else printLine(secretsView(report));
-    return 0;
-  });
+export async function secretsCommand(context: CliContext, decision: Decision, files: string[]): Promise<void> {
+  refuseEmptyNameOrTooMany(files, 'name');
+  const report = await withApi(context.connect, (api) =>
+    api.call('secrets', { cwd: currentFolder(), decision, files }),
+  );
+  printReport(context, report, secretsView);
 }
 
-export async function unmarkCommand(connect: Connect, id: string, json: boolean): Promise<number> {
-  const report = await withApi(connect, (api) => api.call('unmark', { id }));
-  if (json) printJson(report);
-  else printLine('the command may run on other nodes again');
-  return 0;
+export async function unmarkCommand(context: CliContext, id: string): Promise<void> {
+  printAnswer(context, await askDaemon(context.connect, 'unmark', { id }), [
+    'the command may run on other nodes again',
+  ]);
 }
 
 function refuseEmptyNameOrTooMany(names: readonly string[], noun: string): void {
@@ -118,6 +99,7 @@ export function workspacesView(
 }
 
 const DECISIONS = { send: 'sent', skip: 'not sent', ask: 'not decided' } as const;
+type Decision = keyof typeof DECISIONS;
 
 export function secretsView(report: SecretsReport): string {
   const root = escapeControls(report.root);

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path';
-import { Argument, type Command } from 'commander';
+import { Argument } from 'commander';
 import { escapeControls, MeshError, ownCommand } from '../util/index.ts';
 import { resolveHome } from '../client/daemon-control.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
@@ -7,7 +7,7 @@ import type { CliContext } from './connect.ts';
 import { requireYes } from './ask-yes.ts';
 import { colourWanted, printAnswer, printLine } from './output.ts';
 import { painter } from './text-table.ts';
-import { example, type Wiring } from './command-context.ts';
+import type { CliCommand } from './command-context.ts';
 
 type Agent = 'claude' | 'codex' | AgentByHand;
 
@@ -17,29 +17,28 @@ interface SetupCommandOptions {
   readonly statusLine?: boolean;
 }
 
-export function addSetupCommand(program: Command, { context, act }: Wiring): void {
-  example(
-    program
-      .command('setup')
-      .addArgument(
-        new Argument('<agent>', 'for others than Claude Code and Codex, it only says what to put where').choices([
-          'claude',
-          'codex',
-          ...AGENTS_BY_HAND,
-        ] satisfies Agent[]),
-      )
-      .description(
-        "have heavy commands of a coding agent wait for a slot, here or on the best node; asks before it changes the agent's settings",
-      )
-      .option('--yes', 'ask nothing: for scripts')
-      .option('--remove', 'take out what setup added')
-      .option('--status-line', "have Claude Code's status line show the slots of this machine, if it has none"),
-    'meshwork setup claude',
-  ).action(act((agent: Agent, options: SetupCommandOptions) => setupCommand(context(), agent, options)));
+export function addSetupCommand(program: CliCommand): void {
+  program
+    .subcommand(
+      'setup',
+      "have heavy commands of a coding agent wait for a slot, here or on the best node; asks before it changes the agent's settings",
+    )
+    .addArgument(
+      new Argument('<agent>', 'for others than Claude Code and Codex, it only says what to put where').choices([
+        'claude',
+        'codex',
+        ...AGENTS_BY_HAND,
+      ] satisfies Agent[]),
+    )
+    .option('--yes', 'ask nothing: for scripts')
+    .option('--remove', 'take out what setup added')
+    .option('--status-line', "have Claude Code's status line show the slots of this machine, if it has none")
+    .example('meshwork setup claude')
+    .runs(setupCommand);
 }
 
 /** `setup`: makes the changes that the user agrees to, then tests the agent's hook. `--remove` tests nothing. */
-async function setupCommand(context: CliContext, agent: Agent, options: SetupCommandOptions): Promise<number> {
+async function setupCommand(context: CliContext, agent: Agent, options: SetupCommandOptions): Promise<void> {
   const { agentClients, makeChanges, faultOf } = await import('../agents/setup/setup.ts');
   const isRemoval = options.remove === true;
   if (options.statusLine === true && agent !== 'claude') {
@@ -47,8 +46,7 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
   }
   if (agent !== 'claude' && agent !== 'codex') {
     const steps = stepsByHand(agent, { ...setupOptions(context), shell: process.env['SHELL'], isRemoval });
-    printAnswer(context, { agent, changed: [], notices: steps }, steps);
-    return 0;
+    return printAnswer(context, { agent, changed: [], notices: steps }, steps);
   }
   const { program, clients } = await agentClients({
     ...setupOptions(context),
@@ -86,7 +84,6 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
     `${client.name} ${what}`,
     ...all.map((notice) => `! ${notice}`),
   ]);
-  return 0;
 }
 
 /** Hooks call `meshwork` without `--home`. @throws MeshError `refused` if the environment then leads to another node */

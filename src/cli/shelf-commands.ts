@@ -1,14 +1,13 @@
 import { resolve } from 'node:path';
-import type { Command } from 'commander';
 import { MeshError } from '../util/index.ts';
 import { currentFolder, shownFolder } from '../platform/current-folder.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import type { ApplyReport, DiffFile, DiffReport } from '../client/types.ts';
-import { type Connect, withApi } from './connect.ts';
+import { withApi, type CliContext, askDaemon } from './connect.ts';
 import { colourWanted, printError, printJson, printLine } from './output.ts';
 import { applyView, diffView, undoView } from './shelf-view.ts';
 import { painter } from './text-table.ts';
-import { example, givenJobId, type Wiring } from './command-context.ts';
+import { type CliCommand, givenJobId } from './command-context.ts';
 
 /** Not all changes could be applied or taken back. patch(1) and git merge use 1, too. */
 const EXIT_CONFLICTS = 1;
@@ -16,58 +15,46 @@ const EXIT_CONFLICTS = 1;
 const JOB_NAME = /^\d[0-9A-Za-z]*$/;
 
 /** Adds the commands for what jobs changed in a project: `diff`, `undo` and `apply`. */
-export function addShelfCommands(program: Command, { context, act, open }: Wiring): void {
+export function addShelfCommands(program: CliCommand): void {
   const jobId = 'its id, or the beginning of it';
   const lastJob = `${jobId}; default: the last job or map that changed sources of this project`;
-  example(
-    program
-      .command('diff')
-      .argument('[job]', lastJob, givenJobId)
-      .description('show what a job on another node did to the project, as a unified diff'),
-    'meshwork diff',
-    'meshwork diff 01JD8Z3K | git apply --stat',
-  ).action(act((job: string | undefined) => diffCommand(open, job, context().json)));
-  example(
-    program
-      .command('undo')
-      .argument('[job]', lastJob)
-      .argument('[path...]', 'take back only these files or folders')
-      .description('take back what a job on another node did to the project; what was changed since stays'),
-    'meshwork undo',
-    'meshwork undo 01JD8Z3K src/main.c',
-  ).action(
-    act((first: string | undefined, rest: string[]) =>
-      undoCommand(open, first === undefined ? [] : [first, ...rest], context().json),
-    ),
-  );
-  example(
-    program
-      .command('apply')
-      .argument('<job>', jobId, givenJobId)
-      .argument('[path...]', "bring only these files or folders, even where the job's version lost a conflict")
-      .description('bring changes of a job that were held back or undone; what was changed since stays'),
-    'meshwork apply 01JD8Z3K',
-    'meshwork apply 01JD8Z3K src/main.c',
-  ).action(act((job: string, paths: string[]) => applyCommand(open, job, paths, context().json)));
+  program
+    .subcommand('diff', 'show what a job on another node did to the project, as a unified diff')
+    .argument('[job]', lastJob, givenJobId)
+    .example('meshwork diff', 'meshwork diff 01JD8Z3K | git apply --stat')
+    .runs(diffCommand);
+  program
+    .subcommand('undo', 'take back what a job on another node did to the project; what was changed since stays')
+    .argument('[job]', lastJob)
+    .argument('[path...]', 'take back only these files or folders')
+    .example('meshwork undo', 'meshwork undo 01JD8Z3K src/main.c')
+    .runs((context, first: string | undefined, rest: string[]) =>
+      undoCommand(context, first === undefined ? [] : [first, ...rest]),
+    );
+  program
+    .subcommand('apply', 'bring changes of a job that were held back or undone; what was changed since stays')
+    .argument('<job>', jobId, givenJobId)
+    .argument('[path...]', "bring only these files or folders, even where the job's version lost a conflict")
+    .example('meshwork apply 01JD8Z3K', 'meshwork apply 01JD8Z3K src/main.c')
+    .runs(applyCommand);
 }
 
 /** `apply`: brings a job's changes that were held back or undone, and losers of conflicts that `paths` name. */
 export async function applyCommand(
-  connect: Connect,
+  { connect, json }: CliContext,
   job: string,
   paths: readonly string[],
-  json: boolean,
 ): Promise<number> {
   const params = { job, ...pathsOf(paths), cwd: resolve('/', shownFolder()) };
-  return printReport(await withApi(connect, (api) => api.call('apply', params)), applyView, json);
+  return printApplied(await askDaemon(connect, 'apply', params), applyView, json);
 }
 
 /** `undo`: takes a job's changes back. @param words paths, of which the first may name the job instead */
-export async function undoCommand(connect: Connect, words: readonly string[], json: boolean): Promise<number> {
+export async function undoCommand({ connect, json }: CliContext, words: readonly string[]): Promise<number> {
   const [first = '', ...rest] = words;
   const named = JOB_NAME.test(first) ? { job: first, ...pathsOf(rest) } : pathsOf(words);
   const report = await withApi(connect, (api) => api.call('undo', { ...named, cwd: currentFolder() }));
-  return printReport(report, undoView, json);
+  return printApplied(report, undoView, json);
 }
 
 function pathsOf(words: readonly string[]): { readonly paths?: string[] } {
@@ -77,7 +64,7 @@ function pathsOf(words: readonly string[]): { readonly paths?: string[] } {
 }
 
 /** @returns the exit code */
-function printReport(report: ApplyReport, view: (report: ApplyReport) => string, json: boolean): number {
+function printApplied(report: ApplyReport, view: (report: ApplyReport) => string, json: boolean): number {
   const { job, ...facts } = report;
   if (json) printJson({ job_id: job, ...facts });
   else printLine(view(report));
@@ -85,21 +72,19 @@ function printReport(report: ApplyReport, view: (report: ApplyReport) => string,
 }
 
 /** `diff`: prints the patches alone on stdout, so that other tools can read them. */
-export async function diffCommand(connect: Connect, name: string | undefined, json: boolean): Promise<number> {
+export async function diffCommand({ connect, json }: CliContext, name: string | undefined): Promise<void> {
   return withApi(connect, async (api) => {
     const first = await api.call('diff', { ...(name === undefined ? {} : { job: name }), cwd: currentFolder() });
     const { job, notices, git } = first;
     if (json) {
       const files: DiffFile[] = [];
       for await (const file of filesOf(api, first)) files.push(file);
-      printJson({ job_id: job, notices, git, files });
-      return 0;
+      return void printJson({ job_id: job, notices, git, files });
     }
     const paint = process.stdout.isTTY ? painter(colourWanted()) : null;
-    for await (const file of filesOf(api, first)) if (!printLine(diffView(job, file, paint))) return 0;
+    for await (const file of filesOf(api, first)) if (!printLine(diffView(job, file, paint))) return;
     const isEmpty = first.files.length + git.length + notices.length === 0;
     for (const line of isEmpty ? [`job ${job} changed no sources`] : [...git, ...notices]) printError(line);
-    return 0;
   });
 }
 

@@ -1,28 +1,29 @@
 // `meshwork shims`: prints the shell code that routes heavy commands, such as `make`, through meshwork.
-import { Argument, type Command } from 'commander';
+import { Argument } from 'commander';
 import { MeshError } from '../util/index.ts';
 import { makeShims } from '../agents/shims/folder.ts';
 import { SHELL_CODE } from '../agents/shims/shell-code.ts';
 import type { CliContext } from './connect.ts';
 import { printJson, printText } from './output.ts';
-import { example, type Wiring } from './command-context.ts';
+import type { CliCommand } from './command-context.ts';
 
 type Shell = keyof typeof SHELL_CODE;
 
-export function addShimsCommand(program: Command, { context, act }: Wiring): void {
-  example(
-    program
-      .command('shims')
-      .addArgument(new Argument('<shell>', 'the shell that reads the lines').choices(Object.keys(SHELL_CODE)))
-      .description(
-        'print lines that have make, npm and other heavy commands of a shell share slots and find the best node',
-      ),
-    `echo 'eval "$(meshwork shims bash)"' >> ~/.bashrc`,
-    `echo 'meshwork shims fish | source' >> ~/.config/fish/config.fish`,
-  ).action(act((shell: Shell) => shimsCommand(context(), shell)));
+export function addShimsCommand(program: CliCommand): void {
+  program
+    .subcommand(
+      'shims',
+      'print lines that have make, npm and other heavy commands of a shell share slots and find the best node',
+    )
+    .addArgument(new Argument('<shell>', 'the shell that reads the lines').choices(Object.keys(SHELL_CODE)))
+    .example(
+      `echo 'eval "$(meshwork shims bash)"' >> ~/.bashrc`,
+      `echo 'meshwork shims fish | source' >> ~/.config/fish/config.fish`,
+    )
+    .runs(shimsCommand);
 }
 
-async function shimsCommand({ home, cliPath, json }: CliContext, shell: Shell): Promise<number> {
+async function shimsCommand({ home, cliPath, json }: CliContext, shell: Shell): Promise<void> {
   if (home.path.includes(':'))
     throw new MeshError(
       'bad_argument',
@@ -33,5 +34,4 @@ async function shimsCommand({ home, cliPath, json }: CliContext, shell: Shell): 
   const code = shims === null ? '' : SHELL_CODE[shell](shims);
   if (json) printJson({ folder: shims?.folder ?? null, code });
   else printText(code);
-  return 0;
 }

@@ -1,29 +1,26 @@
 // `meshwork ui`: serves the mesh's web page on localhost, and opens it in the browser.
-import type { Command } from 'commander';
 import { PORT_MAX } from '../util/index.ts';
 import type { CliContext } from './connect.ts';
 import { wholeNumber } from './job-options.ts';
 import { printError, printJson, printLine } from './output.ts';
 import { onSignal } from './run/exit-code.ts';
-import { example, type StartUi, type Wiring } from './command-context.ts';
+import type { CliCommand, StartUi } from './command-context.ts';
 
 interface UiFlags {
   readonly print?: boolean;
   readonly port?: string;
 }
 
-export function addUiCommand(program: Command, { context, act }: Wiring, start: StartUi): void {
-  example(
-    program
-      .command('ui')
-      .description('show all machines and jobs on a page in the browser, until you press Ctrl-C')
-      .option('--print', 'open no browser: only print the address, which lets one browser in, once')
-      .option('--port <n>', 'serve it on this port of localhost, such as for `ssh -L`; default: a free one'),
-    'meshwork ui',
-  ).action(act((flags: UiFlags) => uiCommand(context(), flags, start)));
+export function addUiCommand(program: CliCommand, start: StartUi): void {
+  program
+    .subcommand('ui', 'show all machines and jobs on a page in the browser, until you press Ctrl-C')
+    .option('--print', 'open no browser: only print the address, which lets one browser in, once')
+    .option('--port <n>', 'serve it on this port of localhost, such as for `ssh -L`; default: a free one')
+    .example('meshwork ui')
+    .runs((context, flags: UiFlags) => uiCommand(context, flags, start));
 }
 
-async function uiCommand(context: CliContext, { print, port }: UiFlags, start: StartUi): Promise<number> {
+async function uiCommand(context: CliContext, { print, port }: UiFlags, start: StartUi): Promise<void> {
   const ui = await start(context, wholeNumber('--port', port, 1, PORT_MAX));
   const ended = new Promise((resolve) => onSignal(resolve));
   if (context.json) printJson({ address: ui.address }, 0);
@@ -34,5 +31,4 @@ async function uiCommand(context: CliContext, { print, port }: UiFlags, start: S
   }
   await ended;
   ui.close();
-  return 0;
 }

@@ -1,7 +1,6 @@
 // `meshwork attach`: follows a running job and, if it has a terminal, lets the user type into it.
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
-import type { Command } from 'commander';
 import { hasCode, MeshError, messageOf, ownCommand, systemCodeOf, TerminalModes } from '../../util/index.ts';
 import { pause, within } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
@@ -17,7 +16,7 @@ import { signalExitCode } from '../run/exit-code.ts';
 import { noteModes, writeJobOutput } from '../run/live-notices.ts';
 import { LentTerminal } from '../run/terminal.ts';
 import { cutToWidth } from '../text-table.ts';
-import { example, type Wiring } from '../command-context.ts';
+import type { CliCommand } from '../command-context.ts';
 import { reportLeft } from './job-control.ts';
 import { LEAVE_KEYS } from './leave-keys.ts';
 import { type Steer, steerOrTell } from './suspension.ts';
@@ -35,35 +34,29 @@ const COMMAND_CELLS_MAX = 24;
  */
 const PASSING: readonly string[] = ['job_unreachable', 'job_unknown', 'lost', 'limit', 'daemon_restarting'];
 
-export function addAttachCommand(program: Command, { context, act }: Wiring): void {
-  example(
-    program
-      .command('attach')
-      .argument(
-        '[job]',
-        'its id, or the beginning of it; default: the shell that you left, else your last job that runs',
-      )
-      .description(`join a running job from any node: its output, and its terminal if it has one; ${LEAVE_KEYS} leaves`)
-      .option('--from-start', 'show its output from the beginning, not from now on'),
-    'meshwork run --background --tty -- python3 && meshwork attach',
-    'meshwork attach --from-start 01JD8Z3K',
-  ).action(
-    act((job: string | undefined, { fromStart }: { fromStart?: boolean }) =>
-      attachCommand(context(), job, fromStart === true),
-    ),
-  );
+export function addAttachCommand(program: CliCommand): void {
+  program
+    .subcommand(
+      'attach',
+      `join a running job from any node: its output, and its terminal if it has one; ${LEAVE_KEYS} leaves`,
+    )
+    .argument('[job]', 'its id, or the beginning of it; default: the shell that you left, else your last job that runs')
+    .option('--from-start', 'show its output from the beginning, not from now on')
+    .example('meshwork run --background --tty -- python3 && meshwork attach', 'meshwork attach --from-start 01JD8Z3K')
+    .runs(attachCommand);
 }
 
 /** `attach`: follows a job until it ends or the user leaves. @returns the exit code of `wait`, or 0 after leaving */
 async function attachCommand(
-  { connect, json }: CliContext,
+  context: CliContext,
   name: string | undefined,
-  fromStart: boolean,
+  { fromStart = false }: { readonly fromStart?: boolean },
 ): Promise<number> {
-  if (json) throw new MeshError('bad_argument', `attach has no --json: \`${ownCommand('logs -f --json JOB')}\` has`);
+  if (context.json)
+    throw new MeshError('bad_argument', `attach has no --json: \`${ownCommand('logs -f --json JOB')}\` has`);
   if (name === '')
     throw new MeshError('bad_argument', 'the id of the job is empty; without one, attach takes the last');
-  return withApi(connect, async (api) => {
+  return withApi(context.connect, async (api) => {
     const found = name === undefined ? await lastJob(api) : await api.call('job', { job: name });
     const { job } = found;
     if (found.state === 'finished' && !fromStart) {
@@ -80,7 +73,7 @@ async function attachCommand(
       if (systemCodeOf(error) === 'EPIPE' || outputFault() !== null) return signalExitCode('SIGPIPE');
       throw error;
     }
-    return waitCommand(connect, job, false);
+    return waitCommand(context, job);
   });
 }
 

@@ -8,37 +8,28 @@ import { type CliContext, withApi } from '../connect.ts';
 import { type JobOptions, jobSpecOf } from '../job-options.ts';
 import { printError } from '../output.ts';
 import { runCommand } from '../run/run-command.ts';
-import { example, repeat, type Wiring } from '../command-context.ts';
+import { type CliCommand, repeat } from '../command-context.ts';
 
 /** Only such a name is put into the line that starts the shell. */
 const SHELL_NAME = /^\w[\w.+-]*$/;
 
-export function addShellCommand(program: Command, { context, act }: Wiring): void {
-  example(
-    program
-      .command('shell')
-      .argument('[node]', 'its name, or the start of its id; default: the best other node')
-      .description('open your shell on another node, in this folder of your project, even if its slots are taken')
-      .option(
-        '--env <name[=value]>',
-        'set a variable; without a value, to the one it has here; may be repeated',
-        repeat,
-      )
-      .option('--need <capability>', 'as for `run`; with tool:sudo the shell can use sudo; may be repeated', repeat)
-      .option('--no-record', 'keep none of its output; otherwise every node of the mesh can read it with `logs`')
-      .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
-      .option('--no-sync', 'send no files, and open the shell in the home of that node')
-      .allowExcessArguments(),
-    'meshwork shell laptop',
-    "echo 'uname -a' | meshwork shell",
-  ).action(
-    act(async (node: string | undefined, options: JobOptions, { args }: Command) => {
-      if (args.length <= 1) return shellCommand(context(), node, options);
+export function addShellCommand(program: CliCommand): void {
+  program
+    .subcommand('shell', 'open your shell on another node, in this folder of your project, even if its slots are taken')
+    .argument('[node]', 'its name, or the start of its id; default: the best other node')
+    .option('--env <name[=value]>', 'set a variable; without a value, to the one it has here; may be repeated', repeat)
+    .option('--need <capability>', 'as for `run`; with tool:sudo the shell can use sudo; may be repeated', repeat)
+    .option('--no-record', 'keep none of its output; otherwise every node of the mesh can read it with `logs`')
+    .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
+    .option('--no-sync', 'send no files, and open the shell in the home of that node')
+    .allowExcessArguments()
+    .example('meshwork shell laptop', "echo 'uname -a' | meshwork shell")
+    .runs(async (context, node: string | undefined, options: JobOptions, { args }: Command) => {
+      if (args.length <= 1) return shellCommand(context, node, options);
       // Users of ssh expect to put a command after the node.
       const remedy = `\`${ownCommand(`run --on ${node} -- COMMAND`)}\` runs one`;
       throw new MeshError('bad_argument', `shell takes no command, so nothing was run: ${remedy}`);
-    }),
-  );
+    });
 }
 
 /** `shell`: runs the user's shell as a job. Without a terminal the shell reads its commands from stdin. */

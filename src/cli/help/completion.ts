@@ -1,16 +1,22 @@
 // Tab completion: works out what may follow in a command line, including the names of nodes and jobs.
 import type { Command } from 'commander';
-import { MeshError } from '../../util/index.ts';
+import { MeshError, VERSION } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { optionOf, splitAtCommand, takesCommand } from '../command-words.ts';
-import { COMPLETION_SCRIPTS } from './completion-scripts.ts';
+import fish from './complete.fish' with { type: 'text' };
+import bash from './complete.sh' with { type: 'text' };
+import zsh from './complete.zsh' with { type: 'text' };
 import { withApi, type Connect } from '../connect.ts';
 import { manualPage } from './manual-page.ts';
 import { printLine, printText } from '../output.ts';
-import { example, type Wiring } from '../command-context.ts';
+import type { CliCommand } from '../command-context.ts';
+
+/** The completion script of each shell. The scripts ask `meshwork complete` what may stand at the cursor. */
+const COMPLETION_SCRIPTS = new Map(Object.entries({ bash, zsh, fish }));
+const SHELLS = [...COMPLETION_SCRIPTS.keys()];
 
 /** What may follow in a command line. The shell itself completes files, folders and other programs. */
-export type Completion =
+type Completion =
   | { readonly kind: 'words'; readonly words: readonly Candidate[] }
   | { readonly kind: 'files' | 'folders' }
   /** The user's command begins at this word of the line. */
@@ -21,6 +27,7 @@ interface Candidate {
   readonly about: string;
 }
 
+const among = (words: readonly Candidate[]): Completion => ({ kind: 'words', words });
 const wordsOf = (...words: readonly string[]): readonly Candidate[] => words.map((word) => ({ word, about: '' }));
 
 const nodes = async (api: ApiClient): Promise<readonly Candidate[]> =>
@@ -46,13 +53,13 @@ const SOURCES: Readonly<Record<string, Source>> = {
   file: { kind: 'files' },
   path: { kind: 'files' },
   glob: { kind: 'files' },
-  os: { kind: 'words', words: wordsOf('linux', 'darwin', 'any') },
-  arch: { kind: 'words', words: wordsOf('x64', 'arm64', 'any') },
-  shell: { kind: 'words', words: wordsOf(...Object.keys(COMPLETION_SCRIPTS)) },
+  os: among(wordsOf('linux', 'darwin', 'any')),
+  arch: among(wordsOf('x64', 'arm64', 'any')),
+  shell: among(wordsOf(...SHELLS)),
 };
 
 /** Finds what can complete a command line. `words` are those after `meshwork`; the last one is empty or incomplete. */
-export async function completionOf(program: Command, words: readonly string[], connect: Connect): Promise<Completion> {
+async function completionOf(program: Command, words: readonly string[], connect: Connect): Promise<Completion> {
   const before = words.slice(0, -1);
   const last = words.at(-1) ?? '';
   const split = splitAtCommand(program, before);
@@ -64,22 +71,16 @@ export async function completionOf(program: Command, words: readonly string[], c
   const command = innermost(split.command ?? program, split.own);
   if (last.startsWith('-')) {
     const options = [...command.options, ...program.options].filter((one) => !one.hidden);
-    return {
-      kind: 'words',
-      words: options.map(({ long, short, description }) => ({ word: long ?? short ?? '', about: description })),
-    };
+    return among(options.map(({ long, short, description }) => ({ word: long ?? short ?? '', about: description })));
   }
   const named = command.createHelp().visibleCommands(command);
-  if (named.length > 0) {
-    return {
-      kind: 'words',
-      words: named.flatMap((one) => [one.name(), ...one.aliases()].map((word) => ({ word, about: one.description() }))),
-    };
-  }
+  const spellings = (one: Command): Candidate[] =>
+    [one.name(), ...one.aliases()].map((word) => ({ word, about: one.description() }));
+  if (named.length > 0) return among(named.flatMap(spellings));
   const [first, second] = command.registeredArguments;
   const hasFirst = split.own.slice(split.own.indexOf(command.name()) + 1).some((word) => !word.startsWith('-'));
   const argument = hasFirst ? (second ?? first) : first;
-  return argument === undefined ? { kind: 'words', words: [] } : valuesOf(`<${argument.name()}>`, connect);
+  return argument === undefined ? among([]) : valuesOf(`<${argument.name()}>`, connect);
 }
 
 /** The subcommand that the words name, such as `rm` of `workspaces rm`; else the command itself. */
@@ -92,12 +93,12 @@ function innermost(command: Command, own: readonly string[]): Command {
 async function valuesOf(flags: string, connect: Connect): Promise<Completion> {
   const name = /[<[]([a-z]+)/.exec(flags)?.[1] ?? '';
   const source = Object.hasOwn(SOURCES, name) ? SOURCES[name] : undefined;
-  if (typeof source !== 'function') return source ?? { kind: 'words', words: [] };
+  if (typeof source !== 'function') return source ?? among([]);
   try {
-    return { kind: 'words', words: await withApi(connect, source) };
+    return among(await withApi(connect, source));
   } catch (error) {
     // Without a daemon no name is known. A message would end up in the middle of the user's command line.
-    if (error instanceof MeshError) return { kind: 'words', words: [] };
+    if (error instanceof MeshError) return among([]);
     throw error;
   }
 }
@@ -115,40 +116,24 @@ function completionText(completion: Completion, last: string): string {
 }
 
 /** Adds `completion` and two hidden commands: `complete`, which its scripts call, and `manual`. */
-export function addCompletionCommands(program: Command, { act, open }: Wiring, version: string): void {
-  example(
-    program
-      .command('completion')
-      .argument('<shell>', Object.keys(COMPLETION_SCRIPTS).join(', '))
-      .description('print a script that completes commands, options, names of nodes and ids of jobs'),
-    `echo 'eval "$(meshwork completion bash)"' >> ~/.bashrc`,
-  ).action(
-    act(async (shell: string) => {
-      const script = Object.hasOwn(COMPLETION_SCRIPTS, shell) ? COMPLETION_SCRIPTS[shell] : undefined;
-      if (script === undefined) {
-        throw new MeshError('bad_argument', `${shell}: give one of ${Object.keys(COMPLETION_SCRIPTS).join(', ')}`);
-      }
+export function addCompletionCommands(program: CliCommand): void {
+  const connect: Connect = () => program.invocation.context().connect();
+  program
+    .subcommand('completion', 'print a script that completes commands, options, names of nodes and ids of jobs')
+    .argument('<shell>', SHELLS.join(', '))
+    .example(`echo 'eval "$(meshwork completion bash)"' >> ~/.bashrc`)
+    .action((shell: string) => {
+      const script = COMPLETION_SCRIPTS.get(shell);
+      if (script === undefined) throw new MeshError('bad_argument', `${shell}: give one of ${SHELLS.join(', ')}`);
       printText(script);
-      return 0;
-    }),
-  );
+    });
   program
-    .command('complete', { hidden: true })
+    .subcommand('complete', 'internal: asked by the scripts of `completion`', { hidden: true })
     .argument('[words...]')
-    .description('internal: asked by the scripts of `completion`')
-    .action(
-      act(async (words: readonly string[]) => {
-        printText(completionText(await completionOf(program, words, open), words.at(-1) ?? ''));
-        return 0;
-      }),
-    );
+    .action(async (words: readonly string[]) => {
+      printText(completionText(await completionOf(program, words, connect), words.at(-1) ?? ''));
+    });
   program
-    .command('manual', { hidden: true })
-    .description('internal: prints the manual page for the package')
-    .action(
-      act(async () => {
-        printLine(manualPage(program, version));
-        return 0;
-      }),
-    );
+    .subcommand('manual', 'internal: prints the manual page for the package', { hidden: true })
+    .action(() => void printLine(manualPage(program, VERSION)));
 }

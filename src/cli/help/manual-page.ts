@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { examplesOf } from '../command-context.ts';
+import { CliCommand } from '../command-context.ts';
 
 /** The manual page, see man(7), with the texts that `--help` shows. */
 export function manualPage(program: Command, version: string): string {
@@ -46,7 +46,12 @@ function parametersOf(command: Command): readonly string[] {
 }
 
 const examplesFor = (command: Command): readonly string[] =>
-  examplesOf(command).flatMap((line) => ['.PP', '.nf', text(`    $ ${line}`), '.fi']);
+  (command instanceof CliCommand ? command.examples : []).flatMap((line) => [
+    '.PP',
+    '.nf',
+    text(`    $ ${line}`),
+    '.fi',
+  ]);
 
 /** Escapes what roff would obey or change, such as a dot at the start, or a hyphen that may become a dash. */
 const text = (plain: string): string =>

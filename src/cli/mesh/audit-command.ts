@@ -1,20 +1,21 @@
-import type { Command } from 'commander';
-import { countOf, escapeControls, MeshError } from '../../util/index.ts';
+import { countOf, MeshError } from '../../util/index.ts';
 import { type AuditCheck, verifyAudit } from '../../client/audit.ts';
 import { type CliContext, type Connect, withApi } from '../connect.ts';
-import { printJson, printLine } from '../output.ts';
-import { example, type Wiring } from '../command-context.ts';
+import type { CliCommand } from '../command-context.ts';
+import { printAnswer } from '../output.ts';
 
 const EXIT_NOT_WHOLE = 1;
 
-export function addAuditCommand(program: Command, { context, act }: Wiring): void {
-  const audit = program.command('audit').description('the record of who ran what on this machine (audit.log)');
-  example(
-    audit
-      .command('verify', { isDefault: true })
-      .description('find lines of audit.log that were changed, removed, inserted or moved; exit 0 if there are none'),
-    'meshwork audit verify',
-  ).action(act(() => verifyCommand(context())));
+export function addAuditCommand(program: CliCommand): void {
+  const audit = program.subcommand('audit', 'the record of who ran what on this machine (audit.log)');
+  audit
+    .subcommand(
+      'verify',
+      'find lines of audit.log that were changed, removed, inserted or moved; exit 0 if there are none',
+      { isDefault: true },
+    )
+    .example('meshwork audit verify')
+    .runs(verifyCommand);
 }
 
 /** `audit verify`. @returns 0, or EXIT_NOT_WHOLE if lines of the audit log were changed, removed, inserted or moved */
@@ -22,8 +23,7 @@ async function verifyCommand({ home, json, connect }: CliContext): Promise<numbe
   const check = await verifyAudit(home, () => lastHash(connect));
   const { segments, lines, faults, cut, gaps, more } = check;
   const ok = faults.length === 0;
-  if (json) printJson({ ok, segments, lines, faults, cut, gaps, more });
-  else for (const line of linesOf(check, home.auditLog)) printLine(escapeControls(line));
+  printAnswer({ json }, { ok, segments, lines, faults, cut, gaps, more }, linesOf(check, home.auditLog));
   return ok ? 0 : EXIT_NOT_WHOLE;
 }
 

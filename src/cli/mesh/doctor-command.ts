@@ -1,27 +1,21 @@
-import type { Command } from 'commander';
 import { escapeControls } from '../../util/index.ts';
 import type { Check } from '../../client/types.ts';
 import type { CliContext } from '../connect.ts';
 import { colourWanted, printJson, printLine, terminalColumns } from '../output.ts';
 import { onSignal, signalExitCode } from '../run/exit-code.ts';
 import { displayWidth, type Paint, painter, wrapped } from '../text-table.ts';
-import { type Examine, example, type Wiring } from '../command-context.ts';
+import type { CliCommand, Examine } from '../command-context.ts';
 
 const EXIT_FAULTS = 1;
 const MARK = '! ';
 const GAP = '  ';
 
-export function addDoctorCommand(program: Command, { context, act }: Wiring, examine: Examine): void {
-  example(
-    program
-      .command('doctor')
-      .description('look for faults of this machine and its peers, and show how to mend them; changes nothing')
-      .option(
-        '--try',
-        'also run a tiny project on each node: files there and back, exit code, stdin, terminal, cancel',
-      ),
-    'meshwork doctor --try',
-  ).action(act((options: { try?: boolean }) => doctorCommand(context(), examine, options.try === true)));
+export function addDoctorCommand(program: CliCommand, examine: Examine): void {
+  program
+    .subcommand('doctor', 'look for faults of this machine and its peers, and show how to mend them; changes nothing')
+    .option('--try', 'also run a tiny project on each node: files there and back, exit code, stdin, terminal, cancel')
+    .example('meshwork doctor --try')
+    .runs((context, options: { try?: boolean }) => doctorCommand(context, examine, options.try === true));
 }
 
 async function doctorCommand({ home, json }: CliContext, examine: Examine, tries: boolean): Promise<number> {

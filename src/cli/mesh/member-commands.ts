@@ -1,47 +1,41 @@
 import { existsSync } from 'node:fs';
-import type { Command } from 'commander';
 import { escapeControls, isNodeName, MeshError, NODE_NAME_CHARS_MAX, ownCommand } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkSettings, installedService, keepName, mergedFlags } from '../../client/daemon-control.ts';
 import { nodeMeant } from '../../client/nodes.ts';
-import { type CliContext, ifDown, withApi } from '../connect.ts';
+import { type CliContext, ifDown, withApi, askDaemon } from '../connect.ts';
 import { requireYes } from '../ask-yes.ts';
-import { printAnswer } from '../output.ts';
-import { example, type Wiring } from '../command-context.ts';
+import { printAnswer, nameAndId } from '../output.ts';
+import { quote } from '../argument-bytes.ts';
+import type { CliCommand } from '../command-context.ts';
 import { restartDaemon } from './restart-command.ts';
 import { flagWords } from './up-flags.ts';
 
 const NAME_RULE = `1 to ${NODE_NAME_CHARS_MAX} of A-Z, a-z, 0-9, ".", "_" and "-"`;
 
-/** Adds the commands that change what a node is in its mesh: its name and its rights. */
-export function addMemberCommands(program: Command, { context, act }: Wiring): void {
+/** Adds the commands that change a node's name and its rights. */
+export function addMemberCommands(program: CliCommand): void {
   const which = 'its name, or the start of its id';
-  example(
-    program
-      .command('rename')
-      .argument('<name>', NAME_RULE)
-      .description('give this node another name, for good; jobs run on meanwhile'),
-    'meshwork rename desk',
-  ).action(act((name: string) => renameCommand(context(), name)));
-  example(
-    program
-      .command('promote')
-      .argument('<node>', which)
-      .description('make another node an admin, for good: it may then invite and revoke, too'),
-    'meshwork promote laptop',
-  ).action(act((node: string) => promoteCommand(context(), node)));
-  example(
-    program
-      .command('revoke')
-      .argument('<node>', which)
-      .description('exclude another node for good: for a machine that was lost, stolen or given away')
-      .option('-y, --yes', 'do not ask at a terminal'),
-    'meshwork revoke laptop',
-  ).action(act((node: string, { yes }: { yes?: boolean }) => revokeCommand(context(), node, yes === true)));
+  program
+    .subcommand('rename', 'give this node another name, for good; jobs run on meanwhile')
+    .argument('<name>', NAME_RULE)
+    .example('meshwork rename desk')
+    .runs(renameCommand);
+  program
+    .subcommand('promote', 'make another node an admin, for good: it may then invite and revoke, too')
+    .argument('<node>', which)
+    .example('meshwork promote laptop')
+    .runs(promoteCommand);
+  program
+    .subcommand('revoke', 'exclude another node for good: for a machine that was lost, stolen or given away')
+    .argument('<node>', which)
+    .option('-y, --yes', 'do not ask at a terminal')
+    .example('meshwork revoke laptop')
+    .runs(revokeCommand);
 }
 
 /** The name goes into the settings, and into the flags of the daemon or its service, which win over the settings. */
-async function renameCommand(context: CliContext, name: string): Promise<number> {
+async function renameCommand(context: CliContext, name: string): Promise<void> {
   const { home, cliPath } = context;
   if (!isNodeName(name))
     throw new MeshError('bad_argument', `"${name}" is no name: give ${NAME_RULE}; nothing was changed`);
@@ -60,7 +54,6 @@ async function renameCommand(context: CliContext, name: string): Promise<number>
   printAnswer(context, { name, name_before: before }, [
     before === null ? `this node is called ${name} from its next start on` : done,
   ]);
-  return 0;
 }
 
 /** Returns this node's present name. @throws MeshError `refused` if another node in reach has the `wanted` name */
@@ -76,30 +69,28 @@ async function nameToGiveUp(api: ApiClient, wanted: string): Promise<string> {
   return (await api.call('settings', {})).name;
 }
 
-async function promoteCommand(context: CliContext, node: string): Promise<number> {
-  const promoted = await withApi(context.connect, (api) => api.call('promote', { node }));
-  const who = `${promoted.name} (${promoted.node.slice(0, 8)})`;
+async function promoteCommand(context: CliContext, node: string): Promise<void> {
+  const promoted = await askDaemon(context.connect, 'promote', { node });
+  const who = nameAndId(promoted.name, promoted.node);
   printAnswer(context, promoted, [
     promoted.changed ? `${who} is an admin now: it may invite and revoke` : `${who} is an admin already`,
     ...promoted.notices,
   ]);
-  return 0;
 }
 
-async function revokeCommand(context: CliContext, typed: string, isAgreed: boolean): Promise<number> {
-  const asks = !isAgreed && process.stdin.isTTY && process.stderr.isTTY;
+async function revokeCommand(context: CliContext, typed: string, { yes }: { readonly yes?: boolean }): Promise<void> {
+  const asks = yes !== true && process.stdin.isTTY && process.stderr.isTTY;
   const node = asks ? await agreedNode(context, typed) : typed;
-  const revoked = await withApi(context.connect, (api) => api.call('revoke', { node }));
+  const revoked = await askDaemon(context.connect, 'revoke', { node });
   printAnswer(context, revoked, [
-    `revoked ${revoked.name} (${revoked.node.slice(0, 8)}): it may do nothing in this mesh any more`,
+    `revoked ${nameAndId(revoked.name, revoked.node)}: it may do nothing in this mesh any more`,
     ...revoked.notices,
   ]);
-  return 0;
 }
 
 /** Asks the user to confirm, unless the daemon will refuse anyway. @returns the id of the node to revoke */
 async function agreedNode(context: CliContext, typed: string): Promise<string> {
-  const status = await withApi(context.connect, (api) => api.call('status', {}));
+  const status = await askDaemon(context.connect, 'status', {});
   const found = nodeMeant(typed, status);
   if (!found.ok) throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
   const { id, name } = found.value;
@@ -109,4 +100,36 @@ async function agreedNode(context: CliContext, typed: string): Promise<string> {
     await requireYes(`${effect}\nRevoke ${escapeControls(name)} (${id.slice(0, 8)}) for good?`);
   }
   return id;
+}
+
+export function addDrainCommands(program: CliCommand): void {
+  const which = 'its name, or the start of its id; without it: this node';
+  program
+    .subcommand(
+      'drain',
+      'run no new jobs of other nodes until `undrain`, even after restarts; jobs that run there continue',
+    )
+    .argument('[node]', which)
+    .example('meshwork drain && meshwork status --watch')
+    .runs((context, node?: string) => drainCommand(context, node, true));
+  program
+    .subcommand('undrain', 'run jobs of other nodes again')
+    .argument('[node]', which)
+    .example('meshwork undrain laptop')
+    .runs((context, node?: string) => drainCommand(context, node, false));
+}
+
+/** `drain` and `undrain`. @param typed the node as the user names it; undefined: this one */
+async function drainCommand(context: CliContext, typed: string | undefined, drain: boolean): Promise<void> {
+  const params = { drain, ...(typed === undefined ? {} : { node: typed }) };
+  const report = await askDaemon(context.connect, 'drain', params);
+  const { node, name, changed, notices } = report;
+  const who = nameAndId(name, node);
+  // Names the node as it was typed, because other nodes may have the same name.
+  const undrain = ownCommand(typed === undefined ? 'undrain' : `undrain ${quote(typed)}`);
+  const done = drain
+    ? `drained ${who}: it takes no new jobs of others until \`${undrain}\`; jobs that run there continue`
+    : `undrained ${who}: it takes jobs of others again`;
+  const already = `${who} ${drain ? 'was drained already' : 'was not drained'}: nothing was changed`;
+  printAnswer(context, report, [changed ? done : already, ...notices]);
 }

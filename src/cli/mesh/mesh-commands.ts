@@ -12,7 +12,7 @@ import {
 } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkSettings, ensureDaemon, installedService, keepName, removeHome } from '../../client/daemon-control.ts';
-import { type CliContext, ifDown, withApi, withDaemon } from '../connect.ts';
+import { type CliContext, ifDown, withApi, withDaemon, askDaemon } from '../connect.ts';
 import { bringDown, stopService } from './daemon-end.ts';
 import { commandText } from '../map/map-arguments.ts';
 import { printAnswer, printError, printLine } from '../output.ts';
@@ -28,7 +28,7 @@ const TERM_DAYS_MIN = 1;
 const TERM_DAYS_MAX = 3650;
 
 /** `up`: starts the daemon. If one runs already, it must have the flags that are given. */
-export async function upCommand(context: CliContext, options: UpOptions): Promise<number> {
+export async function upCommand(context: CliContext, options: UpOptions): Promise<void> {
   checkUpFlags(options);
   const { api, started } = await ensureDaemon(context.home, 'cli', {
     cliPath: context.cliPath,
@@ -58,20 +58,18 @@ export async function upCommand(context: CliContext, options: UpOptions): Promis
       `${what}: ${self?.name ?? '?'} (${status.local_node.slice(0, 8)}), pid ${status.daemon_pid}, ${self?.addresses.join(', ') ?? ''}`,
       ...status.notices.map((notice) => `! ${notice}`),
     ]);
-    return 0;
   } finally {
     api.close();
   }
 }
 
 /** `down`: ends the daemon, with `drain` after its jobs. Its service starts it again only at the next boot or login. */
-export async function downCommand(context: CliContext, drain: boolean): Promise<number> {
+export async function downCommand(context: CliContext, { drain = false }: { readonly drain?: boolean }): Promise<void> {
   const api = await context.connect().catch(ifDown);
   if (api === null) {
     const startsAgain = await stopService(context.home);
     const lines = ['no daemon is running', ...againLines(startsAgain)];
-    printAnswer(context, { stopped: false, jobs_ended: 0, starts_again: startsAgain }, lines);
-    return 0;
+    return printAnswer(context, { stopped: false, jobs_ended: 0, starts_again: startsAgain }, lines);
   }
   if (drain) await nameEndlessJobs(api);
   const jobsEnded = await bringDown(api, drain);
@@ -81,7 +79,6 @@ export async function downCommand(context: CliContext, drain: boolean): Promise<
     `stopped (pid ${pid})${jobsEnded > 0 ? `, ${countOf(jobsEnded, 'job')} ended` : ''}`,
     ...againLines(startsAgain),
   ]);
-  return 0;
 }
 
 /** Jobs without a slot, such as shells, servers and `ports open`, may never end, and are easily forgotten. */
@@ -104,7 +101,7 @@ const againLines = (when: 'boot' | 'login' | null): string[] =>
 export async function inviteCommand(
   context: CliContext,
   options: { readonly ttl?: string; readonly admin?: boolean; readonly for?: string },
-): Promise<number> {
+): Promise<void> {
   const termMs = options.for === undefined ? undefined : termOf(options.for);
   const ttl = parseDuration(options.ttl ?? '10m');
   if (!ttl.ok) throw new MeshError('bad_argument', `--ttl: ${ttl.error}; no token was made`);
@@ -126,7 +123,6 @@ export async function inviteCommand(
     const hint = `on the other machine, within ${formatDuration(invite.expires_in_s * 1000)}: run \`meshwork join\` and paste it`;
     for (const line of [hint, ...invite.notices]) process.stderr.write(`${line}\n`);
   }
-  return 0;
 }
 
 /** Reads the value of `--for`. @returns milliseconds */
@@ -145,11 +141,7 @@ export interface JoinOptions {
 }
 
 /** `join`: without `word`, reads the token from stdin. Starts the daemon, or restarts it if `--name` is a new name. */
-export async function joinCommand(
-  context: CliContext,
-  word: string | undefined,
-  options: JoinOptions,
-): Promise<number> {
+export async function joinCommand(context: CliContext, word: string | undefined, options: JoinOptions): Promise<void> {
   const wrongPeer = options.peer?.find((peer) => peer === '' || peer.length > PEER_CHARS_MAX);
   if (wrongPeer !== undefined) {
     const what = wrongPeer === '' ? 'is empty' : `has ${wrongPeer.length} characters`;
@@ -170,7 +162,7 @@ export async function joinCommand(
   });
   if (name !== undefined && joined.already !== true) {
     keepName(context.home.config, name);
-    if ((await withApi(context.connect, (api) => api.call('settings', {}))).name !== name) {
+    if ((await askDaemon(context.connect, 'settings', {})).name !== name) {
       (await restartDaemon(context, { name })).api.close();
     }
   }
@@ -178,7 +170,6 @@ export async function joinCommand(
     ...(joined.already === true ? [] : [`joined the mesh of ${joined.inviter} (${joined.inviter_id.slice(0, 8)})`]),
     ...joined.notices,
   ]);
-  return 0;
 }
 
 interface LeaveOptions {
@@ -190,13 +181,12 @@ interface LeaveOptions {
 const UNHEARD = ['--listen', '127.0.0.1:0', '--no-mdns'];
 
 /** `leave`: takes this node out of its mesh, into one of its own with a new key. `--purge` then removes the node. */
-export async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<number> {
+export async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
   const { purge = false, force = false } = options;
   if (purge && !existsSync(context.home.identity)) {
     const nothing = { left_mesh_id: null, mesh_id: null, notices: [], purged: true };
     const rest = existsSync(context.home.path) ? [await removeNode(context)] : [];
-    printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
-    return 0;
+    return printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
   }
   const isPassing = purge && !(await isDaemonRunning(context));
   // A service would keep these flags for later starts.
@@ -212,7 +202,6 @@ export async function leaveCommand(context: CliContext, options: LeaveOptions): 
       ? 'it has a new key now'
       : 'this node is a mesh of one again, with a new key';
   printAnswer(context, { ...left, purged: purge }, [...(wasAlone ? [] : ['left the mesh']), ...left.notices, after]);
-  return 0;
 }
 
 /** Lets `--purge --force` go on if the daemon can't start, such as on a full disk. Otherwise throws the error. */

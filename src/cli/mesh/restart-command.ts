@@ -13,7 +13,7 @@ const SUPERVISOR_MS_MAX = 30_000;
 const RECHECK_MS = 100;
 
 /** `restart`: a new daemon takes over, with the earlier flags and those given. Jobs run on in the runner meanwhile. */
-export async function restartCommand(context: CliContext, options: UpOptions): Promise<number> {
+export async function restartCommand(context: CliContext, options: UpOptions): Promise<void> {
   const { api, jobs } = await restartDaemon(context, options);
   const { daemon } = api;
   api.close();
@@ -21,7 +21,6 @@ export async function restartCommand(context: CliContext, options: UpOptions): P
   printAnswer(context, { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs }, [
     `restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`,
   ]);
-  return 0;
 }
 
 /** How the daemon that has ended was started, and how many of its jobs run on. */

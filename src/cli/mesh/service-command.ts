@@ -1,13 +1,12 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
-import type { Command } from 'commander';
 import { MeshError, messageOf, ownCommand } from '../../util/index.ts';
 import { checkSettings, ensureDaemon, isUsualHome, settingsOfEnv } from '../../client/daemon-control.ts';
 import type { SystemService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';
-import { ifDown, withApi, type CliContext } from '../connect.ts';
+import { ifDown, withApi, type CliContext, askDaemon } from '../connect.ts';
 import { printAnswer } from '../output.ts';
+import type { CliCommand } from '../command-context.ts';
 import { release, type Released } from './restart-command.ts';
-import { example, type Wiring } from '../command-context.ts';
 
 type StartedWith = Pick<Released, 'flags' | 'env'>;
 
@@ -16,32 +15,25 @@ interface InstallOptions {
   readonly force?: boolean;
 }
 
-export function addServiceCommand(program: Command, { context, act }: Wiring): void {
-  const service = example(
-    program.command('service').description("start this node's daemon with the machine, by systemd or launchd"),
-    'meshwork service install',
-  );
-  example(
-    service
-      .command('install')
-      .description('start the daemon at boot or login; if it runs already, its jobs run on')
-      .option('--system', 'install it for the whole machine: the daemon runs as root; only root may do this')
-      .option('--force', 'replace a unit that was changed by hand'),
-    'meshwork service install',
-  ).action(act((options: InstallOptions) => installCommand(context(), options)));
-  example(
-    service
-      .command('uninstall')
-      .description('remove the service; the daemon and its jobs run on')
-      .option('--force', 'remove a unit that was changed by hand'),
-    'meshwork service uninstall',
-  ).action(act((options: { force?: boolean }) => uninstallCommand(context(), options.force === true)));
-  example(
-    service
-      .command('status', { isDefault: true })
-      .description('show whether the service is installed, enabled and running'),
-    'meshwork service status --json',
-  ).action(act(() => statusCommand(context())));
+export function addServiceCommand(program: CliCommand): void {
+  const service = program
+    .subcommand('service', "start this node's daemon with the machine, by systemd or launchd")
+    .example('meshwork service install');
+  service
+    .subcommand('install', 'start the daemon at boot or login; if it runs already, its jobs run on')
+    .option('--system', 'install it for the whole machine: the daemon runs as root; only root may do this')
+    .option('--force', 'replace a unit that was changed by hand')
+    .example('meshwork service install')
+    .runs(installCommand);
+  service
+    .subcommand('uninstall', 'remove the service; the daemon and its jobs run on')
+    .option('--force', 'remove a unit that was changed by hand')
+    .example('meshwork service uninstall')
+    .runs(uninstallCommand);
+  service
+    .subcommand('status', 'show whether the service is installed, enabled and running', { isDefault: true })
+    .example('meshwork service status --json')
+    .runs(statusCommand);
 }
 
 /** This node's service. `isSystem` matters only if none is installed. Its module is loaded only when it is needed. */
@@ -51,7 +43,7 @@ async function serviceOf(context: CliContext, isSystem = false): Promise<SystemS
 }
 
 /** `service install`: from then on the service runs the daemon. If that has to start anew for it, its jobs run on. */
-async function installCommand(context: CliContext, { system = false, force = false }: InstallOptions): Promise<number> {
+async function installCommand(context: CliContext, { system = false, force = false }: InstallOptions): Promise<void> {
   const service = await serviceOf(context, system);
   await requireInstallable(context, service, system);
   if (!force) service.requireOwnFile(`\`${ownCommand('service install --force')}\` replaces it`);
@@ -65,10 +57,8 @@ async function installCommand(context: CliContext, { system = false, force = fal
   const path = process.env['PATH'] ?? '';
   const wasInstalled = service.isInstalled;
   const isCurrent = wasInstalled && service.isCurrent({ cliPath: context.cliPath, path });
-  if (isCurrent && running === 'its own' && (await service.state()).enabled) {
-    await finishInstall(context, service, false, 'the service is installed already, and nothing had to change');
-    return 0;
-  }
+  if (isCurrent && running === 'its own' && (await service.state()).enabled)
+    return finishInstall(context, service, false, 'the service is installed already, and nothing had to change');
   const released = running === null ? null : await withApi(context.connect, release);
   const restore = wasInstalled ? service.asItIs() : null;
   try {
@@ -79,7 +69,6 @@ async function installCommand(context: CliContext, { system = false, force = fal
   }
   const what = wasInstalled ? 'renewed' : 'installed';
   await finishInstall(context, service, true, `${what} the service ${service.file}`, released);
-  return 0;
 }
 
 /** How the service starts the daemon: as the earlier daemon was started, if one ran. */
@@ -105,7 +94,7 @@ async function requireInstallable(context: CliContext, service: SystemService, i
   const trouble = await service.whyUnusable();
   if (trouble === null) return;
   const text = `${service.manager} can't start this node here (${trouble.replace(/\.$/, '')}); nothing was changed`;
-  const settings = await withApi(context.connect, (api) => api.call('settings', {})).catch(ifDown);
+  const settings = await askDaemon(context.connect, 'settings', {}).catch(ifDown);
   const { lastingSearchPath } = await import('../../client/system-service.ts');
   const path = `PATH=${quote(lastingSearchPath(process.env['PATH'] ?? ''))}`;
   const up = ['--home', quote(context.home.path), 'up', ...(settings?.flags ?? []).map(quote)];
@@ -194,14 +183,11 @@ const serviceFacts = (service: SystemService) => ({
 });
 
 /** `service uninstall`: if the service ran the daemon, that is started again without it. Its jobs run on. */
-async function uninstallCommand(context: CliContext, isForced: boolean): Promise<number> {
+async function uninstallCommand(context: CliContext, { force: isForced = false }: InstallOptions): Promise<void> {
   const service = await serviceOf(context);
-  if (!service.isInstalled && !(isForced && service.isForeign)) {
-    service.requireOwnFile(`\`${ownCommand('service uninstall --force')}\` removes it`);
-    printAnswer(context, { removed: false, daemon_pid: null }, ['no service is installed']);
-    return 0;
-  }
   if (!isForced) service.requireOwnFile(`\`${ownCommand('service uninstall --force')}\` removes it`);
+  if (!service.isInstalled && !service.isForeign)
+    return printAnswer(context, { removed: false, daemon_pid: null }, ['no service is installed']);
   const { file } = service;
   const running = await runningDaemon(context, service);
   const released = running === 'its own' ? await withApi(context.connect, release) : null;
@@ -219,10 +205,9 @@ async function uninstallCommand(context: CliContext, isForced: boolean): Promise
     `removed the service ${file}: ${after}`,
     ...(lingers ? ['lingering stays on for other services of yours; `loginctl disable-linger` turns it off'] : []),
   ]);
-  return 0;
 }
 
-async function statusCommand(context: CliContext): Promise<number> {
+async function statusCommand(context: CliContext): Promise<void> {
   const service = await serviceOf(context);
   const { enabled, pid } = service.isInstalled ? await service.state() : { enabled: false, pid: null };
   const startsAt = enabled ? await whenServiceStarts(service) : null;
@@ -255,5 +240,4 @@ async function statusCommand(context: CliContext): Promise<number> {
         `not installed${isDefault ? '' : ` for ${context.home.path}`}: \`${ownCommand('service install')}\` has the daemon start with the machine`,
       ];
   printAnswer(context, document, lines);
-  return 0;
 }

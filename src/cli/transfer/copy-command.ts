@@ -3,16 +3,15 @@ import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { PassThrough, type Readable } from 'node:stream';
-import type { Command } from 'commander';
 import { HeadAndTail, MeshError, MIB } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nodeNamed } from '../../client/nodes.ts';
 import type { NodeReport, StatusReport } from '../../client/types.ts';
 import { isUtf8, quote, wellFormed } from '../argument-bytes.ts';
-import { example, type Wiring } from '../command-context.ts';
 import { type CliContext, withApi } from '../connect.ts';
 import SCRIPT from './copy.sh' with { type: 'text' };
 import { printError, printJson } from '../output.ts';
+import type { CliCommand } from '../command-context.ts';
 import { ownJobSpec } from './own-job.ts';
 
 /** How much of the beginning, and of the end, of what one end says is kept. */
@@ -31,23 +30,20 @@ interface End {
   readonly stop: () => void;
 }
 
-export function addCopyCommand(program: Command, { context, act }: Wiring): void {
-  example(
-    program
-      .command('cp')
-      .usage('[NODE:]PATH… [NODE:]PATH')
-      .argument('<path...>', "the sources, then the target; after NODE: a relative path begins at that node's home")
-      .description('copy files and folders to or from another node; a file that is replaced stays as NAME.~1~')
-      .option('-r, --recursive', 'has no effect, since folders are always copied')
-      .option('-p, --preserve', 'has no effect, since modes and times are always kept'),
-    'meshwork cp tower:logs/train.log .',
-    'meshwork cp data/ tower:/srv/',
-  ).action(act((paths: readonly string[]) => copyCommand(context(), paths)));
+export function addCopyCommand(program: CliCommand): void {
+  program
+    .subcommand('cp', 'copy files and folders to or from another node; a file that is replaced stays as NAME.~1~')
+    .usage('[NODE:]PATH… [NODE:]PATH')
+    .argument('<path...>', "the sources, then the target; after NODE: a relative path begins at that node's home")
+    .option('-r, --recursive', 'has no effect, since folders are always copied')
+    .option('-p, --preserve', 'has no effect, since modes and times are always kept')
+    .example('meshwork cp tower:logs/train.log .', 'meshwork cp data/ tower:/srv/')
+    .runs(copyCommand);
 }
 
 const badArgument = (what: string): MeshError => new MeshError('bad_argument', `${what}; nothing was copied`);
 
-async function copyCommand({ connect, json }: CliContext, paths: readonly string[]): Promise<number> {
+async function copyCommand({ connect, json }: CliContext, paths: readonly string[]): Promise<void> {
   return withApi(connect, async (api) => {
     const status = await api.call('status', {});
     const sources = paths.map((typed) => placeOf(typed, status));
@@ -68,7 +64,6 @@ async function copyCommand({ connect, json }: CliContext, paths: readonly string
     const rest = faults.length < sources.length ? ['the other sources were copied', ...notices] : [];
     if (faults.length > 0) throw new MeshError('io', [...faults, ...rest].join('; '));
     if (json) printJson({ notices, copied: sources.map(({ typed }) => typed), to: target.typed });
-    return 0;
   });
 }
 

@@ -1,15 +1,14 @@
 // `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, and opens or closes one.
-import type { Command } from 'commander';
 import { escapeControls, JOB_ID_CHARS, MeshError, ownCommand, PORT_MAX } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nodeNamed } from '../../client/nodes.ts';
 import type { ListedPort } from '../../client/types.ts';
-import { type CliContext, withApi } from '../connect.ts';
+import { type CliContext, withApi, askDaemon } from '../connect.ts';
 import { ownJobSpec } from './own-job.ts';
 import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';
 import { cutToWidth, headerOf, painter, textTable, widthOf } from '../text-table.ts';
-import { example, type Wiring } from '../command-context.ts';
+import type { CliCommand } from '../command-context.ts';
 
 const COMMAND_CELLS_MIN = 12;
 const OPEN_MS_MAX = 30_000;
@@ -17,40 +16,30 @@ const ASK_MS = 100;
 /** The job of `ports open` only waits. While it runs, its origin may reach the port, and opens it again after restarts. */
 const WAITING = ['sleep', '2147483647'];
 
-export function addPortsCommand(program: Command, { context, act }: Wiring): void {
-  const ports = example(
-    program
-      .command('ports')
-      .description('list, open or close the TCP ports that lead to your jobs on other nodes, and back'),
-    'meshwork ports',
-  );
-  example(ports.command('ls', { isDefault: true }).description('list these ports'), 'meshwork ports ls --json').action(
-    act(() => listPorts(context())),
-  );
-  example(
-    ports
-      .command('open')
-      .argument('<node:port>', 'a port of localhost on that node')
-      .argument('[local]', 'its number on this machine; default: the same, or the next free one')
-      .description('lead a port here to a port of another node until you close it, as `ssh -L` does'),
-    'meshwork ports open tower:5432 15432',
-  ).action(act((remote: string, local: string | undefined) => openPort(context(), remote, local)));
-  example(
-    ports
-      .command('close')
-      .argument('<port>', 'its number on this machine')
-      .description('close a port and its connections; the job goes on'),
-    'meshwork ports close 5173',
-  ).action(act((port: string) => closePort(context(), port)));
+export function addPortsCommand(program: CliCommand): void {
+  const ports = program
+    .subcommand('ports', 'list, open or close the TCP ports that lead to your jobs on other nodes, and back')
+    .example('meshwork ports');
+  ports.subcommand('ls', 'list these ports', { isDefault: true }).example('meshwork ports ls --json').runs(listPorts);
+  ports
+    .subcommand('open', 'lead a port here to a port of another node until you close it, as `ssh -L` does')
+    .argument('<node:port>', 'a port of localhost on that node')
+    .argument('[local]', 'its number on this machine; default: the same, or the next free one')
+    .example('meshwork ports open tower:5432 15432')
+    .runs(openPort);
+  ports
+    .subcommand('close', 'close a port and its connections; the job goes on')
+    .argument('<port>', 'its number on this machine')
+    .example('meshwork ports close 5173')
+    .runs(closePort);
 }
 
-async function listPorts({ connect, json }: CliContext): Promise<number> {
-  const report = await withApi(connect, (api) => api.call('ports', {}));
+async function listPorts({ connect, json }: CliContext): Promise<void> {
+  const report = await askDaemon(connect, 'ports', {});
   if (json) printJson(report);
   else if (report.ports.length > 0)
     printLine(`${portsView(report.ports)}\n\`${ownCommand(`ports close ${report.ports[0]?.port}`)}\` frees a port`);
   else printLine('no ports: one opens here when a job of yours listens on another node');
-  return 0;
 }
 
 function portOf(typed: string, verb: string): number {
@@ -59,7 +48,7 @@ function portOf(typed: string, verb: string): number {
   throw new MeshError('bad_argument', `${typed} is no port: give a number from 1 to ${PORT_MAX}; nothing was ${verb}`);
 }
 
-async function openPort(context: CliContext, remote: string, local: string | undefined): Promise<number> {
+async function openPort(context: CliContext, remote: string, local: string | undefined): Promise<void> {
   const [, typed, there] = /^([^:]+):(.+)$/.exec(remote) ?? [];
   if (typed === undefined || there === undefined)
     throw new MeshError('bad_argument', `${remote}: give NODE:PORT, such as tower:5432; nothing was opened`);
@@ -77,7 +66,6 @@ async function openPort(context: CliContext, remote: string, local: string | und
     const line = await whenOpen(api, job);
     const { ports } = await api.call('ports', {});
     printAnswer(context, { ports, opened: ports.filter((one) => one.job === job) }, [line]);
-    return 0;
   });
 }
 
@@ -97,7 +85,7 @@ async function whenOpen(api: ApiClient, job: string): Promise<string> {
   }
 }
 
-async function closePort(context: CliContext, typed: string): Promise<number> {
+async function closePort(context: CliContext, typed: string): Promise<void> {
   const close = portOf(typed, 'closed');
   const report = await withApi(context.connect, async (api) => {
     const answer = await api.call('ports', { close });
@@ -108,7 +96,6 @@ async function closePort(context: CliContext, typed: string): Promise<number> {
     (one) => `closed ${endsOf(one).join(' → ')}${one.by_hand === true ? '' : `; job ${one.job} goes on`}`,
   );
   printAnswer(context, report, lines);
-  return 0;
 }
 
 /** Returns the address to which a program connects, then the address of the server that it reaches. */

@@ -2,6 +2,7 @@ import * as fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { logsCommand, type LogsOptions } from '../../../src/cli/logs-command.ts';
 import type { ApiClient, LogsIo, LogsRequest } from '../../../src/client/api-client.ts';
+import type { CliContext } from '../../../src/cli/connect.ts';
 
 vi.mock('node:fs', async (original) => ({ ...(await original<typeof fs>()), writeSync: vi.fn<typeof fs.writeSync>() }));
 
@@ -39,18 +40,20 @@ async function play(io: LogsIo): Promise<void> {
 
 const logs = (options: LogsOptions, json: boolean): Promise<number> =>
   logsCommand(
-    () =>
-      Promise.resolve({
-        logs: async (request: LogsRequest, io: LogsIo) => {
-          asked.push(request);
-          await play(io);
-          return { job: 'WHOLE-ID', attempt: 2, run_again: null, from: 0, next_offset: 5, ended: true };
-        },
-        close: () => undefined,
-      } as unknown as ApiClient),
+    {
+      json,
+      connect: () =>
+        Promise.resolve({
+          logs: async (request: LogsRequest, io: LogsIo) => {
+            asked.push(request);
+            await play(io);
+            return { job: 'WHOLE-ID', attempt: 2, run_again: null, from: 0, next_offset: 5, ended: true };
+          },
+          close: () => undefined,
+        } as unknown as ApiClient),
+    } as CliContext,
     'WHOLE',
     options,
-    json,
   );
 
 describe('logs', () => {

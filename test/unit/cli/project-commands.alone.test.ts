@@ -7,6 +7,7 @@ import { removeWorkspacesCommand, secretsCommand, workspacesCommand } from '../.
 import { applyCommand, diffCommand, undoCommand } from '../../../src/cli/shelf-commands.ts';
 import { diffView } from '../../../src/cli/shelf-view.ts';
 import type { ApiClient } from '../../../src/client/api-client.ts';
+import type { CliContext, Connect } from '../../../src/cli/connect.ts';
 
 vi.mock('node:fs', async (original) => ({ ...(await original<typeof fs>()), writeSync: vi.fn<typeof fs.writeSync>() }));
 
@@ -46,20 +47,22 @@ const daemon =
       close: () => (closed += 1),
     } as unknown as ApiClient);
 
+const contextOf = (connect: Connect, json: boolean): CliContext => ({ connect, json }) as CliContext;
+
 describe('apply', () => {
   test('tells what was applied, and ends with 1 where a file changed here too', async () => {
     const report = { job: '01JWHOLE', changes: { ...NONE, returned: ['.mcp.json'] }, notices: [] };
-    expect(await applyCommand(daemon(report), '01J', [], false)).toBe(0);
+    expect(await applyCommand(contextOf(daemon(report), false), '01J', [])).toBe(0);
     expect(printed).toBe('applied     .mcp.json\n');
     expect(asked).toEqual([['apply', { job: '01J', cwd: process.cwd() }]]);
     const conflict = { ...report, changes: { ...NONE, conflicts: ['a'] } };
-    expect(await applyCommand(daemon(conflict), '01J', [], false)).toBe(1);
+    expect(await applyCommand(contextOf(daemon(conflict), false), '01J', [])).toBe(1);
     expect(closed).toBe(2);
   });
 
   test('as JSON is the report, control characters escaped', async () => {
     const report = { job: '01J', changes: { ...NONE, returned: ['\u009B2J'] }, notices: [] };
-    expect(await applyCommand(daemon(report), '01J', [], true)).toBe(0);
+    expect(await applyCommand(contextOf(daemon(report), true), '01J', [])).toBe(0);
     const { job, ...facts } = report;
     expect(JSON.parse(printed)).toEqual({ job_id: job, ...facts });
     expect(printed).toContain(String.raw`\u009b2J`);
@@ -67,14 +70,14 @@ describe('apply', () => {
 
   test('ends with 0 if the changes are here already, and names paths absolutely', async () => {
     const report = { job: '01J', changes: NONE, notices: ['its changes are here already'] };
-    expect(await applyCommand(daemon(report), '01J', ['a', '/p/b'], false)).toBe(0);
+    expect(await applyCommand(contextOf(daemon(report), false), '01J', ['a', '/p/b'])).toBe(0);
     expect(printed).toBe('! its changes are here already\n');
     expect(asked).toEqual([['apply', { job: '01J', cwd: process.cwd(), paths: [`${process.cwd()}/a`, '/p/b'] }]]);
   });
 
   test('passes a refusal on', async () => {
     const nothing = new MeshError('nothing_to_apply', 'job 01J has not finished');
-    await expect(applyCommand(daemon(nothing), '01J', [], false)).rejects.toThrow(nothing);
+    await expect(applyCommand(contextOf(daemon(nothing), false), '01J', [])).rejects.toThrow(nothing);
     expect(closed).toBe(1);
   });
 });
@@ -84,12 +87,14 @@ describe('undo', () => {
   const report = { job: '01JWHOLE', changes: { ...NONE, returned: ['a\n'], deleted: ['b'] }, notices: [] };
 
   test('names each file, and says what makes the changes again', async () => {
-    expect(await undoCommand(daemon(report), [], false)).toBe(0);
+    expect(await undoCommand(contextOf(daemon(report), false), [])).toBe(0);
     expect(printed).toBe('put back    a\\u000a\nremoved     b\n`meshwork apply 01JWHOLE` makes these changes again\n');
   });
 
   test('ends with 1 if something could not be taken back', async () => {
-    expect(await undoCommand(daemon({ ...report, changes: { ...NONE, conflicts: ['a'] } }), [], false)).toBe(1);
+    expect(await undoCommand(contextOf(daemon({ ...report, changes: { ...NONE, conflicts: ['a'] } }), false), [])).toBe(
+      1,
+    );
     expect(printed).toBe('conflict    a\n');
   });
 
@@ -100,13 +105,13 @@ describe('undo', () => {
     [['src', 'b'], { paths: [`${cwd}/src`, `${cwd}/b`] }],
     [['./01'], { paths: [`${cwd}/01`] }],
   ])('tells a job from a path in %j', async (words, params) => {
-    await undoCommand(daemon(report), words, true);
+    await undoCommand(contextOf(daemon(report), true), words);
     expect(asked).toEqual([['undo', { ...params, cwd }]]);
     expect(JSON.parse(printed)).toEqual({ job_id: '01JWHOLE', changes: report.changes, notices: [] });
   });
 
   test('refuses an empty word, which would mean all files', async () => {
-    await expect(undoCommand(daemon(report), [''], false)).rejects.toThrow(/a path is empty/);
+    await expect(undoCommand(contextOf(daemon(report), false), [''])).rejects.toThrow(/a path is empty/);
     expect(asked).toEqual([]);
   });
 });
@@ -125,7 +130,7 @@ describe('diff', () => {
   });
 
   test('prints all parts as one patch that git reads, and the rest on stderr', async () => {
-    expect(await diffCommand(daemon(...parts), undefined, false)).toBe(0);
+    await diffCommand(contextOf(daemon(...parts), false), undefined);
     const cwd = process.cwd();
     const later = [1, 3].map((offset) => ({ job: '01JWHOLE', cwd, offset }));
     expect(asked.map(([, params]) => params)).toEqual([{ cwd }, ...later]);
@@ -137,12 +142,12 @@ describe('diff', () => {
   });
 
   test('as JSON is one document', async () => {
-    await diffCommand(daemon(...parts), '01J', true);
+    await diffCommand(contextOf(daemon(...parts), true), '01J');
     expect(JSON.parse(printed)).toEqual({ job_id: '01JWHOLE', notices: ['look'], git: ['main moved'], files });
   });
 
   test('says so if the job changed nothing', async () => {
-    await diffCommand(daemon({ job: '01J', notices: [], git: [], files: [], more: 0 }), '01J', false);
+    await diffCommand(contextOf(daemon({ job: '01J', notices: [], git: [], files: [], more: 0 }), false), '01J');
     expect([printed, errors]).toEqual(['', 'meshwork: job 01J changed no sources\n']);
   });
 
@@ -156,33 +161,35 @@ describe('diff', () => {
 describe('workspaces', () => {
   test('are listed', async () => {
     const report = { notices: ['a disk is full'], workspaces: [], store_bytes: 0 };
-    expect(await workspacesCommand(daemon(report), false)).toBe(0);
+    await workspacesCommand(contextOf(daemon(report), false));
     expect(printed).toBe('no workspaces: nothing is kept here of the projects of others\n! a disk is full\n');
     printed = '';
-    expect(await workspacesCommand(daemon(report), true)).toBe(0);
+    await workspacesCommand(contextOf(daemon(report), true));
     expect(JSON.parse(printed)).toEqual(report);
   });
 
   test('are removed: those named, or all that no job uses', async () => {
     const report = { removed: ['app'], bytes: 2048, notices: [] };
-    expect(await removeWorkspacesCommand(daemon(report), ['app'], false)).toBe(0);
+    expect(await removeWorkspacesCommand(contextOf(daemon(report), false), ['app'])).toBe(0);
     expect(printed).toBe('removed app\n2.0 KiB are free again\n');
     printed = '';
-    expect(await removeWorkspacesCommand(daemon({ ...report, removed: [], bytes: 0 }), [], false)).toBe(0);
+    expect(await removeWorkspacesCommand(contextOf(daemon({ ...report, removed: [], bytes: 0 }), false), [])).toBe(0);
     expect(printed).toBe('nothing was removed\n');
     expect(asked.map(([, params]) => params)).toEqual([{ names: ['app'] }, { names: [] }]);
-    await expect(removeWorkspacesCommand(daemon(report), [''], false)).rejects.toThrow(/name is empty/);
-    await expect(removeWorkspacesCommand(daemon(report), Array(65).fill('x'), false)).rejects.toThrow(/at most 64/);
+    await expect(removeWorkspacesCommand(contextOf(daemon(report), false), [''])).rejects.toThrow(/name is empty/);
+    await expect(removeWorkspacesCommand(contextOf(daemon(report), false), Array(65).fill('x'))).rejects.toThrow(
+      /at most 64/,
+    );
   });
 });
 
 describe('secrets', () => {
   test('are listed and decided for the directory that one is in', async () => {
     const report = { root: '/p', notices: [], files: [{ path: '.env', decision: 'send' }] };
-    expect(await secretsCommand(daemon(report), 'send', ['.env'], false)).toBe(0);
+    await secretsCommand(contextOf(daemon(report), false), 'send', ['.env']);
     expect(printed).toBe('/p:\n  sent         .env\n');
     printed = '';
-    expect(await secretsCommand(daemon(report), 'ask', [], true)).toBe(0);
+    await secretsCommand(contextOf(daemon(report), true), 'ask', []);
     expect(JSON.parse(printed)).toEqual(report);
     const cwd = process.cwd();
     expect(asked).toEqual([

@@ -1,12 +1,13 @@
-import { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { manualPage } from '../../../../src/cli/help/manual-page.ts';
-import { example } from '../../../../src/cli/command-context.ts';
+import { CliCommand, type Invocation } from '../../../../src/cli/command-context.ts';
 
 it('shows the texts of --help, and none of them can give roff an order', () => {
-  const program = new Command('meshwork').description('run it').option('--home <dir>', '.meshwork or a\\b');
-  example(program, 'meshwork up');
-  example(program.command('add').argument('<host>', "'s name").description('add a host'), 'meshwork add -- "x"');
+  const program = new CliCommand('meshwork', {} as Invocation)
+    .description('run it')
+    .option('--home <dir>', '.meshwork or a\\b');
+  program.example('meshwork up');
+  program.subcommand('add', 'add a host').argument('<host>', "'s name").example('meshwork add -- "x"');
   program.command('complete', { hidden: true });
   const lines = manualPage(program, '1.2.3').split('\n');
   expect(lines).toEqual(
