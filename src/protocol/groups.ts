@@ -3,10 +3,20 @@
 import { type JobId, ULID_ALPHABET } from '../util/index.ts';
 
 export const GROUP_ITEMS_MAX = 128;
-/** No item begins later than this after the first. The others go back to their batch. */
-export const GROUP_MS_MAX = 1000;
-/** An item that runs for so long is the last of its group, so that the others need not wait for it. */
-export const SLOW_ITEM_MS = 250;
+/** Items that usually take longer than this go alone, however slow the link. */
+export const ITEM_MS_MAX = 1000;
+/** The two limits of `groupLimits` for the shortest items. Runners of earlier releases have them for all items. */
+export const GROUP_MS_MIN = 1000;
+const SLOW_ITEM_MS_MIN = 250;
+
+/**
+ * A group ends early if its items take much longer than its batch expected, and the rest go back to the batch. An item
+ * that runs for `slowMs` is the last one, so that the others need not wait for it. None begins after `groupMs`.
+ */
+export const groupLimits = (items: number, itemMs = 0): { readonly slowMs: number; readonly groupMs: number } => ({
+  slowMs: Math.max(SLOW_ITEM_MS_MIN, 4 * itemMs),
+  groupMs: Math.max(GROUP_MS_MIN, 1.5 * items * itemMs),
+});
 
 /** An item's index follows the time in its id, so that a short prefix distinguishes it from the other items. */
 const [PLACE_AT, PLACE_END] = [10, 12];

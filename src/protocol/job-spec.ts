@@ -1,6 +1,6 @@
 // The schemas that describe a job: its command, requirements, environment and sync options.
 import { z } from 'zod';
-import { GROUP_ITEMS_MAX } from './groups.ts';
+import { GROUP_ITEMS_MAX, ITEM_MS_MAX } from './groups.ts';
 import { isJobId, PORT_MAX } from '../util/index.ts';
 import { FUNCTION_NAME } from './inherited-variables.ts';
 import { LOCK_NAME, LOCKS_MAX, PRIORITY_MAX, RETRIES_MAX, SUBMITTER_CHARS_MAX } from './limits.ts';
@@ -39,7 +39,12 @@ export const commandSchema = z.discriminatedUnion('kind', [
 export type Command = z.infer<typeof commandSchema>;
 
 /** The items of a group, see groups.ts. With `halts`, an item that fails is the last one. */
-const groupSchema = z.object({ commands: z.array(commandSchema).min(1).max(GROUP_ITEMS_MAX), halts: z.boolean() });
+const groupSchema = z.object({
+  commands: z.array(commandSchema).min(1).max(GROUP_ITEMS_MAX),
+  halts: z.boolean(),
+  /** How long the batch expects each item to take. */
+  item_ms: z.number().min(0).max(ITEM_MS_MAX).optional(),
+});
 export type Group = z.infer<typeof groupSchema>;
 /** If a job has a group, its own command only describes the items, and is not run. */
 export const groupField = { group: groupSchema.optional() };

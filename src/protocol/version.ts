@@ -96,8 +96,15 @@ export const LATER_FIELDS: LaterFields = {
   4: {
     'port.ask': ['jobs.forward'],
     'port.list': ['jobs.unlisted'],
-    'job.reserve': ['context.stty', 'locks', 'ancestors'],
-    'job.start': ['spec.odd_env', 'spec.context.stty', 'spec.reconnect_ms', 'spec.shell', 'spec.unrecorded'],
+    'job.reserve': ['group.item_ms', 'context.stty', 'locks', 'ancestors'],
+    'job.start': [
+      'spec.group.item_ms',
+      'spec.odd_env',
+      'spec.context.stty',
+      'spec.reconnect_ms',
+      'spec.shell',
+      'spec.unrecorded',
+    ],
     'job.ended': ['origin_away_ms'],
     'query.ask': ['question.steering.asks_reading'],
     'query.answer': ['answer.records.again.activated', 'answer.records.slotless'],

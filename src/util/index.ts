@@ -15,6 +15,7 @@ export * from './json.ts';
 export * from './keyed-queue.ts';
 export * from './log.ts';
 export * from './managed-tools.ts';
+export * from './median.ts';
 export * from './meshwork-command.ts';
 export * from './paths.ts';
 export * from './platform-alias.ts';

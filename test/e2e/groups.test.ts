@@ -8,7 +8,7 @@ import { TypedLine } from '../fixtures/same-line.ts';
 import { sized } from '../fixtures/soak.ts';
 
 type Line = RunObject & { readonly arg: string };
-/** A batch forms groups once four of its items were short. */
+/** A batch forms groups once its first items were short. */
 const COUNT = sized(80, 32);
 /** The item that is slow, fails or is denied. */
 const ODD = COUNT / 2;

@@ -11,8 +11,7 @@ import type { StopSignal } from '../types.ts';
 
 /** How many items are read ahead of the next one to be printed. Each costs about a kilobyte of memory. */
 const WINDOW_MAX = 20_000;
-const STRAGGLER_CHECK_MS = 250;
-const TRIAL_MS = 1000;
+const CHECK_MS = 250;
 
 export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
   readonly items: AsyncIterable<T> | Iterable<T>;
@@ -85,14 +84,15 @@ export class Batch<T, O extends JobOutput> {
 
   /** Resolves when every started job has ended and was printed. @throws what the items, `onEnd` or `print` threw */
   async run(): Promise<void> {
-    const timer = setInterval(() => this.#copyStragglers(), STRAGGLER_CHECK_MS);
-    const trial = setTimeout(() => this.#dispatch.endTrial(), TRIAL_MS);
+    const timer = setInterval(() => {
+      this.#dispatch.flush();
+      this.#copyStragglers();
+    }, CHECK_MS);
     void this.#readItems();
     try {
       await this.#printAll();
     } finally {
       clearInterval(timer);
-      clearTimeout(trial);
     }
     if (this.#fault !== null) throw this.#fault.error;
   }

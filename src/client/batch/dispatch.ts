@@ -4,14 +4,14 @@ import { refusalReport, type RunReport } from '../refusal.ts';
 import type { JobSpec, StopSignal } from '../types.ts';
 import { PRIORITY_MAX } from '../../protocol/limits.ts';
 import { GroupFollower, type GroupMember } from './group-follower.ts';
-import { GroupSizes, SHORT_ITEM_MS } from './group-sizes.ts';
+import { GroupSizes } from './group-sizes.ts';
 
 /** How many items wait here to be put into groups. */
 const LINE_MAX = 1024;
 /** Only a few groups wait for a slot, because later ones can be sized from more measurements. */
 const GROUPS_WAITING_MAX = 2;
-/** Until the items have proved short or long, only this many single jobs wait: each costs as much as a group. */
-const FIRST_WAITING_MAX = 4;
+/** If no job gets further for so long, the whole width is used: the items are long, or wait for each other. */
+const TRIAL_MS = 1000;
 /** The commands of a group must fit into one line, also when each is quoted. */
 const GROUP_CHARS_MAX = 24_000;
 /** With these errors the daemon has not taken a job. */
@@ -32,12 +32,19 @@ export interface DispatchPlan {
 interface Item extends GroupMember {
   /** Its place in the order in which the items were submitted. */
   readonly place: number;
+  readonly estimateMs: number;
   spec: JobSpec;
   /** True if the item is submitted as a job of its own. */
   isAlone: boolean;
   isCancelled: boolean;
   /** Null while it waits here. */
   job: Pick<JobHandle, 'cancel' | 'detach'> | null;
+}
+
+interface SentJob {
+  readonly isGroup: boolean;
+  /** A job holds a slot while it is `starting` or `running`, and none while its changes come home. */
+  stage: 'waiting' | 'starting' | 'running' | 'returning';
 }
 
 /** The items of a group share one attempt and one tree, have no input, and can't go on in the background. */
@@ -60,11 +67,9 @@ export class Dispatch {
   #line: Item[] = [];
   #submitted = 0;
   #isStopped = false;
-  #isOnTrial = true;
-  /** The jobs under way, and whether each is a group. */
-  readonly #jobs = new Map<JobHandle, boolean>();
-  /** Those of them that have no slot yet. */
-  readonly #waiting = new Set<JobHandle>();
+  /** When a job last got further on its node, or the first was sent. */
+  #movedAtMs = 0;
+  readonly #jobs = new Map<JobHandle, SentJob>();
 
   constructor(api: Pick<ApiClient, 'submit'>, plan: DispatchPlan) {
     this.#api = api;
@@ -75,12 +80,6 @@ export class Dispatch {
   /** Whether more items than the width should be submitted, to fill groups. */
   get wantsMore(): boolean {
     return this.#sizes.areItemsShort && this.#line.length < LINE_MAX;
-  }
-
-  /** Call this when the first items have had time to prove short. If they have not, the whole width is used. */
-  endTrial(): void {
-    this.#isOnTrial = false;
-    this.flush();
   }
 
   /** Sends no more items. Those that wait here, or come back from a group, end as cancelled. */
@@ -94,8 +93,8 @@ export class Dispatch {
     const mayJoin = this.#plan.groups && fitsGroup(spec);
     let end: Item['end'] = () => undefined;
     const result = new Promise<RunReport>((resolve) => (end = resolve));
-    const isAlone = !mayJoin || (estimateMs ?? 0) > SHORT_ITEM_MS;
-    const item: Item = { place: this.#submitted++, spec, io, end, isAlone, isCancelled: false, job: null };
+    const state = { isAlone: false, isCancelled: false, job: null };
+    const item: Item = { place: this.#submitted++, estimateMs: estimateMs ?? 0, spec, io, end, ...state };
     if (mayJoin) this.#line.push(item);
     else this.#sendAlone(item);
     return {
@@ -105,13 +104,13 @@ export class Dispatch {
     };
   }
 
-  /** Submits the items that wait here, as far as the limits allow. */
+  /** Submits the items that wait here, as far as the limits allow. One limit passes with time. */
   flush(): void {
     while (this.#jobs.size < this.#plan.width) {
       const count = this.#nextCount();
-      const groupsWaiting = [...this.#waiting].filter((job) => this.#jobs.get(job)).length;
+      const groupsWaiting = this.#count(({ isGroup, stage }) => isGroup && stage === 'waiting');
       if (count > 1 && groupsWaiting >= GROUPS_WAITING_MAX) return;
-      if (count === 1 && this.#isOnTrial && this.#waiting.size >= FIRST_WAITING_MAX) return;
+      if (this.#jobs.size >= this.#sizes.trialJobsMax && performance.now() - this.#movedAtMs < TRIAL_MS) return;
       const [first, ...others] = this.#line.splice(0, count);
       if (first === undefined) return;
       if (others.length === 0) this.#sendAlone(first);
@@ -119,11 +118,18 @@ export class Dispatch {
     }
   }
 
+  #count(isMeant: (job: SentJob) => boolean): number {
+    return [...this.#jobs.values()].filter(isMeant).length;
+  }
+
   /** How many of the first items in the line go into the next job. */
   #nextCount(): number {
     let chars = 0;
     const wanted = this.#line.slice(0, this.#sizes.next(this.#line.length));
-    const unfit = wanted.findIndex(({ isAlone, spec }) => isAlone || (chars += charsOf(spec)) > GROUP_CHARS_MAX);
+    const { shortMs } = this.#sizes;
+    const unfit = wanted.findIndex(
+      ({ isAlone, estimateMs, spec }) => isAlone || estimateMs > shortMs || (chars += charsOf(spec)) > GROUP_CHARS_MAX,
+    );
     return Math.max(1, unfit < 0 ? wanted.length : unfit);
   }
 
@@ -135,18 +141,23 @@ export class Dispatch {
   }
 
   #send(spec: JobSpec, io: Item['io'], onEnd: (run: RunReport) => void): JobHandle {
+    const sent: SentJob = { isGroup: spec.group !== undefined, stage: 'waiting' };
     const onEvent: JobIo['onEvent'] = (event) => {
       io.onEvent?.(event);
-      if (event.kind !== 'state' || event.state === 'queued' || !this.#waiting.delete(job)) return;
-      this.#sizes.noteRunning(this.#jobs.size - this.#waiting.size);
+      if (event.kind !== 'state' || event.state === 'queued') return;
+      const before = sent.stage;
+      const hasRun = before === 'running' || before === 'returning';
+      sent.stage = event.state === 'running' ? 'running' : hasRun ? 'returning' : 'starting';
+      this.#movedAtMs = performance.now();
+      if (before !== 'waiting') return;
+      this.#sizes.noteSlotsHeld(this.#count(({ stage }) => stage === 'starting' || stage === 'running'));
       this.#plan.onCapacity();
     };
     const job = this.#api.submit(spec, { ...io, stdin: null, onEvent });
-    this.#jobs.set(job, spec.group !== undefined);
-    this.#waiting.add(job);
+    if (this.#jobs.size === 0) this.#movedAtMs = performance.now();
+    this.#jobs.set(job, sent);
     const ended = (run: RunReport): void => {
       this.#jobs.delete(job);
-      this.#waiting.delete(job);
       onEnd(run);
     };
     job.result.then(ended, (error: unknown) => ended(refusalReport(error, spec.cwd)));
@@ -155,7 +166,8 @@ export class Dispatch {
 
   #sendAlone(item: Item): void {
     item.job = this.#send(item.spec, item.io, (run) => {
-      if (this.#plan.groups && fitsGroup(item.spec) && run.reason === 'exited') this.#sizes.noteItem(run.duration_ms);
+      if (this.#plan.groups && fitsGroup(item.spec) && run.reason === 'exited')
+        this.#sizes.noteItem(run.duration_ms, run.dispatch_ms);
       item.end(run);
     });
   }
@@ -167,7 +179,8 @@ export class Dispatch {
       if (follower.members.length === 0) this.#sizes.noteInVain();
       this.#takeBack(back, follower.members.length === 0);
     });
-    const group = { commands: items.map(({ spec }) => spec.command), halts: this.#plan.halts };
+    const commands = items.map(({ spec }) => spec.command);
+    const group = { commands, halts: this.#plan.halts, item_ms: Math.round(this.#sizes.usualMs) };
     const onGroupEvent: JobIo['onGroupEvent'] = (event) => {
       if (event.kind === 'begun' && event.is_slow) {
         isSlow = true;
@@ -179,14 +192,15 @@ export class Dispatch {
       const isNotTaken = run.reason === 'refused' && (run.job_id !== null || NOT_TAKEN.includes(run.error?.code ?? ''));
       if (isNotTaken && !follower.isKnown) return follower.io.onGroupEvent?.({ kind: 'begun', count: 0, sizes: [] });
       if (run.reason === 'exited' && follower.members.length > 0 && !isSlow)
-        this.#sizes.noteItem(run.duration_ms / follower.members.length);
+        this.#sizes.noteItem(run.duration_ms / follower.members.length, run.dispatch_ms);
       follower.finish(run);
       this.#plan.onCapacity();
     });
     for (const item of items) {
       // A batch that starts no more jobs cancels those that wait. That must not end the item that runs before them.
       const cancel = (signal?: StopSignal): void => {
-        if (this.#waiting.has(job) || (this.#jobs.has(job) && follower.current === item)) job.cancel(signal);
+        const stage = this.#jobs.get(job)?.stage;
+        if (stage === 'waiting' || (stage !== undefined && follower.current === item)) job.cancel(signal);
       };
       item.job = { cancel, detach: () => Promise.resolve(false) };
     }

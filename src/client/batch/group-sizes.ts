@@ -1,60 +1,90 @@
-import { GROUP_ITEMS_MAX, GROUP_MS_MAX } from '../../protocol/groups.ts';
+import { median } from '../../util/index.ts';
+import { GROUP_ITEMS_MAX, ITEM_MS_MAX } from '../../protocol/groups.ts';
 
-/** Items that take longer than this gain little from a group. */
-export const SHORT_ITEM_MS = 100;
-/** A group is planned for less than it may take, so that it seldom has to give items back. */
-const PLANNED_MS = 0.6 * GROUP_MS_MAX;
-/** Less work than this is not worth another job, since each job scans the project's files. */
-const JOB_MS = 100;
+/** What a job costs beside its command even on the fastest link: daemons place it and scan the project's files. */
+const JOB_MS_MIN = 100;
+/** Items are short if they take at most so many times what a job costs. Longer ones gain little from a group. */
+const SHORT_JOBS = 2;
+/** A group is planned to work so many times as long as a job costs, but no longer than its results should wait. */
+const PLANNED_JOBS = 30;
+const PLANNED_MS_MAX = 5000;
 /** The batch learns the number of slots only as its jobs get them, so at first it assumes this many. */
-const SLOTS_MIN = 4;
-const SAMPLES_MIN = 4;
+const SLOTS_MIN = 2;
+/** Items have proved short or long when as many have ended as there are slots, or this many. */
+const SAMPLES_ENOUGH = 4;
 const SAMPLES_MAX = 16;
 /** After so many groups that ran nothing, the batch does without groups. */
 const IN_VAIN_MAX = 3;
-/** The largest group of a batch that may halt, since a running group still starts the rest of its items. */
-const HALTING_ITEMS_MAX = 16;
+/** The bounds for a batch that may halt are low, since a running group still starts the rest of its items. */
+const HALTING = { itemsMax: 16, shortMs: 100 };
 
-/** Decides how many items of a batch go into the next group, by how long the latest ones took. */
+/** Decides how many items of a batch go into the next group, by how long the latest items and their dispatch took. */
 export class GroupSizes {
-  readonly #itemsMax: number;
-  #latestMs: number[] = [];
+  readonly #halts: boolean;
+  #latest: { readonly itemMs: number; readonly dispatchMs: number }[] = [];
   #inVain = 0;
   #slots = SLOTS_MIN;
 
   constructor(halts: boolean) {
-    this.#itemsMax = halts ? HALTING_ITEMS_MAX : GROUP_ITEMS_MAX;
+    this.#halts = halts;
+  }
+
+  /**
+   * Until the items have proved short or long, the number of single jobs that may be under way: one in each slot and
+   * one that waits for it. Jobs that have ended count, too, since each further one would cost as much as a group.
+   */
+  get trialJobsMax(): number {
+    return this.#isOnTrial ? 2 * this.#slots - this.#latest.length : Number.POSITIVE_INFINITY;
+  }
+
+  get #isOnTrial(): boolean {
+    return this.#latest.length < Math.min(this.#slots, SAMPLES_ENOUGH);
   }
 
   get areItemsShort(): boolean {
-    return this.#latestMs.length >= SAMPLES_MIN && this.#inVain < IN_VAIN_MAX && this.#usualMs <= SHORT_ITEM_MS;
+    return !this.#isOnTrial && this.#inVain < IN_VAIN_MAX && this.usualMs <= this.shortMs;
   }
 
-  get #usualMs(): number {
-    return Math.max(1, this.#latestMs.reduce((sum, ms) => sum + ms, 0) / this.#latestMs.length);
+  get usualMs(): number {
+    return Math.max(1, this.#latest.reduce((sum, { itemMs }) => sum + itemMs, 0) / this.#latest.length);
   }
 
-  /** Groups get smaller towards the end, so that all slots finish together (guided self-scheduling, Polychronopoulos and Kuck). */
+  /** The longest item that is worth putting into a group. */
+  get shortMs(): number {
+    return this.#halts ? HALTING.shortMs : Math.min(ITEM_MS_MAX, SHORT_JOBS * this.#jobMs);
+  }
+
+  /** What a job costs on the links that the batch uses. Its files take about as many round trips as its dispatch. */
+  get #jobMs(): number {
+    return Math.max(JOB_MS_MIN, this.#isOnTrial ? 0 : 2 * median(this.#latest.map(({ dispatchMs }) => dispatchMs)));
+  }
+
+  /**
+   * Groups get smaller towards the end, so that all slots finish together (factoring; Hummel, Schonberg and Flynn,
+   * 1992). But none has less work than a job costs.
+   */
   next(waiting: number): number {
     if (!this.areItemsShort) return 1;
-    const share = Math.max(waiting / this.#slots, JOB_MS / this.#usualMs);
-    return Math.min(this.#itemsMax, Math.floor(PLANNED_MS / this.#usualMs), Math.ceil(share));
+    const share = Math.ceil(Math.max(waiting / (2 * this.#slots), this.#jobMs / this.usualMs));
+    const planned = Math.floor(Math.min(PLANNED_MS_MAX, PLANNED_JOBS * this.#jobMs) / this.usualMs);
+    return Math.min(this.#halts ? HALTING.itemsMax : GROUP_ITEMS_MAX, planned, share);
   }
 
-  noteItem(tookMs: number): void {
-    this.#latestMs = [...this.#latestMs.slice(1 - SAMPLES_MAX), tookMs];
+  /** @param dispatchMs the time from asking for a slot to the start of the item's job, without its files */
+  noteItem(itemMs: number, dispatchMs: number): void {
+    this.#latest = [...this.#latest.slice(1 - SAMPLES_MAX), { itemMs, dispatchMs }];
   }
 
   /** An item in a group was slow. The next ones may be like it, so they go alone until they have shown otherwise. */
   noteSlow(): void {
-    this.#latestMs = [];
+    this.#latest = [];
   }
 
   noteInVain(): void {
     this.#inVain += 1;
   }
 
-  noteRunning(jobs: number): void {
-    this.#slots = Math.max(this.#slots, jobs);
+  noteSlotsHeld(slots: number): void {
+    this.#slots = Math.max(this.#slots, slots);
   }
 }

@@ -1,5 +1,5 @@
 import { assert, type JobId } from '../../util/index.ts';
-import { GROUP_MS_MAX, itemIdOf, SLOW_ITEM_MS } from '../../protocol/groups.ts';
+import { groupLimits, itemIdOf } from '../../protocol/groups.ts';
 import type { Command, Group } from '../../protocol/job-spec.ts';
 import type { ItemEnd, RunResult } from '../../protocol/jobs.ts';
 
@@ -35,10 +35,11 @@ export class GroupRun {
   next(): { readonly item: JobId; readonly command: Command } | null {
     const index = this.#ended.length;
     const command = this.#group.commands[index];
+    const { slowMs, groupMs } = groupLimits(this.#group.commands.length, this.#group.item_ms);
     if (index === 0) this.#firstMs = performance.now();
-    else if (this.#isClosed || performance.now() - this.#firstMs > GROUP_MS_MAX) return null;
+    else if (this.#isClosed || performance.now() - this.#firstMs > groupMs) return null;
     if (command === undefined) return null;
-    this.#timer = setTimeout(() => this.#tellOfLast(), SLOW_ITEM_MS);
+    this.#timer = setTimeout(() => this.#tellOfLast(), slowMs);
     return { item: itemIdOf(this.#job, index), command };
   }
 

@@ -1,5 +1,5 @@
 import type { Command } from '../../../protocol/job-spec.ts';
-import { assert, type NodeId } from '../../../util/index.ts';
+import { assert, median, type NodeId } from '../../../util/index.ts';
 
 export interface ProjectPlace {
   /** The same for all work trees of one repository. */
@@ -176,14 +176,6 @@ export function dropOldest<K>(map: Map<K, unknown>, sizeMax: number): K[] {
     dropped.push(key);
   }
   return dropped;
-}
-
-export function median(values: readonly number[]): number {
-  const sorted = [...values].sort((a, b) => a - b);
-  const middle = sorted.length >>> 1;
-  const [upper, lower] = [sorted[middle], sorted[middle - 1]];
-  assert(upper !== undefined, 'nothing has a median');
-  return sorted.length % 2 === 1 || lower === undefined ? upper : (lower + upper) / 2;
 }
 
 /** The third quartile divided by the first. There must be values, all of them positive. */

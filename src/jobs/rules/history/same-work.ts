@@ -1,4 +1,4 @@
-import { median } from './duration-history.ts';
+import { median } from '../../../util/index.ts';
 
 /** A successful run of a command. */
 export interface Work {

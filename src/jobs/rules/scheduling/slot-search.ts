@@ -3,7 +3,7 @@
 // with one `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's
 // slot.
 import { assert, formatSize, isBroughtBy, type JobId, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
-import { GROUP_MS_MAX } from '../../../protocol/groups.ts';
+import { GROUP_MS_MIN } from '../../../protocol/groups.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
 import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
 import { type OriginJob, withSignature, termsOf, withRefusal } from './job-table.ts';
@@ -28,8 +28,8 @@ export const RESERVE_TIMEOUT_MS = 2000;
 export const RETRY_MS = 1000;
 /** After this a job no longer waits for memory: the commands that take it may never end. */
 export const MEMORY_WAIT_MS_MAX = 600_000;
-/** A group that waits longer than this is held up by something slow, not just by the two groups before it. */
-const GROUP_WAIT_MS_MAX = 3 * GROUP_MS_MAX;
+/** A group that waits longer than this may be held up by something slow, and not just by the groups before it. */
+const GROUP_WAIT_MS_MAX = 3 * GROUP_MS_MIN;
 
 export type Impossible = Extract<Placement, { kind: 'impossible' }>;
 type ReservingState = Extract<OriginJobState, { kind: 'reserving' }>;

@@ -1,11 +1,28 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { expect, it } from 'vitest';
-import { Batch } from '../../../../src/client/batch/batch.ts';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { Batch, type BatchPlan } from '../../../../src/client/batch/batch.ts';
+import type { JobOutput } from '../../../../src/client/batch/batch-job.ts';
 import type { Halt } from '../../../../src/client/batch/halt.ts';
 import type { RunReport } from '../../../../src/client/refusal.ts';
 import type { JobSpec } from '../../../../src/client/types.ts';
 import { FakeBatchApi, type FakeJob, runObject } from '../../../fixtures/fake-batch-api.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
+
+const batchOf = (api: FakeBatchApi, count: number, plan: Partial<BatchPlan<string, JobOutput>>) =>
+  new Batch(api, {
+    items: Array.from({ length: count }, (_, at) => String(at)),
+    commandOf: (line) => line,
+    specOf: (line) => ({ ...PLAIN_JOB, stdin: false, command: { kind: 'line', line } }) as unknown as JobSpec,
+    outputOf: () => ({ onStdout: () => undefined, onStderr: () => undefined }),
+    cwd: '/',
+    estimates: false,
+    width: 2,
+    groups: true,
+    halt: null,
+    onHalt: () => undefined,
+    print: async (job) => void (await job.ended),
+    ...plan,
+  });
 
 /** A batch of width 2 whose items have proved short, and whose first two groups run. */
 async function twoGroups(halt: Halt | null = null) {
@@ -17,20 +34,7 @@ async function twoGroups(halt: Halt | null = null) {
     if (job.spec.group !== undefined) groups.push(job);
     else if (groups.length === 0) job.end({ duration_ms: 1 });
   };
-  const batch = new Batch(api, {
-    items: Array.from({ length: 300 }, (_, at) => String(at)),
-    commandOf: (line) => line,
-    specOf: (line) => ({ ...PLAIN_JOB, stdin: false, command: { kind: 'line', line } }) as unknown as JobSpec,
-    outputOf: () => ({ onStdout: () => undefined, onStderr: () => undefined }),
-    cwd: '/',
-    estimates: false,
-    width: 2,
-    groups: true,
-    halt,
-    onHalt: () => undefined,
-    onEnd: ({ item }, run) => void ends.set(item, run),
-    print: async (job) => void (await job.ended),
-  });
+  const batch = batchOf(api, 300, { halt, onEnd: ({ item }, run) => void ends.set(item, run) });
   const done = batch.run();
   while (groups.length < 2) await nextTurn();
   const [first, second] = groups as [FakeJob, FakeJob];
@@ -80,4 +84,53 @@ it('calls no item a success whose output was lost on its way', async () => {
     short,
   ]);
   await stop();
+});
+
+/** Plays a batch on one node with two slots, whose jobs end in the order in which they came. @returns their sizes */
+async function jobSizes(count: number, itemMs: number, dispatchMs: number, halt: Halt | null = null) {
+  const api = new FakeBatchApi();
+  const done = batchOf(api, count, { width: 64, halt }).run();
+  const sizes: number[] = [];
+  for (let begun = 0, ended = 0; ended < count;) {
+    await nextTurn();
+    for (const job of api.jobs.slice(begun, sizes.length + 2)) {
+      job.run();
+      begun += 1;
+    }
+    const job = api.jobs[sizes.length];
+    if (job === undefined) continue;
+    const size = job.spec.group?.commands.length ?? 1;
+    job.event({ kind: 'begun', count: size, sizes: [] });
+    job.end({ duration_ms: size * itemMs, dispatch_ms: dispatchMs });
+    sizes.push(size);
+    ended += size;
+  }
+  await done;
+  return sizes;
+}
+
+describe('the jobs of a batch on two slots', () => {
+  // The trial of the first items also ends with time, which a stall of the machine must not bring about.
+  beforeEach(() => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    return () => void vi.useRealTimers();
+  });
+  const alone = (count: number): number[] => Array.from({ length: count }, () => 1);
+
+  it.each([
+    ['tiny items on a near link', 40, 5, 2, [...alone(4), 20, 16]],
+    ['tiny items on a far link', 40, 5, 120, [...alone(4), 36]],
+    ['compilations, in ever smaller groups', 100, 100, 2, [...alone(4), 24, 18, 14, 10, 8, 6, 4, 3, 3, 2, ...alone(4)]],
+    ['longer items on a near link', 20, 300, 2, alone(20)],
+    ['the same items on a far link', 20, 300, 120, [...alone(4), 4, 3, 3, 2, ...alone(4)]],
+    ['long items on any link', 20, 1500, 2000, alone(20)],
+  ])('%s', async (_, count, itemMs, dispatchMs, sizes) => {
+    expect(await jobSizes(count, itemMs, dispatchMs)).toEqual(sizes);
+  });
+
+  it('are small on any link if the batch may halt', async () => {
+    const halt = { when: 'soon', failures: 1, unit: 'jobs' } as const;
+    expect(await jobSizes(40, 5, 120, halt)).toEqual([...alone(4), 16, 16, 4]);
+    expect(await jobSizes(20, 150, 120, halt)).toEqual(alone(20));
+  });
 });

@@ -1,7 +1,7 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { groupIdOf, itemIdOf } from '../../../../src/protocol/groups.ts';
+import { groupIdOf, groupLimits, itemIdOf } from '../../../../src/protocol/groups.ts';
 import { groupOrder } from '../../../../src/jobs/executor/group-items.ts';
 import type { Command } from '../../../../src/protocol/job-spec.ts';
 import type { ItemEnd } from '../../../../src/protocol/jobs.ts';
@@ -130,4 +130,12 @@ it('orders only as many items as fit into a message, and at least one', () => {
   const countWith = (bytes: number): number =>
     groupOrder(group, () => commandOf('x'.repeat(bytes))).items.commands.length;
   expect([100, 100_000, 500_000].map(countWith)).toEqual([128, 2, 1]);
+});
+
+it.each([
+  [128, undefined, 250, 1000],
+  [128, 2, 250, 1000],
+  [30, 100, 400, 4500],
+])('gives %i items of %s ms each %i ms, and %i ms to begin', (items, itemMs, slowMs, groupMs) => {
+  expect(groupLimits(items, itemMs)).toEqual({ slowMs, groupMs });
 });
