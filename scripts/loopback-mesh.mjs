@@ -105,7 +105,8 @@ export class LoopbackMesh {
    * @param facts what it says of itself (MESHWORK_FACTS_FILE), or null for what it measures
    * @param config text of its config.toml
    * @param environment what its daemon has besides this process's environment
-   * @param core the one core that its daemon and commands get (Linux), or null for all
+   * @param prefix words before the command that starts it, such as those of `taskset` or `nsenter`
+   * @param address where it listens
    * @param mdns whether it looks for others, and shows itself, on the local network
    */
   start(name, options) {
@@ -114,7 +115,10 @@ export class LoopbackMesh {
     return done;
   }
 
-  async #start(name, { facts = null, config = '', mdns = false, environment = {}, core = null } = {}) {
+  async #start(
+    name,
+    { facts = null, config = '', mdns = false, environment = {}, prefix = [], address = '127.0.0.1' } = {},
+  ) {
     if (this.#removing) throw new Error('the mesh is being removed');
     const home = join(this.folder, name);
     mkdirSync(home, { mode: 0o700, recursive: true });
@@ -125,8 +129,8 @@ export class LoopbackMesh {
       env.MESHWORK_FACTS_FILE = join(this.folder, `${name}.facts.json`);
       writeFileSync(env.MESHWORK_FACTS_FILE, JSON.stringify(facts));
     }
-    const words = [CLI_PATH, 'up', '--name', name, '--listen', '127.0.0.1:0', ...(mdns ? [] : ['--no-mdns'])];
-    const [program, ...before] = [...(core === null ? [] : ['taskset', '-c', String(core)]), process.execPath];
+    const words = [CLI_PATH, 'up', '--name', name, '--listen', `${address}:0`, ...(mdns ? [] : ['--no-mdns'])];
+    const [program, ...before] = [...prefix, process.execPath];
     const result = await runProgram(program, [...before, ...words], { env });
     if (result.code !== 0) throw new Error(`meshwork up of ${name} ended with ${result.code}: ${result.stderr}`);
     return result.stdout.trim();
@@ -203,7 +207,8 @@ export class LoopbackMesh {
   }
 }
 
-function signal(pid, name) {
+/** @param pid negative for a process group */
+export function signal(pid, name) {
   try {
     process.kill(pid, name);
   } catch (error) {

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { chromium } from 'playwright-core';
-import { loadSources } from './bench-api.mjs';
+import { loadSources } from './load-sources.mjs';
 import { CLI_PATH, leaveCleanly, LoopbackMesh, runProgram } from './loopback-mesh.mjs';
 
 const MAKEFILE = `build:

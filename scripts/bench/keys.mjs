@@ -1,0 +1,38 @@
+// Types into `meshwork shell` at a terminal.
+import { setTimeout as delay } from 'node:timers/promises';
+import { spawn } from '@lydell/node-pty';
+import { until } from './programs.mjs';
+import { meshwork } from './testbed.mjs';
+
+/** A fast typist's. */
+const PAUSE_MS = 50;
+
+/** @returns for each key the milliseconds until the shell of the other node has shown it */
+export async function echoTimes({ here, path }, count) {
+  const [file, ...args] = [...here.prefix, ...meshwork('shell', '--no-sync', 'there')];
+  const env = Object.fromEntries(Object.entries(here.env).filter(([, value]) => value !== undefined));
+  const terminal = spawn(file, args, { cols: 200, cwd: path(), env });
+  let [shown, shownAtMs] = ['', 0];
+  terminal.onData((text) => ([shown, shownAtMs] = [shown + text, performance.now()]));
+  const type = async (keys, expected) => {
+    shown = '';
+    const began = performance.now();
+    terminal.write(keys);
+    await until(`the shell to show ${expected}`, () => shown.includes(expected));
+    const ms = shownAtMs - began;
+    await delay(PAUSE_MS);
+    return ms;
+  };
+  try {
+    // The keys are kept out of the user's history.
+    await type(' unset HISTFILE; echo "at $MESHWORK_HOME."\r', `at ${path('there')}.`);
+    await until('the prompt', () => performance.now() - shownAtMs > 10 * PAUSE_MS);
+    const times = [];
+    await type('printf %s ', '%s');
+    while (times.length < count) times.push(await type('x', 'x'));
+    await type(' | wc -c\r', `${count}\r`);
+    return times;
+  } finally {
+    terminal.kill();
+  }
+}

@@ -1,0 +1,116 @@
+// Measures meshwork over links with delay, beside ssh, rsync, GNU parallel and distcc, and prints Markdown tables.
+//
+//     npm run bench                                        everything
+//     npm run bench -- --skip split                        all but the longest part
+//     npm run bench -- --only headline --link far          one part, on one link
+//     npm run bench -- --only first-sync --scale 0.02      a trial with small trees and few repeats
+//
+// It needs Linux and two cores. A missed target is only reported: it fails if it cannot measure, or a command did not do
+// its work. Its files lie below TMPDIR, and take up to 6 GiB.
+import { spawnSync } from 'node:child_process';
+import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
+import { parseArgs } from 'node:util';
+import { leaveCleanly } from '../loopback-mesh.mjs';
+import { compile } from './compile.mjs';
+import { headline } from './headline.mjs';
+import { firstSync, insert, unchanged } from './large-projects.mjs';
+import { LINKS, linkKind } from './network.mjs';
+import { overhead } from './overhead.mjs';
+import { CORES, SEARCH_PATH } from './programs.mjs';
+import { seconds, table } from './report.mjs';
+import { roundTrips } from './round-trips.mjs';
+import { split } from './split.mjs';
+import { streams } from './streams.mjs';
+import { abandonTestbed } from './testbed.mjs';
+
+/** Each part names its table and the programs that it needs. `measure(options)` returns its rows. */
+const PARTS = {
+  streams,
+  headline,
+  trips: roundTrips,
+  'first-sync': firstSync,
+  insert,
+  unchanged,
+  compile,
+  overhead,
+  split,
+};
+
+/** Debian's package of each program that is not named like it. */
+const PACKAGES = { cc: 'gcc', distccd: 'distcc', ip: 'iproute2', ssh: 'openssh-client', sshd: 'openssh-server' };
+
+function fail(message) {
+  console.error(`npm run bench: ${message}`);
+  process.exit(1);
+}
+
+function readOptions() {
+  const list = (all) => ({ type: 'string', multiple: true, default: all });
+  const options = {
+    only: list(Object.keys(PARTS)),
+    skip: list([]),
+    link: list(Object.keys(LINKS)),
+    scale: { type: 'string', default: '1' },
+  };
+  const { only, skip, link, scale } = parseArgs({ options }).values;
+  const check = (what, names, known) => {
+    const unknown = names.find((name) => !Object.hasOwn(known, name));
+    if (unknown !== undefined) throw new Error(`there is no ${what} ${unknown}: give ${Object.keys(known).join(', ')}`);
+  };
+  check('part', [...only, ...skip], PARTS);
+  check('link', link, LINKS);
+  if (!(Number(scale) > 0 && Number(scale) <= 1)) throw new Error(`--scale is above 0 and at most 1, not ${scale}`);
+  return {
+    names: Object.keys(PARTS).filter((name) => only.includes(name) && !skip.includes(name)),
+    links: link.map((name) => LINKS[name]),
+    scale: Number(scale),
+  };
+}
+
+function checkMachine(names) {
+  if (process.platform !== 'linux' || CORES.length < 2) fail('it needs Linux and two cores');
+  const needed = ['ssh', 'sshd', ...linkKind().needs, ...names.flatMap((name) => PARTS[name].needs)];
+  const isThere = (name) =>
+    spawnSync('/bin/sh', ['-c', `command -v ${name}`], { env: { PATH: SEARCH_PATH } }).status === 0;
+  const missing = [...new Set(needed)].filter((name) => !isThere(name));
+  const packages = [...new Set(missing.map((name) => PACKAGES[name] ?? name))];
+  if (missing.length > 0) fail(`${missing.join(', ')} not found. On Debian: apt-get install ${packages.join(' ')}`);
+}
+
+function introduction(scale) {
+  const machine = [
+    new Date().toISOString().slice(0, 10),
+    `${cpus().length} cores (${cpus()[0].model})`,
+    `${Math.round(totalmem() / 2 ** 30)} GiB`,
+    `Linux ${release()}`,
+    `Node.js ${process.versions.node}`,
+    `load ${loadavg()[0].toFixed(1)} before`,
+    `files in ${tmpdir()}`,
+  ];
+  const trial = scale === 1 ? '' : `\n**A trial** at ${scale} of the real sizes.`;
+  return `${machine.join(', ')}.\nTwo nodes have a core each. The link between them is ${linkKind().description}.${trial}`;
+}
+
+let options;
+try {
+  options = readOptions();
+} catch (error) {
+  fail(error.message);
+}
+checkMachine(options.names);
+const isLeaving = leaveCleanly(abandonTestbed);
+console.log(introduction(options.scale));
+let shown = null;
+for (const name of options.names) {
+  const began = performance.now();
+  try {
+    const rows = await PARTS[name].measure(options);
+    console.log(table(PARTS[name].table, rows, PARTS[name].table !== shown));
+    shown = PARTS[name].table;
+    console.error(`… ${name} took ${seconds(performance.now() - began)}`);
+  } catch (error) {
+    if (isLeaving()) break;
+    console.error(`npm run bench: ${name} was not measured: ${error.message}`);
+    process.exitCode = 1;
+  }
+}

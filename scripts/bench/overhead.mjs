@@ -1,0 +1,81 @@
+// What meshwork costs when there is next to no work: an idle node, one `true`, and a thousand.
+import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+import { LINKS } from './network.mjs';
+import { check, inTurns } from './programs.mjs';
+import { comparison, scaled, verdict } from './report.mjs';
+import { meshwork, runThere, withTestbed } from './testbed.mjs';
+
+const IDLE_MS = 10_000;
+const IDLE_MIB_MAX = 120;
+const STARTS = 15;
+const ITEMS = 1000;
+const SLOTS = 2;
+
+/** The PSS of a process and its descendants: a page that several processes share counts for each by its share. */
+function memoryMib(pid) {
+  const read = (name) => readFileSync(`/proc/${pid}/${name}`, 'utf8');
+  const children = readdirSync(`/proc/${pid}/task`).flatMap(
+    (task) => read(`task/${task}/children`).match(/\d+/g) ?? [],
+  );
+  const own = Number(/^Pss:\s+(\d+)/m.exec(read('smaps_rollup'))[1]) / 1024;
+  return children.reduce((sum, child) => sum + memoryMib(child), own);
+}
+
+/** A contender for `inTurns` that runs `true` for each item. `wordsOf` gets the option that asks for a log of the jobs. */
+function batchOf({ here, path }, count, cwd, wordsOf) {
+  const items = Array.from({ length: count }, (_, at) => String(at));
+  return {
+    run: () => here.run([...wordsOf(['--joblog', path('joblog')]), ':::', ...items], { cwd }),
+    verify() {
+      const lines = readFileSync(path('joblog'), 'utf8').trim().split('\n').slice(1);
+      const passed = lines.filter((line) => line.split('\t')[6] === '0').length;
+      check(passed === count, `${passed} of ${count} items ran`);
+    },
+  };
+}
+
+export const mapOf = (bed, count, cwd) =>
+  batchOf(bed, count, cwd, (log) => meshwork('map', '--on', 'there', ...log, 'true {}'));
+
+async function measure(bed, scale) {
+  const { here, ssh, mesh, path } = bed;
+  const pids = [(await mesh.status('here')).daemon_pid, (await mesh.status('there')).daemon_pid];
+  await delay(IDLE_MS * scale);
+  const idleMib = Math.max(...pids.map(memoryMib));
+
+  const echo = (words) => ({
+    run: () => here.run(words),
+    verify: (_, printed) => check(printed === 'ran\n', `\`echo ran\` printed "${printed}"`),
+  });
+  const starts = [echo(runThere('echo ran')), echo(ssh.fresh('echo ran'))];
+  const single = await inTurns({ rounds: scaled(STARTS, scale), warmUps: 2 }, starts);
+
+  const count = scaled(ITEMS, scale, 20);
+  const batches = await inTurns({ rounds: 1 }, [
+    mapOf(bed, count, path()),
+    batchOf(bed, count, path(), (log) => ['parallel', `-j${SLOTS}`, ...log, '--quote', ...ssh.open('true {}')]),
+  ]);
+  return [
+    ['one short command', 'a fresh ssh', ...comparison(...single, 0.5)],
+    [`\`map\` of ${count} × \`true\``, 'GNU parallel over open ssh', ...comparison(...batches, 0.5)],
+    [
+      'memory of an idle daemon and runner (PSS)',
+      '',
+      `${idleMib.toFixed(0)} MiB`,
+      '',
+      '',
+      verdict(`≤ ${IDLE_MIB_MAX} MiB`, idleMib <= IDLE_MIB_MAX),
+    ],
+  ];
+}
+
+export const overhead = {
+  needs: ['parallel'],
+  table: {
+    title: 'Overhead',
+    about: `On the LAN, without files, with ${SLOTS} slots and mDNS. The median of ${STARTS} commands, and one batch.`,
+    columns: ['work', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
+  },
+  measure: ({ scale }) => withTestbed({ ...LINKS.lan, slots: SLOTS, mdns: true }, (bed) => measure(bed, scale)),
+};

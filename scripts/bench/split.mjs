@@ -1,0 +1,110 @@
+// Measures `run --split` with the tests that the zod package ships.
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { CHECKOUT } from '../loopback-mesh.mjs';
+import { LINKS } from './network.mjs';
+import { check, RUN_MS_MAX } from './programs.mjs';
+import { seconds, verdict } from './report.mjs';
+import { meshwork, runThere, withTestbed } from './testbed.mjs';
+
+/** The targets hold for suites of this length. On a fast machine, the files are copied until it is reached. */
+const SUITE_MS_MIN = 60_000;
+const COPIES_MAX = 4;
+const TARGETS = { first: 0.65, later: 0.56, halfSpeed: 0.74 };
+/** The package ships neither what these tests import nor the files of its repository. */
+const NEEDS_MORE = /from "(?:@|recheck|ts-morph|esbuild|node:(?:fs|path|url|v8|vm)|path)/;
+const CONFIG = `import { resolve } from 'node:path';
+const entry = (find, replacement) => ({ find, replacement: resolve('src', replacement) });
+export default { resolve: { alias: [entry(/^zod$/, 'index.ts'), entry(/^zod\\/(.*)$/, '$1/index.ts')] }, test: { include: FILES } };
+`;
+
+async function installSuite(programs, cwd, scale) {
+  const { zod, vitest } = JSON.parse(readFileSync(join(CHECKOUT, 'package.json'), 'utf8')).devDependencies;
+  const manifest = { type: 'module', scripts: { test: 'vitest run' }, devDependencies: { zod, vitest } };
+  mkdirSync(cwd);
+  writeFileSync(join(cwd, 'package.json'), JSON.stringify(manifest));
+  writeFileSync(join(cwd, '.gitignore'), 'node_modules\n');
+  await programs.run(['git', 'init', '--quiet'], { cwd });
+  // The hosts of a testbed can't reach npm's registry.
+  await programs.run(['npm', 'install', '--no-audit', '--no-fund'], { cwd, env: process.env });
+  cpSync(join(cwd, 'node_modules/zod/src'), join(cwd, 'src'), { recursive: true });
+  const all = readdirSync(join(cwd, 'src'), { recursive: true })
+    .map((path) => `src/${path}`)
+    .filter((path) => path.endsWith('.test.ts') && !NEEDS_MORE.test(readFileSync(join(cwd, path), 'utf8')));
+  const files = all.toSorted().filter((_, at) => at % Math.round(1 / scale) === 0);
+  const chosen = [];
+  /** Adds the files to the suite, from the second call on as copies. @returns what the suite is then */
+  return () => {
+    const copy = chosen.length / files.length;
+    for (const file of files) {
+      chosen.push(copy === 0 ? file : file.replace(/\.test\.ts$/, `.${copy}.test.ts`));
+      if (copy > 0) cpSync(join(cwd, file), join(cwd, chosen.at(-1)));
+    }
+    writeFileSync(join(cwd, 'vitest.config.js'), CONFIG.replace('FILES', JSON.stringify(chosen)));
+    return `${files.length} test files of zod ${zod}${copy === 0 ? '' : `, each ${copy + 1} times`}, with vitest ${vitest}`;
+  };
+}
+
+/** Takes half of its host's core, until the testbed or the benchmark ends. */
+const BUSY_LOOP = `for (const end = Date.now() + ${RUN_MS_MAX}; Date.now() < end && process.ppid === ${process.pid}; );`;
+
+const passedOf = ({ stdout }) => Number(/Tests .*?(\d+) passed/.exec(stdout)?.[1]);
+
+async function measure({ here, there, path, programs }, scale) {
+  const cwd = path('suite');
+  const addFiles = await installSuite(programs, cwd, scale);
+  const timed = async (host, ...words) => {
+    const began = performance.now();
+    const program = host.start(words, { cwd });
+    const code = await program.ended;
+    return { code, stdout: program.stdout, ms: performance.now() - began };
+  };
+  let suite, whole;
+  for (let copies = 0; copies < COPIES_MAX && (whole?.ms ?? 0) < SUITE_MS_MIN * scale; copies++) {
+    suite = addFiles();
+    whole = await timed(here, 'npm', 'test');
+  }
+  await here.run(runThere('npx', 'vitest', '--version'), { cwd });
+  const row = (title, ms, target, parts) => {
+    const share = ms / whole.ms;
+    return [title, seconds(ms), `${share.toFixed(2)} ×`, target && verdict(`≤ ${target} ×`, share <= target), parts];
+  };
+  const bySplit = async (title, target) => {
+    const { stdout, code, ms } = await timed(here, ...meshwork('run', '--split', '--json', '--', 'npm', 'test'));
+    const { tests, parts, notices } = JSON.parse(stdout);
+    const fault = `exit ${whole.code} with ${passedOf(whole)} passed, but split exit ${code}: ${JSON.stringify({ notices, tests })}`;
+    check(code === whole.code && tests?.passed === passedOf(whole), fault);
+    const sizes = parts.map(({ node, units, duration_ms: took }) => `${node} ${units} in ${seconds(took)}`);
+    return row(title, ms, target, sizes.join(', '));
+  };
+  const byShards = async (title) => {
+    const both = await Promise.all(
+      [here, there].map((host, at) => timed(host, 'npm', 'test', '--', `--shard=${at + 1}/2`)),
+    );
+    check(passedOf(both[0]) + passedOf(both[1]) === passedOf(whole), 'the shards passed other tests than the whole');
+    return row(title, Math.max(...both.map(({ ms }) => ms)));
+  };
+  const rows = [
+    row('whole, here', whole.ms, undefined, suite),
+    await bySplit('`--split`, first run', TARGETS.first),
+    await bySplit('`--split`, later run', TARGETS.later),
+    await byShards('two of `--shard`, started by hand'),
+  ];
+  there.start([process.execPath, '-e', BUSY_LOOP]);
+  return [
+    ...rows,
+    await bySplit('one node at half speed: `--split`, which does not know that yet'),
+    await bySplit('one node at half speed: `--split`, later run', TARGETS.halfSpeed),
+    await byShards('one node at half speed: `--shard`'),
+  ];
+}
+
+export const split = {
+  needs: ['git', 'npm'],
+  table: {
+    title: 'A split suite',
+    about: 'On Wi-Fi, one run each. Both nodes have the files already.',
+    columns: ['run', 'time', 'of whole', 'target', 'files in each part'],
+  },
+  measure: ({ scale }) => withTestbed(LINKS.wifi, (bed) => measure(bed, scale)),
+};

@@ -1,0 +1,81 @@
+// What each measurement starts from: two new nodes and an sshd, on two hosts with a link between them.
+import { join } from 'node:path';
+import { loadSources } from '../load-sources.mjs';
+import { CLI_PATH, LoopbackMesh } from '../loopback-mesh.mjs';
+import { helper, linkKind } from './network.mjs';
+import { check, ENVIRONMENT, Programs } from './programs.mjs';
+import { startSsh } from './ssh.mjs';
+
+export const meshwork = (...words) => [process.execPath, CLI_PATH, ...words];
+export const runThere = (...words) => meshwork('run', '--on', 'there', '--', ...words);
+export const probe = (...words) => [process.execPath, helper('probe.mjs'), ...words.map(String)];
+
+/** Removes the testbed that is in use. @returns what went wrong */
+let remove = async () => [];
+let isAbandoned = false;
+
+/** Removes the testbed that is in use, and allows no further one. @returns what went wrong */
+export function abandonTestbed() {
+  isAbandoned = true;
+  return remove();
+}
+
+function hostOf(programs, { address, prefix }, defaults) {
+  const optionsOf = (options) => ({ ...defaults, ...options, env: { ...defaults.env, ...options?.env } });
+  return {
+    address,
+    prefix,
+    env: { ...ENVIRONMENT, ...defaults.env },
+    start: (words, options) => programs.start([...prefix, ...words], optionsOf(options)),
+    run: (words, options) => programs.run([...prefix, ...words], optionsOf(options)),
+    serve: (words, ready, options) => programs.serve([...prefix, ...words], ready, optionsOf(options)),
+  };
+}
+
+/** On loopback the nodes find each other directly, so `here` is told to link anew through the relay. */
+async function linkThroughRelay(mesh, portTo) {
+  const { id, addresses } = (await mesh.status('here')).nodes.find(({ name }) => name === 'there');
+  const port = Number(addresses[0].split(':').at(-1));
+  const relayed = await portTo(port);
+  if (relayed === port) return;
+  const { connectDaemon } = await loadSources('src/client/api-client.ts');
+  const api = await connectDaemon(join(mesh.homes.get('here'), 'control.sock'));
+  await api.call('reach', { node: id, peers: [`127.0.0.1:${relayed}`] }).finally(() => api.close());
+  await mesh.linked();
+}
+
+async function build(mesh, programs, { slots = 'auto', mdns = false, ...link }) {
+  const path = (...parts) => join(mesh.folder, ...parts);
+  const network = await linkKind().build(programs, link, mesh.folder);
+  const [here, there] = ['here', 'there'].map((name) =>
+    hostOf(programs, network[name], { cwd: mesh.folder, env: { MESHWORK_HOME: path(name) } }),
+  );
+  const config = `slots = ${JSON.stringify(slots)}\n`;
+  for (const name of ['here', 'there'])
+    await mesh.start(name, { ...network[name], config, mdns, environment: ENVIRONMENT });
+  await mesh.pair('here', 'there');
+  await mesh.linked();
+  await linkThroughRelay(mesh, network.portTo);
+  const bed = { here, there, path, programs, mesh, portTo: network.portTo };
+  return { ...bed, ssh: await startSsh(bed) };
+}
+
+/**
+ * Calls `use` with a new testbed, and removes it afterwards.
+ *
+ * @param settings a link, and perhaps the `slots` of each node and whether it uses `mdns`
+ */
+export async function withTestbed(settings, use) {
+  check(!isAbandoned, 'the benchmark is ending');
+  const [mesh, programs] = [new LoopbackMesh('mw-bench-'), new Programs()];
+  let removal;
+  remove = () => (removal ??= programs.end().then(() => mesh.remove()));
+  try {
+    return await use(await build(mesh, programs, settings));
+  } finally {
+    for (const problem of await remove()) {
+      console.error(`npm run bench: ${problem}`);
+      process.exitCode = 1;
+    }
+  }
+}
