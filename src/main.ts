@@ -37,11 +37,7 @@ function partsOf(cliPath: string): CliParts {
       const { startUi } = await import('./web/start-ui.ts');
       return startUi({ folder: beside('web'), port, connect, examine: () => examine(home, null) });
     },
-    runMcp: async (home, path) => {
-      const { VERSION } = await import('./util/version.ts');
-      const { runMcpServer } = await import('./mcp/server.ts');
-      return runMcpServer({ home, cliPath: path, version: VERSION });
-    },
+    runMcp: async (home, path) => (await import('./mcp/server.ts')).runMcpServer({ home, cliPath: path }),
     answerHook,
   };
 }

@@ -1,7 +1,7 @@
 import { MeshError, ownCommand, systemCodeOf } from '../util/index.ts';
-import type { ApiClient, LogsIo } from '../client/api-client.ts';
+import type { ApiClient } from '../client/api-client.ts';
 import { offsetOfTail } from '../client/log-tail.ts';
-import { gapText } from '../client/logs.ts';
+import { gapText, type LogsIo } from '../client/logs.ts';
 import type { ApiResults, LogStream } from '../client/types.ts';
 import { withApi, type CliContext } from './connect.ts';
 import { signalExitCode } from './run/exit-code.ts';

@@ -23,11 +23,8 @@ import {
   type DaemonLink,
   type PlainMethod,
 } from './connection.ts';
-import { JobSession, type JobHandle, type JobIo } from './job-session.ts';
+import { JobSession, type JobHandle, type JobIo, NO_IO } from './job-session.ts';
 import { readLogs, type LogsIo, type LogsRequest } from './logs.ts';
-
-export type { JobHandle, JobIo } from './job-session.ts';
-export type { LogsIo, LogsRequest } from './logs.ts';
 
 /** How long clients wait for a daemon that went away: as long as a start or `restart` may take. */
 export const COME_BACK_MS = DEFAULT_TIMINGS.restoreMs;
@@ -68,18 +65,20 @@ export class ApiClient {
     for (;;) {
       const connection = this.#comingBack === null ? this.#connection : await this.#comingBack;
       try {
-        return (await connection.request(method, params, () => undefined)) as ApiResults[M];
+        return (await connection.request(method, params)) as ApiResults[M];
       } catch (error) {
         // Only a wait without a limit is repeated at the next daemon. Callers repeat other requests themselves.
         const waitsForEnd = method === 'wait' && 'wait_ms' in params && params.wait_ms === null;
-        if (!waitsForEnd || !connection.closed || !connection.mayComeBack)
-          throw olderDaemon(error, connection) ?? error;
-        await this.#nextConnection();
+        if (waitsForEnd && connection.closed && connection.mayComeBack) await this.#nextConnection();
+        else if (error instanceof MeshError && UNKNOWN.test(error.message))
+          throw olderDaemonError(connection.daemon, error);
+        else throw error;
       }
     }
   }
 
-  submit(spec: JobSpec, io: JobIo): JobHandle {
+  /** @param io without it, the job's stdin is empty and its output is not read */
+  submit(spec: JobSpec, io: JobIo = NO_IO): JobHandle {
     return new JobSession(this.#link, spec, io);
   }
 
@@ -130,12 +129,6 @@ export class ApiClient {
   }
 }
 
-/** The error to report if the daemon's release does not know the method or an option; null for any other error. */
-function olderDaemon(error: unknown, { daemon }: ApiConnection): MeshError | null {
-  if (!(error instanceof MeshError) || !UNKNOWN.test(error.message)) return null;
-  return olderDaemonError(daemon, error);
-}
-
 /** As `connectDaemon`, but while a daemon is restarted, waits for the next one. */
 export async function connectNextDaemon(home: Pick<Home, 'controlSocket' | 'restarting'>): Promise<ApiClient> {
   for (let isLastTry = false; ;) {
@@ -143,9 +136,8 @@ export async function connectNextDaemon(home: Pick<Home, 'controlSocket' | 'rest
       return await connectDaemon(home.controlSocket, 'cli');
     } catch (error) {
       // The daemon that is shutting down may still have accepted the connection.
-      const isGone =
-        error instanceof MeshError &&
-        (['daemon_not_running', 'lost'].includes(error.code) || CUT_OFF.includes(systemCodeOf(error.cause)));
+      const isCutOff = error instanceof MeshError && CUT_OFF.includes(systemCodeOf(error.cause));
+      const isGone = isCutOff || hasCode(error, 'daemon_not_running', 'lost');
       const since = ifThere(() => statSync(home.restarting), UNSEEN)?.mtimeMs ?? 0;
       const isComing = Math.abs(Date.now() - since) < COME_BACK_MS;
       if (!isGone || (isLastTry && !isComing)) throw error;

@@ -1,13 +1,9 @@
 import type { Changes } from '../protocol/sync/changes.ts';
 
+type ChangeKind = 'returned' | 'deleted' | 'conflicts' | 'heldBack' | 'leftThere';
+
 /** Counts the changes of each kind, including those that the capped lists leave out. */
-export function changeCounts(changes: Changes): {
-  readonly returned: number;
-  readonly deleted: number;
-  readonly conflicts: number;
-  readonly heldBack: number;
-  readonly leftThere: number;
-} {
+export function changeCounts(changes: Changes): Readonly<Record<ChangeKind, number>> {
   const { more } = changes;
   return {
     returned: changes.returned.length + (more?.returned ?? 0),

@@ -37,6 +37,8 @@ const HELLO_TIMEOUT_MS = 5000;
 const ENVIRONMENT_BYTES_MAX = 768 * KIB;
 const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set(['submit', 'attach', 'explain', 'classify', 'secrets']);
 
+type DaemonHello = Extract<ApiDaemonMessage, { t: 'hello' }>;
+
 interface OpenRequest {
   readonly method: ApiMethod;
   readonly onEvent: (event: JobEvent | GroupEvent) => void;
@@ -46,17 +48,23 @@ interface OpenRequest {
 export class ApiConnection {
   readonly daemon: { readonly pid: number; readonly version: string };
   readonly whenClosed: Promise<string>;
+  /** False if the daemon said that no other follows it, or if this side closed the connection. */
+  mayComeBack = true;
   readonly #channel: FrameSocket;
-  readonly #state: SocketState;
+  readonly #hello: DaemonHello;
+  readonly #pending = new Pending<number, Result<unknown, MeshError>, OpenRequest>();
   #lastId = 0;
+  /** Requests with a higher id came too late for a daemon that was restarted. */
+  #lastTaken = Infinity;
   #isEnvironmentSent = false;
+  #settleClosed: (reason: string) => void = () => undefined;
 
-  /** @internal use openConnection */
-  constructor(channel: FrameSocket, state: SocketState, daemon: { pid: number; version: string }) {
+  /** @internal use openConnection, which also calls `onMessage` and `onClose` */
+  constructor(channel: FrameSocket, hello: DaemonHello) {
     this.#channel = channel;
-    this.#state = state;
-    this.daemon = daemon;
-    this.whenClosed = state.closed;
+    this.#hello = hello;
+    this.daemon = { pid: hello.pid, version: hello.version };
+    this.whenClosed = new Promise((settle) => (this.#settleClosed = settle));
   }
 
   get mux(): StreamMux {
@@ -67,11 +75,6 @@ export class ApiConnection {
     return this.#channel.closed;
   }
 
-  /** False if the daemon said that no other follows it, or if this side closed the connection. */
-  get mayComeBack(): boolean {
-    return this.#state.mayComeBack;
-  }
-
   /**
    * Rejects with the daemon's refusal, or `lost`. Sends this process's environment before the first use of it.
    * @param more variables that are added to that environment for this request alone
@@ -79,10 +82,10 @@ export class ApiConnection {
   request(
     method: ApiMethod,
     params: unknown,
-    onEvent: (event: JobEvent | GroupEvent) => void,
+    onEvent: OpenRequest['onEvent'] = () => undefined,
     more?: ClientEnvironment,
   ): Promise<unknown> {
-    const { knowsRounds, knowsLocks } = this.#state;
+    const { rounds: knowsRounds = false, locks: knowsLocks = false } = this.#hello;
     if ((!knowsRounds && needsRounds(method, params)) || (!knowsLocks && needsFourthRelease(method, params)))
       return Promise.reject(olderDaemonError(this.daemon));
     if ((!this.#isEnvironmentSent || more !== undefined) && NEEDS_ENVIRONMENT.has(method)) {
@@ -90,33 +93,42 @@ export class ApiConnection {
       if (variables === null) return Promise.reject(environmentTooLarge());
       this.#isEnvironmentSent = more === undefined;
       // A daemon of an earlier release refuses this, and uses the environment as it always did.
-      mayFail(this.request('environment', { variables: { ...variables, ...more } }, () => undefined));
+      mayFail(this.request('environment', { variables: { ...variables, ...more } }));
     }
-    this.#lastId += 1;
-    const id = this.#lastId;
+    if (this.closed) return Promise.reject(connectionLost('the connection is closed'));
+    const id = ++this.#lastId;
     return new Promise((resolve, reject) => {
-      if (this.#channel.closed) {
-        reject(connectionLost('the connection is closed'));
-        return;
-      }
       const dropsContext = !knowsRounds && method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
-      this.#state.pending.add(id, { method, onEvent }, (answer) => {
+      this.#pending.add(id, { method, onEvent }, (answer) => {
         if (answer.ok) resolve(dropsContext ? withoutLimitsNotice(answer.value) : answer.value);
         else reject(answer.error);
       });
       const known = knowsRounds ? params : withoutContext(params);
       if (this.#channel.sendControl({ t: 'request', id, method, params: known })) return;
-      this.#state.pending.settle(
-        id,
-        err(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run')),
-      );
+      this.#pending.settle(id, err(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run')));
     });
   }
 
   /** Closes it for good: ApiClient opens no other one. */
   close(): void {
-    this.#state.mayComeBack = false;
+    this.mayComeBack = false;
     this.#channel.close('closed by this side');
+  }
+
+  onMessage(message: Exclude<ApiDaemonMessage, DaemonHello>): void {
+    if (message.t === 'bye') {
+      this.mayComeBack = message.comes_back;
+      if (message.comes_back) this.#lastTaken = message.last_request ?? Infinity;
+    } else if (message.t === 'event') this.#pending.aboutOf(message.id)?.onEvent(message.event);
+    else if (message.ok) this.#pending.settle(message.id, ok(message.result));
+    else this.#pending.settle(message.id, err(new MeshError(message.error.code as ErrorCode, message.error.message)));
+  }
+
+  onClose(reason: string): void {
+    const error = connectionLost(reason);
+    for (const [id, { method }] of this.#pending.entries())
+      this.#pending.settle(id, err(method === 'submit' && id > this.#lastTaken ? daemonRestarting() : error));
+    this.#settleClosed(reason);
   }
 }
 
@@ -130,9 +142,6 @@ export interface DaemonLink {
   comeBack(): Promise<ApiConnection>;
   call<M extends PlainMethod>(method: M, params: ApiParams<M>): Promise<ApiResults[M]>;
 }
-
-const noAnswerText = (): string =>
-  `the daemon did not answer within ${HELLO_TIMEOUT_MS / 1000} s: \`${ownCommand('doctor')}\` says what to do`;
 
 const noDaemonText = (code: string, controlSocket: string): string =>
   code === 'ENOTDIR'
@@ -195,50 +204,14 @@ function environmentTooLarge(): MeshError {
   return new MeshError('limit', text);
 }
 
-/** The state of one socket: requests that wait for their answers, and whether the daemon may come back. */
-class SocketState {
-  readonly pending = new Pending<number, Result<unknown, MeshError>, OpenRequest>();
-  readonly closed: Promise<string>;
-  mayComeBack = true;
-  knowsRounds = false;
-  knowsLocks = false;
-  /** Requests with a higher id came too late for a daemon that was restarted. */
-  #lastTaken = Infinity;
-  #settleClosed: (reason: string) => void = () => undefined;
-
-  constructor() {
-    this.closed = new Promise((settle) => {
-      this.#settleClosed = settle;
-    });
-  }
-
-  receive(message: Exclude<ApiDaemonMessage, { t: 'hello' }>): void {
-    if (message.t === 'bye') {
-      this.mayComeBack = message.comes_back;
-      if (message.comes_back) this.#lastTaken = message.last_request ?? Infinity;
-      return;
-    }
-    if (message.t === 'event') this.pending.aboutOf(message.id)?.onEvent(message.event);
-    else if (message.ok) this.pending.settle(message.id, ok(message.result));
-    else this.pending.settle(message.id, err(new MeshError(message.error.code as ErrorCode, message.error.message)));
-  }
-
-  rejectAll(reason: string): MeshError {
-    const error = connectionLost(reason);
-    for (const [id, { method }] of this.pending.entries())
-      this.pending.settle(id, err(method === 'submit' && id > this.#lastTaken ? daemonRestarting() : error));
-    this.#settleClosed(reason);
-    return error;
-  }
-}
-
 /** @throws MeshError `daemon_not_running`, `protocol_mismatch`, `timeout`, `io`, `lost` */
 export function openConnection(controlSocket: string, client: ApiHello['client']): Promise<ApiConnection> {
-  const state = new SocketState();
+  let connection: ApiConnection | undefined;
   return new Promise((resolve, reject) => {
     const socket = connect(socketAddress(controlSocket));
     const timer = deadline(() => {
-      reject(new MeshError('timeout', noAnswerText()));
+      const text = `the daemon did not answer within ${HELLO_TIMEOUT_MS / 1000} s: \`${ownCommand('doctor')}\` says what to do`;
+      reject(new MeshError('timeout', text));
       channel.close('no hello');
     }, HELLO_TIMEOUT_MS);
     socket.once('error', (error) => {
@@ -254,15 +227,17 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
         // The cast is safe: the daemon is this user's own, and another version is refused by its hello.
         const message = JSON.parse(json) as ApiDaemonMessage;
         if (message.t === 'hello') welcomed(message);
-        else state.receive(message);
+        else connection?.onMessage(message);
         return null;
       },
       onClose: (reason) => {
         clearTimeout(timer);
-        reject(state.rejectAll(reason ?? 'it went down'));
+        const why = reason ?? 'it went down';
+        connection?.onClose(why);
+        reject(connectionLost(why));
       },
     });
-    const welcomed = (hello: Extract<ApiDaemonMessage, { t: 'hello' }>): void => {
+    const welcomed = (hello: DaemonHello): void => {
       clearTimeout(timer);
       if (hello.protocol !== PROTOCOL_VERSION) {
         const text = `the running daemon (version ${hello.version}) speaks protocol ${hello.protocol}, this program ${PROTOCOL_VERSION}: run \`${ownCommand('down')}\` and \`${ownCommand('up')}\``;
@@ -270,9 +245,8 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
         channel.close('protocol mismatch');
         return;
       }
-      state.knowsRounds = hello.rounds === true;
-      state.knowsLocks = hello.locks === true;
-      resolve(new ApiConnection(channel, state, { pid: hello.pid, version: hello.version }));
+      connection = new ApiConnection(channel, hello);
+      resolve(connection);
     };
     const parentJob = process.env['MESHWORK_JOB_ID'] ?? null;
     const hello: ApiHello = { t: 'hello', protocol: PROTOCOL_VERSION, client, parent_job: parentJob };

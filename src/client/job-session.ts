@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream';
-import { hasCode, type JobId, MeshError, messageOf, ownCommand } from '../util/index.ts';
+import { once } from 'node:events';
+import { hasCode, type JobId, MeshError, messageOf, ownCommand, nullOn } from '../util/index.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../protocol/control-socket.ts';
 import type { JobSpec, TerminalSize } from '../protocol/job-spec.ts';
 import type { StopSignal } from '../protocol/jobs.ts';
@@ -21,6 +22,8 @@ export interface JobIo {
   readonly onEvent?: (event: JobEvent) => void;
   readonly onGroupEvent?: (event: GroupEvent) => void;
 }
+
+export const NO_IO: JobIo = { stdin: null, onStdout: () => undefined, onStderr: () => undefined };
 
 export type JobHandle = Pick<JobSession, keyof JobSession>;
 
@@ -52,9 +55,7 @@ export class JobSession {
     this.#io = io;
     this.#stdout = new OutputReader(io.onStdout, () => this.cancel());
     this.#stderr = new OutputReader(io.onStderr, () => this.cancel());
-    const accepted = new Promise<string>((resolve) => {
-      this.#accepted = resolve;
-    });
+    const accepted = new Promise<string>((resolve) => (this.#accepted = resolve));
     this.result = this.#run();
     // A caller may await only `result`, which rejects too.
     this.job = Promise.race([accepted, this.result.then(({ job_id: job }) => job)]);
@@ -71,14 +72,13 @@ export class JobSession {
 
   /** Leaves the job in the background; `result` is then unfinished. @returns false if the job had ended already */
   async detach(): Promise<boolean> {
-    const job = (await this.job) as JobId;
-    const { detached } = await this.#link.call('detach', { job });
-    return detached;
+    return (await this.#link.call('detach', { job: (await this.job) as JobId })).detached;
   }
 
   resize(size: TerminalSize): void {
     this.#size = size;
-    if (this.#id !== null) this.#tryToResize(this.#id);
+    // If this fails, the job has ended, or `#onAccepted` sends the size again.
+    if (this.#id !== null) mayFail(this.#link.call('resize', { job: this.#id, size }));
   }
 
   /** Stops or continues the command, or has it draw its terminal anew. @throws MeshError */
@@ -160,14 +160,8 @@ export class JobSession {
     const offsets = { stdout_offset: this.#stdout.receivedBytes, stderr_offset: this.#stderr.receivedBytes };
     const { mux } = connection;
     const streams = { stdout: this.#stdout.open(mux), stderr: this.#stderr.open(mux) };
-    const stdin = this.#feedAgain(mux);
-    return this.#request(connection, 'attach', {
-      job,
-      streams,
-      ...stdin,
-      ...offsets,
-      window_bytes: STREAM_WINDOW_BYTES,
-    });
+    const params = { job, streams, ...this.#feedAgain(mux), ...offsets, window_bytes: STREAM_WINDOW_BYTES };
+    return this.#request(connection, 'attach', params);
   }
 
   /** Gives the new daemon the stdin: a terminal's from now on, any other only if the old daemon took none of it. */
@@ -200,7 +194,7 @@ export class JobSession {
     const first = this.#id === null;
     this.#id = job;
     if (this.#cancelled.signal.aborted) this.#tryToCancel(job);
-    if (this.#size !== null) this.#tryToResize(job);
+    if (this.#size !== null) this.resize(this.#size);
     // If this fails, the job has ended, or the next daemon is asked again.
     if (this.#wasContinued) mayFail(this.steer({ act: 'continue' }));
     if (!first) return;
@@ -210,18 +204,14 @@ export class JobSession {
 
   /** Waits for the daemon after one that has not taken the job. Throws if none comes, or if the job is cancelled. */
   async #waitToSubmit(last: ApiConnection): Promise<ApiConnection> {
-    const { signal } = this.#cancelled;
-    try {
-      return await Promise.race([last.whenClosed.then(() => this.#link.comeBack()), rejectOnAbort(signal)]);
-    } catch (error) {
-      if (error instanceof MeshError && error.code !== 'lost') throw error;
-      if (signal.aborted) {
-        const text = "its end was asked for while this machine's daemon was being restarted; nothing was run";
-        throw new MeshError('cancelled', text, error);
-      }
-      const text = `this machine's daemon went away and did not come back: start it with \`${ownCommand('up')}\`; nothing was run`;
-      throw new MeshError('refused', text, error);
+    const next = await this.#unlessCancelled(last.whenClosed.then(() => this.#link.comeBack()));
+    if (next !== null) return next;
+    if (this.#cancelled.signal.aborted) {
+      const text = "its end was asked for while this machine's daemon was being restarted; nothing was run";
+      throw new MeshError('cancelled', text);
     }
+    const text = `this machine's daemon went away and did not come back: start it with \`${ownCommand('up')}\`; nothing was run`;
+    throw new MeshError('refused', text);
   }
 
   /** Waits for the next daemon. Throws if none comes, or at once if the job has got only a part of a piped stdin. */
@@ -229,30 +219,27 @@ export class JobSession {
     const remedy = `what became of it: \`${ownCommand('jobs')}\` and \`${ownCommand(`logs ${job}`)}\`, once the daemon runs (\`${ownCommand('up')}\`)`;
     const isGiven = this.#stdin === null || this.#stdin.done || this.#stdin.isUntouched;
     if (!isGiven && this.#spec.terminal === null) {
-      throw new MeshError(
-        'lost',
-        `the connection to this machine's daemon was lost while job ${job} was being given its stdin, so the job is ended; ${remedy}`,
-        lost,
-      );
+      const text = `the connection to this machine's daemon was lost while job ${job} was being given its stdin, so the job is ended`;
+      throw new MeshError('lost', `${text}; ${remedy}`, lost);
     }
-    this.#io.onEvent?.({
-      kind: 'state',
-      state: 'running',
-      node: null,
-      detail: "this machine's daemon went away; waiting for it to come back",
-    });
+    const detail = "this machine's daemon went away; waiting for it to come back";
+    this.#io.onEvent?.({ kind: 'state', state: 'running', node: null, detail });
+    const next = await this.#unlessCancelled(this.#link.comeBack());
+    if (next !== null) return next;
+    const how = this.#cancelled.signal.aborted ? 'its end was asked for meanwhile' : 'it did not come back';
+    const fate = `job ${job} is ended when it starts again, or by the node it runs on`;
+    throw new MeshError(
+      'lost',
+      `the connection to this machine's daemon was lost, and ${how}: ${fate}; ${remedy}`,
+      lost,
+    );
+  }
+
+  /** @returns null if the job is cancelled first, or if the daemon does not come back */
+  #unlessCancelled(coming: Promise<ApiConnection>): Promise<ApiConnection | null> {
     const { signal } = this.#cancelled;
-    try {
-      return await Promise.race([this.#link.comeBack(), rejectOnAbort(signal)]);
-    } catch (error) {
-      if (error instanceof MeshError && error.code !== 'lost') throw error;
-      const how = signal.aborted ? 'its end was asked for meanwhile' : 'it did not come back';
-      throw new MeshError(
-        'lost',
-        `the connection to this machine's daemon was lost, and ${how}: job ${job} is ended when it starts again, or by the node it runs on; ${remedy}`,
-        error,
-      );
-    }
+    const cancelled = signal.aborted ? null : once(signal, 'abort').then(() => null);
+    return Promise.race([coming, cancelled]).catch(nullOn('lost'));
   }
 
   #tryToCancel(job: JobId): void {
@@ -261,18 +248,4 @@ export class JobSession {
     if (signal !== 'SIGTERM') mayFail(this.#link.call('signal', { job, signal }));
     mayFail(this.#link.call('cancel', { job }));
   }
-
-  #tryToResize(job: JobId): void {
-    if (this.#size === null) return;
-    // If this fails, the job has ended, or `#onAccepted` sends the size again.
-    mayFail(this.#link.call('resize', { job, size: this.#size }));
-  }
-}
-
-function rejectOnAbort(signal: AbortSignal): Promise<never> {
-  return new Promise((_resolve, reject) => {
-    const fail = (): void => reject(new MeshError('lost', 'its end was asked for'));
-    if (signal.aborted) fail();
-    else signal.addEventListener('abort', fail, { once: true });
-  });
 }

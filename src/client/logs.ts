@@ -80,24 +80,19 @@ type PieceRequest = LogsRequest & { readonly attempt: number | null };
 async function readPiece(link: DaemonLink, request: PieceRequest, io: LogsIo): Promise<Piece> {
   const connection = await link.connection();
   if (connection.closed) throw connectionLost('the connection is closed');
-  const abort = new AbortController();
-  const reader = new OutputReader(io.onBytes, () => abort.abort());
-  const streamId = reader.open(connection.mux);
   const stop = (): void => reader.drop();
-  abort.signal.addEventListener('abort', stop);
+  const reader = new OutputReader(io.onBytes, stop);
+  const streamId = reader.open(connection.mux);
   io.signal?.addEventListener('abort', stop);
-  const nextOffset = (): number => request.offset + reader.receivedBytes;
   try {
     const params = { ...request, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES };
-    const answer = (await connection.request('logs', params, () => undefined)) as ApiResults['logs'];
-    if (io.signal?.aborted !== true) {
-      const fault = await reader.whenEnded();
-      if (fault !== null) throw fault.error;
-    }
+    const answer = (await connection.request('logs', params)) as ApiResults['logs'];
+    const fault = io.signal?.aborted === true ? null : await reader.whenEnded();
+    if (fault !== null) throw fault.error;
     return { answer, nextOffset: Math.max(answer.from, request.offset) + reader.receivedBytes };
   } catch (error) {
     if (!connection.closed || !request.follow || !connection.mayComeBack) throw error;
-    return { answer: null, nextOffset: nextOffset() };
+    return { answer: null, nextOffset: request.offset + reader.receivedBytes };
   } finally {
     reader.drop();
     io.signal?.removeEventListener('abort', stop);

@@ -1,4 +1,4 @@
-import { errorCodeOf, messageOf } from '../util/index.ts';
+import { errorCodeOf, messageOf, MeshError } from '../util/index.ts';
 import type { RunObject } from '../protocol/control-socket.ts';
 import { NO_RECORD, runObjectOf } from '../jobs/rules/run-object.ts';
 
@@ -17,3 +17,9 @@ export function refusalReport(error: unknown, cwd: string | null): RunReport {
 /** Whether the command ran to its own end or its time limit, so that there is no reason to run it again. */
 export const isOutcome = ({ reason }: RunReport): boolean =>
   reason === 'exited' || reason === 'signaled' || reason === 'timeout';
+
+/** For the `catch` of a request whose answer is not needed: turns each MeshError into null, and throws bugs. */
+export function nullIfRefused(error: unknown): null {
+  if (error instanceof MeshError) return null;
+  throw error;
+}

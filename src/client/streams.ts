@@ -5,61 +5,49 @@ import { STREAM_WINDOW_BYTES, type OutgoingStream, type StreamMux } from '../pro
 export type OutputHandler = (bytes: Uint8Array) => void | Promise<void>;
 
 /** What an output handler threw, or why stdin cannot be read. */
-export type Fault = { readonly error: unknown } | null;
+type Fault = { readonly error: unknown } | null;
 
 /** Reads one output of a job, across reconnections. Once its handler has failed, the rest is dropped. */
 export class OutputReader {
+  receivedBytes = 0;
   readonly #handler: OutputHandler;
   readonly #onFault: () => void;
-  #receivedBytes = 0;
   #fault: Fault = null;
   #last: Promise<void> = Promise.resolve();
   #stream: { abort(): void } | null = null;
-  #isOpen = false;
-  #onEnded: (() => void) | null = null;
+  /** Resolves when the latest stream has ended, which `#end` says. */
+  #ended: Promise<void> = Promise.resolve();
+  #end = (): void => undefined;
 
   constructor(handler: OutputHandler, onFault: () => void) {
     this.#handler = handler;
     this.#onFault = onFault;
   }
 
-  get receivedBytes(): number {
-    return this.#receivedBytes;
-  }
-
   /** Opens a stream for the bytes. @returns the id to name in the request that asks for them */
   open(mux: StreamMux): number {
     const id = mux.nextId();
-    const ended = (): void => {
-      if (this.#stream !== stream) return;
-      this.#isOpen = false;
-      this.#onEnded?.();
-    };
-    this.#isOpen = true;
+    this.#ended = new Promise((resolve) => (this.#end = resolve));
     const stream = mux.openIncoming(id, STREAM_WINDOW_BYTES, {
       widens: true,
       onData: (bytes) => {
         const size = bytes.byteLength;
-        this.#receivedBytes += size;
+        this.receivedBytes += size;
         const done = this.#deliver(bytes);
         if (done === undefined) return stream.consumed(size);
         this.#last = Promise.all([this.#last, done]).then(() => stream.consumed(size));
       },
-      onEnd: ended,
-      onAbort: ended,
+      onEnd: this.#end,
+      onAbort: this.#end,
     });
     this.#stream = stream;
-    if (stream.closed) ended();
+    if (stream.closed) this.#end();
     return id;
   }
 
   /** Resolves when the open stream has ended and the last call of the handler has settled. */
   async whenEnded(): Promise<Fault> {
-    if (this.#isOpen) {
-      await new Promise<void>((resolve) => {
-        this.#onEnded = resolve;
-      });
-    }
+    await this.#ended;
     await this.#last;
     return this.#fault;
   }
@@ -67,8 +55,7 @@ export class OutputReader {
   /** Aborts the stream, so that `whenEnded` resolves. */
   drop(): void {
     this.#stream?.abort();
-    this.#isOpen = false;
-    this.#onEnded?.();
+    this.#end();
   }
 
   #deliver(bytes: Uint8Array): void | Promise<void> {
@@ -89,13 +76,14 @@ export class OutputReader {
 
 /** A job's stdin: sends `source` as fast as the daemon gives credit. */
 export class InputFeed {
+  fault: Fault = null;
+  /** True once the daemon has all of the input, or wants no more. */
+  done = false;
+  /** Everything read so far, kept until the daemon takes the first byte; null from then on. */
+  unused: Uint8Array[] | null = [];
   readonly #source: Readable;
   readonly #onFault: (() => void) | null;
-  #fault: Fault = null;
   #stream: OutgoingStream;
-  #done = false;
-  /** Everything read so far, kept until the daemon takes the first byte; null from then on. */
-  #unsent: Uint8Array[] | null = [];
   #hasEnded = false;
 
   /** @param onFault called if the source cannot be read. If null, the command sees the end of its input instead */
@@ -106,30 +94,17 @@ export class InputFeed {
     source.on('data', this.#onData).on('end', this.#onEnd).on('error', this.#onError);
   }
 
-  get fault(): Fault {
-    return this.#fault;
-  }
-
-  /** True once the daemon has all of the input, or wants no more. */
-  get done(): boolean {
-    return this.#done;
-  }
-
   /** True if the daemon has taken no byte yet, so that the input may start anew over another connection. */
   get isUntouched(): boolean {
-    return this.#unsent !== null;
-  }
-
-  get unused(): readonly Uint8Array[] | null {
-    return this.#unsent;
+    return this.unused !== null;
   }
 
   /** Sends the input anew over another connection. Call this right before the request that names the stream `id`. */
   moveTo(mux: StreamMux, id: number): void {
-    this.#done = false;
+    this.done = false;
     this.#stream = this.#open(mux, id);
     queueMicrotask(() => {
-      for (const chunk of this.#unsent ?? []) this.#stream.write(chunk);
+      for (const chunk of this.unused ?? []) this.#stream.write(chunk);
       if (this.#hasEnded) this.#stream.end();
     });
   }
@@ -137,16 +112,16 @@ export class InputFeed {
   #open(mux: StreamMux, id: number): OutgoingStream {
     return mux.openOutgoing(id, 0, {
       onSent: () => {
-        this.#unsent = null;
+        this.unused = null;
         if (this.#stream.queuedBytes === 0) this.#source.resume();
       },
       onEnded: () => {
-        this.#done = true;
+        this.done = true;
       },
       onAbort: () => {
         if (mux.isDead && this.isUntouched) return;
         // A live daemon wants no more input. A dead one never got the rest, so the input isn't done.
-        if (!mux.isDead) this.#done = true;
+        if (!mux.isDead) this.done = true;
         this.stop();
       },
     });
@@ -160,7 +135,7 @@ export class InputFeed {
 
   readonly #onData = (chunk: Buffer | string): void => {
     const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk;
-    this.#unsent?.push(bytes);
+    this.unused?.push(bytes);
     this.#stream.write(bytes);
     // Wait for the daemon to take the bytes before reading more; a closed stream takes none.
     if (this.#stream.queuedBytes > 0 || this.#stream.closed) this.#source.pause();
@@ -171,7 +146,7 @@ export class InputFeed {
   };
   readonly #onError = (error: unknown): void => {
     if (this.#onFault === null) return this.#stream.abort();
-    this.#fault = { error };
+    this.fault = { error };
     this.#onFault();
   };
 }

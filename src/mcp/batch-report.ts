@@ -1,16 +1,23 @@
 import { messageOf } from '../util/index.ts';
-import { boundedRun, brief, briefChanges, isNoChange, RESULT_CHARS_MAX, type BatchEntry } from './run-report.ts';
+import {
+  boundedRun,
+  brief,
+  briefChanges,
+  isNoChange,
+  RESULT_CHARS_MAX,
+  type BatchEntry,
+  briefError,
+} from './run-report.ts';
 import type { OutputFile } from './output-files.ts';
-import { fitText, jsonChars, shown } from './shown-text.ts';
-import type { JsonDocument } from './tool.ts';
+import { fitText, jsonChars, shown, type JsonDocument } from './shown-text.ts';
 
 const COMMAND_CHARS = { full: 2000, compact: 300, minimal: 80 } as const;
 const COMPACT_CHANGES_MAX = 5;
 const ERROR_CHARS = { compact: 500, minimal: 160 } as const;
 
 /** How much a batch's result says about each command: the more commands, the less. */
-type BatchForm = 'full' | 'compact' | 'minimal';
-const BATCH_FORMS: readonly BatchForm[] = ['full', 'compact', 'minimal'];
+const BATCH_FORMS = ['full', 'compact', 'minimal'] as const;
+type BatchForm = (typeof BATCH_FORMS)[number];
 
 /** Share of the result that entries may take without outputs. If they need more, the next shorter form is used. */
 const BARE_SHARE_MAX: Readonly<Record<BatchForm, number>> = { full: 0.5, compact: 0.7, minimal: 0.95 };
@@ -20,7 +27,7 @@ const NODES_COUNTED_MAX = 32;
 const FITTING_TRIES_MAX = 12;
 const CUT_MARK = '\n[... cut ...]\n';
 
-export interface BatchOptions {
+interface BatchOptions {
   readonly wallMs: number;
   /** Makes the file for all results if some are not shown completely. */
   readonly openFile: () => OutputFile;
@@ -177,8 +184,7 @@ function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
   const whole = (stream: 'stdout' | 'stderr'): Record<string, string> => {
     const { head, tail } = outcome[stream].text();
     if (tail === null) return { [stream]: head };
-    if (outcome.run.state !== 'finished') return { [stream]: `${head}${CUT_MARK}${tail}` };
-    const file = outcome[stream].keepWhole();
+    const file = outcome.run.state === 'finished' ? outcome[stream].keepWhole() : null;
     return { [stream]: `${head}${CUT_MARK}${tail}`, ...(file === null ? {} : { [`${stream}_file`]: file.path }) };
   };
   return { index, command, ...outcome.run, ...whole('stdout'), ...whole('stderr') };
@@ -192,9 +198,7 @@ export function bareEntry(entry: BatchEntry, form: BatchForm): JsonDocument {
     ...(run.state === 'finished' ? {} : { state: run.state, job_id: run.job_id }),
     ...(run.reason === 'exited' || run.state !== 'finished' ? {} : { reason: run.reason }),
     ...(run.signal === null ? {} : { signal: run.signal }),
-    ...(run.error === undefined
-      ? {}
-      : { error: { code: run.error.code, message: brief(run.error.message, ERROR_CHARS[form]) } }),
+    ...briefError(run.error, ERROR_CHARS[form]),
   };
   if (form === 'minimal') return { command, return_code: run.return_code, ...outcome };
   const notices = run.notices.length === 0 ? {} : { notices: boundedRun(run).notices.slice(0, 2) };

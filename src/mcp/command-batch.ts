@@ -13,7 +13,7 @@ import type { OutputFile } from './output-files.ts';
 import { lineOf } from '../client/split/own-run.ts';
 import { planJob } from './split.ts';
 import type { BatchEntry } from './run-report.ts';
-import { isOutOfTime, type ToolContext, type ToolParts, type ToolResult } from './tool.ts';
+import { isOutOfTime, type ToolContext, type ToolResult, type ToolCall } from './tool.ts';
 
 /** How many commands a batch submits at once. That is more than a small mesh has slots; the rest are queued. */
 const SUBMITTED_MAX = 64;
@@ -44,19 +44,15 @@ class CommandOutput implements JobOutput {
   readonly onStderr = (bytes: Uint8Array): void => this.#pushAsLatest(this.stderr, bytes);
 
   readonly onEvent = (event: JobEvent): void => {
-    if (event.kind === 'accepted') {
-      this.job = event.job;
-      return;
+    if (event.kind === 'accepted') this.job = event.job;
+    else if (event.away !== undefined) this.#lost = event.away && { away: event.away, sinceMs: performance.now() };
+    else {
+      // A job that waits again is on its way to another node.
+      if (event.state === 'queued') this.#lost = null;
+      // Of a running command, `detail` would only say why it runs there. `describe` adds its last line of output.
+      const where = event.node === null ? '' : ` on ${event.node}`;
+      this.#doing = event.state === 'running' || event.detail === '' ? `${event.state}${where}` : event.detail;
     }
-    if (event.away !== undefined) {
-      this.#lost = event.away === null ? null : { away: event.away, sinceMs: performance.now() };
-      return;
-    }
-    // A job that waits again is on its way to another node.
-    if (event.state === 'queued') this.#lost = null;
-    // Of a running command, `detail` would only say why it runs there. `describe` adds its last line of output.
-    const where = event.node === null ? '' : ` on ${event.node}`;
-    this.#doing = event.state === 'running' || event.detail === '' ? `${event.state}${where}` : event.detail;
   };
 
   describe(): string {
@@ -78,10 +74,10 @@ export interface CommandsAsked {
   readonly placement: PlacementArguments & WaitArguments;
   readonly halt: Halt | null;
   /** Present if the call is for a single command, which may be a suite to split. */
-  readonly one?: { readonly split: boolean | undefined };
+  readonly one?: { readonly split?: boolean | undefined };
 }
 
-export interface CommandsRan {
+interface CommandsRan {
   readonly entries: readonly BatchEntry[];
   readonly notices: readonly string[];
   readonly wallMs: number;
@@ -90,37 +86,36 @@ export interface CommandsRan {
 
 /** Runs the commands of one call until they have ended or its wait is over. @returns what `report` makes of them */
 export async function runCommands(
-  parts: ToolParts,
-  context: ToolContext,
+  call: ToolCall,
   asked: CommandsAsked,
   report: (ran: CommandsRan) => ToolResult,
 ): Promise<ToolResult> {
   const startedMs = performance.now();
-  const { api, settings, ownName } = await parts.connection.daemon();
-  const template = await requestedJob(asked.placement, asked.target, { ...parts, settings });
-  const { waitMs, usualS } = waitOf(asked.placement, settings, context.client);
-  const openFile = (name: string): OutputFile => parts.files.create(name, settings.output_max_bytes);
+  const { api, settings, ownName } = await call.connection.daemon();
+  const template = await requestedJob(asked.placement, asked.target, { ...call, settings });
+  const { waitMs, usualS } = waitOf(asked.placement, settings, call.client);
+  const openFile = (name: string): OutputFile => call.files.create(name, settings.output_max_bytes);
   const planned =
     asked.one &&
-    (await planJob(api, parts.program, { ...template, command: shellLineOf(asked.commands[0]) }, asked.one.split));
-  const sent = planned === undefined ? asked : { ...asked, commands: [lineOf(planned.spec.command)] };
-  const batch = new CommandBatch(api, sent, planned?.spec ?? template, { atMs: startedMs + waitMs, waitMs, openFile });
-  const entries = [...(await batch.run(context))];
+    (await planJob(api, call.program, { ...template, command: shellLineOf(asked.commands[0]) }, asked.one.split));
+  const commands = planned === undefined ? asked.commands : [lineOf(planned.spec.command)];
+  const plan = { commands, halt: asked.halt, template: planned?.spec ?? template, startedMs, waitMs, openFile };
+  const batch = new CommandBatch(api, plan);
+  const entries = await batch.run(call);
   const [first] = entries;
-  if (planned !== undefined && first !== undefined)
-    entries[0] = {
-      ...first,
-      outcome: { ...first.outcome, run: withPlaceOfFailure(await planned.finish(first.outcome.run), ownName) },
-    };
+  if (planned !== undefined && first !== undefined) {
+    const run = withPlaceOfFailure(await planned.finish(first.outcome.run), ownName);
+    entries[0] = { ...first, outcome: { ...first.outcome, run } };
+  }
   const jobs = entries.flatMap(({ outcome: { run } }) =>
     run.state === 'finished' || run.job_id === null ? [] : [run.job_id],
   );
   const notices: string[] = [];
   // The client cancelled the call, so nobody will learn these ids or want the jobs.
-  if (context.signal.aborted && !isOutOfTime(context.signal)) await Promise.all(jobs.map((job) => endJob(api, job)));
+  if (call.signal.aborted && !isOutOfTime(call.signal)) await Promise.all(jobs.map((job) => endJob(api, job)));
   else if (asked.halt !== null && jobs.length > 0) {
     keepHalt(api, asked.halt, jobs, batch.progress).catch((error: unknown) =>
-      parts.warn(`the halt of a batch is given up: ${messageOf(error)}`),
+      call.warn(`the halt of a batch is given up: ${messageOf(error)}`),
     );
     notices.push('halt still counts for the commands that go on, for as long as this client stays');
   }
@@ -142,11 +137,17 @@ function withPlaceOfFailure(run: RunReport, ownName: string): RunReport {
   return { ...run, notices: [notice, ...run.notices] };
 }
 
+interface BatchPlan extends Pick<CommandsAsked, 'commands' | 'halt'> {
+  readonly template: JobTemplate;
+  /** When the call began, by `performance.now()`, and how long it waits from then on. */
+  readonly startedMs: number;
+  readonly waitMs: number;
+  readonly openFile: (name: string) => OutputFile;
+}
+
 /** Runs the commands of one tool call. When its wait is over, unfinished ones go on in the background with an id. */
 class CommandBatch {
-  readonly #commands: readonly unknown[];
-  readonly #template: JobTemplate;
-  readonly #wait: { readonly atMs: number; readonly waitMs: number };
+  readonly #plan: BatchPlan;
   readonly #batch: Batch<readonly [number, unknown], CommandOutput>;
   readonly #entries: BatchEntry[] = [];
   #latest: CommandOutput | null = null;
@@ -156,18 +157,9 @@ class CommandBatch {
   #isLeft = false;
   #whyNotStarted = new MeshError('daemon_not_running', 'the daemon went away before this command; it was not run');
 
-  constructor(
-    api: DaemonApi,
-    { commands, halt }: CommandsAsked,
-    template: JobTemplate,
-    {
-      openFile,
-      ...wait
-    }: { readonly atMs: number; readonly waitMs: number; readonly openFile: (name: string) => OutputFile },
-  ) {
-    this.#commands = commands;
-    this.#template = template;
-    this.#wait = wait;
+  constructor(api: DaemonApi, plan: BatchPlan) {
+    const { commands, halt, template, openFile } = plan;
+    this.#plan = plan;
     const keptBytesMax = Math.min(KEPT_BYTES_MAX, Math.floor(BATCH_KEPT_BYTES_MAX / (2 * commands.length)));
     const openOne = (name: string) => (++this.#streamFiles > STREAM_FILES_MAX ? null : openFile(name));
     this.#batch = new Batch<readonly [number, unknown], CommandOutput>(api, {
@@ -196,7 +188,7 @@ class CommandBatch {
   }
 
   /** Aborting `signal` ends the commands, or leaves them in the background if the call is out of time. */
-  async run({ signal, progress }: ToolContext): Promise<readonly BatchEntry[]> {
+  async run({ signal, progress }: ToolContext): Promise<BatchEntry[]> {
     const cancel = (): void => {
       this.#whyNotStarted = new MeshError('cancelled', 'cancelled before it was submitted; nothing was run');
       this.#batch.stop(true);
@@ -208,34 +200,30 @@ class CommandBatch {
     await this.#batch.run();
     signal.removeEventListener('abort', leave);
     clearTimeout(this.#timer);
-    return this.#commands.map((_, index) => this.#entries[index] ?? this.#notStarted(index));
+    return this.#plan.commands.map((_, index) => this.#entries[index] ?? this.#notStarted(index));
   }
 
   /** An invalid command gets its own error, even if something else kept it from being started. */
   #notStarted(index: number): BatchEntry {
     let why: unknown = this.#whyNotStarted;
     try {
-      shellLineOf(this.#commands[index]);
+      shellLineOf(this.#plan.commands[index]);
     } catch (error) {
       why = error;
     }
-    return this.#entry(index, refusalReport(why, this.#template.cwd), new CommandOutput(0, () => null));
+    return this.#entry(index, refusalReport(why, this.#plan.template.cwd), new CommandOutput(0, () => null));
   }
 
   #entry(index: number, run: RunReport, output: CommandOutput): BatchEntry {
-    const command = this.#commands[index];
+    const command = this.#plan.commands[index];
     const { stdout, stderr } = output;
     // The daemon reports sizes only for finished commands, but job_output needs them to continue.
-    const known = {
-      job_id: run.job_id ?? output.job,
-      stdout_bytes: stdout.totalBytes,
-      stderr_bytes: stderr.totalBytes,
-    };
+    const sizes = { stdout_bytes: stdout.totalBytes, stderr_bytes: stderr.totalBytes };
     const isWhole = run.state === 'finished' && run.job_id !== null;
     return {
       index,
       command: typeof command === 'string' ? command : JSON.stringify(command),
-      outcome: { run: isWhole ? run : { ...run, ...known }, stdout, stderr },
+      outcome: { run: isWhole ? run : { ...run, job_id: run.job_id ?? output.job, ...sizes }, stdout, stderr },
     };
   }
 
@@ -243,16 +231,16 @@ class CommandBatch {
   #specToSubmit(command: unknown): JobSpec {
     this.#begun += 1;
     this.#planToLeave();
-    return { ...this.#template, command: shellLineOf(command), durable: this.#isLeft };
+    return { ...this.#plan.template, command: shellLineOf(command), durable: this.#isLeft };
   }
 
   /** Sets when the commands are left in the background: in time to submit the rest, so that each gets an id. */
   #planToLeave(): void {
     if (this.#isLeft) return;
     clearTimeout(this.#timer);
-    const { atMs, waitMs } = this.#wait;
-    const notBegun = Math.max(0, this.#commands.length - this.#begun - SUBMITTED_MAX);
-    const leftMs = atMs - Math.min(waitMs / 2, notBegun * SUBMIT_EACH_MS) - performance.now();
+    const { startedMs, waitMs } = this.#plan;
+    const notBegun = Math.max(0, this.#plan.commands.length - this.#begun - SUBMITTED_MAX);
+    const leftMs = startedMs + waitMs - Math.min(waitMs / 2, notBegun * SUBMIT_EACH_MS) - performance.now();
     // A call that waits at all gives its first command a moment, so that its first output is shown.
     if (leftMs > 0 || (waitMs > 0 && this.#begun === 1))
       this.#timer = setTimeout(() => this.#leaveInBackground(), leftMs);
@@ -267,7 +255,7 @@ class CommandBatch {
 
   #progressText(): string {
     const latest = this.#latest?.describe() ?? '';
-    const all = this.#commands.length;
+    const all = this.#plan.commands.length;
     if (all === 1) return latest;
     const { finished, failed } = this.#batch.progress;
     return [`${finished} of ${all} done${failed === 0 ? '' : `, ${failed} failed`}`, latest].filter(Boolean).join('; ');

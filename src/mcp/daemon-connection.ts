@@ -46,8 +46,7 @@ export class DaemonConnection {
   /** @throws MeshError if the daemon cannot be reached or started; the next call tries again */
   async daemon(): Promise<Daemon> {
     if (this.#api?.closed === true) this.#forget();
-    const connecting = this.#current ?? this.#connect();
-    this.#current = connecting;
+    const connecting = (this.#current ??= this.#connect());
     try {
       return await connecting;
     } catch (error) {
@@ -90,8 +89,7 @@ export class DaemonConnection {
         void this.#watch(api);
         return { api, settings: mcp, ownName: name };
       } catch (error) {
-        const goingDown = hasCode(error, 'lost');
-        if (!goingDown || tries >= TRIES_MAX) throw error;
+        if (!hasCode(error, 'lost') || tries >= TRIES_MAX) throw error;
         await delay(TRY_AGAIN_MS);
       }
     }

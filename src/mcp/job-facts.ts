@@ -3,9 +3,8 @@ import { listedCommand } from '../jobs/rules/part-title.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord } from '../client/types.ts';
 import { pickFields, RESULT_FIELDS } from '../protocol/result-fields.ts';
-import { brief, briefChanges, briefNotices, NOTICES_MAX } from './run-report.ts';
-import { inToolWords, shown, shownDeep } from './shown-text.ts';
-import type { JsonDocument } from './tool.ts';
+import { brief, briefChanges, briefNotices, NOTICES_MAX, briefError } from './run-report.ts';
+import { inToolWords, shown, shownDeep, type JsonDocument } from './shown-text.ts';
 
 const COMMAND_CHARS_MAX = 1000;
 const LISTED_COMMAND_CHARS_MAX = 200;
@@ -39,9 +38,7 @@ export function jobFacts(record: JobRecord): JsonDocument {
     route: brief(inToolWords(record.route), LINE_CHARS_MAX),
     ...(changes === null ? {} : { changes: briefChanges(changes) }),
     ...(record.late ? { late: true } : {}),
-    ...(record.error === null
-      ? {}
-      : { error: { code: record.error.code, message: brief(record.error.message, ERROR_CHARS_MAX) } }),
+    ...briefError(record.error, ERROR_CHARS_MAX),
   };
 }
 

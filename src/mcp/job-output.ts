@@ -2,14 +2,22 @@
 import { hasCode, MeshError } from '../util/index.ts';
 import { readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
-import { gapText } from '../client/logs.ts';
+import { gapText, type LogsIo } from '../client/logs.ts';
 import type { JobRecord, LogStream } from '../client/types.ts';
+import { pause } from '../platform/pause.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import { jobFacts, jobNotices } from './job-facts.ts';
 import { RESULT_CHARS_MAX } from './run-report.ts';
-import { bytesOfText, CHARACTER_BYTES_MAX, jsonChars, prefixWithin, shown, textSlice } from './shown-text.ts';
+import {
+  bytesOfText,
+  CHARACTER_BYTES_MAX,
+  jsonChars,
+  prefixWithin,
+  shown,
+  textSlice,
+  type JsonDocument,
+} from './shown-text.ts';
 import { splitReportOf } from './split.ts';
-import type { JsonDocument } from './tool.ts';
 
 /** How long to wait for a job's final state after its output has ended. That state comes by way of the job's origin. */
 const END_WAIT_MS_MAX = 2000;
@@ -19,7 +27,7 @@ const SLACK_CHARS = 1500;
 /** Errors that concern the output alone: the job itself may still be known. */
 const WITHOUT_OUTPUT: ReadonlySet<string> = new Set(['job_unknown', 'job_expired', 'job_unreachable', 'io']);
 
-export interface OutputWish extends ReadWish {
+interface OutputWish extends ReadWish {
   /** The `wait_s` to suggest for the next call, in seconds. */
   readonly usualS: number;
   /** Whether to wait for the job's end, and not only for new output. */
@@ -30,7 +38,8 @@ export interface OutputWish extends ReadWish {
 export async function outputDocument(api: DaemonApi, wish: OutputWish, program: OwnProgram): Promise<JsonDocument> {
   if (wish.isUntilEnd) await waitForEnd(api, wish);
   const reading = await readOutput(api, wish.isUntilEnd ? { ...wish, waitMs: 0 } : wish);
-  const record = await recordAfter(api, reading);
+  const { job, hasEnded } = reading;
+  const record = await (hasEnded ? api.call('wait', { job, wait_ms: END_WAIT_MS_MAX }) : api.call('job', { job }));
   const { state, batch, command } = record;
   const isSplit = state === 'finished' && batch !== undefined && readPartTitle(command)?.what === WHOLE_RUN;
   const split = isSplit ? await splitReportOf(program, batch) : null;
@@ -39,7 +48,7 @@ export async function outputDocument(api: DaemonApi, wish: OutputWish, program: 
   const piece = reading.piece(wish.bytesMax, charsLeft);
   const next = nextCall(record, piece, wish);
   return {
-    notices: jobNotices(record, pieceNotices(piece, wish)),
+    notices: jobNotices(record, pieceNotices(reading, piece, wish)),
     stream: wish.stream,
     offset: piece.offset,
     next_offset: piece.runAgain === null ? piece.nextOffset : 0,
@@ -61,13 +70,10 @@ async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputWish): 
 /** The result of `job_output` if output can't be read, as `why` says. Throws `why` if the job is unknown, too. */
 export async function outputless(api: DaemonApi, wish: OutputWish, why: unknown): Promise<JsonDocument> {
   if (!(why instanceof MeshError) || !WITHOUT_OUTPUT.has(why.code)) throw why;
-  let record: JobRecord;
-  try {
-    record = await api.call('job', { job: wish.job });
-  } catch (error) {
+  const record = await api.call('job', { job: wish.job }).catch((error: unknown) => {
     // The first error is about what the caller asked for, so it says more than this one.
     throw hasCode(error, 'lost') ? error : why;
-  }
+  });
   return {
     notices: jobNotices(record),
     stream: wish.stream,
@@ -80,19 +86,12 @@ export async function outputless(api: DaemonApi, wish: OutputWish, why: unknown)
   };
 }
 
-/** The job's state after a read; its final state if its output has ended. */
-function recordAfter(api: DaemonApi, { job, hasEnded }: Reading): Promise<JobRecord> {
-  return hasEnded ? api.call('wait', { job, wait_ms: END_WAIT_MS_MAX }) : api.call('job', { job });
-}
-
-function pieceNotices(piece: Piece, wish: OutputWish): string[] {
-  const gaps = piece.gaps.map(({ from, to }) => gapText(wish.stream, from, to));
-  if (piece.runAgain !== null) {
-    return [...gaps, `the command was run again: its output starts anew at offset 0 (attempt ${piece.runAgain})`];
-  }
-  return piece.attempt > 1
-    ? [...gaps, `this is the output of attempt ${piece.attempt}; offsets count within it`]
-    : gaps;
+function pieceNotices({ gaps, attempt }: Reading, { runAgain }: Piece, { stream }: OutputWish): string[] {
+  const notices = gaps.map(({ from, to }) => gapText(stream, from, to));
+  if (runAgain !== null)
+    notices.push(`the command was run again: its output starts anew at offset 0 (attempt ${runAgain})`);
+  else if (attempt > 1) notices.push(`this is the output of attempt ${attempt}; offsets count within it`);
+  return notices;
 }
 
 /** Says how to get the rest of the output; null if there is none. */
@@ -133,8 +132,6 @@ interface Piece {
   readonly nextOffset: number;
   /** Whether the output has ended and nothing follows `nextOffset`. */
   readonly isEnd: boolean;
-  readonly gaps: readonly Gap[];
-  readonly attempt: number;
   /** The attempt that the job was run again in, if so. Its output starts at offset 0. */
   readonly runAgain: number | null;
 }
@@ -164,33 +161,25 @@ async function readOnce(
 ): Promise<Reading> {
   const reading = new Reading(wish.offset, earlierGaps);
   const stop = new AbortController();
-  const timers = new Set<NodeJS.Timeout>();
-  const stopIn = (ms: number): void => void timers.add(setTimeout(() => stop.abort(), ms));
+  const stopIn = (ms: number): void => void pause(ms, stop.signal).then(() => stop.abort());
   if (followMs !== null) stopIn(followMs);
+  const io: LogsIo = {
+    onBytes: (bytes) => {
+      if (followMs !== null && reading.takenBytes === 0) stopIn(Math.min(GATHER_MS, followMs));
+      reading.take(bytes);
+      // The bytes of one more character show where the last one that is shown ends.
+      if (reading.takenBytes >= wish.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
+    },
+    onGap: (from, to) => reading.noteGap(from, to),
+    onAttempt: (attempt) => {
+      reading.runAgain = attempt;
+      stop.abort();
+    },
+    signal: AbortSignal.any([stop.signal, wish.signal]),
+  };
   const { job, stream, offset } = wish;
-  try {
-    const answer = await api.logs(
-      { job, stream, offset, follow: followMs !== null },
-      {
-        onBytes: (bytes) => {
-          if (followMs !== null && reading.takenBytes === 0) stopIn(Math.min(GATHER_MS, followMs));
-          reading.take(bytes);
-          // The bytes of one more character show where the last one that is shown ends.
-          if (reading.takenBytes >= wish.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
-        },
-        onGap: (from, to) => reading.noteGap(from, to),
-        onAttempt: (attempt) => {
-          reading.runAgain = attempt;
-          stop.abort();
-        },
-        signal: AbortSignal.any([stop.signal, wish.signal]),
-      },
-    );
-    reading.finish(answer);
-    return reading;
-  } finally {
-    for (const timer of timers) clearTimeout(timer);
-  }
+  reading.finish(await api.logs({ job, stream, offset, follow: followMs !== null }, io).finally(() => stop.abort()));
+  return reading;
 }
 
 /** One unbroken piece of output, as a read has delivered it. What follows the next gap is left to the next read. */
@@ -202,7 +191,7 @@ class Reading {
   /** The job's whole id. It and the next two fields are known only after the read. */
   job = '';
   hasEnded = false;
-  #attempt = 1;
+  attempt = 1;
   readonly #chunks: Uint8Array[] = [];
   /** Where the output goes on after a gap. Bytes from there on are not taken. */
   #behindGap: number | null = null;
@@ -237,7 +226,7 @@ class Reading {
   finish(answer: { readonly job: string; readonly ended: boolean; readonly attempt: number }): void {
     this.job = answer.job;
     this.hasEnded = answer.ended && this.runAgain === null;
-    this.#attempt = answer.attempt;
+    this.attempt = answer.attempt;
   }
 
   /** The text to show, of at most `charsMax` as JSON. Its first character is shown even if it exceeds `bytesMax`. */
@@ -253,8 +242,6 @@ class Reading {
       text,
       nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : this.offset + bytes,
       isEnd: isWhole && this.#behindGap === null && this.hasEnded,
-      gaps: this.gaps,
-      attempt: this.#attempt,
       runAgain: isWhole ? this.runAgain : null,
     };
   }

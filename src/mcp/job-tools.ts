@@ -7,50 +7,48 @@ import { JOB_URI_PREFIX, jobFacts, jobNameOf, jobNotices, listedJob } from './jo
 import { outputDocument, outputless, readOutput } from './job-output.ts';
 import { jobListSchema, jobOutputSchema, jobSchema } from './result-schemas.ts';
 import { asManyAsFit, brief, briefNotices, RESULT_CHARS_MAX } from './run-report.ts';
-import { jsonChars, shown } from './shown-text.ts';
-import { jobCancelArguments, jobListArguments, jobOutputArguments, toolOf, waitOf } from './tool-arguments.ts';
-import type { JsonDocument, Tool, ToolParts } from './tool.ts';
+import { jsonChars, shown, type JsonDocument } from './shown-text.ts';
+import { jobCancelArguments, jobListArguments, jobOutputArguments, waitOf } from './tool-arguments.ts';
+import { type ToolParts, toolOf } from './tool.ts';
 
 /** SIGTERM, 5 s, SIGKILL, and the way there and back. */
 const CANCEL_WAIT_MS_MAX = 8000;
 
 const NO_JOB = { notices: [], state: null, return_code: null, success: null, reason: null, job_id: null };
 
-export function jobOutput({ connection, program }: ToolParts): Tool {
-  return toolOf({
-    name: 'job_output',
-    title: 'Output and state of a job',
-    description: `Reads a job's output from offset on, and says how the job stands. Use it for a job that goes on, instead of starting it again, and for output that was cut. \`next\` says how to read on.`,
-    arguments: jobOutputArguments,
-    outputSchema: jobOutputSchema,
-    readOnly: true,
-    alwaysLoad: true,
-    none: { ...NO_JOB, next_offset: null, output: '' },
-    answer: ({ job_id, offset, stream, wait_s, until, max_bytes }, { signal, progress, client }) => {
-      progress(() => `waiting for output of job ${job_id}`);
-      return connection.ask(async ({ api, settings }) => {
-        const { usualS } = waitOf({}, settings, client);
-        const wish = {
-          job: jobNameOf(job_id),
-          offset,
-          stream,
-          waitMs: (wait_s ?? (until === 'end' ? usualS : 0)) * MS_PER_SECOND,
-          isUntilEnd: until === 'end',
-          bytesMax: max_bytes,
-          usualS,
-          signal,
-        };
-        try {
-          return { document: await outputDocument(api, wish, program), isError: false };
-        } catch (error) {
-          const ofBatch = hasCode(error, 'job_unknown') ? await batchDocument(api, wish.job) : null;
-          if (ofBatch !== null) return { document: ofBatch, isError: false };
-          return { document: await outputless(api, wish, error), isError: true };
-        }
-      });
-    },
-  });
-}
+export const jobOutput = toolOf({
+  name: 'job_output',
+  title: 'Output and state of a job',
+  description: `Reads a job's output from offset on, and says how the job stands. Use it for a job that goes on, instead of starting it again, and for output that was cut. \`next\` says how to read on.`,
+  arguments: jobOutputArguments,
+  outputSchema: jobOutputSchema,
+  readOnly: true,
+  alwaysLoad: true,
+  none: { ...NO_JOB, next_offset: null, output: '' },
+  answer: ({ job_id, offset, stream, wait_s, until, max_bytes }, { connection, program, signal, progress, client }) => {
+    progress(() => `waiting for output of job ${job_id}`);
+    return connection.ask(async ({ api, settings }) => {
+      const { usualS } = waitOf({}, settings, client);
+      const wish = {
+        job: jobNameOf(job_id),
+        offset,
+        stream,
+        waitMs: (wait_s ?? (until === 'end' ? usualS : 0)) * MS_PER_SECOND,
+        isUntilEnd: until === 'end',
+        bytesMax: max_bytes,
+        usualS,
+        signal,
+      };
+      try {
+        return { document: await outputDocument(api, wish, program) };
+      } catch (error) {
+        const ofBatch = hasCode(error, 'job_unknown') ? await batchDocument(api, wish.job) : null;
+        if (ofBatch !== null) return { document: ofBatch };
+        return { document: await outputless(api, wish, error), isError: true };
+      }
+    });
+  },
+});
 
 /** `job_diff` and `job_undo` may name a whole batch, whose output is that of its jobs. @returns null if it is none */
 async function batchDocument(api: DaemonApi, name: string): Promise<JsonDocument | null> {
@@ -63,58 +61,50 @@ async function batchDocument(api: DaemonApi, name: string): Promise<JsonDocument
   return asManyAsFit(items, (some) => ({ ...facts, jobs: some.map(listedJob) }));
 }
 
-export function jobCancel({ connection }: ToolParts): Tool {
-  return toolOf({
-    name: 'job_cancel',
-    title: 'End a job',
-    description: `Ends a job that runs or waits on any machine, with all its processes, and says how it ended. Its output stays readable.`,
-    arguments: jobCancelArguments,
-    outputSchema: jobSchema,
-    readOnly: false,
-    alwaysLoad: false,
-    none: NO_JOB,
-    answer: ({ job_id }) =>
-      connection.ask(async ({ api }, isRepeat) => {
-        let job = jobNameOf(job_id);
-        // A job that has finished is an error, unless the first request may have ended it.
-        if (isRepeat) await endJob(api, job);
-        else ({ job } = await api.call('cancel', { job }));
-        const record = await api.call('wait', { job, wait_ms: CANCEL_WAIT_MS_MAX });
-        const notices = jobNotices(record, cancelNotices(record));
-        return { document: { notices, ...jobFacts(record) }, isError: false };
-      }),
-  });
-}
+export const jobCancel = toolOf({
+  name: 'job_cancel',
+  title: 'End a job',
+  description: `Ends a job that runs or waits on any machine, with all its processes, and says how it ended. Its output stays readable.`,
+  arguments: jobCancelArguments,
+  outputSchema: jobSchema,
+  readOnly: false,
+  none: NO_JOB,
+  answer: ({ job_id }, { connection }) =>
+    connection.ask(async ({ api }, isRepeat) => {
+      let job = jobNameOf(job_id);
+      // A job that has finished is an error, unless the first request may have ended it.
+      if (isRepeat) await endJob(api, job);
+      else ({ job } = await api.call('cancel', { job }));
+      const record = await api.call('wait', { job, wait_ms: CANCEL_WAIT_MS_MAX });
+      const notices = jobNotices(record, cancelNotices(record));
+      return { document: { notices, ...jobFacts(record) } };
+    }),
+});
 
 function cancelNotices(record: JobRecord): string[] {
-  if (record.state !== 'finished') {
-    return ['its end was asked for and is not confirmed yet: see job_output'];
-  }
+  if (record.state !== 'finished') return ['its end was asked for and is not confirmed yet: see job_output'];
   return record.reason === 'cancelled' ? [] : ['it ended by itself before it could be cancelled'];
 }
 
-export function jobList({ connection }: ToolParts): Tool {
-  return toolOf({
-    name: 'job_list',
-    title: 'Jobs of the mesh',
-    description: `Lists the jobs of all machines: those that wait or run, then those that ended, newest first. Use it to find a job_id.`,
-    arguments: jobListArguments,
-    outputSchema: jobListSchema,
-    readOnly: true,
-    alwaysLoad: false,
-    none: { notices: [], jobs: [], jobs_left_out: 0 },
-    answer: ({ all, limit }) =>
-      connection.ask(async ({ api }) => {
-        const { notices, jobs, more } = await api.call('jobs', { all });
-        const document = (some: readonly JobRecord[]): JsonDocument => ({
-          notices: briefNotices(notices),
-          jobs: some.map(listedJob),
-          jobs_left_out: more + jobs.length - some.length,
-        });
-        return { document: asManyAsFit(jobs.slice(0, limit), document), isError: false };
-      }),
-  });
-}
+export const jobList = toolOf({
+  name: 'job_list',
+  title: 'Jobs of the mesh',
+  description: `Lists the jobs of all machines: those that wait or run, then those that ended, newest first. Use it to find a job_id.`,
+  arguments: jobListArguments,
+  outputSchema: jobListSchema,
+  readOnly: true,
+  none: { notices: [], jobs: [], jobs_left_out: 0 },
+  answer: ({ all, limit }, { connection }) =>
+    connection.ask(async ({ api }) => {
+      const { notices, jobs, more } = await api.call('jobs', { all });
+      const document = (some: readonly JobRecord[]): JsonDocument => ({
+        notices: briefNotices(notices),
+        jobs: some.map(listedJob),
+        jobs_left_out: more + jobs.length - some.length,
+      });
+      return { document: asManyAsFit(jobs.slice(0, limit), document) };
+    }),
+});
 
 /** How many jobs are offered as resources. Nobody picks from a longer list. */
 const LISTED_MAX = 50;
@@ -122,7 +112,7 @@ const NAME_CHARS_MAX = 80;
 const TAIL_BYTES_MAX = 24 * 1024;
 const SLACK_CHARS = 1000;
 
-export interface Resource {
+interface Resource {
   readonly uri: string;
   readonly name: string;
   readonly description: string;
@@ -175,14 +165,8 @@ async function jobWithLastOutput(api: DaemonApi, name: string): Promise<JsonDocu
   const facts = { notices: jobNotices(record), ...jobFacts(record) };
   if (record.executed_on_id === null) return { ...facts, output: '' };
   const offset = Math.max(0, record.stdout_bytes + record.stderr_bytes - TAIL_BYTES_MAX);
-  const reading = await readOutput(api, {
-    job: record.job,
-    stream: 'merged',
-    offset,
-    bytesMax: TAIL_BYTES_MAX,
-    waitMs: 0,
-    signal: new AbortController().signal,
-  });
+  const wish = { job: record.job, stream: 'merged', offset, bytesMax: TAIL_BYTES_MAX, waitMs: 0 } as const;
+  const reading = await readOutput(api, { ...wish, signal: new AbortController().signal });
   const piece = reading.piece(TAIL_BYTES_MAX, RESULT_CHARS_MAX - jsonChars(facts) - SLACK_CHARS);
   return { ...facts, stream: 'merged', offset: piece.offset, next_offset: piece.nextOffset, output: shown(piece.text) };
 }

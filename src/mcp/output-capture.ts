@@ -1,5 +1,5 @@
 import { HeadAndTail, KIB, messageOf } from '../util/index.ts';
-import { bytesOfText, shown, textCharsUpTo } from './shown-text.ts';
+import { bytesOfText, shown, textCharsUpTo, decode } from './shown-text.ts';
 import type { OutputFile } from './output-files.ts';
 
 /** A little more than one result can show. */
@@ -8,12 +8,13 @@ const LAST_LINE_BYTES_MAX = 512;
 
 /** Captures one output stream: its beginning and end stay in memory, and a long one may also go to a file. */
 export class OutputCapture {
+  /** The system's error because of which the file is missing or incomplete. */
+  fileError: string | null = null;
   readonly #kept: HeadAndTail;
   readonly #keptBytesMax: number;
   readonly #openFile: () => OutputFile | null;
   #file: OutputFile | null = null;
   #fileTried = false;
-  #fileError: string | null = null;
   #measured: { readonly bytes: number; readonly enough: number; readonly chars: number } | null = null;
   #last: Uint8Array = new Uint8Array(0);
 
@@ -26,11 +27,6 @@ export class OutputCapture {
 
   get totalBytes(): number {
     return this.#kept.totalBytes;
-  }
-
-  /** The system's error because of which the file is missing or incomplete. */
-  get fileError(): string | null {
-    return this.#fileError;
   }
 
   push(bytes: Uint8Array): void {
@@ -47,10 +43,9 @@ export class OutputCapture {
   /** The output as text. `tail` is null if `head` is all of it. */
   text(): { readonly head: string; readonly tail: string | null } {
     const { head, tail } = this.#kept.parts();
-    const decoder = () => new TextDecoder('utf-8', { ignoreBOM: true });
-    if (this.#kept.droppedBytes === 0) return { head: decoder().decode(head), tail: null };
+    if (this.#kept.droppedBytes === 0) return { head: decode(head, true), tail: null };
     // The cut may split a character; its parts are left out.
-    return { head: decoder().decode(head, { stream: true }), tail: decoder().decode(withoutPartialStart(tail)) };
+    return { head: decode(head, false), tail: decode(withoutPartialStart(tail), true) };
   }
 
   /** The offset in bytes after the first `chars` UTF-16 units of `text().head`. */
@@ -93,18 +88,18 @@ export class OutputCapture {
     try {
       this.#file = this.#openFile();
     } catch (error) {
-      this.#fileError = messageOf(error);
+      this.fileError = messageOf(error);
     }
     this.#write(this.#kept.parts().head);
   }
 
   /** Keeps an error in `fileError`: the command goes on, and its result says that the file is incomplete. */
   #write(bytes: Uint8Array): void {
-    if (this.#fileError !== null) return;
+    if (this.fileError !== null) return;
     try {
       this.#file?.write(bytes);
     } catch (error) {
-      this.#fileError = messageOf(error);
+      this.fileError = messageOf(error);
     }
   }
 }

@@ -1,4 +1,4 @@
-import { closeSync, constants, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { MIB } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
@@ -14,24 +14,20 @@ export const OUTPUT_FOLDER_BYTES_MAX = 512 * MIB;
 export class OutputFile {
   readonly path: string;
   readonly bytesMax: number;
+  truncated = false;
   readonly #descriptor: number;
   #bytes = 0;
-  #truncated = false;
 
   constructor(path: string, bytesMax: number) {
     this.path = path;
     this.bytesMax = bytesMax;
-    this.#descriptor = openSync(path, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o600);
-  }
-
-  get truncated(): boolean {
-    return this.#truncated;
+    this.#descriptor = openSync(path, 'wx', 0o600);
   }
 
   /** Leaves out bytes beyond the limit, see `truncated`. @throws system errors such as ENOSPC */
   write(bytes: Uint8Array): void {
     const kept = bytes.subarray(0, this.bytesMax - this.#bytes);
-    this.#truncated ||= kept.byteLength < bytes.byteLength;
+    this.truncated ||= kept.byteLength < bytes.byteLength;
     this.#bytes += writeWhole(this.#descriptor, kept);
   }
 

@@ -4,21 +4,23 @@ import { REPORTED_LOAD_NAMES } from '../client/types.ts';
 import { fieldSchema } from '../protocol/job-record.ts';
 import { JOB_REASONS, JOB_STATES, mapFields, RESULT_FIELDS, type ResultType } from '../protocol/result-fields.ts';
 import { jsonSchemaOf } from './tool-arguments.ts';
+import type { JsonDocument } from './shown-text.ts';
 
 const count = z.number();
 const text = z.string();
+const texts = z.array(text);
 const errorShape = z.looseObject({ code: text, message: text });
+
+const resultSchema = (shape: z.ZodRawShape): JsonDocument => jsonSchemaOf(z.looseObject(shape), 'output');
 
 const changes = z
   .looseObject({
-    returned: z.array(text),
-    deleted: z.array(text),
-    conflicts: z
-      .array(text)
-      .describe(
-        'Changed on two sides and not merged: an edit made here stayed, or the later one. `meshwork apply JOB PATH` takes the other.',
-      ),
-    held_back: z.array(text).describe('Not applied here: that takes `meshwork apply JOB`.'),
+    returned: texts,
+    deleted: texts,
+    conflicts: texts.describe(
+      'Changed on two sides and not merged: an edit made here stayed, or the later one. `meshwork apply JOB PATH` takes the other.',
+    ),
+    held_back: texts.describe('Not applied here: that takes `meshwork apply JOB`.'),
     left_there: z
       .array(z.looseObject({ path: text, files: count, bytes: count }))
       .describe('Git-ignored products that are on that machine only; outputs brings them.'),
@@ -33,7 +35,7 @@ const TYPES: Partial<Record<ResultType, z.ZodType>> = {
   count,
   bytes: count,
   ms: count,
-  notices: z.array(text),
+  notices: texts,
   state: z.enum(JOB_STATES),
   reason: z.enum(JOB_REASONS),
   changes,
@@ -62,7 +64,7 @@ const tests = z
   .optional()
   .describe('Of a split suite: its counts, and the first failures. rerun runs one alone, here.');
 
-export const runSchema = jsonSchemaOf(z.looseObject({ ...runShape, tests }), 'output');
+export const runSchema = resultSchema({ ...runShape, tests });
 
 const batchEntry = z
   .looseObject(runShape)
@@ -73,21 +75,18 @@ const batchEntry = z
   })
   .describe('A run object with its command. In large batches the less telling fields are left out.');
 
-export const batchSchema = jsonSchemaOf(
-  z.looseObject({
-    notices: z.array(text),
-    succeeded: count,
-    failed: count,
-    wall_ms: count,
-    ran_on: z.record(text, count).describe('How many commands ran on each machine.'),
-    unfinished: count.optional().describe('Commands that go on in the background: see their job_id.'),
-    results_left_out: count.optional(),
-    next: text.optional().describe('What to call for the unfinished ones. Do not start them again.'),
-    results: z.array(batchEntry),
-    error: errorShape.optional(),
-  }),
-  'output',
-);
+export const batchSchema = resultSchema({
+  notices: texts,
+  succeeded: count,
+  failed: count,
+  wall_ms: count,
+  ran_on: z.record(text, count).describe('How many commands ran on each machine.'),
+  unfinished: count.optional().describe('Commands that go on in the background: see their job_id.'),
+  results_left_out: count.optional(),
+  next: text.optional().describe('What to call for the unfinished ones. Do not start them again.'),
+  results: z.array(batchEntry),
+  error: errorShape.optional(),
+});
 
 const jobShape = {
   notices: runShape.notices,
@@ -105,63 +104,49 @@ const jobShape = {
   error: errorShape.optional(),
 };
 
-export const jobSchema = jsonSchemaOf(z.looseObject(jobShape), 'output');
+export const jobSchema = resultSchema(jobShape);
 
-export const jobOutputSchema = jsonSchemaOf(
-  z.looseObject({
-    ...jobShape,
-    tests,
-    offset: count.optional().describe('Of the first byte of output.'),
-    next_offset: count.nullable().describe('Read on from here.'),
-    at_end: z.boolean().optional().describe('True when all output has been read and the job has ended.'),
-    output: text,
-    next: text.optional().describe('What to call for the rest.'),
-  }),
-  'output',
-);
+export const jobOutputSchema = resultSchema({
+  ...jobShape,
+  tests,
+  offset: count.optional().describe('Of the first byte of output.'),
+  next_offset: count.nullable().describe('Read on from here.'),
+  at_end: z.boolean().optional().describe('True when all output has been read and the job has ended.'),
+  output: text,
+  next: text.optional().describe('What to call for the rest.'),
+});
 
 const shelfShape = { notices: runShape.notices, job_id: text.nullable(), error: errorShape.optional() };
 
-export const jobDiffSchema = jsonSchemaOf(
-  z.looseObject({
-    ...shelfShape,
-    git: z.array(text).describe('What the job did to branches and stashes.'),
-    files: z.array(
-      z.looseObject({ path: text, state: z.enum(['applied', 'held', 'conflict', 'undone']), patch: text }),
-    ),
-    files_left_out: count.optional(),
-    next_offset: count.optional(),
-    next: text.optional().describe('What to call for the rest.'),
-  }),
-  'output',
-);
+export const jobDiffSchema = resultSchema({
+  ...shelfShape,
+  git: texts.describe('What the job did to branches and stashes.'),
+  files: z.array(z.looseObject({ path: text, state: z.enum(['applied', 'held', 'conflict', 'undone']), patch: text })),
+  files_left_out: count.optional(),
+  next_offset: count.optional(),
+  next: text.optional().describe('What to call for the rest.'),
+});
 
-export const jobUndoSchema = jsonSchemaOf(
-  z.looseObject({
-    ...shelfShape,
-    changes: changes.optional().describe('returned: put back. deleted: removed. conflicts: not taken back.'),
-  }),
-  'output',
-);
+export const jobUndoSchema = resultSchema({
+  ...shelfShape,
+  changes: changes.optional().describe('returned: put back. deleted: removed. conflicts: not taken back.'),
+});
 
-export const jobListSchema = jsonSchemaOf(
-  z.looseObject({
-    notices: z.array(text),
-    jobs: z.array(
-      z.looseObject({
-        job_id: text,
-        state: runShape.state,
-        command: text,
-        executed_on: text.nullable(),
-        return_code: count.nullable(),
-        reason: runShape.reason,
-      }),
-    ),
-    jobs_left_out: count,
-    error: errorShape.optional(),
-  }),
-  'output',
-);
+export const jobListSchema = resultSchema({
+  notices: texts,
+  jobs: z.array(
+    z.looseObject({
+      job_id: text,
+      state: runShape.state,
+      command: text,
+      executed_on: text.nullable(),
+      return_code: count.nullable(),
+      reason: runShape.reason,
+    }),
+  ),
+  jobs_left_out: count,
+  error: errorShape.optional(),
+});
 
 const nodeShape = z.looseObject({
   id: text,
@@ -177,45 +162,39 @@ const nodeShape = z.looseObject({
   // A daemon of an earlier release does not send this field.
   jobs_slotless: count.nullish(),
   status: z.enum(['healthy', 'overloaded']),
-  capabilities: z.array(text).optional(),
+  capabilities: texts.optional(),
   labels: z.record(text, text).optional(),
-  addresses: z.array(text).optional(),
+  addresses: texts.optional(),
   version: text.nullable(),
-  roles: z.array(text),
+  roles: texts,
 });
 
-export const statusSchema = jsonSchemaOf(
-  z.looseObject({
-    mesh_id: text.nullable(),
-    local_node: text.nullable(),
-    daemon_pid: count.nullable(),
-    notices: z.array(text),
-    nodes: z.array(nodeShape),
-    nodes_left_out: count.optional(),
-    nearby: z.array(z.looseObject({ address: text })),
-    error: errorShape.optional(),
-  }),
-  'output',
-);
+export const statusSchema = resultSchema({
+  mesh_id: text.nullable(),
+  local_node: text.nullable(),
+  daemon_pid: count.nullable(),
+  notices: texts,
+  nodes: z.array(nodeShape),
+  nodes_left_out: count.optional(),
+  nearby: z.array(z.looseObject({ address: text })),
+  error: errorShape.optional(),
+});
 
-export const explainSchema = jsonSchemaOf(
-  z.looseObject({
-    notices: z.array(text),
-    class: z.enum(['bound', 'light', 'heavy', 'other']).nullable(),
-    class_reason: text,
-    tools: z.array(text),
-    would_run_on: text.nullable(),
-    would_run_on_id: text.nullable(),
-    route: text,
-    candidates: z.array(
-      z.looseObject({ id: text, name: text, score_s: count, terms: z.record(text, count), chosen: z.boolean() }),
-    ),
-    candidates_left_out: count.optional(),
-    rejected: z.array(
-      z.looseObject({ id: text, name: text, reasons: z.array(z.looseObject({ code: text, text: text })) }),
-    ),
-    rejected_left_out: count.optional(),
-    error: errorShape.optional(),
-  }),
-  'output',
-);
+export const explainSchema = resultSchema({
+  notices: texts,
+  class: z.enum(['bound', 'light', 'heavy', 'other']).nullable(),
+  class_reason: text,
+  tools: texts,
+  would_run_on: text.nullable(),
+  would_run_on_id: text.nullable(),
+  route: text,
+  candidates: z.array(
+    z.looseObject({ id: text, name: text, score_s: count, terms: z.record(text, count), chosen: z.boolean() }),
+  ),
+  candidates_left_out: count.optional(),
+  rejected: z.array(
+    z.looseObject({ id: text, name: text, reasons: z.array(z.looseObject({ code: text, text: text })) }),
+  ),
+  rejected_left_out: count.optional(),
+  error: errorShape.optional(),
+});

@@ -1,5 +1,5 @@
 import { isTable, JOB_ID_CHARS } from '../util/index.ts';
-import type { JsonDocument } from './tool.ts';
+import type { JsonDocument } from './shown-text.ts';
 
 const NODE_ID_CHARS = 10;
 const LONG_JOB_ID = /(?<=job_id ")[0-9A-Z]{26}(?=")/g;

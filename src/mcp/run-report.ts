@@ -2,11 +2,10 @@
 import { countOf, formatSize } from '../util/index.ts';
 import { NO_CHANGES } from '../protocol/sync/changes.ts';
 import { changeCounts } from '../client/changes.ts';
-import { refusalReport, type RunReport } from '../client/refusal.ts';
+import type { RunReport } from '../client/refusal.ts';
 import type { Changes, LeftThere } from '../client/types.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from './output-capture.ts';
-import { fitText, inToolWords, jsonChars, shown, shownDeep } from './shown-text.ts';
-import type { JsonDocument } from './tool.ts';
+import { fitText, inToolWords, jsonChars, shown, shownDeep, type JsonDocument } from './shown-text.ts';
 
 /** Size limit of one result as JSON: clients warn about longer ones or cut them (Claude Code: 25,000 tokens). */
 export const RESULT_CHARS_MAX = 45_000;
@@ -44,6 +43,10 @@ export function meshworkFailed({ error, reason }: RunReport): boolean {
 
 export const brief = (text: string, charsMax: number): string => fitText(text, null, ' … ', charsMax).text;
 
+/** The field `error` of a result, with a shortened message; no field if there is no error. */
+export const briefError = (error: RunReport['error'] | null, charsMax: number): Pick<RunReport, 'error'> =>
+  error ? { error: { code: error.code, message: brief(error.message, charsMax) } } : {};
+
 export function briefNotices(notices: readonly string[]): string[] {
   const texts = notices.slice(0, NOTICES_MAX).map((notice) => brief(inToolWords(notice), NOTICE_CHARS_MAX));
   return notices.length > texts.length ? [...texts, `${notices.length - texts.length} more notices`] : texts;
@@ -60,13 +63,9 @@ export function boundedRun(run: RunReport): RunReport {
     tools: shownDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))),
     route: brief(inToolWords(run.route), LINE_CHARS_MAX),
     changes: briefChanges(run.changes),
-    ...(error === undefined
-      ? {}
-      : { error: { code: error.code, message: brief(inToolWords(error.message), ERROR_CHARS_MAX) } }),
+    ...briefError(error && { ...error, message: inToolWords(error.message) }, ERROR_CHARS_MAX),
   };
 }
-
-export const refusedRun = (error: unknown): RunReport => boundedRun(refusalReport(error, null));
 
 /** The result of one command: the run object with as much output as fits, and how to read the rest. */
 export function runDocument(outcome: JobOutcome, waitS = 0): JsonDocument {
@@ -77,36 +76,28 @@ export function runDocument(outcome: JobOutcome, waitS = 0): JsonDocument {
   for (let tries = 1; ; tries++) {
     const document = withOutputs(bare, outcome, charsLeft);
     const excess = jsonChars(document) - RESULT_CHARS_MAX;
-    if (excess <= 0) return document;
+    if (excess <= 0 || tries > FITTING_TRIES_MAX) return document;
     // Notices about cut output need space as well, so less is left for the output. The last try shows no output.
     charsLeft = tries < FITTING_TRIES_MAX ? charsLeft - excess - UNUSED_CHARS_MAX : 0;
-    if (tries > FITTING_TRIES_MAX) return document;
   }
 }
 
 /** Divides the remaining characters between both outputs. If one is cut, a notice says how to read the rest. */
 function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): JsonDocument {
-  const texts = { stdout: outcome.stdout.text(), stderr: outcome.stderr.text() };
-  const need = (stream: 'stdout' | 'stderr'): number =>
-    texts[stream].tail === null ? outcome[stream].shownChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
-  const needs = { stdout: need('stdout'), stderr: need('stderr') };
+  const need = (capture: OutputCapture): number =>
+    capture.text().tail === null ? capture.shownChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
   // A short stream is shown whole; two long ones share the space.
-  const shares = {
-    stdout: Math.max(Math.floor(charsLeft / 2), charsLeft - needs.stderr),
-    stderr: Math.max(Math.floor(charsLeft / 2), charsLeft - needs.stdout),
-  };
+  const shareBeside = (other: OutputCapture): number => Math.max(Math.floor(charsLeft / 2), charsLeft - need(other));
+  const shares = { stdout: shareBeside(outcome.stderr), stderr: shareBeside(outcome.stdout) };
   const notices = [...bare.notices];
   const fitted = { stdout: '', stderr: '' };
-  let cut = false;
   for (const stream of STREAMS) {
-    const { head, tail } = texts[stream];
+    const { head, tail } = outcome[stream].text();
     const fit = fitText(head, tail, CUT_MARK, shares[stream]);
     fitted[stream] = fit.text;
-    if (!fit.cut) continue;
-    cut = true;
-    notices.push(shown(cutNotice(stream, outcome, fit.headChars)));
+    if (fit.cut) notices.push(shown(cutNotice(stream, outcome, fit.headChars)));
   }
-  return { ...bare, notices, ...fitted, truncated: bare.truncated || cut };
+  return { ...bare, notices, ...fitted, truncated: bare.truncated || notices.length > bare.notices.length };
 }
 
 /** Says how to follow a job that goes on; null if it has ended. */

@@ -16,8 +16,8 @@ import {
   RootsListChangedNotificationSchema,
   type Tool as ListedTool,
 } from '@modelcontextprotocol/sdk/types.js';
-import { errorCodeOf, formatDuration, messageOf, MIB } from '../util/index.ts';
-import { pause } from '../platform/pause.ts';
+import { errorCodeOf, formatDuration, messageOf, MIB, VERSION } from '../util/index.ts';
+import { within } from '../platform/pause.ts';
 import { jobResource, type JobResources } from './job-tools.ts';
 import { resultText } from './result-text.ts';
 import { clip, shown } from './shown-text.ts';
@@ -41,15 +41,14 @@ const AFTER_PROGRESS_MS = 50;
 /** How long the first calls wait for the client's roots. A client that names roots does so at once. */
 const ROOTS_MS_MAX = 3000;
 
-export interface ServedTools {
+interface ServedTools {
   /** Resolves after `end`, or once a message was too long. The end of stdin does not count. */
   readonly whenClosed: Promise<void>;
   /** Aborts every call, waits for them for at most `waitMsMax`, and closes the transport. */
   end(waitMsMax: number): Promise<void>;
 }
 
-export interface ServeOptions {
-  readonly version: string;
+interface ServeOptions {
   readonly resources: JobResources;
   /** The tool that the client's hooks call by name. It is in no list, so no model sees it. */
   readonly hook: { readonly name: string; readonly answer: (args: unknown) => string };
@@ -65,24 +64,20 @@ export interface ServeOptions {
  */
 export async function serveTools(tools: readonly Tool[], options: ServeOptions): Promise<ServedTools> {
   const server = new Server(
-    { name: 'meshwork', title: 'meshwork', version: options.version },
+    { name: 'meshwork', title: 'meshwork', version: VERSION },
     { capabilities: { tools: {}, resources: {} }, instructions: INSTRUCTIONS },
   );
   const ending = new AbortController();
   const calls = new Set<Promise<CallToolResult>>();
   let protocol = '';
-  const byName = new Map(tools.map((tool) => [tool.name, tool]));
   server.setRequestHandler(ListToolsRequestSchema, () => ({ tools: tools.map(listed) }));
   server.setRequestHandler(CallToolRequestSchema, (request, extra) => {
-    if (request.params.name === options.hook.name) {
-      return { content: [{ type: 'text', text: options.hook.answer(request.params.arguments) }] };
-    }
-    const tool = byName.get(request.params.name);
-    if (tool === undefined)
-      throw new McpError(ErrorCode.InvalidParams, `Unknown tool: ${clip(request.params.name, 100)}`);
-    if (calls.size >= CALLS_MAX) {
+    const { name, arguments: args } = request.params;
+    if (name === options.hook.name) return { content: [{ type: 'text', text: options.hook.answer(args) }] };
+    const tool = tools.find((one) => one.name === name);
+    if (tool === undefined) throw new McpError(ErrorCode.InvalidParams, `Unknown tool: ${clip(name, 100)}`);
+    if (calls.size >= CALLS_MAX)
       throw new McpError(ErrorCode.InvalidRequest, `more than ${CALLS_MAX} calls at once; nothing was run`);
-    }
     // oxlint-disable-next-line no-underscore-dangle -- the protocol's name
     const { progressToken } = request.params._meta ?? {};
     const notify = (message: string, progress: number): Promise<void> =>
@@ -90,7 +85,7 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions):
         method: 'notifications/progress',
         params: { progressToken: progressToken ?? '', progress, message },
       });
-    const call = callTool(tool, request.params.arguments, {
+    const call = callTool(tool, args, {
       signal: AbortSignal.any([extra.signal, ending.signal]),
       client: server.getClientVersion()?.name ?? '',
       notify: progressToken === undefined ? null : notify,
@@ -108,20 +103,14 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions):
   });
   const transport = new StdioServerTransport(process.stdin, process.stdout, { maxBufferSize: MESSAGE_BYTES_MAX });
   // The library does not tell which protocol version was agreed on, so the client's first message is read here.
-  Object.assign(transport, {
-    onmessage: (message: JSONRPCMessage) => {
-      // If it asks for a later one, the library answers with its latest, which also has structured content.
-      protocol = protocolOf(message) ?? protocol;
-    },
-  });
+  // If it asks for a later one, the library answers with its latest, which also has structured content.
+  Object.assign(transport, { onmessage: (message: JSONRPCMessage) => (protocol = protocolOf(message) ?? protocol) });
   await server.connect(transport);
   return {
     whenClosed,
     end: async (waitMsMax) => {
       ending.abort();
-      const settled = new AbortController();
-      void Promise.allSettled(calls).then(() => settled.abort());
-      await pause(waitMsMax, settled.signal);
+      await within(Promise.allSettled(calls), waitMsMax);
       // The results of these calls are written in the next turn of the event loop.
       await delay(0);
       await server.close();
@@ -187,13 +176,11 @@ function listed(tool: Tool): ListedTool {
     annotations: readOnly
       ? { title, readOnlyHint: true, openWorldHint: false }
       : { title, readOnlyHint: false, destructiveHint: true, idempotentHint: false, openWorldHint: true },
-    ...(tool.alwaysLoad ? { _meta: { 'anthropic/alwaysLoad': true } } : {}),
+    ...(tool.alwaysLoad === true ? { _meta: { 'anthropic/alwaysLoad': true } } : {}),
   };
 }
 
-interface CallOptions {
-  readonly signal: AbortSignal;
-  readonly client: string;
+interface CallOptions extends Omit<ToolContext, 'progress'> {
   readonly notify: ((message: string, progress: number) => Promise<void>) | null;
   readonly readsStructure: boolean;
   readonly warn: (text: string) => void;
@@ -208,26 +195,17 @@ async function callTool(tool: Tool, args: unknown, options: CallOptions): Promis
   const tick = (): void => {
     const elapsedMs = performance.now() - startedMs;
     notifiedMs = performance.now();
-    const message = clip(
-      shown(`${formatDuration(elapsedMs)}, ${describe()}`.replaceAll(/\s+/g, ' ')),
-      PROGRESS_CHARS_MAX,
-    );
+    const text = `${formatDuration(elapsedMs)}, ${describe()}`.replaceAll(/\s+/g, ' ');
+    const message = clip(shown(text), PROGRESS_CHARS_MAX);
     // MCP requires that the value grows with every message, as elapsed time does.
     notify?.(message, Math.round(elapsedMs)).catch((error: unknown) => options.warn(messageOf(error)));
   };
-  const timer = notify === null ? null : setInterval(tick, PROGRESS_MS);
-  try {
-    const progress: ToolContext['progress'] = (given) => {
-      describe = given;
-    };
-    const result = await tool.run(args, { signal, progress, client });
-    if (timer !== null) clearInterval(timer);
-    const sinceProgressMs = performance.now() - notifiedMs;
-    if (sinceProgressMs < AFTER_PROGRESS_MS) await delay(AFTER_PROGRESS_MS - sinceProgressMs);
-    return answered(result, options.readsStructure);
-  } finally {
-    if (timer !== null) clearInterval(timer);
-  }
+  const timer = notify === null ? undefined : setInterval(tick, PROGRESS_MS);
+  const progress: ToolContext['progress'] = (given) => void (describe = given);
+  const result = await tool.run(args, { signal, progress, client }).finally(() => clearInterval(timer));
+  const sinceProgressMs = performance.now() - notifiedMs;
+  if (sinceProgressMs < AFTER_PROGRESS_MS) await delay(AFTER_PROGRESS_MS - sinceProgressMs);
+  return answered(result, options.readsStructure);
 }
 
 /** Text is short if structured content goes with it. The link comes last, for clients that read only the first part. */

@@ -11,88 +11,62 @@ import { Console } from 'node:console';
 import { join } from 'node:path';
 import { MeshError, messageOf } from '../util/index.ts';
 import { shownFolder } from '../platform/current-folder.ts';
-import { ensureDaemon, nodeElsewhere, type Home } from '../client/daemon-control.ts';
+import { ensureDaemon, nodeElsewhere } from '../client/daemon-control.ts';
 import { SeenEnds } from '../client/seen-ends.ts';
 import { sessionOf } from '../client/session-name.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
 import { noteUnknown } from '../agents/unknown-shape.ts';
-import { DaemonConnection } from './daemon-connection.ts';
-import { JobResources } from './job-tools.ts';
-import { jobCancel, jobList, jobOutput } from './job-tools.ts';
+import type { OwnProgram } from '../client/split/own-run.ts';
+import { DaemonConnection, type DaemonApi } from './daemon-connection.ts';
+import { JobResources, jobCancel, jobList, jobOutput } from './job-tools.ts';
 import { clusterStatus, explainRoute } from './mesh-tools.ts';
-import { notingEnds } from './noting-ends.ts';
+import { notingEnds, type ToolParts } from './tool.ts';
 import { OutputFiles } from './output-files.ts';
 import { clusterBash, offloadTo, parallelExecute } from './run-tools.ts';
 import { serveTools } from './sdk-server.ts';
 import { jobDiff, jobUndo } from './shelf-tools.ts';
-import type { ToolParts } from './tool.ts';
 import { WorkingDirectory } from './working-directory.ts';
+
+const TOOLS = [
+  clusterBash,
+  clusterStatus,
+  offloadTo,
+  parallelExecute,
+  jobOutput,
+  jobCancel,
+  jobList,
+  jobDiff,
+  jobUndo,
+  explainRoute,
+];
 
 /** Jobs end within this time (SIGTERM, 5 s, SIGKILL). The daemon ends others when this connection closes. */
 const END_WAIT_MS_MAX = 6500;
 /** A daemon that is just being started would keep this process alive for longer. */
 const LINGER_MS_MAX = 300;
 
-export interface McpServerOptions {
-  readonly home: Home;
-  readonly cliPath: string;
-  readonly version: string;
-}
-
 /** `meshwork mcp`: serves the tools until stdin closes or a signal comes, then ends the foreground jobs. */
-export async function runMcpServer(options: McpServerOptions): Promise<number> {
+export async function runMcpServer(program: OwnProgram): Promise<number> {
   // A library that prints to stdout would break the protocol.
   globalThis.console = new Console(process.stderr, process.stderr);
-  const warn = (text: string): void => {
-    process.stderr.write(`meshwork: ${text}\n`);
-  };
+  const warn = (text: string): void => void process.stderr.write(`meshwork: ${text}\n`);
   const ended = endOfClient();
-  const connection = new DaemonConnection(
-    async () => {
-      refuseSecondNode(options.home);
-      const { api } = await ensureDaemon(options.home, 'mcp', { cliPath: options.cliPath, flags: [] });
-      return api;
-    },
-    { warn },
-  );
+  const connection = new DaemonConnection(() => connectOrStart(program), { warn });
   const projectDir = process.env['CLAUDE_PROJECT_DIR'] || null;
   const directory = new WorkingDirectory(projectDir ?? shownFolder());
-  const parts: ToolParts = {
-    connection,
-    directory,
-    files: new OutputFiles(join(options.home.jobs, 'mcp-output')),
-    program: options,
-    env: process.env,
-    warn,
-  };
-  const seen = process.env['CLAUDE_CODE_SESSION_ID'] ? new SeenEnds(options.home, sessionOf(process.env, '')) : null;
+  const files = new OutputFiles(join(program.home.jobs, 'mcp-output'));
+  const parts: ToolParts = { connection, directory, files, program, env: process.env, warn };
+  const seen = process.env['CLAUDE_CODE_SESSION_ID'] ? new SeenEnds(program.home, sessionOf(process.env, '')) : null;
   seen?.sweep();
-  const served = await serveTools(
-    [
-      clusterBash(parts),
-      clusterStatus(parts),
-      offloadTo(parts),
-      parallelExecute(parts),
-      jobOutput(parts),
-      jobCancel(parts),
-      jobList(parts),
-      jobDiff(parts),
-      jobUndo(parts),
-      explainRoute(parts),
-    ].map((tool) => (seen === null ? tool : notingEnds(tool, seen))),
-    {
-      version: options.version,
-      resources: new JobResources(parts),
-      hook: {
-        name: 'claude_hook',
-        answer: (args) =>
-          answerClaude(args, process.env, process.ppid, noteUnknown('Claude Code', options.home.agentsLog)),
-      },
-      // Without CLAUDE_PROJECT_DIR the client is asked for its roots: editors start servers in the home directory.
-      onRoots: projectDir === null ? (uris) => directory.follow(uris) : null,
-      warn,
-    },
-  );
+  const tools = TOOLS.map((tool) => (seen === null ? tool(parts) : notingEnds(tool(parts), seen)));
+  const onUnknown = noteUnknown('Claude Code', program.home.agentsLog);
+  const served = await serveTools(tools, {
+    resources: new JobResources(parts),
+    hook: { name: 'claude_hook', answer: (args) => answerClaude(args, process.env, process.ppid, onUnknown) },
+    // Without CLAUDE_PROJECT_DIR the client is asked for its roots: editors start servers in the home directory.
+    onRoots: projectDir === null ? (uris) => directory.follow(uris) : null,
+    warn,
+  });
   // Starts the daemon in the background, so that it runs when the first call comes.
   connection.daemon().catch((error: unknown) => warn(messageOf(error)));
   await Promise.race([ended, served.whenClosed]);
@@ -104,9 +78,9 @@ export async function runMcpServer(options: McpServerOptions): Promise<number> {
 }
 
 /** Some clients drop MESHWORK_HOME. @throws MeshError `already_running` if the user's node has another home */
-function refuseSecondNode(home: Home): void {
+async function connectOrStart({ home, cliPath }: OwnProgram): Promise<DaemonApi> {
   const other = nodeElsewhere(home);
-  if (other === null) return;
+  if (other === null) return (await ensureDaemon(home, 'mcp', { cliPath, flags: [] })).api;
   throw new MeshError(
     'already_running',
     `your node has its home in ${other}, but this MCP server was started without MESHWORK_HOME: give it "args": ["--home", "${other}", "mcp"] in the client's settings. To begin a second node in ${home.path}, run \`meshwork up\` once`,
@@ -117,11 +91,8 @@ function refuseSecondNode(home: Home): void {
 function endOfClient(): Promise<void> {
   return new Promise((resolve) => {
     let asked = false;
-    process.stdin
-      .once('end', resolve)
-      .once('close', resolve)
-      .on('error', () => resolve());
-    process.stdout.on('error', () => resolve());
+    process.stdin.once('end', resolve).once('close', resolve);
+    for (const stream of [process.stdin, process.stdout]) stream.on('error', () => resolve());
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
       process.on(signal, () => {
         if (asked) process.exit(0);

@@ -1,6 +1,8 @@
 // Makes output safe and short enough for a model: escapes control characters, and cuts text to a size within JSON.
 import { escapeControls } from '../util/index.ts';
 
+export type JsonDocument = Readonly<Record<string, unknown>>;
+
 const KEPT_CONTROLS = '\n\t';
 /** The share of the space that the beginning of a text gets. The end of an output usually says more. */
 const HEAD_SHARE = 0.4;
@@ -40,7 +42,7 @@ export function clip(text: string, charsMax: number): string {
   return `${text.slice(0, charsMax - 1).replace(/[\uD800-\uDBFF]$/, '')}…`;
 }
 
-export interface FittedText {
+interface FittedText {
   readonly text: string;
   readonly cut: boolean;
   /** How much of `head` comes before the mark, in UTF-16 units of the original text. */
@@ -87,7 +89,7 @@ function takeFrom(characters: readonly string[], charsMax: number): string[] {
 const PLAIN = /^[ !#-[\]-~]$/;
 
 /** If more bytes may follow, the beginning of a character at the end is left out. A byte order mark is kept. */
-const decode = (bytes: Uint8Array, isWhole: boolean): string =>
+export const decode = (bytes: Uint8Array, isWhole: boolean): string =>
   new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes, { stream: !isWhole });
 
 /** How many of these bytes the first `chars` UTF-16 units of their text take. Each invalid sequence is one U+FFFD. */

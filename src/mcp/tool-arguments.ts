@@ -11,6 +11,7 @@ import {
   ok,
   OS_ALIASES,
   type Result,
+  isTable,
 } from '../util/index.ts';
 import type { Command, Target } from '../client/types.ts';
 import { environmentOf, type JobTemplate, jobTemplateOf, locksAsked } from '../client/job-spec.ts';
@@ -18,8 +19,8 @@ import { sessionOf } from '../client/session-name.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../protocol/limits.ts';
 import { CAPABILITIES_MAX, PATH_CHARS_MAX } from '../protocol/job-spec.ts';
 import type { DaemonSettings } from './daemon-connection.ts';
-import { refusedRun } from './run-report.ts';
-import type { JsonDocument, Tool, ToolContext, ToolParts, ToolResult } from './tool.ts';
+import type { WorkingDirectory } from './working-directory.ts';
+import type { JsonDocument } from './shown-text.ts';
 
 /** At least 1,000 commands are promised. The limit bounds the memory for one call's results. */
 export const COMMANDS_MAX = 2000;
@@ -149,7 +150,8 @@ export const noArguments = z.strictObject({});
 
 /** Null counts as missing, because some clients send it for arguments that they leave out. */
 export function parseArguments<S extends z.ZodType>(schema: S, args: unknown): Result<z.output<S>, MeshError> {
-  const parsed = schema.safeParse(withoutNullArguments(args ?? {}));
+  const given = isTable(args) ? Object.fromEntries(Object.entries(args).filter(([, value]) => value !== null)) : args;
+  const parsed = schema.safeParse(given ?? {});
   if (parsed.success) return ok(parsed.data);
   const shown = parsed.error.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);
   const more = parsed.error.issues.length - shown.length;
@@ -165,40 +167,10 @@ function issueText(issue: z.core.$ZodIssue): string {
   return issue.message.endsWith('received undefined') ? `${where} is missing` : `${where}: ${issue.message}`;
 }
 
-function withoutNullArguments(args: unknown): unknown {
-  if (typeof args !== 'object' || args === null || Array.isArray(args)) return args;
-  return Object.fromEntries(Object.entries(args).filter(([, value]) => value !== null));
-}
-
 /** Makes a JSON Schema that every client understands, without naming its dialect. */
 export function jsonSchemaOf(schema: z.ZodType, io: 'input' | 'output'): JsonDocument {
   const { $schema: _dialect, ...document } = z.toJSONSchema(schema, { target: 'draft-7', io });
   return document;
-}
-
-interface ToolOptions<S extends z.ZodType> extends Omit<Tool, 'inputSchema' | 'run'> {
-  readonly arguments: S;
-  readonly answer: (args: z.output<S>, context: ToolContext) => Promise<ToolResult>;
-  /** The fields of an error's document besides `error`. By default they are those of a run object. */
-  readonly none?: JsonDocument;
-}
-
-/** Makes a tool that checks its arguments. Its refusals and errors are results that say what to do. */
-export function toolOf<S extends z.ZodType>({ arguments: schema, answer, none, ...facts }: ToolOptions<S>): Tool {
-  return {
-    ...facts,
-    inputSchema: jsonSchemaOf(schema, 'input'),
-    run: async (args, context) => {
-      const parsed = parseArguments(schema, args);
-      try {
-        if (!parsed.ok) throw parsed.error;
-        return await answer(parsed.value, context);
-      } catch (error) {
-        const refusal = refusedRun(error);
-        return { document: none === undefined ? { ...refusal } : { ...none, error: refusal.error }, isError: true };
-      }
-    },
-  };
 }
 
 export function shellLineOf(line: unknown): Command {
@@ -213,13 +185,11 @@ export function shellLineOf(line: unknown): Command {
 export async function requestedJob(
   args: PlacementArguments,
   target: Target,
-  from: Pick<ToolParts, 'directory' | 'env'> & { readonly settings: DaemonSettings },
+  from: { readonly directory: WorkingDirectory; readonly env: NodeJS.ProcessEnv; readonly settings: DaemonSettings },
 ): Promise<JobTemplate> {
   const variables = environmentOf(args.env ?? [], from.env, 'env');
-  const cwd = await from.directory.resolve(args.cwd, from.settings.roots);
-  if (!cwd.ok) throw cwd.error;
   return jobTemplateOf({
-    cwd: cwd.value,
+    cwd: await from.directory.resolve(args.cwd, from.settings.roots),
     ...variables,
     ...locksAsked(args.lock === undefined ? [] : [args.lock], 'lock'),
     submitter: sessionOf(from.env, `mcp:${process.pid}`),

@@ -1,7 +1,14 @@
+import type { z } from 'zod';
+import { isTable } from '../util/index.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
+import type { SeenEnds } from '../client/seen-ends.ts';
+import { refusalReport } from '../client/refusal.ts';
 import type { DaemonConnection } from './daemon-connection.ts';
 import type { OutputFiles } from './output-files.ts';
 import type { WorkingDirectory } from './working-directory.ts';
+import type { JsonDocument } from './shown-text.ts';
+import { jsonSchemaOf, parseArguments } from './tool-arguments.ts';
+import { boundedRun } from './run-report.ts';
 
 /** What a tool's call gets from the server. Only sdk-server.ts knows the MCP library. */
 export interface ToolContext {
@@ -18,8 +25,6 @@ const OUT_OF_TIME = /tim(?:ed|e)[ -]?out|deadline exceeded/i;
 
 /** Whether the client gave up a call because of time. Then nobody asked to end the commands, so they go on. */
 export const isOutOfTime = ({ aborted, reason }: AbortSignal): boolean => aborted && OUT_OF_TIME.test(String(reason));
-
-export type JsonDocument = Readonly<Record<string, unknown>>;
 
 export interface ToolResult {
   readonly document: JsonDocument;
@@ -40,16 +45,57 @@ export interface Tool {
   readonly outputSchema: JsonDocument;
   readonly readOnly: boolean;
   /** Whether clients that load tools on demand should show this one to the model from the start. */
-  readonly alwaysLoad: boolean;
+  readonly alwaysLoad?: true;
   /** Never throws because of bad input: the result has `isError` then. */
   readonly run: (args: unknown, context: ToolContext) => Promise<ToolResult>;
 }
 
+/** What all calls of one server share. */
 export interface ToolParts {
   readonly connection: DaemonConnection;
   readonly directory: WorkingDirectory;
   readonly files: OutputFiles;
   readonly program: OwnProgram;
-  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly env: NodeJS.ProcessEnv;
   readonly warn: (text: string) => void;
+}
+
+export type ToolCall = ToolParts & ToolContext;
+/** A tool's result, which is no error unless it says so. */
+export type Answer = Omit<ToolResult, 'isError'> & Partial<ToolResult>;
+
+interface ToolOptions<S extends z.ZodType> extends Omit<Tool, 'inputSchema' | 'run'> {
+  readonly arguments: S;
+  readonly answer: (args: z.output<S>, call: ToolCall) => Promise<Answer>;
+  /** The fields of an error's document besides `error`. By default they are those of a run object. */
+  readonly none?: JsonDocument;
+}
+
+/** Declares a tool that checks its arguments. Its refusals and errors are results that say what to do. */
+export function toolOf<S extends z.ZodType>({ arguments: schema, answer, none, ...facts }: ToolOptions<S>) {
+  return (parts: ToolParts): Tool => ({
+    ...facts,
+    inputSchema: jsonSchemaOf(schema, 'input'),
+    run: async (args, context) => {
+      const parsed = parseArguments(schema, args);
+      try {
+        if (!parsed.ok) throw parsed.error;
+        return { isError: false, ...(await answer(parsed.value, { ...parts, ...context })) };
+      } catch (error) {
+        const refusal = boundedRun(refusalReport(error, null));
+        return { document: none === undefined ? { ...refusal } : { ...none, error: refusal.error }, isError: true };
+      }
+    },
+  });
+}
+
+/** Makes a tool note the ends of jobs that it shows to the model, so that no hook reports them as news. */
+export function notingEnds(tool: Tool, seen: SeenEnds): Tool {
+  const noted = (result: ToolResult): ToolResult => {
+    const jobs = result.document['jobs'] ?? result.document['results'];
+    for (const job of Array.isArray(jobs) ? jobs.filter(isTable) : [result.document])
+      if (job['state'] === 'finished' && typeof job['job_id'] === 'string') seen.mark(job['job_id']);
+    return result;
+  };
+  return { ...tool, run: (args, context) => seen.whileReading(() => tool.run(args, context).then(noted)) };
 }

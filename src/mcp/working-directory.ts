@@ -2,8 +2,9 @@ import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { err, isAtOrBelow, MeshError, ok, type Result } from '../util/index.ts';
+import { isAtOrBelow, MeshError, type ErrorCode } from '../util/index.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
+import { withParents } from '../platform/with-parents.ts';
 
 const WORKTREES_SHOWN_MAX = 20;
 const WORKTREES_MAX = 256;
@@ -34,30 +35,26 @@ export class WorkingDirectory {
     });
   }
 
-  /** Checks the `cwd` of a call, or finds the default one. `roots` are further folders that commands may run in. */
-  async resolve(cwd: string | undefined, roots: readonly string[]): Promise<Result<string, MeshError>> {
+  /** Checks the `cwd` of a call, or finds the default one. Commands may run in `roots`, too. @throws MeshError */
+  async resolve(cwd: string | undefined, roots: readonly string[]): Promise<string> {
     const clientRoots = await this.#clientRoots;
     // With several roots it is unclear which one is the project, so the server's own directory is used.
     const project = (clientRoots.length === 1 ? clientRoots[0] : undefined) ?? this.#own;
     if (cwd === undefined) return defaultFolder(project);
-    if (!isAbsolute(cwd)) {
-      return refuse('bad_argument', `cwd "${cwd}" is not absolute: give a path such as ${project}`);
-    }
+    if (!isAbsolute(cwd)) throw refusal('bad_argument', `cwd "${cwd}" is not absolute: give a path such as ${project}`);
     const path = resolve(cwd);
     const real = await folderAt(path);
-    if (real === null) return refuse('cwd_missing', `cwd ${path} is not a directory of this machine`);
+    if (real === null) throw refusal('cwd_missing', `cwd ${path} is not a directory of this machine`);
     const own = await folderAt(this.#own);
-    if (real === own) return ok(path);
+    if (real === own) return path;
     const named = await realFolders([...clientRoots, ...roots]);
     const projects = await Promise.all([own, ...(await realFolders(clientRoots))].map((base) => this.#project(base)));
     const allowed = [...new Set([...projects.flat(), ...named])];
-    if (allowed.some((folder) => isAtOrBelow(folder, real))) return ok(path);
+    if (allowed.some((folder) => isAtOrBelow(folder, real))) return path;
     const where =
       allowed.length === 0 ? `${project} is no project of its own` : `commands run in ${allowed.join(', ')}`;
-    return refuse(
-      'cwd_not_allowed',
-      `cwd ${path} lies outside the project (${where}): add a folder to \`roots\` under [mcp] in config.toml to allow it`,
-    );
+    const remedy = 'add a folder to `roots` under [mcp] in config.toml to allow it';
+    throw refusal('cwd_not_allowed', `cwd ${path} lies outside the project (${where}): ${remedy}`);
   }
 
   /** The folder and the work trees of its repository, but never the user's home or a folder above it. */
@@ -66,23 +63,21 @@ export class WorkingDirectory {
     const repository = await repositoryAround(base);
     const home = (await folderAt(this.#userHome)) ?? this.#userHome;
     const isProject = (folder: string): boolean => !isAtOrBelow(folder, home);
-    const worktrees = [...(repository?.worktrees ?? []), ...(repository === null ? [] : [repository.top])];
+    const worktrees = repository === null ? [] : [...repository.worktrees, repository.top];
     return [...new Set([base, ...worktrees])].filter(isProject);
   }
 }
 
 /** The project's folder, or a refusal if the repository has several work trees. */
-async function defaultFolder(project: string): Promise<Result<string, MeshError>> {
+async function defaultFolder(project: string): Promise<string> {
   const real = await folderAt(project);
-  if (real === null) return refuse('cwd_missing', `the project directory ${project} does not exist`);
+  if (real === null) throw refusal('cwd_missing', `the project directory ${project} does not exist`);
   const worktrees = (await repositoryAround(real))?.worktrees ?? [];
-  if (worktrees.length <= 1) return ok(project);
+  if (worktrees.length <= 1) return project;
   const shown = worktrees.slice(0, WORKTREES_SHOWN_MAX).join(', ');
   const more = worktrees.length - WORKTREES_SHOWN_MAX;
-  return refuse(
-    'worktree_ambiguous',
-    `this repository has several work trees: give cwd, in one of ${shown}${more > 0 ? ` and ${more} more` : ''}`,
-  );
+  const remedy = `give cwd, in one of ${shown}${more > 0 ? ` and ${more} more` : ''}`;
+  throw refusal('worktree_ambiguous', `this repository has several work trees: ${remedy}`);
 }
 
 /** The path of a `file://` URI; empty if it names no path of this machine. */
@@ -94,8 +89,7 @@ function pathOf(uri: string): string[] {
   }
 }
 
-const refuse = (code: MeshError['code'], message: string): Result<never, MeshError> =>
-  err(new MeshError(code, `${message}; nothing was run`));
+const refusal = (code: ErrorCode, message: string): MeshError => new MeshError(code, `${message}; nothing was run`);
 
 async function realFolders(paths: readonly string[]): Promise<string[]> {
   const real = await Promise.all(paths.map(folderAt));
@@ -119,13 +113,9 @@ interface Repository {
 
 /** Finds the top and all work trees of a folder's repository. @returns null if the folder is in no git work tree */
 export async function repositoryAround(folder: string): Promise<Repository | null> {
-  let top = folder;
-  for (let level = 0; level < LEVELS_UP_MAX; level++) {
+  for (const top of withParents(folder).slice(0, LEVELS_UP_MAX)) {
     const gitFolder = await gitFolderOf(top);
     if (gitFolder !== null) return { top, worktrees: await worktreesOf(top, gitFolder) };
-    const above = dirname(top);
-    if (above === top) return null;
-    top = above;
   }
   return null;
 }

@@ -1,5 +1,5 @@
 import { hasCode, messageOf, ownCommand } from '../../util/index.ts';
-import type { JobHandle } from '../../client/api-client.ts';
+import type { JobHandle } from '../../client/job-session.ts';
 import type { JobOptions } from '../job-options.ts';
 import { printError } from '../output.ts';
 import type { LentTerminal } from '../run/terminal.ts';

@@ -22,7 +22,7 @@ export async function tokenOf(word: string | undefined, stdin: () => Readable & 
 /** Reads the token from stdin, asking for it at a terminal. Does not wait for the end of stdin, which may stay open. */
 async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string> {
   if (stdin.isTTY === true) process.stderr.write('Token, as `meshwork invite` printed it: ');
-  const { decodeToken } = await import('../../client/token.ts');
+  const { decodeToken } = await import('../../protocol/pairing.ts');
   const mayGoOn = (token: string): boolean => {
     const read = decodeToken(token);
     return !read.ok && read.error.code === 'bad_token' && token.startsWith('mw');

@@ -13,12 +13,13 @@ import {
   shellStart,
   withoutShims,
 } from '../../util/index.ts';
-import type { ApiClient, JobHandle } from '../../client/api-client.ts';
+import type { ApiClient } from '../../client/api-client.ts';
 import { askSplitOffer, splitWords } from '../../client/split/own-run.ts';
 import type { JobSpec } from '../../client/types.ts';
 import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-variables.ts';
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { deadline } from '../../platform/pause.ts';
+import type { JobHandle } from '../../client/job-session.ts';
 import { printAside } from './changes-view.ts';
 import { withApi, type CliContext, type Connect } from '../connect.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';

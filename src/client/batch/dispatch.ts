@@ -1,8 +1,9 @@
 import { MeshError } from '../../util/index.ts';
-import type { ApiClient, JobHandle, JobIo } from '../api-client.ts';
+import type { ApiClient } from '../api-client.ts';
 import { refusalReport, type RunReport } from '../refusal.ts';
 import type { JobSpec, StopSignal } from '../types.ts';
 import { PRIORITY_MAX } from '../../protocol/limits.ts';
+import type { JobHandle, JobIo } from '../job-session.ts';
 import { GroupFollower, type GroupMember } from './group-follower.ts';
 import { GroupSizes } from './group-sizes.ts';
 

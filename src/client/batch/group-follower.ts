@@ -1,7 +1,7 @@
 import { MeshError } from '../../util/index.ts';
-import type { JobIo } from '../api-client.ts';
 import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
 import type { GroupEvent, JobEvent } from '../types.ts';
+import type { JobIo } from '../job-session.ts';
 
 type Handler = JobIo['onStdout'];
 

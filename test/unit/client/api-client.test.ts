@@ -6,13 +6,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { FrameSocket } from '../../../src/processes/frame-socket.ts';
 import { MeshError } from '../../../src/util/errors.ts';
 import { silentLogger } from '../../../src/util/log.ts';
-import {
-  connectDaemon,
-  connectNextDaemon,
-  type ApiClient,
-  type JobIo,
-  type LogsRequest,
-} from '../../../src/client/api-client.ts';
+import { connectDaemon, connectNextDaemon, type ApiClient } from '../../../src/client/api-client.ts';
 import { serveControl, type ControlServer } from '../../../src/daemon/control/server.ts';
 import type { JobEvent, RunObject } from '../../../src/protocol/control-socket.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/version.ts';
@@ -20,6 +14,8 @@ import { FakeDaemon, JOB } from '../../fixtures/fake-daemon.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';
 import { lineSpec, SHIPPED } from '../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
+import type { JobIo } from '../../../src/client/job-session.ts';
+import type { LogsRequest } from '../../../src/client/logs.ts';
 
 const folder = temporaryFolders();
 const SPEC = lineSpec('make');

@@ -4,8 +4,9 @@ import { OutputFiles } from '../../../src/mcp/output-files.ts';
 import type { ToolContext, ToolParts } from '../../../src/mcp/tool.ts';
 import { homeAt } from '../../../src/settings/home-paths.ts';
 import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
-import type { JobHandle, JobIo, LogsIo, LogsRequest } from '../../../src/client/api-client.ts';
 import type { ApiResults, JobRecord, JobSpec, RunObject } from '../../../src/client/types.ts';
+import type { JobHandle, JobIo } from '../../../src/client/job-session.ts';
+import type { LogsIo, LogsRequest } from '../../../src/client/logs.ts';
 import { outcomeOf, OUTSIDE_GIT } from './fixtures.ts';
 
 const SETTINGS = {

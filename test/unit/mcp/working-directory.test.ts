@@ -3,6 +3,7 @@ import { mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { err, type MeshError, ok } from '../../../src/util/index.ts';
 import { repositoryAround, WorkingDirectory } from '../../../src/mcp/working-directory.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
@@ -34,7 +35,7 @@ function repository(top: string, linked: Readonly<Record<string, string>>, relat
 }
 
 const resolved = async (base: string, cwd: string | undefined, roots: readonly string[] = []): Promise<string> => {
-  const result = await new WorkingDirectory(base, home).resolve(cwd, roots);
+  const result = await new WorkingDirectory(base, home).resolve(cwd, roots).then(ok, (error: MeshError) => err(error));
   return result.ok ? result.value : result.error.code;
 };
 
@@ -100,7 +101,9 @@ describe('a repository with linked work trees', () => {
     const linked = join(root, 'linked');
     repository(project, { linked });
     for (const base of [project, linked, join(project, 'src')]) {
-      const result = await new WorkingDirectory(base, home).resolve(undefined, []);
+      const result = await new WorkingDirectory(base, home)
+        .resolve(undefined, [])
+        .then(ok, (error: MeshError) => err(error));
       expect(result).toMatchObject({ ok: false, error: { code: 'worktree_ambiguous' } });
       expect(result.ok ? '' : result.error.message).toContain(`${project}, ${linked}`);
     }
@@ -113,9 +116,17 @@ describe('a repository with linked work trees', () => {
     repository(project, { linked });
     const directory = new WorkingDirectory(home, home);
     directory.follow(Promise.resolve([pathToFileURL(project).href]));
-    expect(await directory.resolve(undefined, [])).toMatchObject({ ok: false, error: { code: 'worktree_ambiguous' } });
-    expect(await directory.resolve(linked, [])).toEqual({ ok: true, value: linked });
-    expect(await directory.resolve(join(root, 'elsewhere'), [])).toMatchObject({ ok: false });
+    expect(await directory.resolve(undefined, []).then(ok, (error: MeshError) => err(error))).toMatchObject({
+      ok: false,
+      error: { code: 'worktree_ambiguous' },
+    });
+    expect(await directory.resolve(linked, []).then(ok, (error: MeshError) => err(error))).toEqual({
+      ok: true,
+      value: linked,
+    });
+    expect(
+      await directory.resolve(join(root, 'elsewhere'), []).then(ok, (error: MeshError) => err(error)),
+    ).toMatchObject({ ok: false });
   });
 
   it('forgets those whose folder is gone', async () => {
