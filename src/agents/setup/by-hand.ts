@@ -11,6 +11,12 @@ const BY_HAND = {
 export type AgentByHand = keyof typeof BY_HAND;
 export const AGENTS_BY_HAND = Object.keys(BY_HAND) as AgentByHand[];
 
+/** The files below the user's home in which people name meshwork themselves: start files of shells, settings of agents. */
+export const FILES_BY_HAND = [
+  ...'.bashrc .bash_profile .profile .zshrc .zprofile .config/fish/config.fish .claude.json'.split(' '),
+  ...Object.values(BY_HAND).map(({ file }) => file.slice('~/'.length)),
+];
+
 /** The line that puts the shims first in the user's `shell`, and the start file that it belongs into. */
 export function startLine(shell: string | undefined): { readonly line: string; readonly file: string } {
   const name = basename(shell ?? '');

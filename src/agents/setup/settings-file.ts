@@ -26,7 +26,7 @@ export interface Entry {
 const NEW_FILE_MODE = 0o600;
 const CONTEXT_LINES = 3;
 
-const copyOf = (file: string): string => `${file}.before-meshwork`;
+export const copyOf = (file: string): string => `${file}.before-meshwork`;
 const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8')) ?? '';
 
 const keepingMark =
