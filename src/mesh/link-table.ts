@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { err, type Logger, type NodeId, ok, type Random, type Result } from '../util/index.ts';
 import { DIAL_STAGGER_MS, DialSchedule, chooseLink } from './rules/membership/dialling.ts';
+import type { LinkSpeed } from './rules/link-meter.ts';
 import { pause } from '../platform/pause.ts';
 import type { Address, DialFailure, PeerLink } from './transport/link-interface.ts';
 import { StreamMux } from '../protocol/stream-mux.ts';
@@ -77,6 +78,10 @@ export class LinkTable {
 
   get(id: NodeId): Peer | null {
     return this.#links.get(id)?.peer ?? null;
+  }
+
+  speedOf(id: NodeId): LinkSpeed {
+    return this.#links.get(id)?.link.speed ?? {};
   }
 
   get peers(): Peer[] {

@@ -2,6 +2,7 @@
 import type { MeshId, NodeId } from '../../util/index.ts';
 import type { DialAddress } from '../../protocol/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
+import type { LinkSpeed } from '../rules/link-meter.ts';
 
 /** An authenticated link to a peer: a control socket and a bulk socket, both after their hello. */
 export interface PeerLink {
@@ -19,6 +20,7 @@ export interface PeerLink {
   readonly remoteAddress: string;
   /** When the last message, ping or pong came, on the monotonic clock. */
   readonly heardAtMs: number;
+  readonly speed: LinkSpeed;
   /** Asks for a pong, which peers of every release send. */
   ping(): void;
   /** Returns false if the link is closed, or had to be closed because too many control bytes were queued. */

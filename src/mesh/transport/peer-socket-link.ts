@@ -1,6 +1,7 @@
 import type { RawData, WebSocket } from 'ws';
 import { assert, MIB } from '../../util/index.ts';
 import { every } from '../../platform/intervals.ts';
+import { LinkMeter, type LinkSpeed, METERED_BYTES } from '../rules/link-meter.ts';
 import type { PeerLink, PeerLinkHandlers } from './link-interface.ts';
 import type { Hello } from '../../protocol/hello.ts';
 import type { PeerKey } from './tls-peer.ts';
@@ -68,6 +69,9 @@ export class PeerSocketLink implements PeerLink {
   /** Frames that wait for the bulk socket, each in its parts. */
   readonly #unsent: (readonly Uint8Array[])[] = [];
   #unsentBytes = 0;
+  readonly #meter = new LinkMeter();
+  #sentBytes = 0;
+  #meteredBytes = 0;
   #handlers: PeerLinkHandlers | null = null;
   #waiting: LinkMessage[] = [];
   #waitingBytes = 0;
@@ -101,8 +105,20 @@ export class PeerSocketLink implements PeerLink {
     return this.#lastHeardAtMs;
   }
 
-  ping(): void {
-    if (this.#endReason === null) this.#control.ping();
+  get speed(): LinkSpeed {
+    return this.#meter.speedAt(performance.now());
+  }
+
+  ping(socket = this.#control): void {
+    if (this.#endReason === null) socket.ping(`${performance.now()} ${this.#sentBytes}`);
+  }
+
+  #onPong(socket: WebSocket, stamp: Buffer): void {
+    const [sentAtMs = 0, bytes = 0] = stamp.toString().split(' ').map(Number);
+    if (!(sentAtMs > 0 && Number.isSafeInteger(bytes))) return;
+    if (socket !== this.#control) return this.#meter.onBulkPong(sentAtMs, bytes, performance.now());
+    this.#meter.onControlPong(sentAtMs, performance.now());
+    if (this.#meter.needsMorePings) this.ping();
   }
 
   /** Completes the link by its bulk socket, which is closed if the link has ended meanwhile. */
@@ -111,6 +127,7 @@ export class PeerSocketLink implements PeerLink {
     this.#bulk = bulk;
     this.#watch(bulk, (data, isBinary) => this.#onBulk(data, isBinary));
     if (this.#endReason !== null) closeSocket(bulk, CLOSE_ASKED, this.#endReason);
+    this.ping();
   }
 
   /** Ends the link if too much waits to be sent. @returns false if the link has ended */
@@ -141,6 +158,10 @@ export class PeerSocketLink implements PeerLink {
       this.#unsentBytes -= frame.byteLength;
       // Also called if the frame could not be sent. The socket's own events report its end.
       this.#bulk.send(frame, () => this.#writeBulk());
+      this.#sentBytes += frame.byteLength;
+      if (this.#sentBytes - this.#meteredBytes < METERED_BYTES) continue;
+      this.#meteredBytes = this.#sentBytes;
+      this.ping(this.#bulk);
     }
   }
 
@@ -175,7 +196,10 @@ export class PeerSocketLink implements PeerLink {
       if (this.#endReason === null) onMessage(data, isBinary);
     });
     socket.on('ping', heard);
-    socket.on('pong', heard);
+    socket.on('pong', (stamp) => {
+      heard();
+      this.#onPong(socket, stamp);
+    });
     socket.on('error', (error) => this.#end(CLOSE_VIOLATION, error.message));
     socket.on('close', (code, reason) => this.#end(CLOSE_ASKED, closeText(code, reason)));
   }
@@ -214,7 +238,8 @@ export class PeerSocketLink implements PeerLink {
       const silentMs = frozen ? 0 : nowMs - heardAtMs;
       if (frozen) this.#heardAtMs.set(socket, nowMs);
       if (silentMs >= silenceMs) return this.#end(CLOSE_SILENT, `nothing heard for ${Math.round(silenceMs / 1000)} s`);
-      if (frozen || silentMs >= pingMs / 2) socket.ping();
+      // The control socket is pinged in any case, to measure the round trip.
+      if (frozen || silentMs >= pingMs / 2 || socket === this.#control) this.ping(socket);
     }
   }
 

@@ -46,6 +46,7 @@ class FakeLink implements PeerLink {
   }
 
   readonly heardAtMs = 0;
+  readonly speed = {};
 
   ping(): void {
     // Silence is not looked at here.

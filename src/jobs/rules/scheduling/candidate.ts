@@ -2,9 +2,10 @@
 import type { NodeId } from '../../../util/index.ts';
 import type { Facts, Load } from '../../../protocol/facts.ts';
 import { type Reason, SLOTLESS_MAX } from '../../../protocol/jobs.ts';
+import type { LinkSpeed } from '../../../mesh/rules/link-meter.ts';
 
 /** A node as it is known now. Placement gets one for every node, this one included. */
-export interface NodeView {
+export interface NodeView extends LinkSpeed {
   readonly id: NodeId;
   readonly name: string;
   readonly isSelf: boolean;
@@ -26,7 +27,6 @@ export interface NodeView {
   readonly ownPaths: boolean;
   readonly acceptsOurs: boolean;
   readonly mayUndrain?: true;
-  readonly rttMs: number;
 }
 
 /** A member without a record here: silent since this node started, or for so long that its record was dropped. */

@@ -12,6 +12,7 @@ export interface ScoreTerms {
   readonly runS: number;
   readonly syncS: number;
   readonly syncBytes: number | null;
+  /** All round trips that the job waits for. */
   readonly rttS: number;
   readonly idleCores: number;
   /** How many times longer it takes there than here, both idle. */
@@ -42,10 +43,10 @@ const PROFILES = {
 /** A fully busy node still gives a newcomer its share of the scheduler. */
 const IDLE_SHARE_MIN = 0.02;
 
-/** Assumed speed of a transfer, with reading, compressing and writing, over a link between Wi-Fi and gigabit. */
+/** How fast files are read, compressed and written. A link counts if it was measured to be slower. */
 const SYNC_BYTES_PER_S = 25e6;
-/** Open and base, manifest and wants, files and ready. */
-const SYNC_ROUND_TRIPS = 3;
+/** The round trips of a job without files, in a project that the node has, and with files to send. */
+const ROUND_TRIPS = { noFiles: 2, unchanged: 3, edited: 4 };
 /** The time to scan an unchanged tree on the executor, before and after the command. */
 const SYNC_SCAN_S = 0.3;
 
@@ -64,7 +65,7 @@ export function expectationOf(
 }
 
 /**
- * Estimates when a job would end on a node: queue wait + duration / (speed × idle share) + sync + round trip. Each job
+ * Estimates when a job would end on a node: queue wait + duration / (speed × idle share) + sync + round trips. Each job
  * that the node has, or that we are sending it, takes its share of the idle cores. The speed comes from earlier runs,
  * or else from the number of cores by Amdahl's law (1967).
  */
@@ -82,9 +83,11 @@ export function scoreOf(jobClass: keyof typeof PROFILES, node: Candidate, expect
   const free = expected.slotless && hasSlotlessCapacity(node) ? Math.max(1, freeSlots(node)) : freeSlots(node);
   const slots = usableMemoryBytes === null ? free : Math.min(0, free);
   const queueWaitS = slots > 0 ? 0 : (idleS * (1 - slots)) / Math.max(1, node.facts.slots);
-  const rttS = node.rttMs / MS_PER_SECOND;
   const syncBytes = node.isSelf || expected.bytesTo === null ? null : expected.bytesTo(node.id);
-  const syncS = syncBytes === null ? 0 : SYNC_SCAN_S + SYNC_ROUND_TRIPS * rttS + syncBytes / SYNC_BYTES_PER_S;
+  const { rttMs = 0, bytesPerS = SYNC_BYTES_PER_S } = node;
+  const trips = ROUND_TRIPS[syncBytes === null ? 'noFiles' : syncBytes === 0 ? 'unchanged' : 'edited'];
+  const rttS = (trips * rttMs) / MS_PER_SECOND;
+  const syncS = syncBytes === null ? 0 : SYNC_SCAN_S + syncBytes / Math.min(bytesPerS, SYNC_BYTES_PER_S);
   const slownessSource = known === null ? 'cores' : 'history';
   const finishS = queueWaitS + runS + syncS + rttS;
   const terms = { queueWaitS, runS, syncS, syncBytes, rttS, idleCores, slowness, slownessSource } as const;

@@ -189,6 +189,12 @@ describe('a link', () => {
     expect(here.closed).toEqual(['the peer reads control messages too slowly']);
   });
 
+  test('measures its round trip at both ends', async () => {
+    const { ours, theirs } = await linkedPair();
+    await until('the pongs', () => [ours, theirs].every(({ speed }) => speed.rttMs !== undefined));
+    expect(ours.speed).toEqual({ rttMs: expect.any(Number) });
+  });
+
   test('is closed at both ends when nothing is heard any more (half-open)', async () => {
     const { ours, theirs, proxy } = await linkedThroughProxy({ pingMs: 100, silenceMs: 1000 });
     const here = record(ours);

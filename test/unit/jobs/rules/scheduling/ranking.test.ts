@@ -31,7 +31,31 @@ describe('the score', () => {
     const { finishS, queueWaitS, runS, syncS, rttS } = score('other', node);
     expect(finishS).toBe(queueWaitS + runS + syncS + rttS);
     expect(queueWaitS).toBeGreaterThan(0);
-    expect(rttS).toBe(0.5);
+    expect(rttS).toBe(1);
+  });
+
+  test.each([
+    ['a link that is not measured yet', {}, 50e6, 0, 2.3],
+    ['no files', { rttMs: 60 }, null, 0.12, 0],
+    ['a project that is there', { rttMs: 60, bytesPerS: 5e6 }, 0, 0.18, 0.3],
+    ['files on a slow link', { rttMs: 60, bytesPerS: 5e6 }, 50e6, 0.24, 10.3],
+    ['files on a link that is faster than they are read', { rttMs: 1, bytesPerS: 1e9 }, 50e6, 0.004, 2.3],
+  ])('counts the delay and the rate of the link: %s', (_, speed, bytes, rttS, syncS) => {
+    const { rttMs: _assumed, ...node } = candidate('a');
+    const expectation = { ...expected('other'), bytesTo: bytes === null ? null : () => bytes };
+    const terms = scoreOf('other', { ...node, ...speed }, expectation);
+    expect(terms).toMatchObject({ rttS: expect.closeTo(rttS, 6), syncS: expect.closeTo(syncS, 6) });
+  });
+
+  test.each([
+    ['a short command', 0.5, 0, 'near'],
+    ['a long command', 60, 0, 'far'],
+    ['a long command with many files', 60, 200e6, 'near'],
+  ])('weighs a faster node against its slow link: %s', (_, hereS, bytes, best) => {
+    const near = candidate('near', { node: { rttMs: 0.5 } });
+    const far = candidate('far', { facts: { cores: 32 }, node: { rttMs: 150, bytesPerS: 2e6 } });
+    const expectation = { ...expected('heavy'), hereS, bytesTo: () => bytes };
+    expect(rank('heavy', [far, near], expectation, seededRandom(1))[0]?.node.name).toBe(best);
   });
 
   test('a busy node is slower, more cores help heavy work', () => {

@@ -1,0 +1,51 @@
+// Measures a link by its pings. A ping carries a stamp, which the pong of every release brings back (RFC 6455 §5.5.3).
+import { KIB, median, MS_PER_SECOND } from '../../util/index.ts';
+
+/** A ping follows each so many bytes on the bulk socket. Two pongs then say how long these bytes took. */
+export const METERED_BYTES = 256 * KIB;
+/** Single samples mislead, since either process may have been busy. */
+const SAMPLES_MIN = 3;
+const SAMPLES_MAX = 15;
+/** A rate is forgotten after this time. Otherwise a link that was slow once might never be tried again. */
+const RATE_AGE_MS_MAX = 30 * 60 * MS_PER_SECOND;
+
+/** What is known of a link's speed. A figure is absent until it has been measured. */
+export interface LinkSpeed {
+  readonly rttMs?: number;
+  /** Towards the peer. It is measured only when bytes have to wait for the link. */
+  readonly bytesPerS?: number;
+}
+
+export class LinkMeter {
+  #rttsMs: number[] = [];
+  #rates: { readonly bytesPerS: number; readonly atMs: number }[] = [];
+  #lastPong: { readonly bytes: number; readonly atMs: number } | null = null;
+
+  get needsMorePings(): boolean {
+    return this.#rttsMs.length < SAMPLES_MIN;
+  }
+
+  /** Queues and busy processes only ever add to a round trip, so the shortest one counts. */
+  speedAt(nowMs: number): LinkSpeed {
+    const rates = this.#rates.filter(({ atMs }) => nowMs - atMs < RATE_AGE_MS_MAX).map(({ bytesPerS }) => bytesPerS);
+    return {
+      ...(this.needsMorePings ? {} : { rttMs: Math.min(...this.#rttsMs) }),
+      ...(rates.length < SAMPLES_MIN ? {} : { bytesPerS: median(rates) }),
+    };
+  }
+
+  onControlPong(sentAtMs: number, nowMs: number): void {
+    this.#rttsMs = [...this.#rttsMs.slice(1 - SAMPLES_MAX), Math.max(0, nowMs - sentAtMs)];
+  }
+
+  /** @param bytes how many the bulk socket had been given before the ping */
+  onBulkPong(sentAtMs: number, bytes: number, nowMs: number): void {
+    const last = this.#lastPong;
+    this.#lastPong = { bytes, atMs: nowMs };
+    // If this ping was sent after the one before it had left the queue, the link may have been idle in between.
+    const wasBusy = last !== null && sentAtMs + Math.min(...this.#rttsMs) < last.atMs;
+    if (!wasBusy || bytes - last.bytes < METERED_BYTES) return;
+    const bytesPerS = ((bytes - last.bytes) / Math.max(1, nowMs - last.atMs)) * MS_PER_SECOND;
+    this.#rates = [...this.#rates.slice(1 - SAMPLES_MAX), { bytesPerS, atMs: nowMs }];
+  }
+}
