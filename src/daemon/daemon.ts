@@ -13,7 +13,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { LocalDirectories } from '../platform/machine/directory-proofs.ts';
 import { resolveExecUser } from '../platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../platform/machine/login-environment.ts';
-import { createSystemProbe } from '../platform/machine/system-probe.ts';
+import { MachineProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/index.ts';
 import { loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';
 import {
@@ -129,7 +129,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const user = await resolveExecUser(config.exec.user, process.env);
   const login = await captureLoginEnvironment({ user, daemonEnv: process.env });
   if (login.warning !== null) log.warn('the login environment', { warning: login.warning });
-  const probe = createSystemProbe({
+  const probe = new MachineProbe({
     env: login.env,
     home: login.home,
     user: user.own ? null : user,

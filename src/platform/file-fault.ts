@@ -43,6 +43,15 @@ export function fileFault(error: unknown, place: string): MeshError | null {
   return new MeshError('io', `${path}: ${closed === null ? remedy : own} (${code})`, error);
 }
 
+/** Runs a file operation, and throws what `fileFault` makes of its error. */
+export function explainingFaults<T>(place: string, act: () => T): T {
+  try {
+    return act();
+  } catch (error) {
+    throw fileFault(error, place) ?? error;
+  }
+}
+
 const FULL_DISK_FREE_BYTES_MAX = MIB;
 
 /**

@@ -13,9 +13,7 @@ interface JsonFault {
 /** Reads a small JSON file of meshwork's own. The value is null if there is no such file. Never throws. */
 export function readJsonFile<T>(path: string, schema: z.ZodType<T>, bytesMax = Infinity): Result<T | null, JsonFault> {
   try {
-    const stats = statSync(path, { throwIfNoEntry: false });
-    if (stats === undefined) return ok(null);
-    if (stats.size > bytesMax) return err({ what: `is larger than ${bytesMax} bytes` });
+    if (statSync(path).size > bytesMax) return err({ what: `is larger than ${bytesMax} bytes` });
     const parsed = schema.safeParse(JSON.parse(readFileSync(path, 'utf8')));
     if (parsed.success) return ok(parsed.data);
     const issue = parsed.error.issues[0];
@@ -23,10 +21,8 @@ export function readJsonFile<T>(path: string, schema: z.ZodType<T>, bytesMax = I
     return err({ what, cause: parsed.error });
   } catch (cause) {
     if (systemCodeOf(cause) === 'ENOENT') return ok(null);
-    return err({
-      what: `${cause instanceof SyntaxError ? 'is not JSON' : 'cannot be read'} (${messageOf(cause)})`,
-      cause,
-    });
+    const what = cause instanceof SyntaxError ? 'is not JSON' : 'cannot be read';
+    return err({ what: `${what} (${messageOf(cause)})`, cause });
   }
 }
 
@@ -38,11 +34,7 @@ interface WriteOptions {
 }
 
 /** Replaces the whole file or nothing, as `replaceFile` does. @throws the file system's error */
-export function writeJsonFile(
-  path: string,
-  value: unknown,
-  { indent, flush = false, makesFolder }: WriteOptions = {},
-): void {
-  if (makesFolder === true) mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  replaceFile(path, `${JSON.stringify(value, null, indent)}\n`, { flush });
+export function writeJsonFile(path: string, value: unknown, options: WriteOptions = {}): void {
+  if (options.makesFolder === true) mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  replaceFile(path, `${JSON.stringify(value, null, options.indent)}\n`, options);
 }

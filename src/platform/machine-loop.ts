@@ -8,10 +8,9 @@ export interface Machine<I, E> {
 }
 
 interface Registered {
-  readonly nextDeadlineMs: () => number | null;
+  /** Infinity: never. */
+  readonly deadlineMs: () => number;
   readonly onTimer: () => void;
-  /** After a fault the machine's timer is off until then. Otherwise a deadline that stays due would loop. */
-  restUntilMs: number;
 }
 
 /** Bound for inputs that wait while another one is handled; far above what one effect can cause. */
@@ -35,12 +34,11 @@ export const nowMs = (): number => performance.now();
  * only that input and is reported, so that one broken job does not end the others.
  */
 export class MachineLoop {
-  readonly #machines: Registered[] = [];
+  readonly #machines = new Set<Registered>();
   #inbox: (() => void)[] = [];
   #draining = false;
-  #timer: NodeJS.Timeout | null = null;
-  #timerAtMs = Number.POSITIVE_INFINITY;
-  #dueMs = 0;
+  #timer: NodeJS.Timeout | undefined;
+  #timerAtMs = Infinity;
   /** Until then no deadline counts as passed, see CATCH_UP_MS. */
   #catchUpUntilMs = Number.NEGATIVE_INFINITY;
   #stopped = false;
@@ -57,47 +55,35 @@ export class MachineLoop {
     timerInput: I,
     carryOut: (effect: E) => void,
   ): { readonly post: (input: I) => void; readonly remove: () => void } {
-    let removed = false;
-    const post = (input: I): void => {
-      if (removed || this.#stopped) return;
+    // After a fault the machine's timer is off until then. Otherwise a deadline that stays due would loop.
+    let restUntilMs = 0;
+    const post = (input: I): void =>
       this.#runInTurn(() => {
-        if (removed) return;
+        if (!this.#machines.has(registered)) return;
         try {
           for (const effect of machine.step(input, nowMs())) carryOut(effect);
         } catch (error) {
-          registered.restUntilMs = nowMs() + FAULT_REST_MS;
+          restUntilMs = nowMs() + FAULT_REST_MS;
           this.#onFault(error);
         }
       });
-    };
     const registered: Registered = {
-      nextDeadlineMs: () => {
-        const nextMs = machine.nextDeadlineMs();
-        return nextMs === null ? null : Math.max(nextMs, registered.restUntilMs);
-      },
+      deadlineMs: () => Math.max(machine.nextDeadlineMs() ?? Infinity, restUntilMs),
       onTimer: () => post(timerInput),
-      restUntilMs: 0,
     };
-    this.#machines.push(registered);
-    return {
-      post,
-      remove: () => {
-        if (removed) return;
-        removed = true;
-        this.#machines.splice(this.#machines.indexOf(registered), 1);
-      },
-    };
+    this.#machines.add(registered);
+    return { post, remove: () => void this.#machines.delete(registered) };
   }
 
   /** Drops the inputs that wait, and ignores later ones. */
   stop(): void {
     this.#stopped = true;
     this.#inbox = [];
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    clearTimeout(this.#timer);
   }
 
   #runInTurn(task: () => void): void {
+    if (this.#stopped) return;
     assert(this.#inbox.length < INBOX_MAX, 'the inbox overflows: an effect loops');
     this.#inbox.push(task);
     if (this.#draining) return;
@@ -108,30 +94,25 @@ export class MachineLoop {
   }
 
   #setTimer(): void {
-    if (this.#stopped) return;
-    let next = Number.POSITIVE_INFINITY;
-    for (const machine of this.#machines) next = Math.min(next, machine.nextDeadlineMs() ?? Number.POSITIVE_INFINITY);
-    if (next === this.#timerAtMs && this.#timer !== null) return;
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    const next = Math.min(...Array.from(this.#machines, (machine) => machine.deadlineMs()));
+    if (this.#stopped || next === this.#timerAtMs) return;
+    clearTimeout(this.#timer);
     this.#timerAtMs = next;
-    if (next === Number.POSITIVE_INFINITY) return;
+    if (next === Infinity) return;
     const now = nowMs();
     const waitMs = Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(Math.max(next, this.#catchUpUntilMs) - now)));
-    this.#dueMs = now + waitMs;
-    this.#timer = setTimeout(() => this.#onTimeout(), waitMs);
+    this.#timer = setTimeout(() => this.#onTimeout(now + waitMs), waitMs);
   }
 
   /** Runs each machine whose deadline has passed. After a standstill, messages that came meanwhile go first. */
-  #onTimeout(): void {
-    this.#timer = null;
-    this.#timerAtMs = Number.POSITIVE_INFINITY;
+  #onTimeout(dueMs: number): void {
+    this.#timerAtMs = Infinity;
     const now = nowMs();
-    if (now - this.#dueMs > LATE_MS && now - this.#catchUpUntilMs > CATCH_UPS_APART_MS) {
+    if (now - dueMs > LATE_MS && now - this.#catchUpUntilMs > CATCH_UPS_APART_MS) {
       this.#catchUpUntilMs = now + CATCH_UP_MS;
       return this.#setTimer();
     }
-    const due = this.#machines.filter((machine) => (machine.nextDeadlineMs() ?? Number.POSITIVE_INFINITY) <= now);
+    const due = [...this.#machines].filter((machine) => machine.deadlineMs() <= now);
     for (const machine of due) machine.onTimer();
     if (due.length === 0) this.#setTimer();
   }

@@ -1,6 +1,7 @@
-import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { fsyncSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { closing } from './closing.ts';
 
 /** Only the owner may read keys, commands and project paths. */
 const PRIVATE_FILE_MODE = 0o600;
@@ -33,13 +34,10 @@ export function replaceFile(path: string, content: Content, { flush = false }: R
 export function writeTemporary(path: string, content: Content, { flush = false }: ReplaceOptions = {}): void {
   const temporary = temporaryOf(path);
   try {
-    const fd = openSync(temporary, 'w', PRIVATE_FILE_MODE);
-    try {
+    closing(openSync(temporary, 'w', PRIVATE_FILE_MODE), (fd) => {
       for (const part of [content].flat()) writeFileSync(fd, part);
       if (flush) fsyncSync(fd);
-    } finally {
-      closeSync(fd);
-    }
+    });
   } catch (error) {
     rmSync(temporary, { force: true });
     throw error;
@@ -59,11 +57,4 @@ export async function replaceFileMeanwhile(path: string, content: string): Promi
 }
 
 /** Flushes a file or a folder. Without this a power cut may undo a rename in a folder. */
-export function flushPath(path: string): void {
-  const fd = openSync(path, 'r');
-  try {
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
-}
+export const flushPath = (path: string): void => closing(openSync(path, 'r'), fsyncSync);

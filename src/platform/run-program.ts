@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { setPriority } from 'node:os';
@@ -13,7 +13,7 @@ export interface Program {
   readonly args: readonly string[];
   readonly argv0?: string;
   /** The whole environment. Nothing is inherited, because the daemon's own holds secrets. */
-  readonly env: Readonly<Record<string, string>>;
+  readonly env: Readonly<NodeJS.ProcessEnv>;
   readonly cwd?: string;
   readonly timeoutMs: number;
   readonly outputBytesMax?: number;
@@ -42,15 +42,21 @@ const NICENESS = 10;
  */
 export async function runProgram(program: Program): Promise<ProgramEnd> {
   if (program.signal?.aborted === true) return { kind: 'timeout' };
-  let child: ReturnType<typeof startProgram>;
+  const { file, args, argv0 = file, env, cwd = '/', user } = program;
+  const options = { argv0, env, cwd, detached: true, uid: user?.uid, gid: user?.gid };
+  let child: ChildProcessByStdio<null, Readable, Readable>;
   try {
-    child = startProgram(program);
+    child = spawn(file, args, { ...options, stdio: ['ignore', 'pipe', 'pipe'] });
   } catch (error) {
     return { kind: 'not_started', message: messageOf(error) };
   }
   const { pid, stdout, stderr } = child;
-  if (pid === undefined)
-    return { kind: 'not_started', message: startFailure((await once(child, 'error'))[0], program) };
+  if (pid === undefined) {
+    const [error]: unknown[] = await once(child, 'error');
+    // The system reports ENOENT both for a missing program and for a missing folder.
+    const lacksFolder = systemCodeOf(error) === 'ENOENT' && !existsSync(cwd);
+    return { kind: 'not_started', message: lacksFolder ? `there is no folder ${cwd}` : messageOf(error) };
+  }
   if (program.isUrgent !== true) lowerPriority(pid);
   const closePipes = (): void => {
     stdout.destroy();
@@ -110,23 +116,11 @@ function gathered(pipe: Readable, bytesMax: number, onOverflow: () => void): () 
   return () => (size > bytesMax ? null : Buffer.concat(chunks));
 }
 
-/**
- * Says why the program did not start. The system reports ENOENT both for a missing program and for a missing folder.
- */
-function startFailure(error: unknown, { cwd = '/' }: Program): string {
-  return systemCodeOf(error) === 'ENOENT' && !existsSync(cwd) ? `there is no folder ${cwd}` : messageOf(error);
-}
+/** What a program wrote to stdout; null unless it exited with 0. */
+export const outputOnSuccess = (end: ProgramEnd): string | null =>
+  end.kind === 'exited' && end.code === 0 ? end.stdout.toString('utf8') : null;
 
-/** Runs a program, and returns what it wrote to stdout; null unless it exited with 0. */
-export async function outputOf(program: Program): Promise<string | null> {
-  const end = await runProgram(program);
-  return end.kind === 'exited' && end.code === 0 ? end.stdout.toString('utf8') : null;
-}
-
-function startProgram({ file, args, argv0 = file, env, cwd = '/', user }: Program) {
-  const account = user === null || user === undefined ? {} : { uid: user.uid, gid: user.gid };
-  return spawn(file, args, { argv0, env, cwd, stdio: ['ignore', 'pipe', 'pipe'], detached: true, ...account });
-}
+export const outputOf = (program: Program): Promise<string | null> => runProgram(program).then(outputOnSuccess);
 
 /** Does nothing if the program has ended, or if that is not allowed. */
 function lowerPriority(pid: number): void {

@@ -1,21 +1,11 @@
 import type { Socket } from 'node:net';
 import { system } from '../platform/system/this-system.ts';
+import { sharedRuns } from '../util/index.ts';
 
 /** The system's list of connections may skip an entry if it changes while it is read. */
 const CHECKS_MAX = 3;
 
-let lastScan: Promise<unknown> = Promise.resolve();
-let nextScan: Promise<ReadonlySet<string>> | null = null;
-
-/** A list that is begun after this call. Listing is slow, so all callers that come meanwhile share the next list. */
-function freshList(): Promise<ReadonlySet<string>> {
-  nextScan ??= lastScan.then(() => {
-    nextScan = null;
-    return system.ownConnections();
-  });
-  lastScan = Promise.allSettled([nextScan]);
-  return nextScan;
-}
+const freshList = sharedRuns(() => system.ownConnections());
 
 const endOf = (host = '', port = 0): string => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
 

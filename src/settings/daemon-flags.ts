@@ -40,7 +40,9 @@ const ONCE: readonly string[] = ['--name', '--listen', '--slots'];
 /** Joins the words of an earlier `up` and of a later one, which wins. `--peer` and labels of other keys add up. */
 export function mergedFlags(earlier: readonly string[], later: readonly string[]): string[] {
   const merged = new Map<string, readonly string[]>();
-  for (const option of [...optionsIn(earlier), ...optionsIn(later)]) {
+  const words = [...earlier, ...later];
+  while (words.length > 0) {
+    const option = words.splice(0, words[0] === '--no-mdns' ? 1 : 2);
     const [flag = '', value = ''] = option;
     const named = flag === '--label' ? `${flag} ${value.split('=')[0]}` : option.join(' ');
     const what = ONCE.includes(flag) ? flag : named;
@@ -49,14 +51,4 @@ export function mergedFlags(earlier: readonly string[], later: readonly string[]
     merged.set(what, option);
   }
   return [...merged.values()].flat();
-}
-
-function optionsIn(words: readonly string[]): (readonly string[])[] {
-  const options: (readonly string[])[] = [];
-  for (let at = 0; at < words.length;) {
-    const length = words[at] === '--no-mdns' ? 1 : 2;
-    options.push(words.slice(at, at + length));
-    at += length;
-  }
-  return options;
 }

@@ -3,7 +3,7 @@ import { linkSync, readFileSync, rmSync, statfsSync, unlinkSync, writeFileSync }
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
-import { hasCode, MeshError, messageOf, ownCommand, parseJson, systemCodeOf } from '../util/index.ts';
+import { MeshError, messageOf, nullOn, ownCommand, parseJson, systemCodeOf } from '../util/index.ts';
 import { readPidNamespace } from '../platform/system/linux.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere, UNREADABLE } from '../platform/if-there.ts';
@@ -47,9 +47,7 @@ const TRIES_MAX = 20;
 const DEPTH_MAX = 4;
 
 /** Takes the lock, also from a holder that no longer runs. Does not wait for a living one. @throws MeshError `already_running` with its pid, `io` */
-export async function acquireLock(path: string, options: LockOptions = {}): Promise<Lock> {
-  return acquire(path, options, 0);
-}
+export const acquireLock = (path: string, options: LockOptions = {}): Promise<Lock> => acquire(path, options, 0);
 
 /** The pid of the process of this machine that holds the lock; null if there is none. @throws MeshError `io` */
 export function holderOf(path: string): number | null {
@@ -74,17 +72,11 @@ async function acquire(path: string, options: LockOptions, depth: number): Promi
 
 /** Removes the lock file of a dead holder, see L2. The caller still has to take the lock. */
 async function takeOver(path: string, dead: Holder, options: LockOptions, depth: number): Promise<void> {
-  let right: Lock;
+  const right = await acquire(`${path}.${dead.nonce}`, options, depth + 1).catch(nullOn('already_running'));
+  // Another process is removing the dead holder's file right now.
+  if (right === null) return new Promise((resolve) => setImmediate(resolve));
   try {
-    right = await acquire(`${path}.${dead.nonce}`, options, depth + 1);
-  } catch (error) {
-    if (!hasCode(error, 'already_running')) throw error;
-    // Another process is removing the dead holder's file right now.
-    await new Promise((resolve) => setImmediate(resolve));
-    return;
-  }
-  try {
-    if (readHolder(path)?.nonce === dead.nonce) unlinkSync(path);
+    release(path, dead);
   } finally {
     right.release();
   }
@@ -124,10 +116,8 @@ function readHolder(path: string): Holder | null {
   if (text === null) return null;
   const parsed = holderSchema.safeParse(parseJson(text));
   if (parsed.success) return parsed.data;
-  throw new MeshError(
-    'io',
-    `${path} is not a lock file of meshwork. If no daemon runs there, remove it and try again.`,
-  );
+  const remedy = 'If no daemon runs there, remove it and try again.';
+  throw new MeshError('io', `${path} is not a lock file of meshwork. ${remedy}`);
 }
 
 function mayBeShared(path: string): boolean {
@@ -147,17 +137,15 @@ async function isHeld(holder: Holder, own: Holder, options: LockOptions): Promis
   return holder.start === '' ? system.process(holder.pid) !== null : system.runsSince(holder.pid, holder.start);
 }
 
-function release(path: string, own: Holder): void {
-  if (readHolder(path)?.nonce === own.nonce) unlinkSync(path);
+/** Removes the lock file if it is that holder's. */
+function release(path: string, holder: Holder): void {
+  if (readHolder(path)?.nonce === holder.nonce) unlinkSync(path);
 }
 
 function alreadyRunning(path: string, holder: Holder, own: Holder): MeshError {
   const isHere = holder.host === own.host || (holder.boot === own.boot && holder.pid_namespace === own.pid_namespace);
   const elsewhere = isHere ? '' : ` on ${holder.host}, as far as can be told from here`;
-  const remedy =
-    elsewhere === '' ? `Use it, or end it with \`${ownCommand('down')}\`.` : `If none does, remove ${path}.`;
-  return new MeshError(
-    'already_running',
-    `A daemon (pid ${holder.pid}) already runs on this MESHWORK_HOME${elsewhere}: ${path}. ${remedy}`,
-  );
+  const remedy = isHere ? `Use it, or end it with \`${ownCommand('down')}\`.` : `If none does, remove ${path}.`;
+  const text = `A daemon (pid ${holder.pid}) already runs on this MESHWORK_HOME${elsewhere}: ${path}. ${remedy}`;
+  return new MeshError('already_running', text);
 }

@@ -49,11 +49,13 @@ export function loadConfig(
   env: Readonly<Record<string, string | undefined>>,
   flags: ConfigFlags = {},
 ): LoadedConfig {
-  const fromFile = readTexts(readTableIfThere(file));
+  const read = readSettingsFile(file);
+  if (!read.ok) throw badConfig(read.error);
+  const fromFile = readTexts(read.value ?? {});
   // Each source is checked alone before merging, so that a message can name the place of the fault.
   check(fromFile, (key) => `${file}: ${key}`);
   const { values: fromEnv, warnings } = readVariables(env);
-  check(fromEnv, (key) => variableOf(key));
+  check(fromEnv, variableOf);
   const merged = mergeFlags(merge(fromFile, fromEnv), flags);
   return { config: check(merged, (key) => FLAG_NAMES[key] ?? key), warnings };
 }
@@ -85,12 +87,6 @@ const FLAG_NAMES: Readonly<Record<string, string>> = {
   labels: '--label',
 };
 
-function readTableIfThere(file: string): Table {
-  const read = readSettingsFile(file);
-  if (!read.ok) throw badConfig(read.error);
-  return read.value ?? {};
-}
-
 function readVariables(env: Readonly<Record<string, string | undefined>>): { values: Table; warnings: string[] } {
   const byVariable = new Map([...SETTINGS].map(([key, setting]) => [variableOf(key), setting]));
   const values: Record<string, unknown> = {};
@@ -98,13 +94,11 @@ function readVariables(env: Readonly<Record<string, string | undefined>>): { val
   for (const [variable, text] of Object.entries(env)) {
     if (!variable.startsWith(PREFIX) || text === undefined || OTHER_VARIABLES.has(variable)) continue;
     const setting = byVariable.get(variable);
-    if (setting === undefined) {
+    if (setting !== undefined) put(values, setting.path, text);
+    else
       warnings.push(
         `the variable ${variable} is no setting and is ignored${didYouMean(variable, [...byVariable.keys()])}`,
       );
-      continue;
-    }
-    put(values, setting.path, text);
   }
   return { values: readTexts(values), warnings };
 }
@@ -123,9 +117,7 @@ function readTexts(given: Table): Table {
   return values;
 }
 
-function variableOf(key: string): string {
-  return `${PREFIX}${key.toUpperCase().replaceAll('.', '_')}`;
-}
+const variableOf = (key: string): string => `${PREFIX}${key.toUpperCase().replaceAll('.', '_')}`;
 
 function merge(base: Table, overrides: Table): Table {
   const merged: Record<string, unknown> = { ...base, ...overrides };
@@ -156,8 +148,6 @@ function check(values: Table, placeOf: (key: string) => string): Config {
 }
 
 function badConfig(what: string): MeshError {
-  return new MeshError(
-    'bad_config',
-    `${what}${what.endsWith('?') ? '' : '.'} Correct it and try again: config/meshwork.example.toml of the package shows every setting`,
-  );
+  const remedy = 'Correct it and try again: config/meshwork.example.toml of the package shows every setting';
+  return new MeshError('bad_config', `${what}${what.endsWith('?') ? '' : '.'} ${remedy}`);
 }

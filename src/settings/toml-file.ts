@@ -1,10 +1,11 @@
 // Reads TOML settings files, and explains their errors with the place and a suggestion.
-import { closeSync, constants, fstatSync, openSync, readFileSync } from 'node:fs';
+import { constants, fstatSync, openSync, readFileSync } from 'node:fs';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import type { z } from 'zod';
 import {
   editDistance,
   err,
+  isTable,
   messageOf,
   MIB,
   ok,
@@ -15,6 +16,7 @@ import {
   unifiedText,
 } from '../util/index.ts';
 import { type FileStart, userFiles } from '../platform/user-files.ts';
+import { closing } from '../platform/closing.ts';
 
 const SETTINGS_FILE_BYTES_MAX = MIB;
 const SHOWN_CHARS_MAX = 120;
@@ -28,14 +30,11 @@ export function readSettingsFile(file: string): Read {
   let start: FileStart | null;
   try {
     // Without O_NONBLOCK, a FIFO of that name would block the daemon for ever.
-    const fd = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
-    try {
+    start = closing(openSync(file, constants.O_RDONLY | constants.O_NONBLOCK), (fd) => {
       const stats = fstatSync(fd);
       const isWhole = stats.size <= SETTINGS_FILE_BYTES_MAX;
-      start = stats.isFile() ? { bytes: isWhole ? readFileSync(fd) : Buffer.alloc(0), isWhole } : null;
-    } finally {
-      closeSync(fd);
-    }
+      return stats.isFile() ? { bytes: isWhole ? readFileSync(fd) : Buffer.alloc(0), isWhole } : null;
+    });
   } catch (error) {
     return unread(file, error);
   }
@@ -99,20 +98,13 @@ function parseLines(lines: readonly string[], mended = 0): Table {
   }
 }
 
-export function tableOf(value: unknown): Table {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) ? { ...value } : {};
-}
+export const tableOf = (value: unknown): Table => (isTable(value) ? { ...value } : {});
 
-export function valueAt(values: Table, path: readonly string[]): unknown {
-  let value: unknown = values;
-  for (const key of path) value = tableOf(value)[key];
-  return value;
-}
+export const valueAt = (values: Table, path: readonly string[]): unknown =>
+  path.reduce<unknown>((value, key) => tableOf(value)[key], values);
 
-export function shownValue(value: unknown): string {
-  const text = JSON.stringify(value) ?? String(value);
-  return shortened(text, SHOWN_CHARS_MAX);
-}
+export const shownValue = (value: unknown): string =>
+  shortened(JSON.stringify(value) ?? String(value), SHOWN_CHARS_MAX);
 
 export interface KnownSettings {
   /** What each setting accepts, by its dotted name; completes "must be …". */
@@ -164,6 +156,4 @@ export function nearestOf(given: string, valid: readonly string[]): string | nul
   return best;
 }
 
-function lastPart(name: string): string {
-  return name.slice(name.lastIndexOf('.') + 1);
-}
+const lastPart = (name: string): string => name.slice(name.lastIndexOf('.') + 1);

@@ -34,12 +34,8 @@ export function isUtf8(bytes: string): boolean {
 /** Encodes a text as UTF-8, one character per byte. A lone surrogate becomes U+FFFD. */
 export function bytesOfText(text: string): string {
   if (ASCII.test(text)) return text;
-  let bytes = '';
-  for (const character of text) {
-    const code = character.codePointAt(0) ?? 0;
-    bytes += utf8BytesOf(code >= 0xd800 && code <= 0xdfff ? REPLACEMENT : code);
-  }
-  return bytes;
+  const encoded = encodeURI(text.replaceAll(/\p{Surrogate}/gu, '\uFFFD'));
+  return encoded.replaceAll(/%(..)/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
 /** Converts a text file to UTF-8 without a byte-order mark. If its lines end with CR alone, they get LF instead. */
@@ -58,15 +54,6 @@ function textOfUtf16(bytes: string, isLittleEndian: boolean): string {
     text += String.fromCharCode(isLittleEndian ? first | (second << 8) : (first << 8) | second);
   }
   return text;
-}
-
-function utf8BytesOf(code: number): string {
-  if (code < 0x80) return String.fromCharCode(code);
-  const last = 0x80 | (code & 0x3f);
-  if (code < 0x800) return String.fromCharCode(0xc0 | (code >> 6), last);
-  const middle = 0x80 | ((code >> 6) & 0x3f);
-  if (code < 0x10000) return String.fromCharCode(0xe0 | (code >> 12), middle, last);
-  return String.fromCharCode(0xf0 | (code >> 18), 0x80 | ((code >> 12) & 0x3f), middle, last);
 }
 
 /** Decodes the code point at `at`; U+FFFD for the valid part of a broken sequence (Unicode 15, table 3-7). */

@@ -13,7 +13,6 @@ export type LeaseId = Branded<'LeaseId'>;
 /** Names an invitation: 13 base32 characters. Unlike the invitation's secret it is public. */
 export type InviteId = Branded<'InviteId'>;
 
-export const NODE_ID_LENGTH = 52;
 /** How much of a node's id messages show. */
 export const ID_CHARS_SHOWN = 8;
 /** How much of a job's id is shown: enough to tell jobs of one millisecond apart, and commands accept it. */
@@ -46,14 +45,8 @@ export const ULID_ALPHABET = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
 
 /** Ids sort by `wallMs`, milliseconds since 1970. `random` has at least 16 bytes. */
 export function makeJobId(wallMs: number, random: Uint8Array): JobId {
-  let text = '';
-  let time = Math.floor(wallMs);
-  for (let i = 0; i < 10; i++) {
-    text = `${ULID_ALPHABET[time % 32] ?? '0'}${text}`;
-    time = Math.floor(time / 32);
-  }
-  for (let i = 0; i < 16; i++) text += ULID_ALPHABET[(random[i] ?? 0) % 32] ?? '0';
-  return text as JobId;
+  const time = [...Math.floor(wallMs).toString(32).padStart(10, '0')].map((digit) => Number.parseInt(digit, 32));
+  return [...time, ...random.subarray(0, 16)].map((value) => ULID_ALPHABET[value % 32]).join('') as JobId;
 }
 
 const BASE32_ALPHABET = 'abcdefghijklmnopqrstuvwxyz234567';

@@ -13,3 +13,21 @@ export class KeyedQueue {
     }
   }
 }
+
+/**
+ * For slow work whose result must be fresh: each caller gets a run that begins after its call. Runs of one name never
+ * overlap, and all who call during one share the next.
+ */
+export function sharedRuns<T>(work: (name: string) => Promise<T>): (name?: string) => Promise<T> {
+  const queue = new KeyedQueue();
+  const notBegun = new Map<string, Promise<T>>();
+  const begin = (name: string): Promise<T> => {
+    notBegun.delete(name);
+    return work(name);
+  };
+  return (name = '') => {
+    const run = notBegun.get(name) ?? queue.take(name, () => begin(name));
+    notBegun.set(name, run);
+    return run;
+  };
+}

@@ -9,10 +9,15 @@ export class RecentMap<K, V> extends Map<K, V> {
 
   override set(key: K, value: V): this {
     this.delete(key);
-    for (const oldest of this.keys()) {
-      if (this.size < this.#max) break;
-      this.delete(oldest);
-    }
+    const oldest = this.keys().next();
+    if (this.size >= this.#max && oldest.done !== true) this.delete(oldest.value);
     return super.set(key, value);
+  }
+
+  /** The entry of a key, made if there is none. It counts as set now. */
+  use(key: K, make: () => V): V {
+    const value = this.get(key) ?? make();
+    this.set(key, value);
+    return value;
   }
 }

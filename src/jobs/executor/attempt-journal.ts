@@ -5,7 +5,6 @@
 import { z } from 'zod';
 import { type Logger, type MeshId, MIB } from '../../util/index.ts';
 import { AttemptRecords, type KeepBounds } from '../rules/executor/attempt-records.ts';
-import type { OpenedJournal } from '../../platform/storage/journal-interface.ts';
 import {
   attemptEntrySchema,
   lackingEntrySchema,
@@ -13,6 +12,7 @@ import {
   type LackingEntry,
 } from '../../protocol/journal-entries.ts';
 import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
+import type { OpenedJournal } from '../../platform/storage/journal.ts';
 
 /** Stores the records of the attempts that ran on this node in `MESHWORK_HOME/jobs/executor.journal`. */
 export class AttemptJournal {

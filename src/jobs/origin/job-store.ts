@@ -1,6 +1,5 @@
 import { dirname, join } from 'node:path';
 import { DAY_MS, type JobId, type Logger, MeshError, type MeshId, messageOf, MIB } from '../../util/index.ts';
-import type { OpenedJournal } from '../../platform/storage/journal-interface.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {
   originEntrySchema,
@@ -18,6 +17,7 @@ import {
   withValues,
 } from './variable-files.ts';
 import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
+import type { OpenedJournal } from '../../platform/storage/journal.ts';
 
 const REWRITE_BYTES_MIN = 8 * MIB;
 /** How many records are dropped at once. Without this limit, a lowered setting could block the daemon for long. */

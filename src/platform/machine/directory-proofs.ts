@@ -2,13 +2,9 @@ import { isAbsolute, join, relative } from 'node:path';
 import { MeshError, systemCodeOf } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../if-there.ts';
 import type { CwdEvidence } from '../../protocol/job-spec.ts';
-import { createGitCheckouts, type GitCheckout, type GitCheckouts, type GitOptions } from './git-checkout.ts';
+import { createGitCheckouts, type GitOptions } from './git-checkout.ts';
 import { userFiles } from '../user-files.ts';
 import { system } from '../system/this-system.ts';
-
-export interface DirectoriesOptions extends GitOptions {
-  readonly bootId?: string | null;
-}
 
 type Resolved =
   /** `isOtherDirectory`: the user named this node, and nothing proves that its directory has the same files. */
@@ -19,9 +15,9 @@ type Resolved =
 export class LocalDirectories {
   readonly #home: string;
   readonly #bootId: string | null;
-  readonly #checkouts: GitCheckouts;
+  readonly #checkouts: ReturnType<typeof createGitCheckouts>;
 
-  constructor(options: DirectoriesOptions) {
+  constructor(options: GitOptions & { readonly bootId?: string | null }) {
     this.#home = options.home;
     this.#bootId = options.bootId === undefined ? system.bootId() : options.bootId;
     this.#checkouts = createGitCheckouts(options);
@@ -39,15 +35,14 @@ export class LocalDirectories {
       throw new MeshError('cwd_missing', `The directory "${cwd}" ${found}; nothing was run. Give another with --cwd.`);
     }
     const checkout = options.git ? await this.#checkouts.inspect(cwd) : null;
-    const clean = checkout !== null && checkout.commit !== null;
     return {
       path: cwd,
       home_relative: await this.#homeRelative(cwd),
       boot_id: this.#bootId,
       device: found.device,
       inode: found.inode,
-      clean_commit: clean ? checkout.commit : null,
-      git_prefix: clean ? checkout.prefix : null,
+      clean_commit: checkout?.commit ?? null,
+      git_prefix: checkout === null || checkout.commit === null ? null : checkout.prefix,
     };
   }
 
@@ -77,10 +72,8 @@ export class LocalDirectories {
     if (this.#isSameDirectory(evidence, here)) return { ok: true, cwd: evidence.path };
     if (evidence.clean_commit === null) {
       const state = typeof here === 'string' ? here : 'is another directory';
-      return refuse(
-        'files',
-        `"${evidence.path}" ${state} on that node, and at the origin it is no clean git checkout. ${GO_ALONG}`,
-      );
+      const why = `"${evidence.path}" ${state} on that node, and at the origin it is no clean git checkout`;
+      return refuse('files', `${why}. ${GO_ALONG}`);
     }
     const mapped = evidence.home_relative === null ? null : this.#underHome(evidence.home_relative);
     const reasons: string[] = [];
@@ -104,7 +97,7 @@ export class LocalDirectories {
 
   /** Null if the directory is the same part of a clean checkout of the same commit; else the difference, for people. */
   async #whyOtherFiles(candidate: string, evidence: CwdEvidence): Promise<string | null> {
-    const checkout: GitCheckout | null = await this.#checkouts.inspect(candidate);
+    const checkout = await this.#checkouts.inspect(candidate);
     if (checkout === null) return `"${candidate}" is another directory on that node, in no git work tree`;
     if (checkout.commit === null) return `"${candidate}" is no clean git checkout on that node: ${checkout.why}`;
     if (checkout.commit !== evidence.clean_commit) {
@@ -143,24 +136,15 @@ async function findDirectory(path: string): Promise<Place | string> {
     const stats = await userFiles.stat(path, { bigint: true });
     return stats.isDirectory() ? { device: String(stats.dev), inode: String(stats.ino) } : 'is not a directory';
   } catch (error) {
-    switch (systemCodeOf(error)) {
-      case 'ENOENT':
-        // U+FFFD replaces bytes that are not UTF-8.
-        return path.includes('\uFFFD')
-          ? 'has a name that is not UTF-8, or does not exist: meshwork passes paths on as text'
-          : 'does not exist';
-      case 'ENOTDIR':
-        return 'does not exist (a part of its path is a file)';
-      case 'EACCES':
-        return 'may not be entered by this user';
-      case 'ELOOP':
-      case 'ENAMETOOLONG':
-      case 'EIO':
-      case 'ESTALE':
-        return `cannot be read (${systemCodeOf(error)})`;
-      default:
-        throw error;
-    }
+    const code = systemCodeOf(error);
+    // U+FFFD replaces bytes that are not UTF-8.
+    if (code === 'ENOENT' && path.includes('\uFFFD'))
+      return 'has a name that is not UTF-8, or does not exist: meshwork passes paths on as text';
+    if (code === 'ENOENT') return 'does not exist';
+    if (code === 'ENOTDIR') return 'does not exist (a part of its path is a file)';
+    if (code === 'EACCES') return 'may not be entered by this user';
+    if (['ELOOP', 'ENAMETOOLONG', 'EIO', 'ESTALE'].includes(code)) return `cannot be read (${code})`;
+    throw error;
   }
 }
 
@@ -172,6 +156,4 @@ function below(parent: string, path: string): string | null {
 
 const realOf = async (path: string): Promise<string> => (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
 
-function refuse(code: 'files' | 'cwd_missing', message: string): Resolved {
-  return { ok: false, code, message };
-}
+const refuse = (code: 'files' | 'cwd_missing', message: string): Resolved => ({ ok: false, code, message });

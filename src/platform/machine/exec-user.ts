@@ -50,15 +50,11 @@ export async function resolveExecUser(
   const groups = ((await runId('/usr/bin/id', ['-G', name])) ?? '').split(/\s+/).filter(Boolean).map(Number);
   const hasMore = groups.some((group) => group !== entry.gid);
   if (hasMore && (await findExecutable('setpriv', env['PATH'] ?? '')) === null) {
-    throw badUser(
-      name,
-      `is in several groups, which only setpriv (util-linux) can give to its commands: ${NO_SETPRIV}`,
-    );
+    const remedy = 'install it, or start the daemon as that user. macOS has none: set UserName in the launchd plist';
+    throw badUser(name, `is in several groups, which only setpriv (util-linux) can give to its commands: ${remedy}`);
   }
   return { ...entry, groups, own: false };
 }
-
-const NO_SETPRIV = 'install it, or start the daemon as that user. macOS has none: set UserName in the launchd plist';
 
 type AccountEntry = Omit<ExecUser, 'groups' | 'own'>;
 
@@ -92,9 +88,5 @@ async function darwinEntry(name: string): Promise<AccountEntry | null> {
 const runLookup = (file: string, args: readonly string[]): Promise<string | null> =>
   outputOf({ file, args, env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' }, timeoutMs: LOOKUP_TIMEOUT_MS });
 
-function badUser(name: string, why: string): MeshError {
-  return new MeshError(
-    'bad_config',
-    `exec.user "${name}" ${why}. Correct the setting or remove it; nothing was started.`,
-  );
-}
+const badUser = (name: string, why: string): MeshError =>
+  new MeshError('bad_config', `exec.user "${name}" ${why}. Correct the setting or remove it; nothing was started.`);

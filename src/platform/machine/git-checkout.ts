@@ -1,21 +1,18 @@
-import { dirname, join, relative } from 'node:path';
+import { join, relative } from 'node:path';
 import { UNSEEN, whenThere } from '../if-there.ts';
 import { type ProgramEnd, runProgram } from '../run-program.ts';
 import { userFiles } from '../user-files.ts';
 import { findExecutable } from './path-scan.ts';
+import { isAtOrBelow, sharedRuns } from '../../util/index.ts';
+import { withParents } from '../with-parents.ts';
 
 /** A directory's place in a git work tree, and whether its files are those of a commit, apart from ignored ones. */
-export interface GitCheckout {
+interface GitCheckout {
   readonly top: string;
   readonly prefix: string;
   /** Null if the files differ from the commit, or might; `why` gives the reason. */
   readonly commit: string | null;
   readonly why: string;
-}
-
-export interface GitCheckouts {
-  /** Null outside of projects' work trees. Blocks while it looks for `.git`, so only pass a directory just seen. */
-  inspect(directory: string): Promise<GitCheckout | null>;
 }
 
 export interface GitOptions {
@@ -30,40 +27,16 @@ export interface GitOptions {
 /** A work tree does not count as clean if git takes longer, or lists more than about 100,000 paths. */
 const GIT_TIMEOUT_MS = 5000;
 const GIT_OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
-const TREE_DEPTH_MAX = 256;
 
 const GIT_ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT_NO_LAZY_FETCH: '1', LC_ALL: 'C' };
 const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.quotePath=false'];
 const GIT_REDIRECTIONS = ['GIT_DIR', 'GIT_WORK_TREE', 'GIT_INDEX_FILE', 'GIT_COMMON_DIR', 'GIT_OBJECT_DIRECTORY'];
 
 /** Inspects work trees anew each time, as changes may leave no trace in `.git`. Concurrent calls share the next run. */
-export function createGitCheckouts(options: GitOptions): GitCheckouts {
-  const running = new Map<string, Promise<TreeState>>();
-  const next = new Map<string, Promise<TreeState>>();
-
-  const startInspection = (top: string): Promise<TreeState> => {
-    const state = inspectTree(top, options).finally(() => running.delete(top));
-    running.set(top, state);
-    return state;
-  };
-  const inspectShared = (top: string): Promise<TreeState> => {
-    const current = running.get(top);
-    if (current === undefined) return startInspection(top);
-    const waiting = next.get(top);
-    if (waiting !== undefined) return waiting;
-    const queued = current.then(
-      () => undefined,
-      () => undefined,
-    );
-    const following = queued.then(() => {
-      next.delete(top);
-      return startInspection(top);
-    });
-    next.set(top, following);
-    return following;
-  };
-
+export function createGitCheckouts(options: GitOptions) {
+  const inspectShared = sharedRuns((top) => inspectTree(top, options));
   return {
+    /** Null outside of projects' work trees. */
     async inspect(directory: string): Promise<GitCheckout | null> {
       const real = await userFiles.realpath(directory);
       const top = await findTop(real, (await whenThere(userFiles.realpath(options.home), UNSEEN)) ?? options.home);
@@ -72,10 +45,8 @@ export function createGitCheckouts(options: GitOptions): GitCheckouts {
       if (prefix === '.git' || prefix.startsWith('.git/')) return null;
       const state = await inspectShared(top);
       if (state.commit === null) return { top, prefix, commit: null, why: state.why };
-      if (!state.holdsTracked(prefix)) {
-        return { top, prefix, commit: null, why: 'git tracks no file in this directory' };
-      }
-      return { top, prefix, commit: state.commit, why: '' };
+      if (state.holdsTracked(prefix)) return { top, prefix, commit: state.commit, why: '' };
+      return { top, prefix, commit: null, why: 'git tracks no file in this directory' };
     },
   };
 }
@@ -111,9 +82,7 @@ async function inspectTree(top: string, options: GitOptions): Promise<TreeState>
 
 function treeStateOf(gitStatus: string, gitLsFiles: string): TreeState {
   const lines = gitStatus.split('\0').filter((line) => line !== '');
-  const commit = /^# branch\.oid ([0-9a-f]{40,64})$/.exec(
-    lines.find((line) => line.startsWith('# branch.oid ')) ?? '',
-  )?.[1];
+  const commit = /(?:^|\0)# branch\.oid ([0-9a-f]{40,64})\0/.exec(gitStatus)?.[1];
   if (commit === undefined) return { commit: null, why: 'it has no commit yet' };
   const changed = lines.find((line) => !line.startsWith('# '));
   if (changed !== undefined) return { commit: null, why: `it has uncommitted or new files (${statusPathOf(changed)})` };
@@ -135,27 +104,17 @@ function statusPathOf(entry: string): string {
 }
 
 function whyGitFailed(end: ProgramEnd): string {
-  switch (end.kind) {
-    case 'timeout':
-      return 'took too long';
-    case 'too_much_output':
-      return 'lists too many files';
-    case 'not_started':
-      return `could not be started (${end.message})`;
-    case 'exited': {
-      const said = end.stderr.toString('utf8').trim().split('\n')[0] ?? '';
-      return `failed (${said.slice(0, SHOWN_CHARS_MAX)})`;
-    }
-  }
+  if (end.kind === 'not_started') return `could not be started (${end.message})`;
+  if (end.kind !== 'exited') return end.kind === 'timeout' ? 'took too long' : 'lists too many files';
+  const [said = ''] = end.stderr.toString('utf8').trim().split('\n');
+  return `failed (${said.slice(0, SHOWN_CHARS_MAX)})`;
 }
 
 /** Finds the folder with the nearest `.git` upwards, which may be a file. Null if that is `home` or above it. */
 async function findTop(real: string, home: string): Promise<string | null> {
-  let directory = real;
-  for (let depth = 0; depth < TREE_DEPTH_MAX; depth++) {
-    if (directory === '/' || home === directory || home.startsWith(`${directory}/`)) return null;
+  for (const directory of withParents(real)) {
+    if (isAtOrBelow(directory, home)) return null;
     if (await userFiles.exists(join(directory, '.git'))) return directory;
-    directory = dirname(directory);
   }
   return null;
 }

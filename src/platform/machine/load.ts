@@ -1,11 +1,10 @@
 // Measures this machine's processor and memory use, within the limits of its control group.
-import { readFileSync } from 'node:fs';
 import { cpus, freemem, loadavg, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { ifThere, UNREADABLE } from '../if-there.ts';
 import type { MemoryReading } from '../system/system-interface.ts';
 import type { MeasuredLoad } from './machine-interface.ts';
-import { type CgroupLimits, findCgroupLimits } from './cgroup.ts';
+import { type CgroupLimits, findCgroupLimits, readText } from './cgroup.ts';
+import { KIB } from '../../util/index.ts';
 
 export interface LoadSampler {
   sample(): MeasuredLoad;
@@ -38,61 +37,56 @@ interface CpuTimes {
 export function createLoadSampler(options: LoadSamplerOptions): LoadSampler {
   const linux = options.hasProc;
   const proc = join(options.root, 'proc');
-  let limits: CgroupLimits = { cpu: null, memory: null };
+  let limits: CgroupLimits = {};
   let allowed: ReadonlySet<number> | null = null;
   let machineCores = 1;
   let machineBytes = 0;
-  let previous: CpuTimes | null = null;
   let cpuPercent: number | null = null;
-  let pressureKnown = linux;
 
   const refreshLimits = (): void => {
     machineCores = Math.max(1, cpus().length);
     machineBytes = machineMemory(linux, proc).total;
     if (!linux) return;
     limits = findCgroupLimits(options.root);
-    allowed = readAllowedCores(join(proc, 'self/status'));
-    machineCores = Math.max(1, countCores(readText(join(proc, 'stat')) ?? '') || machineCores);
+    allowed = allowedCoresIn(readText(proc, 'self/status'));
+    machineCores = countCores(readText(proc, 'stat')) || machineCores;
   };
-  const cores = (): number => Math.min(allowed?.size ?? machineCores, limits.cpu?.quotaCores ?? Infinity);
+  const cores = (): number => Math.min(allowed?.size ?? machineCores, limits.cpu?.limit ?? Infinity);
   const readTimes = (): CpuTimes => ({
     atMs: options.nowMs(),
-    ...(linux ? procTimes(readText(join(proc, 'stat')) ?? '', allowed) : timesOfAllCores()),
-    groupNanoseconds: limits.cpu?.usedNanoseconds() ?? null,
+    ...(linux ? procTimes(readText(proc, 'stat'), allowed) : timesOfAllCores()),
+    groupNanoseconds: limits.cpu?.used() ?? null,
   });
   const load1m = (): number => {
-    const whole = linux ? loadOfLastMinute(readText(join(proc, 'loadavg')) ?? '') : (loadavg()[0] ?? 0);
+    const whole = linux ? Number.parseFloat(readText(proc, 'loadavg')) || 0 : (loadavg()[0] ?? 0);
     // The kernel counts the whole machine. This node gets the same share of the load as of the cores.
     return round(whole * (cores() / machineCores), 2);
   };
   const measureCpu = (load: number): number => {
-    if (previous !== null && options.nowMs() - previous.atMs < INTERVAL_MS_MIN) {
-      return cpuPercent ?? Math.min(100, (load / cores()) * 100);
+    if (options.nowMs() - previous.atMs >= INTERVAL_MS_MIN) {
+      const current = readTimes();
+      cpuPercent = busyPercent(previous, current, limits.cpu?.limit) ?? cpuPercent;
+      previous = current;
     }
-    const current = readTimes();
-    cpuPercent = previous === null ? null : (busyPercent(previous, current, limits.cpu?.quotaCores) ?? cpuPercent);
-    previous = current;
     return cpuPercent ?? Math.min(100, (load / cores()) * 100);
   };
 
   refreshLimits();
-  previous = readTimes();
+  let previous = readTimes();
   return {
     refreshLimits,
     cores,
-    memoryBytes: () => Math.min(machineBytes, limits.memory?.limitBytes ?? Infinity),
+    memoryBytes: () => Math.min(machineBytes, limits.memory?.limit ?? Infinity),
     sample(): MeasuredLoad {
       const load = load1m();
       const { availableBytes = null, isShort = null } = options.memory() ?? {};
       const memory = measureMemory(machineMemory(linux, proc), limits.memory, availableBytes);
-      const pressure = pressureKnown ? readPressure(join(proc, 'pressure/cpu')) : null;
-      pressureKnown = pressure !== null;
       return {
         cpu_percent: round(measureCpu(load), 1),
         memory_percent: round(memory.percent, 1),
         memory_available_bytes: memory.availableBytes,
         load_1m: load,
-        psi_cpu_some_avg10: pressure,
+        psi_cpu_some_avg10: linux ? pressureIn(readText(proc, 'pressure/cpu')) : null,
         ...(isShort === null ? {} : { isMemoryShort: isShort }),
       };
     },
@@ -126,27 +120,24 @@ function measureMemory(
 ): { readonly percent: number; readonly availableBytes: number } {
   let available = Math.min(machine.total, measuredAvailable ?? machine.available);
   let percent = machine.total > 0 ? (1 - available / machine.total) * 100 : 0;
-  const used = group === null || group.limitBytes >= machine.total ? null : group.usedBytes();
-  if (group !== null && used !== null) {
-    available = Math.min(available, Math.max(0, group.limitBytes - used));
-    percent = Math.max(percent, (used / group.limitBytes) * 100);
+  const used = group === undefined || group.limit >= machine.total ? null : group.used();
+  if (group !== undefined && used !== null) {
+    available = Math.min(available, Math.max(0, group.limit - used));
+    percent = Math.max(percent, (used / group.limit) * 100);
   }
   return { percent: Math.min(100, Math.max(0, percent)), availableBytes: available };
 }
 
 function machineMemory(linux: boolean, proc: string): MachineMemory {
-  const text = linux ? readText(join(proc, 'meminfo')) : null;
-  if (text === null) return { total: totalmem(), available: freemem() };
-  const total = bytesIn(text, 'MemTotal');
-  const available = bytesIn(text, 'MemAvailable') ?? bytesIn(text, 'MemFree');
-  return { total: total ?? totalmem(), available: available ?? freemem() };
-}
-
-function bytesIn(meminfo: string, name: string): number | null {
-  const at = meminfo.indexOf(`${name}:`);
-  if (at < 0) return null;
-  const kib = Number.parseInt(meminfo.slice(at + name.length + 1, at + name.length + 40), 10);
-  return Number.isFinite(kib) ? kib * 1024 : null;
+  const text = linux ? readText(proc, 'meminfo') : '';
+  const bytesOf = (name: string): number | null => {
+    const kib = new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(text)?.[1];
+    return kib === undefined ? null : Number(kib) * KIB;
+  };
+  return {
+    total: bytesOf('MemTotal') ?? totalmem(),
+    available: bytesOf('MemAvailable') ?? bytesOf('MemFree') ?? freemem(),
+  };
 }
 
 /** Clock ticks of the allowed cores (null: all). proc(5): user nice system idle iowait irq softirq steal, guests. */
@@ -167,9 +158,7 @@ function procTimes(stat: string, allowed: ReadonlySet<number> | null): { busy: n
   return { busy, total };
 }
 
-function countCores(stat: string): number {
-  return stat.match(/^cpu\d+ /gm)?.length ?? 0;
-}
+const countCores = (stat: string): number => stat.match(/^cpu\d+ /gm)?.length ?? 0;
 
 function timesOfAllCores(): { busy: number; total: number } {
   let busy = 0;
@@ -182,20 +171,15 @@ function timesOfAllCores(): { busy: number; total: number } {
   return { busy, total };
 }
 
-function loadOfLastMinute(loadavgText: string): number {
-  const load = Number.parseFloat(loadavgText);
-  return Number.isFinite(load) ? load : 0;
-}
-
 /** Percentage of the last 10 s in which a process waited for a CPU; null if the kernel does not tell. */
-function readPressure(path: string): number | null {
-  const match = /^some avg10=([\d.]+)/m.exec(readText(path) ?? '');
+function pressureIn(text: string): number | null {
+  const match = /^some avg10=([\d.]+)/m.exec(text);
   return match === null ? null : Math.min(100, Number(match[1]));
 }
 
 /** `Cpus_allowed_list:	0-3,8` in proc(5) status shows affinity and cpusets. Null if unknown. */
-function readAllowedCores(statusPath: string): ReadonlySet<number> | null {
-  const list = /^Cpus_allowed_list:\s*(\S+)/m.exec(readText(statusPath) ?? '')?.[1];
+function allowedCoresIn(status: string): ReadonlySet<number> | null {
+  const list = /^Cpus_allowed_list:\s*(\S+)/m.exec(status)?.[1];
   if (list === undefined) return null;
   const cores = new Set<number>();
   for (const range of list.split(',')) {
@@ -206,10 +190,4 @@ function readAllowedCores(statusPath: string): ReadonlySet<number> | null {
   return cores;
 }
 
-/** Reading fails, too, if the kernel has pressure information but it is switched off. */
-const readText = (path: string): string | null => ifThere(() => readFileSync(path, 'utf8'), UNREADABLE);
-
-function round(value: number, digits: number): number {
-  const scale = 10 ** digits;
-  return Math.round(value * scale) / scale;
-}
+const round = (value: number, digits: number): number => Math.round(value * 10 ** digits) / 10 ** digits;

@@ -3,11 +3,12 @@ import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { UNSEEN, whenThere } from '../if-there.ts';
-import { type ProgramEnd, runProgram } from '../run-program.ts';
+import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
 import type { LoginEnvironment } from './machine-interface.ts';
 import type { ExecUser } from './exec-user.ts';
 import { pathDirectories } from './path-scan.ts';
+import { splitAtEquals } from '../../util/index.ts';
 
 /** Profiles may start version managers, which takes seconds on a busy machine. If they are killed, locks may remain. */
 const LOGIN_SHELL_TIMEOUT_MS = 10_000;
@@ -27,7 +28,8 @@ export interface LoginOptions {
 export async function captureLoginEnvironment(options: LoginOptions): Promise<LoginEnvironment> {
   const { user } = options;
   const shell = await usableShell(user.shell);
-  const locales = await listLocales(joinPaths(user.own ? (options.daemonEnv['PATH'] ?? '') : '', DEFAULT_PATH));
+  const daemonPath = user.own ? (options.daemonEnv['PATH'] ?? '') : '';
+  const locales = await listLocales(joinPaths(daemonPath, DEFAULT_PATH));
   // macOS 13 has no C.UTF-8.
   const usual = locales.length === 0 || locales.some((name) => /^C\.utf-?8$/i.test(name)) ? 'C.UTF-8' : 'en_US.UTF-8';
   const minimal: Record<string, string> = {
@@ -38,34 +40,23 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
     PATH: DEFAULT_PATH,
     LANG: options.daemonEnv['LANG'] ?? usual,
   };
-  const captured = await runLoginShell(shell, minimal, options);
-  const env: Record<string, string> = { ...(captured.ok ? withoutShellNoise(captured.env) : minimal), HOME: user.home };
+  const { env: found = minimal, warning = null, printed = '' } = await runLoginShell(shell, minimal, options);
   // nvm and Homebrew may set PATH in interactive shells only, such as the one where the user typed `meshwork up`.
   // What it has besides is added at the end, so that it can't replace other tools.
-  const extra = user.own ? (options.daemonEnv['PATH'] ?? '') : '';
-  env['PATH'] = joinPaths(env['PATH'] ?? DEFAULT_PATH, extra);
-  return {
-    env,
-    home: user.home,
-    user: user.name,
-    warning: captured.ok ? null : captured.warning,
-    printed: captured.printed,
-    locales,
-  };
+  const env = { ...found, HOME: user.home, PATH: joinPaths(found['PATH'] ?? DEFAULT_PATH, daemonPath) };
+  return { env, home: user.home, user: user.name, warning, printed, locales };
 }
 
 async function listLocales(path: string): Promise<string[]> {
   const limits = { timeoutMs: LOGIN_SHELL_TIMEOUT_MS, outputBytesMax: LOGIN_OUTPUT_BYTES_MAX, isUrgent: true };
-  const end = await runProgram({ file: 'locale', args: ['-a'], env: { PATH: path, LC_ALL: 'C' }, ...limits });
-  return end.kind === 'exited' && end.code === 0 ? (end.stdout.toString().match(/\S+/g) ?? []) : [];
+  const listed = await outputOf({ file: 'locale', args: ['-a'], env: { PATH: path, LC_ALL: 'C' }, ...limits });
+  return listed?.match(/\S+/g) ?? [];
 }
 
-type Captured =
-  | { readonly ok: true; readonly env: Record<string, string>; readonly printed: string }
-  | { readonly ok: false; readonly warning: string; readonly printed: '' };
+type Captured = Partial<Pick<LoginEnvironment, 'env' | 'warning' | 'printed'>>;
 
 async function runLoginShell(shell: string, env: Record<string, string>, options: LoginOptions): Promise<Captured> {
-  const { user } = options;
+  const { user, timeoutMs = LOGIN_SHELL_TIMEOUT_MS } = options;
   const mark = `meshwork-${randomBytes(12).toString('hex')}`;
   const end = await runProgram({
     file: shell,
@@ -74,33 +65,24 @@ async function runLoginShell(shell: string, env: Record<string, string>, options
     args: [...(/^(?:t?csh|elvish)$/.test(basename(shell)) ? [] : ['-l']), '-c', printCommand(mark)],
     env,
     cwd: (await whenThere(stat(user.home), UNSEEN))?.isDirectory() === true ? user.home : '/',
-    timeoutMs: options.timeoutMs ?? LOGIN_SHELL_TIMEOUT_MS,
+    timeoutMs,
     outputBytesMax: LOGIN_OUTPUT_BYTES_MAX,
     isUrgent: true,
-    user: user.own ? null : { uid: user.uid, gid: user.gid },
+    user: user.own ? null : user,
   });
   const output = end.kind === 'exited' ? end.stdout.toString('utf8') : '';
   const found = between(output, mark);
-  if (found !== null) return { ok: true, env: parseEnvironment(found), printed: output.slice(0, output.indexOf(mark)) };
+  if (found !== null) return { env: parseEnvironment(found), printed: output.slice(0, output.indexOf(mark)) };
   const remedy = `jobs here get a minimal environment. Check what ${shell} runs at login, then start the daemon again`;
-  return {
-    ok: false,
-    printed: '',
-    warning: `the login shell ${shell} of ${user.name} ${whyNoEnvironment(end, options)}: ${remedy}`,
-  };
+  return { warning: `the login shell ${shell} of ${user.name} ${whyNoEnvironment(end, timeoutMs)}: ${remedy}` };
 }
 
-function whyNoEnvironment(end: ProgramEnd, options: LoginOptions): string {
-  switch (end.kind) {
-    case 'timeout':
-      return `did not end within ${options.timeoutMs ?? LOGIN_SHELL_TIMEOUT_MS} ms`;
-    case 'too_much_output':
-      return `printed more than ${LOGIN_OUTPUT_BYTES_MAX} bytes`;
-    case 'not_started':
-      return `could not be started (${end.message})`;
-    case 'exited':
-      return `ended with ${end.code ?? 'a signal'} and gave no environment`;
-  }
+function whyNoEnvironment(end: ProgramEnd, timeoutMs: number): string {
+  if (end.kind === 'exited') return `ended with ${end.code ?? 'a signal'} and gave no environment`;
+  if (end.kind === 'not_started') return `could not be started (${end.message})`;
+  return end.kind === 'timeout'
+    ? `did not end within ${timeoutMs} ms`
+    : `printed more than ${LOGIN_OUTPUT_BYTES_MAX} bytes`;
 }
 
 /** A command that prints the environment. It does so between two marks, since profiles may print, too. */
@@ -122,20 +104,14 @@ function between(output: string, mark: string): string | null {
   return start < 0 || end <= start + mark.length ? null : output.slice(start + mark.length + 1, end);
 }
 
+/** Leaves out variables of the shell itself and of meshwork. */
 function parseEnvironment(nulSeparated: string): Record<string, string> {
   const env: Record<string, string> = {};
-  for (const entry of nulSeparated.split('\0')) {
-    const at = entry.indexOf('=');
-    if (at > 0) env[entry.slice(0, at)] = entry.slice(at + 1);
+  for (const [name, value] of nulSeparated.split('\0').map(splitAtEquals)) {
+    if (name !== '' && value !== undefined && !SHELL_NOISE.has(name) && !name.startsWith('MESHWORK_'))
+      env[name] = value;
   }
   return env;
-}
-
-/** Leaves out variables of the shell itself and of meshwork. */
-function withoutShellNoise(env: Readonly<Record<string, string>>): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(env).filter(([name]) => !SHELL_NOISE.has(name) && !name.startsWith('MESHWORK_')),
-  );
 }
 
 /** Appends what only the second PATH has. Relative directories are dropped: their meaning depends on the cwd. */
@@ -146,9 +122,5 @@ export function joinPaths(first: string, second: string): string {
 /** /bin/sh if the user's shell is missing or made to refuse logins. */
 async function usableShell(shell: string): Promise<string> {
   if (NO_LOGIN_SHELLS.has(basename(shell))) return '/bin/sh';
-  const isUsable = await whenThere(
-    access(shell, constants.X_OK).then(() => true),
-    UNSEEN,
-  );
-  return isUsable === null ? '/bin/sh' : shell;
+  return (await whenThere(access(shell, constants.X_OK), UNSEEN)) === null ? '/bin/sh' : shell;
 }

@@ -11,10 +11,8 @@ const PATH_ENTRIES_MAX = 20_000;
 
 /** The directories of a PATH, without duplicates, shims and relative ones, which depend on the current directory. */
 export function pathDirectories(path: string): readonly string[] {
-  return [...new Set(path.split(':').filter((dir) => isAbsolute(dir) && !isShimFolder(dir)))].slice(
-    0,
-    PATH_DIRECTORIES_MAX,
-  );
+  const usable = path.split(':').filter((dir) => isAbsolute(dir) && !isShimFolder(dir));
+  return [...new Set(usable)].slice(0, PATH_DIRECTORIES_MAX);
 }
 
 /** Finds an executable as a shell does. Null if there is none. @param name a bare name, or an absolute path */
@@ -63,7 +61,7 @@ async function isExecutable(path: string): Promise<boolean> {
   const stats = await orNull(userFiles.stat(path));
   // For root, access(2) may succeed even if no execute bit is set.
   if (stats === null || !stats.isFile() || (stats.mode & 0o111) === 0) return false;
-  return (await orNull(userFiles.access(path, constants.X_OK).then(() => true))) ?? false;
+  return (await orNull(userFiles.access(path, constants.X_OK))) !== null;
 }
 
 const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREADABLE);

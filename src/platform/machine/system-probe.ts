@@ -11,9 +11,10 @@ import { detectGpus } from './hardware.ts';
 import { createLoadSampler } from './load.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable, pathStamp, scanTools } from './path-scan.ts';
-import { createToolVersions, isShim, type ToolCaller } from './tool-versions.ts';
+import { isShim, type ToolCaller, ToolVersions } from './tool-versions.ts';
 import { InstalledVersions } from './installed-versions.ts';
 import { within } from '../pause.ts';
+import { nowMs } from '../machine-loop.ts';
 
 const START_WAIT_MS = 2000;
 const FACTS_FILE_POLL_MS = 1000;
@@ -36,26 +37,21 @@ export interface SystemProbeOptions {
 
 export type NodeProbe = Pick<MachineProbe, keyof MachineProbe>;
 
-export interface CalledTool {
+interface CalledTool {
   /** Null if the tool is known only from a facts file. */
   readonly path: string | null;
   readonly version: string;
 }
 
-/** @throws MeshError `bad_config` if the facts file is unusable, `daemon_start_failed` on an unknown system */
-export function createSystemProbe(options: SystemProbeOptions): NodeProbe {
-  return new MachineProbe(options);
-}
-
 /** Detects this machine's facts every minute. A facts file overrides them. */
-class MachineProbe {
+export class MachineProbe {
   readonly managers: InstalledVersions;
   readonly #options: SystemProbeOptions;
   readonly #path: string;
   readonly #factsFile: FactsFile | null;
   readonly #versions;
-  readonly #sampler;
-  readonly #platform: { readonly os: OsName; readonly arch: ArchName };
+  readonly #sampler = createLoadSampler({ hasProc: system.hasProc, root: '/', nowMs, memory: () => this.#memory });
+  readonly #platform = detectPlatform(process.platform, process.arch);
   readonly #timers: NodeJS.Timeout[] = [];
   #memory: MemoryReading | null = null;
   #tools: Record<string, string> = {};
@@ -70,24 +66,17 @@ class MachineProbe {
   #firstProbe: Promise<void> = Promise.resolve();
   #onFacts: (facts: DetectedFacts) => void = () => undefined;
 
+  /** @throws MeshError `bad_config` if the facts file is unusable, `daemon_start_failed` on an unknown system */
   constructor(options: SystemProbeOptions) {
     this.#options = options;
     this.#path = options.env['PATH'] ?? '';
-    this.#platform = detectPlatform(process.platform, process.arch);
-    this.#factsFile =
-      options.factsFile === null ? null : openFactsFile(options.factsFile, options.log, () => performance.now());
+    this.#factsFile = options.factsFile === null ? null : openFactsFile(options.factsFile, options.log, nowMs);
     const cwd = existsSync(options.home) ? options.home : '/';
-    this.#versions = createToolVersions({ env: options.env, cwd, user: options.user, log: options.log });
+    this.#versions = new ToolVersions({ ...options, cwd });
     const caller = { env: options.env, cwd, pins: {} };
     this.managers = new InstalledVersions(options.env, options.home, (name, path) =>
       this.#versions.asCalled(name, path, caller),
     );
-    this.#sampler = createLoadSampler({
-      hasProc: system.hasProc,
-      root: '/',
-      nowMs: () => performance.now(),
-      memory: () => this.#memory,
-    });
   }
 
   /**
@@ -99,15 +88,10 @@ class MachineProbe {
     this.#firstProbe = this.#detect();
     await within(this.#firstProbe, START_WAIT_MS);
     this.#onFacts = onFacts;
-    const facts = this.#facts();
+    const facts = this.facts();
     this.#reported = JSON.stringify(facts);
     this.#every(PROBE_INTERVAL_MS, () => this.#detect());
-    const factsFile = this.#factsFile;
-    if (factsFile !== null) {
-      this.#every(FACTS_FILE_POLL_MS, () => {
-        return factsFile.poll() ? this.#onFactsFileChanged(factsFile) : undefined;
-      });
-    }
+    if (this.#factsFile !== null) this.#every(FACTS_FILE_POLL_MS, () => this.#pollFactsFile());
     return facts;
   }
 
@@ -116,10 +100,6 @@ class MachineProbe {
     const measured = this.#sampler.sample();
     if (this.#factsFile === null) return measured;
     return overrideLoad(measured, this.#factsFile.current(), this.#sampler.memoryBytes());
-  }
-
-  facts(): DetectedFacts {
-    return this.#facts();
   }
 
   /** Resolves after the first full check. From then on, versions are known, except of tools that printed none. */
@@ -145,7 +125,7 @@ class MachineProbe {
   async toolsOf(names: readonly string[], caller: ToolCaller): Promise<ReadonlyMap<string, CalledTool>> {
     const found = new Map<string, CalledTool>();
     if (names.length === 0) return found;
-    const { tools, overridden } = this.#facts();
+    const { tools, overridden } = this.facts();
     for (const name of new Set(names)) {
       const usual = await findExecutable(name, this.#path);
       // If jobs run as another user, they get that user's login environment, whatever the caller's PATH is.
@@ -164,18 +144,17 @@ class MachineProbe {
     this.#onFacts = () => undefined;
   }
 
-  /** Reports the new facts. Searches for this machine's tools when they are needed for the first time. */
-  async #onFactsFileChanged(factsFile: FactsFile): Promise<void> {
+  /** Reports a change of the file. Searches for this machine's tools when they are needed for the first time. */
+  async #pollFactsFile(): Promise<void> {
+    if (this.#factsFile?.poll() !== true) return;
     this.#reportChangedFacts();
-    if (factsFile.current().tools !== undefined || this.#pathStamp !== null) return;
+    if (this.#factsFile.current().tools !== undefined || this.#pathStamp !== null) return;
     await this.#detectTools(true);
     this.#reportChangedFacts();
   }
 
   #every(intervalMs: number, act: () => void | Promise<void>): void {
-    const timer = setInterval(() => void this.#logFailure(act), intervalMs);
-    timer.unref();
-    this.#timers.push(timer);
+    this.#timers.push(setInterval(() => void this.#logFailure(act), intervalMs).unref());
   }
 
   /** Runs a check. If it fails, that is only logged, and the known facts remain. */
@@ -226,9 +205,7 @@ class MachineProbe {
     // Tools are usable at once, even before their versions are known.
     this.#tools = tools;
     this.#pathStamp = stamp;
-    const complete = await this.#versions.ask(found, (name, version) => {
-      tools[name] = version;
-    });
+    const complete = await this.#versions.ask(found, (name, version) => (tools[name] = version));
     this.#retries = complete ? 0 : this.#retries + 1;
     // Tries again in a minute, but not endlessly, since the tool may always hang.
     if (!complete && this.#retries <= RETRIES_MAX) this.#pathStamp = '';
@@ -247,7 +224,7 @@ class MachineProbe {
   }
 
   /** The facts that were detected last. Those in the facts file replace them. */
-  #facts(): DetectedFacts {
+  facts(): DetectedFacts {
     const detected: DetectedFacts = {
       ...this.#platform,
       cores: Math.round(this.#sampler.cores() * 100) / 100,
@@ -264,7 +241,7 @@ class MachineProbe {
   }
 
   #reportChangedFacts(): void {
-    const facts = this.#facts();
+    const facts = this.facts();
     const text = JSON.stringify(facts);
     if (text === this.#reported) return;
     this.#reported = text;
@@ -285,11 +262,10 @@ async function isSameFile(one: string | null, other: string | null): Promise<boo
 function detectPlatform(platform: string, arch: string): { readonly os: OsName; readonly arch: ArchName } {
   const osName = OS_NAMES.find((name) => name === (platform === 'win32' ? 'windows' : platform));
   const archName = ARCH_NAMES.find((name) => name === arch);
-  if (osName === undefined || archName === undefined) {
-    throw new MeshError(
-      'daemon_start_failed',
-      `meshwork does not run on ${platform} ${arch}: it knows ${OS_NAMES.join(', ')} on ${ARCH_NAMES.join(', ')}. Nothing was started.`,
-    );
-  }
-  return { os: osName, arch: archName };
+  if (osName !== undefined && archName !== undefined) return { os: osName, arch: archName };
+  const known = `it knows ${OS_NAMES.join(', ')} on ${ARCH_NAMES.join(', ')}`;
+  throw new MeshError(
+    'daemon_start_failed',
+    `meshwork does not run on ${platform} ${arch}: ${known}. Nothing was started.`,
+  );
 }

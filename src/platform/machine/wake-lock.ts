@@ -3,6 +3,7 @@ import type { Readable, Writable } from 'node:stream';
 import { type Logger, messageOf } from '../../util/index.ts';
 import type { System } from '../system/system-interface.ts';
 import { system } from '../system/this-system.ts';
+import { nowMs } from '../machine-loop.ts';
 
 /** How long to wait after a failure. systemd refuses the lock for as long as nobody is logged in, for example. */
 const RETRY_MS = 600_000;
@@ -20,10 +21,11 @@ export class WakeLock {
   readonly #options: WakeLockOptions;
   #child: ChildProcessByStdio<Writable, null, Readable> | null = null;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
-  #isReported = false;
+  readonly #nowMs: () => number;
 
   constructor(options: WakeLockOptions) {
     this.#options = options;
+    this.#nowMs = options.nowMs ?? nowMs;
   }
 
   /** Starts or ends the program that keeps this machine awake. After a failure it starts none for RETRY_MS. */
@@ -37,25 +39,19 @@ export class WakeLock {
     }
   }
 
-  #nowMs(): number {
-    return this.#options.nowMs?.() ?? performance.now();
-  }
-
   #start(): void {
     const { words = system.keepsAwake, path = process.env['PATH'] } = this.#options;
     // `cat` ends with its stdin, so also when this process dies.
     const [program, ...args] = [...words, 'cat'];
-    const env = path === undefined ? {} : { PATH: path };
-    const child = spawn(program, args, { cwd: '/', env, stdio: ['pipe', 'ignore', 'pipe'] });
+    const child = spawn(program, args, { cwd: '/', env: { PATH: path }, stdio: ['pipe', 'ignore', 'pipe'] });
     this.#child = child;
     let said = '';
     const ended = (why: string): void => {
       if (this.#child !== child) return;
       this.#child = null;
+      if (this.#notBeforeMs === Number.NEGATIVE_INFINITY)
+        this.#options.log.warn('this machine may fall asleep while it runs jobs of other nodes', { program, why });
       this.#notBeforeMs = this.#nowMs() + RETRY_MS;
-      if (this.#isReported) return;
-      this.#isReported = true;
-      this.#options.log.warn('this machine may fall asleep while it runs jobs of other nodes', { program, why });
     };
     child.stderr.on('data', (chunk: Buffer) => (said = `${said}${chunk}`.slice(0, REASON_CHARS_MAX)));
     child.stdin.on('error', (error) => ended(messageOf(error)));

@@ -1,11 +1,10 @@
 import { existsSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
-import type { ProgramEnd } from '../run-program.ts';
+import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import { pause } from '../pause.ts';
 import { launchdPlist } from './launchd-plist.ts';
 import {
-  outputOnSuccess,
   askManager,
   mustSucceed,
   reasonOf,
@@ -26,27 +25,23 @@ export class Launchd implements ServiceHost {
   readonly file: string;
   readonly #scope: ServiceScope;
   readonly #domain: string;
-  readonly #label: string;
+  readonly #target: string;
 
   constructor(name: string, scope: ServiceScope, file: string | null) {
     const folder = scope === 'system' ? '/Library/LaunchDaemons' : join(homedir(), 'Library/LaunchAgents');
     this.file = file ?? join(folder, `${name}.plist`);
     this.#scope = scope;
-    this.#label = basename(this.file, '.plist');
     // The session of the user at the screen, even if this process was started through ssh.
     this.#domain = scope === 'system' ? 'system' : `gui/${process.getuid?.()}`;
-  }
-
-  get #target(): string {
-    return `${this.#domain}/${this.#label}`;
+    this.#target = `${this.#domain}/${basename(this.file, '.plist')}`;
   }
 
   textOf(command: ServiceCommand): string {
-    return launchdPlist(command, this.#scope, this.#label);
+    return launchdPlist(command, this.#scope, basename(this.#target));
   }
 
   async whyUnusable(): Promise<string | null> {
-    const end = await this.#launchctl('print-disabled', this.#domain);
+    const end = await launchctl('print-disabled', this.#domain);
     if (outputOnSuccess(end) !== null) return null;
     const reason = reasonOf('launchctl', end);
     return this.#scope === 'system' ? reason : `${reason}. Its user must be logged in at the screen`;
@@ -55,19 +50,19 @@ export class Launchd implements ServiceHost {
   /** Stops the service first: launchd reads the file only when it starts one that it does not know yet. */
   async enable(): Promise<void> {
     await this.stop();
-    mustSucceed('launchctl', await this.#launchctl('enable', this.#target), 'refused');
+    mustSucceed('launchctl', await launchctl('enable', this.#target), 'refused');
   }
 
   async start(): Promise<void> {
     const isLoaded = await this.#isLoaded();
     if (isLoaded && (await this.state()).pid !== null) return;
     const words = isLoaded ? ['kickstart', this.#target] : ['bootstrap', this.#domain, this.file];
-    mustSucceed('launchctl', await this.#launchctl(...words), 'daemon_start_failed');
+    mustSucceed('launchctl', await launchctl(...words), 'daemon_start_failed');
   }
 
   /** Has launchd forget the service until the next login or boot. Else it would restart a failing daemon for ever. */
   async stop(): Promise<void> {
-    await this.#launchctl('bootout', this.#target);
+    await launchctl('bootout', this.#target);
     const deadlineMs = performance.now() + GONE_MS_MAX;
     while ((await this.#isLoaded()) && performance.now() < deadlineMs) await pause(RECHECK_MS);
   }
@@ -78,7 +73,7 @@ export class Launchd implements ServiceHost {
   }
 
   async state(): Promise<ServiceState> {
-    const said = outputOnSuccess(await this.#launchctl('print', this.#target)) ?? '';
+    const said = outputOnSuccess(await launchctl('print', this.#target)) ?? '';
     const pid = /^\s*pid = (\d+)$/m.exec(said)?.[1];
     return { enabled: existsSync(this.file), pid: pid === undefined ? null : Number(pid) };
   }
@@ -93,10 +88,8 @@ export class Launchd implements ServiceHost {
   }
 
   async #isLoaded(): Promise<boolean> {
-    return outputOnSuccess(await this.#launchctl('print', this.#target)) !== null;
-  }
-
-  #launchctl(...args: readonly string[]): Promise<ProgramEnd> {
-    return askManager('launchctl', args);
+    return outputOnSuccess(await launchctl('print', this.#target)) !== null;
   }
 }
+
+const launchctl = (...args: readonly string[]): Promise<ProgramEnd> => askManager('launchctl', args);

@@ -1,6 +1,6 @@
 // The interface that systemd and launchd both implement, and helpers for calling their programs.
 import { MeshError } from '../../util/index.ts';
-import { type ProgramEnd, runProgram } from '../run-program.ts';
+import { outputOnSuccess, type ProgramEnd, runProgram } from '../run-program.ts';
 
 /** Whose service manager starts the daemon: the account's own, or that of the whole machine, as root. */
 export type ServiceScope = 'user' | 'system';
@@ -46,20 +46,9 @@ const MANAGER_OUTPUT_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Runs a program of the service manager, found through PATH, with this process's environment. */
 export function askManager(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<ProgramEnd> {
-  const all = Object.entries({ ...process.env, LC_ALL: 'C', ...env });
-  const given = all.flatMap(([name, value]) => (value === undefined ? [] : [[name, value] as const]));
-  return runProgram({
-    file,
-    args,
-    env: Object.fromEntries(given),
-    timeoutMs: MANAGER_MS_MAX,
-    outputBytesMax: MANAGER_OUTPUT_BYTES_MAX,
-    isUrgent: true,
-  });
+  const limits = { timeoutMs: MANAGER_MS_MAX, outputBytesMax: MANAGER_OUTPUT_BYTES_MAX, isUrgent: true };
+  return runProgram({ file, args, env: { ...process.env, LC_ALL: 'C', ...env }, ...limits });
 }
-
-export const outputOnSuccess = (end: ProgramEnd): string | null =>
-  end.kind === 'exited' && end.code === 0 ? end.stdout.toString('utf8') : null;
 
 /** Why a program of the service manager failed, in its own words. */
 export function reasonOf(file: string, end: ProgramEnd): string {

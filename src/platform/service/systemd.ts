@@ -1,9 +1,8 @@
 import { existsSync, rmSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import type { ProgramEnd } from '../run-program.ts';
+import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import {
-  outputOnSuccess,
   askManager,
   mustSucceed,
   reasonOf,
@@ -16,8 +15,7 @@ import { systemdUnit } from './systemd-unit.ts';
 
 /** The place for units of administrators, or of the user (systemd.unit(5)). */
 function unitFile(name: string, scope: ServiceScope): string {
-  const configured = process.env['XDG_CONFIG_HOME'];
-  const own = configured === undefined || configured === '' ? join(homedir(), '.config') : configured;
+  const own = process.env['XDG_CONFIG_HOME'] || join(homedir(), '.config');
   return join(scope === 'system' ? '/etc/systemd/system' : join(own, 'systemd/user'), `${name}.service`);
 }
 

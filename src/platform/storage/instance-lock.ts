@@ -1,5 +1,4 @@
 import { linkSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
-import { messageOf } from '../../util/index.ts';
 import { ifThere } from '../if-there.ts';
 import { system } from '../system/this-system.ts';
 
@@ -9,18 +8,17 @@ export type LockResult =
   | { readonly ok: true; readonly release: () => void }
   | { readonly ok: false; readonly holder: number };
 
-/**
- * Takes the runner's lock, unless a living process has it. The file has its pid and start time: Node.js has no flock.
- */
+/** Takes the runner's lock, unless a living process has it. The file has its pid and start time: Node.js has no flock. */
 export function takeLock(file: string): LockResult {
   const self = system.process(process.pid);
   const content = `${process.pid} ${self?.startTag ?? ''}\n`;
   const mine = `${file}.${process.pid}`;
+  const release = (): void => void ifThere(() => readFileSync(file, 'utf8') === content && unlinkSync(file));
   writeFileSync(mine, content, { mode: 0o600 });
   try {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       // The file is written under another name and then hard-linked, so it appears with its whole content.
-      if (tryLink(mine, file)) return { ok: true, release: () => release(file, content) };
+      if (tryLink(mine, file)) return { ok: true, release };
       const found = readIfThere(file);
       if (found === null) continue;
       const holder = livingHolder(found);
@@ -34,10 +32,7 @@ export function takeLock(file: string): LockResult {
 }
 
 /** The pid of the living process that holds the lock; null if there is none. */
-export function lockHolder(file: string): number | null {
-  const content = readIfThere(file);
-  return content === null ? null : livingHolder(content);
-}
+export const lockHolder = (file: string): number | null => livingHolder(readIfThere(file) ?? '');
 
 const tryLink = (from: string, to: string): boolean => ifThere(() => linkSync(from, to), ['EEXIST']) !== null;
 
@@ -57,12 +52,4 @@ function removeStale(file: string, aside: string, staleContent: string): void {
     if (readFileSync(aside, 'utf8') !== staleContent) tryLink(aside, file);
     unlinkSync(aside);
   });
-}
-
-function release(file: string, content: string): void {
-  try {
-    ifThere(() => readFileSync(file, 'utf8') === content && unlinkSync(file));
-  } catch (error) {
-    throw new Error(`cannot release ${file}: ${messageOf(error)}`, { cause: error });
-  }
 }

@@ -12,13 +12,13 @@ import {
   writeSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { assert, MeshError, messageOf, MIB } from '../../util/index.ts';
 import { fileFault } from '../file-fault.ts';
 import { flushPath } from '../replace-file.ts';
 import { readAt, writeWhole } from '../file-bytes.ts';
-import type { Journal, JournalDamage, OpenedJournal } from './journal-interface.ts';
-import { decodeJournal, encodeEntry } from './journal-lines.ts';
+import { decodeJournal, encodeEntry, type JournalDamage } from './journal-lines.ts';
 
 /** A last resort: the owner of a journal rewrites it long before it reaches this size. */
 const BYTES_MAX = 256 * MIB;
@@ -32,35 +32,39 @@ const REWRITE_ROUNDS_MAX = 4;
 const FILE_MODE = 0o600;
 
 const forceToDisk = promisify(fdatasync);
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+export type Journal = Pick<FileJournal, keyof FileJournal>;
+
+export interface OpenedJournal {
+  /** Parsed JSON in the order in which it was appended. Its shape is not checked. */
+  readonly entries: readonly unknown[];
+  readonly damage: readonly JournalDamage[];
+  readonly journal: Journal;
+}
 
 /** Opens or makes a journal. Cuts off an incomplete last line, and all beyond `bytesMax`. @throws the system's error */
-export function openJournal(path: string, options: { readonly bytesMax?: number } = {}): OpenedJournal {
-  const bytesMax = options.bytesMax ?? BYTES_MAX;
+export function openJournal(path: string, { bytesMax = BYTES_MAX } = {}): OpenedJournal {
   rmSync(temporaryOf(path), { recursive: true, force: true });
   const isNew = !existsSync(path);
   const fd = openSync(path, 'a+', FILE_MODE);
   try {
     fchmodSync(fd, FILE_MODE);
     if (isNew) flushPath(dirname(path));
-    const { content, damage: excess } = readUpTo(fd, bytesMax);
-    const found = decodeJournal(content);
-    if (fstatSync(fd).size > found.wholeBytes) ftruncateSync(fd, found.wholeBytes);
-    if (found.endsOpen) writeSync(fd, '\n');
-    const bytes = found.wholeBytes + (found.endsOpen ? 1 : 0);
-    return {
-      entries: found.entries,
-      damage: [...found.damage, ...excess],
-      journal: new FileJournal(path, fd, bytes, bytesMax),
-    };
+    const { size } = fstatSync(fd);
+    const { entries, damage, wholeBytes, endsOpen } = decodeJournal(readAt(fd, 0, Math.min(size, bytesMax)));
+    const what = `the file is longer than the ${bytesMax} bytes that a journal may have`;
+    const excess = size > bytesMax ? [{ line: 0, offset: bytesMax, bytes: size - bytesMax, what }] : [];
+    if (size > wholeBytes) ftruncateSync(fd, wholeBytes);
+    const bytes = wholeBytes + (endsOpen ? writeSync(fd, '\n') : 0);
+    return { entries, damage: [...damage, ...excess], journal: new FileJournal(path, fd, bytes, bytesMax) };
   } catch (error) {
     closeSync(fd);
     throw error;
   }
 }
 
-/** A file of records that only grows, or is replaced as a whole. A record that was written in part is cut off again. */
-class FileJournal implements Journal {
+/** An append-only file of JSON records. Its owner watches `bytes` and decides when to rewrite it. */
+class FileJournal {
   readonly #path: string;
   readonly #bytesMax: number;
   #fd: number;
@@ -90,6 +94,10 @@ class FileJournal implements Journal {
     return this.#rewriting !== null;
   }
 
+  /**
+   * The record survives a crash of this process at once, and a power cut only after `sync`.
+   * @throws MeshError `io`, or `limit` if the record or the journal would be too large; nothing was appended then
+   */
   append(entry: object): void {
     assert(!this.#isClosed, 'appended to a journal that was closed');
     const line = encodeEntry(entry);
@@ -110,6 +118,7 @@ class FileJournal implements Journal {
     if (this.#rewriting !== null) this.#behindRewrite.push(line);
   }
 
+  /** Resolves when all that was appended before is on the disk. Calls share a flush. @throws MeshError `io` */
   async sync(): Promise<void> {
     assert(!this.#isClosed, 'synced a journal that was closed');
     const wanted = this.#appended;
@@ -120,17 +129,21 @@ class FileJournal implements Journal {
     }
   }
 
+  /**
+   * Replaces the content by `entries`, which must not change meanwhile, and what is appended meanwhile. A crash leaves
+   * the old content or the new, MeshError `io` the old. Must not be called while `isRewriting`.
+   */
   rewrite(entries: readonly object[]): Promise<void> {
     assert(!this.#isClosed, 'rewrote a journal that was closed');
     assert(this.#rewriting === null, 'the journal is being rewritten already');
-    const done = this.#rewrite([...entries]).finally(() => {
+    this.#rewriting = this.#rewrite([...entries]).finally(() => {
       this.#rewriting = null;
       this.#behindRewrite = [];
     });
-    this.#rewriting = done;
-    return done;
+    return this.#rewriting;
   }
 
+  /** Finishes what is under way and closes the file. Nothing may be called afterwards. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -203,31 +216,14 @@ class FileJournal implements Journal {
 /** Lets other code run between slices. @returns the number of bytes written */
 async function writeEntries(fd: number, entries: readonly object[]): Promise<number> {
   let bytes = 0;
-  let slice: Uint8Array[] = [];
-  let sliceBytes = 0;
+  let pausedAt = 0;
   for (const entry of entries) {
-    const line = encodeEntry(entry);
-    slice.push(line);
-    sliceBytes += line.byteLength;
-    if (sliceBytes < REWRITE_SLICE_BYTES) continue;
-    bytes += writeWhole(fd, Buffer.concat(slice));
-    slice = [];
-    sliceBytes = 0;
+    bytes += writeWhole(fd, encodeEntry(entry));
+    if (bytes - pausedAt < REWRITE_SLICE_BYTES) continue;
+    pausedAt = bytes;
     await nextTurn();
   }
-  return bytes + writeWhole(fd, Buffer.concat(slice));
-}
-
-/** Bytes beyond `bytesMax` are not read, but reported as damage. */
-function readUpTo(fd: number, bytesMax: number): { content: Uint8Array; damage: JournalDamage[] } {
-  const { size } = fstatSync(fd);
-  const content = readAt(fd, 0, Math.min(size, bytesMax));
-  const excess = size - bytesMax;
-  const what = `the file is longer than the ${bytesMax} bytes that a journal may have`;
-  return {
-    content,
-    damage: excess > 0 ? [{ line: 0, offset: bytesMax, bytes: excess, what }] : [],
-  };
+  return bytes;
 }
 
 const temporaryOf = (path: string): string => `${path}.new`;

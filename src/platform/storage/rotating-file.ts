@@ -1,16 +1,6 @@
-import {
-  closeSync,
-  existsSync,
-  fstatSync,
-  ftruncateSync,
-  openSync,
-  readSync,
-  renameSync,
-  rmSync,
-  writeSync,
-} from 'node:fs';
+import { closeSync, existsSync, fstatSync, ftruncateSync, openSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { NEWLINE } from '../../util/index.ts';
-import { writeWhole } from '../file-bytes.ts';
+import { readAt, writeWhole } from '../file-bytes.ts';
 
 /** A file of lines whose size is bounded: a full one becomes `<path>.1`, and older ones move up to `<path>.N`. */
 export class RotatingFile {
@@ -27,11 +17,9 @@ export class RotatingFile {
     this.#segmentsMax = segmentsMax;
     this.#fd = openSync(path, 'a+', 0o600);
     this.#bytes = fstatSync(this.#fd).size;
-    const last = Buffer.alloc(1);
     // A crash may have left half a line. The newline keeps it apart from the next one.
-    if (this.#bytes > 0 && readSync(this.#fd, last, 0, 1, this.#bytes - 1) === 1 && last[0] !== NEWLINE) {
+    if (this.#bytes > 0 && readAt(this.#fd, this.#bytes - 1, 1)[0] !== NEWLINE)
       this.#bytes += writeSync(this.#fd, '\n');
-    }
   }
 
   /** Writes the whole line, or throws and writes nothing: half a line would spoil the next one, too. */

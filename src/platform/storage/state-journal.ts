@@ -1,7 +1,6 @@
 import type { z } from 'zod';
 import { DAY_MS, type Logger, MeshError, messageOf } from '../../util/index.ts';
-import { openJournal } from './journal.ts';
-import type { Journal, OpenedJournal } from './journal-interface.ts';
+import { type Journal, type OpenedJournal, openJournal } from './journal.ts';
 
 const REWRITE_GROWTH = 2;
 const DAMAGE_LOGGED_MAX = 20;
@@ -99,9 +98,8 @@ export class StateJournal<E extends object> {
   /** Begins to replace the journal by the present state. Damaged lines go, and so are reported only once. */
   rewrite(): void {
     const journal = this.#journal;
-    if (journal === null) return;
-    if (journal.isRewriting) this.#rewriteAgain = true;
-    else void this.#rewrite(journal);
+    if (journal?.isRewriting === true) this.#rewriteAgain = true;
+    else if (journal !== null) void this.#rewrite(journal);
   }
 
   async close(): Promise<void> {

@@ -9,7 +9,6 @@ import {
   isNodeId,
   isNodeName,
   makeJobId,
-  NODE_ID_LENGTH,
 } from '../../../src/util/ids.ts';
 
 describe('base32', () => {
@@ -71,7 +70,7 @@ test.each([
   [
     'a node id',
     isNodeId,
-    'a'.repeat(NODE_ID_LENGTH),
+    'a'.repeat(52),
     ['a'.repeat(51), 'a'.repeat(53), `${'a'.repeat(51)}1`, `${'a'.repeat(51)}A`, `${'a'.repeat(52)}\n`],
   ],
   ['a mesh id', isMeshId, '2'.repeat(52), ['', '../etc/passwd']],

@@ -1,7 +1,7 @@
 import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { createSystemProbe, type NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
+import { MachineProbe, type NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
 import { factsSchema, loadSchema } from '../../../../src/protocol/facts.ts';
@@ -14,7 +14,7 @@ afterEach(() => {
 });
 
 function probeOf(bin: string, factsFile: string | null = null): NodeProbe {
-  const probe = createSystemProbe({
+  const probe = new MachineProbe({
     env: { PATH: `${bin}:/usr/bin:/bin` },
     home: '/nonexistent',
     user: null,

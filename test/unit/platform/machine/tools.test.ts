@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { KNOWN_TOOLS, VERSION_QUESTIONS } from '../../../../src/platform/machine/version-questions.ts';
 import { findExecutable, pathDirectories, pathStamp, scanTools } from '../../../../src/platform/machine/path-scan.ts';
-import { createToolVersions, parseVersion } from '../../../../src/platform/machine/tool-versions.ts';
+import { ToolVersions, parseVersion } from '../../../../src/platform/machine/tool-versions.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { TOOLS_MAX } from '../../../../src/protocol/facts.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
@@ -11,7 +11,7 @@ import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temp
 const folder = temporaryFolders();
 
 const asking = (env: Record<string, string> = {}) =>
-  createToolVersions({
+  new ToolVersions({
     env: { PATH: '/usr/bin:/bin', ...env },
     cwd: '/',
     user: null,
