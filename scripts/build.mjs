@@ -1,7 +1,7 @@
 // Bundles our code and the packages that it uses into dist/: one CommonJS file for each kind of process or thread.
 // The package has no dependencies of its own, so it installs without a registry.
 import { build } from 'esbuild';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { chmod, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -50,6 +50,14 @@ const keeps = (isKept) => ({
   },
 });
 
+/** The commit of these sources, for `--version`. A repository around them, or one that GIT_DIR names, is not theirs. */
+async function commit() {
+  // `git archive` writes it into this file (.gitattributes). npm fetches such an archive for a URL at GitHub or GitLab.
+  const archived = await readFile('scripts/commit.txt', 'utf8');
+  const { stdout } = spawnSync('git', ['--git-dir=.git', 'rev-parse', 'HEAD'], { encoding: 'utf8' });
+  return /^[0-9a-f]{8}/m.exec(`${archived}\n${stdout}`)?.[0] ?? 'unknown';
+}
+
 await rm('dist', { recursive: true, force: true });
 const OPTIONS = {
   outdir: 'dist',
@@ -62,7 +70,7 @@ const OPTIONS = {
   mainFields: ['module', 'main'],
   target: 'node20.19',
   external: Object.keys(imports),
-  define: { 'import.meta.url': '__filename' },
+  define: { 'import.meta.url': '__filename', BUILD_COMMIT: JSON.stringify(await commit()) },
   banner: { js: '"use strict";' },
   metafile: true,
   // Without comments and white space there is half as much to read. Names stay, and lines stay short, so that a stack

@@ -1,4 +1,5 @@
 import { Option, Argument } from 'commander';
+import { INSTALL_LINE } from '../util/index.ts';
 import type { HookedAgent } from '../agents/hook-command.ts';
 import { addAddCommand } from './mesh/add-command.ts';
 import { addAuditCommand } from './mesh/audit-command.ts';
@@ -18,6 +19,7 @@ import { addServiceCommand } from './mesh/service-command.ts';
 import { addSetupCommand } from './setup-command.ts';
 import { addShelfCommands } from './shelf-commands.ts';
 import type { UpOptions } from './mesh/up-flags.ts';
+import { addUpgradeCommand } from './mesh/upgrade-command.ts';
 import { addUiCommand } from './ui-command.ts';
 import { type CliCommand, type CliParts, repeat } from './command-context.ts';
 
@@ -26,6 +28,7 @@ export function addOtherCommands(program: CliCommand, parts: CliParts): void {
   addMeshCommands(program, parts);
   addMemberCommands(program);
   addAddCommand(program);
+  addUpgradeCommand(program);
   addLinkCommand(program);
   addDrainCommands(program);
   addShellCommand(program);
@@ -103,7 +106,7 @@ function addMeshCommands(program: CliCommand, parts: CliParts): void {
       "restart this node's daemon with its earlier flags and those given here; jobs run on meanwhile",
     ),
   )
-    .example('npm install -g --prefix ~/.local ./meshwork-0.1.0.tgz && meshwork restart')
+    .example(INSTALL_LINE)
     .runs(restartCommand);
 }
 

@@ -8,10 +8,11 @@
 // `…-view.ts`) or as JSON. The options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
 
 import { type Command, CommanderError } from 'commander';
-import { MeshError, nameOwnHome } from '../util/index.ts';
+import { COMMIT, MeshError, nameOwnHome, VERSION } from '../util/index.ts';
+import { PROTOCOLS } from '../protocol/version.ts';
 import { NO_HOME } from '../protocol/launch-files.ts';
 import { connectNextDaemon, type ApiClient } from '../client/api-client.ts';
-import { isUsualHome, resolveHome, VERSION } from '../client/daemon-control.ts';
+import { isUsualHome, resolveHome } from '../client/daemon-control.ts';
 import { quote, wordsAsTyped } from './argument-bytes.ts';
 import { misplacedOption, splitAtCommand, type SplitCommand } from './command-words.ts';
 import { shownFolder } from '../platform/current-folder.ts';
@@ -55,7 +56,8 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     .description('Run commands on the least-loaded machine of your desk and LAN, with no server in the middle.')
     .option('--home <dir>', 'folder with all files of this node, instead of MESHWORK_HOME')
     .option('--json', 'print one JSON document on stdout and nothing else there')
-    .version(VERSION, '-v, --version')
+    // The first line is the version alone, as scripts expect it.
+    .version(`${VERSION}\ncommit ${COMMIT}, protocol ${PROTOCOLS.newest}`, '-v, --version')
     .exitOverride()
     .configureOutput({ writeOut: printText, writeErr: () => undefined })
     .configureHelp(HELP)

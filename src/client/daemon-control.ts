@@ -67,7 +67,12 @@ export function nodeElsewhere(home: Home): string | null {
   return null;
 }
 
+/** The processes that run a daemon of this home, also those that hang before they have its lock. */
+export const daemonsOf = (home: Home): number[] =>
+  system.ownCommandLines().flatMap(({ pid, line }) => (DAEMON_LINE.exec(line)?.[1] === home.path ? [pid] : []));
+
 export interface LaunchOptions {
+  readonly waitMsMax?: number;
   readonly cliPath: string;
   readonly flags: readonly string[];
   /** `MESHWORK_*` variables of an earlier daemon, which replace those of this process. */
@@ -104,7 +109,8 @@ async function launch(
   options: LaunchOptions,
 ): Promise<{ readonly api: ApiClient; readonly started: boolean }> {
   const starting = await start(home, options);
-  const deadlineMs = performance.now() + START_TIMEOUT_MS;
+  const { waitMsMax = START_TIMEOUT_MS } = options;
+  const deadlineMs = performance.now() + waitMsMax;
   while (performance.now() < deadlineMs) {
     const api = await connectIfRunning(home, client);
     if (api !== null) return { api, started: starting.isOurs(api.daemon.pid) };
@@ -122,7 +128,7 @@ async function launch(
   }
   throw new MeshError(
     'daemon_start_failed',
-    `the daemon did not become ready within ${START_TIMEOUT_MS / 1000} s: \`${ownCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`,
+    `the daemon did not become ready within ${waitMsMax / 1000} s: \`${ownCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`,
   );
 }
 

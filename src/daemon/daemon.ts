@@ -9,7 +9,7 @@
 // No rule about jobs, files or trust belongs in this folder.
 
 import { randomBytes, randomInt } from 'node:crypto';
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { LocalDirectories } from '../platform/machine/directory-proofs.ts';
 import { resolveExecUser } from '../platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../platform/machine/login-environment.ts';
@@ -38,7 +38,7 @@ import { LocalNode, type Ending } from './local-node.ts';
 import { loadConfig, nodeName, type ConfigFlags } from '../settings/load-config.ts';
 import { openDaemonLog } from './daemon-log.ts';
 import { ensureHome, type Home } from '../settings/home-paths.ts';
-import { keepHostName } from '../settings/host-name.ts';
+import { givenName, keepHostName } from '../settings/host-name.ts';
 import { acquireLock } from '../settings/daemon-lock.ts';
 
 export interface DaemonFlags extends ConfigFlags {
@@ -138,6 +138,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     log,
   });
   const history = HistoryStore.open(home.history, () => node.id, log);
+  const hostName = keepHostName(home);
   const node = new LocalNode({
     home,
     config,
@@ -153,7 +154,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
       user: user.own ? null : { uid: user.uid, gid: user.gid },
     }),
     identity: await loadOrCreateIdentity(home.identity, Date.now()),
-    name: nodeName(config, keepHostName(home)),
+    name: (config.name || givenName(home)) ?? nodeName(config, hostName),
     random: seededRandom(randomInt(2 ** 32)),
     history,
     newLeaseId: () => base32(randomBytes(16)) as LeaseId,
@@ -163,7 +164,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     startedWith: { flags: options.flagWords, detached: flags.detached },
   });
   try {
-    return await serveUntilAsked(node, home, log);
+    return await serveUntilAsked(node, options, log);
   } finally {
     await history.close();
     audit.close();
@@ -180,10 +181,11 @@ function noteRestart(home: Home, log: Logger): void {
   }
 }
 
-async function serveUntilAsked(node: LocalNode, home: Home, log: Logger): Promise<number> {
+async function serveUntilAsked(node: LocalNode, { home, flags }: DaemonOptions, log: Logger): Promise<number> {
   try {
     const stopAsked = firstStopSignal();
     await node.start();
+    if (flags.name !== undefined && flags.name !== givenName(home)) replaceFile(home.givenName, `${flags.name}\n`);
     const control = await serveControl(home.controlSocket, VERSION, node.handlers, log);
     rmSync(home.restarting, { force: true });
     log.info('ready', { pid: process.pid, node: node.id, port: node.port });
@@ -199,7 +201,8 @@ async function serveUntilAsked(node: LocalNode, home: Home, log: Logger): Promis
     return 0;
   } catch (error) {
     endSoon(EXIT_FAILED);
-    await node.stopWithJobs('could not start');
+    // During a restart the jobs stay in the runner, for the daemon that is started in place of this one.
+    await (existsSync(home.restarting) ? node.release('restart') : node.stopWithJobs('could not start'));
     throw error;
   }
 }

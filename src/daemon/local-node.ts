@@ -104,7 +104,7 @@ export class LocalNode {
   }
 
   get handlers(): ApiHandlers {
-    const { state, origin, mesh, startedWith, control, drain } = this.#parts;
+    const { state, origin, mesh, startedWith, control, drain, upgrades } = this.#parts;
     const { config, originJobs, jobs, ports, history, projects } = this.#parts;
     return {
       status: () => {
@@ -132,6 +132,8 @@ export class LocalNode {
       promote: async ({ node }) => control.promote(node, nodesWithNames(this.#parts)),
       revoke: async ({ node }) => control.revoke(node, nodesWithNames(this.#parts)),
       drain: (params) => drain.change(params),
+      upgrade: ({ node, step }) => upgrades.send(node, step),
+      upgrade_ended: (end) => upgrades.ended(end),
       reach: ({ node, peers }) => control.reach(node, peers),
       down: (params) => this.#goDown(params.drain),
       submit: ({ spec }, streams, onEvent, parent, environment) => {

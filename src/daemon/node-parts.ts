@@ -37,6 +37,7 @@ import {
   RunnerHost,
 } from '../jobs/index.ts';
 import { DrainControl } from './drain-control.ts';
+import { UpgradeControl } from './upgrade-control.ts';
 import { DataLeftBehind } from './data-left-behind.ts';
 import { LocalProjects } from './local-projects.ts';
 import { nodeViews, unheardMembers } from './node-views.ts';
@@ -76,6 +77,7 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   readonly prepare: OriginServiceOptions['prepare'];
   state: OwnLoad;
   drain: DrainControl;
+  upgrades: UpgradeControl;
   control: JoinAndLeave;
   runnerHost: RunnerHost;
   jobLinks: JobLinks;
@@ -118,6 +120,7 @@ export function joinParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodePa
   const parts = { ...setup, ...node, daemon } as NodeParts;
   parts.state = new OwnLoad(parts);
   parts.drain = new DrainControl(parts);
+  parts.upgrades = new UpgradeControl(parts);
   const settleDataLeftBehind = (purge: boolean) => new DataLeftBehind(parts).settle(purge);
   parts.control = new JoinAndLeave({ ...parts, startMesh: meshStarter(parts), settleDataLeftBehind });
   parts.runnerHost = new RunnerHost({ ...parts, onLost: (message) => parts.executorJobs.runnerLost(message) });

@@ -1,5 +1,5 @@
 // Describes the nodes of the mesh for placement and for `meshwork status`.
-import { ID_CHARS_SHOWN, namesOf, type NodeId } from '../util/index.ts';
+import { ID_CHARS_SHOWN, namesOf, type NodeId, olderNode } from '../util/index.ts';
 import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';
 import type { TrustSet } from '../mesh/rules/trust/trust-set.ts';
 import { isSshUrl } from '../platform/ssh.ts';
@@ -111,6 +111,7 @@ export function statusReport(
           addresses: addresses.map(formatHostPort),
           ...stoppedField(mesh, id),
           ...awayField(own.away?.get(id)),
+          ...protocolField(mesh.links.get(id)?.protocol),
           ...sshField(mesh.links.get(id)?.remoteAddress),
         }),
       ),
@@ -126,6 +127,10 @@ export function statusReport(
     notices: [
       ...mesh.notices,
       ...localNetworkNotices(mesh, own.facts, nodes),
+      ...nodes.flatMap((node) => {
+        const older = node.reachable ? olderNode(node) : null;
+        return older === null ? [] : `${node.name} ${older.found}. ${older.advice}`;
+      }),
       ...sameNames(nodes.filter(({ state }) => state !== 'left')),
       ...clusterNotices([{ ...own, reachable: true }, ...mesh.members.filter(({ id }) => id !== self)]),
       ...notices,
@@ -144,6 +149,8 @@ function localNetworkNotices({ watch, discovery }: Mesh, { os }: Facts, nodes: r
   const advice = localNetworkAdvice(os);
   return advice === null || names.length === 0 ? [] : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`];
 }
+
+const protocolField = (protocol: number | undefined) => (protocol === undefined ? {} : { protocol });
 
 const sshField = (remoteAddress = ''): Pick<NodeReport, 'linked_through'> =>
   isSshUrl(remoteAddress) ? { linked_through: remoteAddress } : {};

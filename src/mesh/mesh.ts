@@ -30,6 +30,8 @@ import { within } from '../platform/pause.ts';
 const REFUSALS_SHOWN_MAX = 8;
 /** After a start, both ends dial at once: the first links mostly take less than a second. */
 const FIRST_LINKS_MS = 5000;
+/** How long a peer that restarts may refuse connections. That covers an upgrade that has to go back. */
+const RESTART_MS_MAX = 40_000;
 const LEAVE_MS_MAX = 2000;
 
 /** The reason for closing a link begins with this if one side could not read a message of the other. */
@@ -202,7 +204,7 @@ export class Mesh {
     return this.#membership.members();
   }
 
-  /** Since when connections to the member are refused, on the monotonic clock; null if they are not. */
+  /** Since when connections to the member are refused, on the monotonic clock; null if they are not. Lies ahead during its restart. */
   refusedSinceMs(id: NodeId): number | null {
     return this.#refusedSinceMs.get(id) ?? null;
   }
@@ -377,6 +379,7 @@ export class Mesh {
     if (peer.protocol === 1 && reason.startsWith(VIOLATION)) {
       this.#noteMismatch(peer.id, { text: UNRELEASED_TEXT, instance: peer.instance });
     }
+    if (reason === 'restart') this.#refusedSinceMs.set(peer.id, nowMs() + RESTART_MS_MAX);
     this.roster.linkDown(peer.id);
     this.watch.linkDown(peer.id, reason);
     this.#postMember({ kind: 'link_down', peer: peer.id, link: peer.number });

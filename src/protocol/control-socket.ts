@@ -13,6 +13,7 @@ import { clientEnvironmentSchema, jobSpecSchema, PATH_CHARS_MAX, portSchema, ter
 import type { Load, ReportedLoadName } from './load-fields.ts';
 import { type Steered, steeringSchema } from './steering.ts';
 import { nodeIdSchema } from './trust.ts';
+import { upgradeEndSchema, type UpgradeResult, upgradeStepSchema } from './upgrade.ts';
 
 export const PEERS_MAX = 64;
 export const SHELF_PATHS_MAX = 10_000;
@@ -156,6 +157,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('revoke', z.object({ node: typedNode })),
   /** This node, or the named one, takes no new jobs of others (`drain`), or takes them again. */
   request('drain', z.object({ node: typedNode.optional(), drain: z.boolean() })),
+  request('upgrade', z.object({ node: nodeIdSchema, step: upgradeStepSchema })),
+  request('upgrade_ended', upgradeEndSchema),
   /** Links to another member anew, by the first of these addresses that answers; it is kept for later links. */
   request('reach', z.object({ node: nodeIdSchema, peers: z.array(address).min(1).max(PEERS_MAX) })),
   /** `force`: even if the others have no admin then. `purge`: MESHWORK_HOME is removed next, so no new key is made. */
@@ -274,6 +277,8 @@ export interface NodeReport extends ReportedLoad {
   /** Present only if this node dialled it through ssh: `ssh://…`. */
   readonly linked_through?: string;
   readonly version: string | null;
+  /** The protocol of the link to it; present only while there is one. */
+  readonly protocol?: number;
   readonly roles: readonly string[];
   readonly facts?: 'overridden';
   /** Present only if commands of other nodes don't see their projects at the projects' own paths there. */
@@ -530,6 +535,8 @@ export interface ApiResults {
   readonly promote: PromoteReport;
   readonly revoke: RevokeReport;
   readonly drain: DrainReport;
+  readonly upgrade: UpgradeResult;
+  readonly upgrade_ended: Readonly<Record<string, never>>;
   readonly reach: { readonly address: string };
   readonly down: { readonly jobs_ended: number };
 }

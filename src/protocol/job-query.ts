@@ -6,6 +6,7 @@ import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';
 import { steeredSchema, steeringSchema } from './steering.ts';
 import { STREAM_CREDIT_BYTES_MAX } from './stream-mux.ts';
 import { nodeIdSchema } from './trust.ts';
+import { upgradeAnswerSchema, upgradeStepSchema } from './upgrade.ts';
 
 export const JOBS_LISTED_MAX = 500;
 const prefix = z.string().regex(/^[0-9A-HJKMNP-TV-Z]{4,26}$/);
@@ -64,6 +65,8 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('drain'), drain: z.boolean() }),
   /** Since version 2: how many jobs that wait there could only run on this node. Answered by `stranded`. */
   z.object({ kind: z.literal('stranded'), node: nodeIdSchema }),
+  /** Sent by an admin, since version 4. Answered by `upgrade`. */
+  z.object({ kind: z.literal('upgrade'), step: upgradeStepSchema }),
 ]);
 export type JobQuestion = z.infer<typeof jobQuestionSchema>;
 export type ReadQuestion = Extract<JobQuestion, { kind: 'read' }>;
@@ -71,7 +74,7 @@ export type SteerQuestion = Extract<JobQuestion, { kind: 'steer' }>;
 export type WatchQuestion = Extract<JobQuestion, { kind: 'watch' }>;
 export type DrainQuestion = Extract<JobQuestion, { kind: 'drain' | 'stranded' }>;
 /** Questions that are answered with records alone. */
-export type PlainQuestion = Exclude<JobQuestion, DrainQuestion | { kind: 'read' | 'steer' | 'forget' }>;
+export type PlainQuestion = Exclude<JobQuestion, DrainQuestion | { kind: 'read' | 'steer' | 'forget' | 'upgrade' }>;
 
 /** How a read ended. It stops at gaps, where output was dropped. If it begins in one, both offsets lie behind it. */
 export const logReadSchema = z.object({
@@ -97,6 +100,7 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
   /** `changed`: false if the node did so before it was asked. */
   z.object({ kind: z.literal('drain'), changed: z.boolean() }),
   z.object({ kind: z.literal('stranded'), jobs: z.int().nonnegative() }),
+  upgradeAnswerSchema,
   z.object({ kind: z.literal('error'), code: z.string().max(64), message: z.string().max(2000) }),
 ]);
 export type JobAnswer = z.infer<typeof jobAnswerSchema>;

@@ -47,7 +47,7 @@ export function mismatchText(theirs: ProtocolRange): string {
 }
 
 const updateAdvice = (place: string, command = (words: string): string => `meshwork ${words}`): string =>
-  `install the newest meshwork ${place}, then run \`${command('down')}\` and \`${command('up')}\``;
+  `install the newest meshwork ${place}, then run \`${command('restart')}\`; jobs run on`;
 
 /** For nodes that claim version 1 but refuse its messages, because they were built before the first release. */
 export const UNRELEASED_TEXT = `does not understand the messages of the protocol that it says it speaks; it is the older one: ${updateAdvice('there')}`;

@@ -282,6 +282,7 @@ const sections = {
     yield_to_owner: z.boolean().default(true).register(notes, { accepts: 'true or false', fromText: asFlag }),
     keep_awake: z.boolean().default(true).register(notes, { accepts: 'true or false', fromText: asFlag }),
   },
+  upgrade: { accept: choice(['auto', 'admins', 'none'], 'auto') },
   log: {
     level: choice(['debug', 'info', 'warn', 'error'], 'info'),
     bytes_max: whole(64 * KIB, GIB, 10 * MIB, 'bytes'),
@@ -303,6 +304,7 @@ export const configSchema = z.strictObject({
   sync: z.strictObject(sections.sync).prefault({}),
   workspaces: z.strictObject(sections.workspaces).prefault({}),
   share: z.strictObject(sections.share).prefault({}),
+  upgrade: z.strictObject(sections.upgrade).prefault({}),
   log: z.strictObject(sections.log).prefault({}),
   audit: z.strictObject(sections.audit).prefault({}),
 });

@@ -29,6 +29,8 @@ const PLACES = {
   identity: 'identity',
   /** The host name that the node is named after, unless a setting names it. */
   hostName: 'host-name',
+  /** The last `--name`, which holds unless a setting names the node. */
+  givenName: 'name',
   /** A key for links through ssh, made by `meshwork add --link-key`. */
   sshKey: 'identity.ssh',
   controlSocket: 'control.sock',

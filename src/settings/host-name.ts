@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { ifThere } from '../platform/if-there.ts';
+import { isNodeName } from '../util/index.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { replaceFile } from '../platform/replace-file.ts';
 import type { Home } from './home-paths.ts';
 
@@ -9,6 +10,12 @@ const NAME_LINE = /^[ \t]*name[ \t]*=.*$/m;
 /** The host name at the node's first start. A Mac changes its own with the network, and the node must not follow. */
 export const firstHostName = (home: Home, passedOver?: string[]): string =>
   ifThere(() => readFileSync(home.hostName, 'utf8'), passedOver)?.trim() || hostname();
+
+/** The last `--name` of `up` or `restart`; null if there was none. */
+export function givenName(home: Home): string | null {
+  const name = ifThere(() => readFileSync(home.givenName, 'utf8'), UNSEEN)?.trim() ?? '';
+  return isNodeName(name) ? name : null;
+}
 
 /** Like `firstHostName`, and notes the name at the first start. */
 export function keepHostName(home: Home): string {

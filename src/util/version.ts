@@ -1,5 +1,15 @@
 /** The product's version; a test compares it with package.json. */
-export const VERSION = '0.1.0';
+export const VERSION = '1.0.0';
+
+/** scripts/build.mjs defines this. It is missing where the sources run without a build. */
+declare const BUILD_COMMIT: string | undefined;
+export const COMMIT = typeof BUILD_COMMIT === 'string' ? BUILD_COMMIT : 'unknown';
+
+/** Compares versions by their numbers. A prerelease, such as 1.1.0-rc.1, is older than its release. */
+export function isOlderVersion(one: string, other: string): boolean {
+  const sortable = (version: string): string => (version.includes('-') ? version.replace('-', '.0.') : `${version}.1`);
+  return sortable(one).localeCompare(sortable(other), 'en', { numeric: true }) < 0;
+}
 
 /** Oldest Node.js that runs this program; a test compares it with package.json. */
 export const NODE_VERSION_MIN = '20.19';

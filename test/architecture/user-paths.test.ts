@@ -22,6 +22,7 @@ const MAY_TOUCH: Record<string, string> = {
   'the system, and the account that runs commands': `platform/process-table platform/system/* platform/run-program platform/machine/cgroup
     platform/machine/exec-user platform/machine/facts-file platform/machine/hardware platform/machine/listening-ports platform/machine/load
     platform/machine/login-environment platform/machine/system-probe jobs/origin/sent-environment`,
+  'the package that runs': 'client/program-folder',
   'the current directory, for fronts only': 'platform/current-folder',
   'any path, on other threads': 'platform/user-files',
 };

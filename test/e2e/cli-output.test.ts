@@ -261,7 +261,8 @@ describe('help', () => {
     expect(help.code).toBe(0);
     for (const command of COMMANDS) expect(help.stdout.toString()).toMatch(new RegExp(`  ${command} `));
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
-    expect((await run('/nowhere', ['--version'])).stdout.toString()).toBe(`${version}\n`);
+    const lines = (await run('/nowhere', ['--version'])).stdout.toString().split('\n');
+    expect(lines).toEqual([version, expect.stringMatching(/^commit ([0-9a-f]{8}|unknown), protocol 4$/), '']);
   });
 
   it('MESHWORK_HOME is the home where no --home is given', async () => {

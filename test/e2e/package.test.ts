@@ -74,7 +74,7 @@ describe.each(
   it('is both meshwork and mw', async () => {
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
     for (const name of ['meshwork', 'mw']) {
-      expect((await startIn(bin, name, ['--version']).done).stdout.toString()).toBe(`${version}\n`);
+      expect((await startIn(bin, name, ['--version']).done).stdout.toString()).toContain(`${version}\ncommit `);
     }
   });
 

@@ -4,7 +4,7 @@ import type { Check, DoctorReport } from '../../protocol/doctor.ts';
 import { sameNames } from '../../mesh/same-names.ts';
 import { configSchema } from '../../settings/config-schema.ts';
 import { nodeName } from '../../settings/load-config.ts';
-import { firstHostName } from '../../settings/host-name.ts';
+import { firstHostName, givenName } from '../../settings/host-name.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { meansNoRoute } from '../../platform/local-network-advice.ts';
 import { claudeFinding } from './agents.ts';
@@ -38,7 +38,10 @@ export async function examine(
     const settings = await settingsFindings(home);
     const config = settings.config ?? configSchema.parse({});
     // An unreadable home is ignored here, because the check of the home reports it.
-    const node = report?.name ?? nodeName(config, firstHostName(home, ['ENOENT', 'ENOTDIR', 'EACCES']));
+    const node =
+      report?.name ??
+      (config.name || givenName(home)) ??
+      nodeName(config, firstHostName(home, ['ENOENT', 'ENOTDIR', 'EACCES']));
     const steps: readonly [name: string, run: () => Findings][] = [
       ['disk', () => diskFindings(home)],
       ['limits', () => limitsFinding(api?.daemon.pid ?? process.pid)],

@@ -1,9 +1,8 @@
 // `doctor`'s checks of each peer: link, version, clock, load, and whether it accepts jobs.
-import { formatDuration, messageOf, ownCommand, VERSION } from '../../util/index.ts';
+import { formatDuration, isOlderVersion, messageOf, ownCommand, VERSION, olderNode } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
-import { PROTOCOLS } from '../../protocol/version.ts';
 import { mayBeBarred } from '../../platform/local-network-advice.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
@@ -59,18 +58,14 @@ function linkFinding(peer: PeerFindings, advice: string | null): Finding {
 }
 
 /** If the peer and this node have different releases, reports the older one as a fault, though they work together. */
-function versionFinding({ name, version, protocol }: PeerFindings): Finding {
-  const isOlder = (one: string, other: string): boolean => one.localeCompare(other, 'en', { numeric: true }) < 0;
-  const theirs = version ?? VERSION;
-  if (isOlder(VERSION, theirs)) {
-    const found = `has version ${theirs}, and this node the older ${VERSION}: install the newest meshwork here`;
+function versionFinding(peer: PeerFindings): Finding {
+  const theirs = peer.version ?? VERSION;
+  if (isOlderVersion(VERSION, theirs)) {
+    const found = `has version ${theirs}, and this node the older ${VERSION}: an admin with that version can upgrade this node, or install it here`;
     return fault('version', found, ownCommand('restart'));
   }
-  if (isOlder(theirs, VERSION) || (protocol ?? PROTOCOLS.newest) < PROTOCOLS.newest) {
-    const found = `has version ${theirs} with protocol ${protocol}, older than this node's (${VERSION}, protocol ${PROTOCOLS.newest}): install the newest meshwork there`;
-    return fault('version', found, `on ${name}: meshwork restart`);
-  }
-  return well('version', theirs);
+  const older = olderNode(peer);
+  return older === null ? well('version', theirs) : fault('version', `${older.found}. ${older.advice}`, older.remedy);
 }
 
 function clockFinding({ clock_ahead_ms: aheadMs }: PeerFindings): Finding {

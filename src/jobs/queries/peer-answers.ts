@@ -1,5 +1,6 @@
 import { isJobId, messageOf, type NodeId, stackOf, TokenBucket } from '../../util/index.ts';
 import type { DrainQuestion, JobAnswer, JobQuestion, QueryMessage, ReadQuestion } from '../../protocol/job-query.ts';
+import type { UpgradeStep } from '../../protocol/upgrade.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { OutputSink } from './output-sink.ts';
 import { errorAnswer, type OwnJobs } from './own-jobs.ts';
@@ -23,11 +24,12 @@ export interface JobAnswersOptions extends ThisNode {
   /** `forget` removes a member's projects, and tells how many stay, being in use. */
   readonly projects: { forget(node: NodeId): Promise<number> };
   readonly drain: { answer(from: NodeId, question: DrainQuestion): JobAnswer };
+  readonly upgrades: { answer(from: NodeId, step: UpgradeStep): JobAnswer };
 }
 
 type Ask = Extract<QueryMessage, { t: 'query.ask' }>;
 
-/** Answers other members' questions about jobs here, and their requests to cancel, steer, drain or forget. */
+/** Answers other members' questions about jobs here, and their requests to cancel, steer, drain, upgrade or forget. */
 export class PeerAnswers {
   readonly #options: JobAnswersOptions;
   readonly #open = new Map<NodeId, Map<number, AbortController>>();
@@ -127,6 +129,8 @@ export class PeerAnswers {
       }
       case 'steer':
         return this.#options.ownSteering.answer(from, question);
+      case 'upgrade':
+        return this.#options.upgrades.answer(from, question.step);
       case 'drain':
       case 'stranded':
         return this.#options.drain.answer(from, question);

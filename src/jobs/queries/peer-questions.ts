@@ -18,7 +18,7 @@ const unreachable = (message: string): JobAnswer => ({ kind: 'error', code: 'job
 /**
  * Sends questions to other members. Each gets an answer, maybe an error such as `job_unreachable`. After a lost link it
  * is asked again if the next one comes within a second, as that does no harm; but not `read`, whose stream is gone,
- * nor `steer`.
+ * nor `steer` and `upgrade`.
  */
 export class PeerQuestions {
   readonly #node: ThisNode;
@@ -94,8 +94,8 @@ export class PeerQuestions {
   }
 
   #mayWait({ node, question }: Asked): boolean {
-    // The next link may be one of an earlier release, which must not get `steer`.
-    return question.kind !== 'read' && question.kind !== 'steer' && this.#awaitedLinks.has(node);
+    // The next link may be one of an earlier release, which must not get `steer` or `upgrade`.
+    return !['read', 'steer', 'upgrade'].includes(question.kind) && this.#awaitedLinks.has(node);
   }
 
   #stopAwaitingLink(node: NodeId): void {

@@ -9,7 +9,7 @@ const COMMAND_CHARS_MAX = 4000;
 
 /** One line of the audit log: who ran what here, when, and how it ended. */
 export interface AuditEntry {
-  readonly event: 'start' | 'end' | 'refused' | 'typed' | 'trust';
+  readonly event: 'start' | 'end' | 'refused' | 'typed' | 'trust' | 'upgrade';
   readonly job?: string;
   readonly attempt?: number;
   readonly by?: string;

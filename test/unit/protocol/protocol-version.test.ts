@@ -72,6 +72,8 @@ const LATER_METHODS = new Set<unknown>([
   'promote',
   'revoke',
   'drain',
+  'upgrade',
+  'upgrade_ended',
   'reach',
   'passing_project',
   'undo',
@@ -81,7 +83,7 @@ const LATER_METHODS = new Set<unknown>([
   'watch',
 ]);
 /** Later questions between nodes, and their answers: nodes of the first release are not asked them. */
-const LATER_QUESTIONS = new Set<unknown>(['forget', 'drain', 'stranded', 'steer', 'watch']);
+const LATER_QUESTIONS = new Set<unknown>(['forget', 'drain', 'stranded', 'steer', 'watch', 'upgrade']);
 /** Later reasons for a refusal, which answer only requests with a later field. */
 const LATER_REASONS = new Set<unknown>(['locked']);
 /** Later messages between nodes, which only links of a later version carry, and of the runner. */

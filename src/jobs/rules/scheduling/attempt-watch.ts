@@ -393,7 +393,7 @@ export class AttemptWatch {
       if (nowMs < state.deadlineMs) return null;
       return `${at.name} does not say what became of the command: it may have run`;
     }
-    const isRefused = view?.state === 'dead' && view.refusedSinceMs !== undefined;
+    const isRefused = view?.state === 'dead' && (view.refusedSinceMs ?? Number.POSITIVE_INFINITY) <= nowMs;
     if (isRefused && awayMs >= this.#shared.timings.refusedMs) {
       return `${at.name} went down after the command was sent there: it ${what}`;
     }

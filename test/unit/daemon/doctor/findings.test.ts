@@ -37,9 +37,15 @@ async function faultsOf(peer: Partial<PeerFindings>, api = TAKES): Promise<strin
 
 describe('a peer', () => {
   test.each<[string, Partial<PeerFindings>, RegExp]>([
-    ['an older version', { version: '0.0.9' }, /^version: has version 0\.0\.9.*older.* → on laptop: meshwork restart$/],
+    ['an older version', { version: '0.0.9' }, /^version: has the older version 0\.0\.9.* → meshwork upgrade laptop$/],
     ['a newer version', { version: '99.0.0' }, /^version: .*this node the older.* → meshwork restart$/],
-    ['the protocol of the first release', { protocol: 1 }, /^version: .* with protocol 1, older/],
+    ['the protocol of the first release', { protocol: 1 }, /commit 7c0b640, protocol 1.*lacks `drain`.*`upgrade`/],
+    [
+      'that of the third',
+      { protocol: 3 },
+      /4b0980ad, protocol 3\), and lacks `--lock`.* → on laptop: meshwork restart$/,
+    ],
+    ['a prerelease of this version', { version: `${VERSION}-rc.1` }, /^version: has the older version/],
     ['a clock that is late', { clock_ahead_ms: -90_000 }, /^clock: is 1 min 30 s behind this machine's/],
     ['no address', { reachable: false, state: null }, /^link: no link, nothing was heard.*no address of it is known/],
     [

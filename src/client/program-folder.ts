@@ -1,0 +1,78 @@
+// The folder of the installed package: how `upgrade` packs it, recognises its build, and decides whether to replace it.
+import { createHash } from 'node:crypto';
+import { accessSync, constants, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { hasCode, MeshError, MIB, namesOf } from '../util/index.ts';
+import { ifThere } from '../platform/if-there.ts';
+import { acquireLock, type Lock } from '../settings/daemon-lock.ts';
+
+/** Five times what the package needs as JSON. It bounds the packed and the unpacked form. */
+export const PACKAGE_BYTES_MAX = 80 * MIB;
+/** The folder within the package that has the program from before the last upgrade. */
+export const PREVIOUS = '.previous';
+
+type PackedFile = readonly [path: string, isExecutable: boolean, base64: string];
+
+export const manifestOf = (root: string) =>
+  JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string; files?: readonly string[] };
+
+/** Where an upgrade works. It lies beside the package, so that a rename puts the new one in place; npm skips such names. */
+export function upgradePlaces(root: string): Readonly<Record<'folder' | 'lock' | 'fresh' | 'old', string>> {
+  const folder = join(dirname(root), `.${basename(root)}.upgrade`);
+  return { folder, lock: join(folder, 'lock'), fresh: join(folder, 'new'), old: join(folder, 'old') };
+}
+
+/** Several nodes may run from one package, so the lock lies with it. @throws MeshError `refused` if it is held */
+export function lockForUpgrade(root: string): Promise<Lock> {
+  const { folder, lock } = upgradePlaces(root);
+  mkdirSync(folder, { recursive: true });
+  return acquireLock(lock).catch((error: unknown) => {
+    throw hasCode(error, 'already_running') ? new MeshError('refused', 'another upgrade is under way') : error;
+  });
+}
+
+function filesAt(root: string, path: string): PackedFile[] {
+  const place = join(root, path);
+  const stats = statSync(place, { throwIfNoEntry: false });
+  if (stats === undefined) return [];
+  if (!stats.isDirectory()) return [[path, (stats.mode & 0o100) !== 0, readFileSync(place, 'base64')]];
+  return readdirSync(place)
+    .sort()
+    .flatMap((name) => filesAt(root, join(path, name)));
+}
+
+export const sha256Of = (bytes: string | Buffer): string => createHash('sha256').update(bytes).digest('hex');
+
+/** The same for all copies of one build. Modes don't count, since npm changes them. */
+export const buildHashOf = (root: string): string =>
+  sha256Of(JSON.stringify(filesAt(root, 'dist').map(([path, , content]) => [path, content])));
+
+/** The package as one buffer, which fits every platform and needs no program such as tar at either end. */
+export const packProgram = (root: string): Buffer =>
+  gzipSync(JSON.stringify(['package.json', ...(manifestOf(root).files ?? [])].flatMap((path) => filesAt(root, path))));
+
+/** Writes the files through to the disk, so that a power cut after the rename finds them whole. */
+export function unpackProgram(packed: Buffer, to: string): void {
+  const files = JSON.parse(gunzipSync(packed, { maxOutputLength: PACKAGE_BYTES_MAX }).toString()) as PackedFile[];
+  for (const [path, isExecutable, content] of files) {
+    const place = join(to, path);
+    if (!place.startsWith(`${to}/`)) throw new MeshError('bad_argument', `${path} lies outside of the package`);
+    mkdirSync(dirname(place), { recursive: true });
+    writeFileSync(place, content, { encoding: 'base64', mode: isExecutable ? 0o777 : 0o666, flush: true });
+  }
+}
+
+/** Why the folder must stay as it is, and what to do; null if it is this account's and holds nothing but the package. */
+export function whyIrreplaceable(root: string): string | null {
+  const own = ['package.json', 'node_modules', '.DS_Store', PREVIOUS, ...(manifestOf(root).files ?? [])];
+  const others = readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));
+  if (others.includes('.git'))
+    return `runs from the git checkout ${root}. Run there: git pull && npm ci && meshwork restart`;
+  const remedy = 'Update it there as it was installed, then run `meshwork restart`';
+  if (others.length > 0) return `runs from ${root}, which has more than the package (${namesOf(others)}). ${remedy}`;
+  const isWritable = (folder: string): boolean =>
+    ifThere(() => accessSync(folder, constants.W_OK), ['EACCES', 'EPERM', 'EROFS']) !== null;
+  if (statSync(root).uid === process.geteuid?.() && [root, dirname(root)].every(isWritable)) return null;
+  return `runs from ${root}, which is another account's or cannot be written. ${remedy}`;
+}

@@ -1,0 +1,172 @@
+import { spawn } from 'node:child_process';
+import { dirname, join } from 'node:path';
+import { isOlderVersion, MeshError, messageOf, type NodeId, VERSION } from '../util/index.ts';
+import { nowMs } from '../platform/machine-loop.ts';
+import { programHash } from '../platform/program-hash.ts';
+import type { JobAnswer } from '../protocol/job-query.ts';
+import {
+  UPGRADE_MESSAGE_CHARS_MAX,
+  type UpgradeEnd,
+  type UpgradeResult,
+  type UpgradeStep,
+} from '../protocol/upgrade.ts';
+import { holderOf } from '../settings/daemon-lock.ts';
+import { AuditedRefusals, requireAdmin, type ThisNode } from '../mesh/index.ts';
+import { errorAnswer, errorOf, type PeerQuestions } from '../jobs/index.ts';
+import * as program from '../client/program-folder.ts';
+
+/** The protocol version since which nodes take upgrades. */
+const UPGRADE_PROTOCOL = 4;
+const STEP_MS_MAX = 30_000;
+const STARTED_PROGRAM = programHash();
+const PENDING: UpgradeResult = { outcome: 'pending', message: '' };
+
+export interface UpgradeControlOptions extends ThisNode {
+  readonly jobs: { readonly questions: Pick<PeerQuestions, 'ask'> };
+  readonly runnerPath: string;
+}
+
+/** A package on its way here. It is kept in memory, so a transfer that is cut off leaves nothing behind. */
+interface Transfer {
+  readonly id: string;
+  readonly by: NodeId;
+  readonly parts: Buffer[];
+  readonly expiry: NodeJS.Timeout;
+}
+
+/**
+ * The daemon's part of `upgrade`: passes a client's steps on to another node, and receives a package from an admin.
+ * A process of its own installs that (src/cli/mesh/upgrade-install.ts), since it must outlive this daemon.
+ */
+export class UpgradeControl {
+  readonly #node: UpgradeControlOptions;
+  readonly #root: string;
+  readonly #refusals: AuditedRefusals;
+  #transfer: Transfer | null = null;
+  #isInstalling = false;
+  #last: UpgradeEnd | null = null;
+
+  constructor(node: UpgradeControlOptions) {
+    this.#node = node;
+    this.#root = dirname(dirname(node.runnerPath));
+    this.#refusals = new AuditedRefusals(node.audit, nowMs);
+  }
+
+  /** @throws MeshError if the node gives no answer, or does not know this one as an admin */
+  async send(to: NodeId, step: UpgradeStep): Promise<UpgradeResult> {
+    const { link, jobs, audit, self, mesh } = this.#node;
+    if ((link(to)?.protocol ?? 0) < UPGRADE_PROTOCOL) throw new MeshError('node_unreachable', 'it is not linked');
+    if (step.step === 'install')
+      audit.append({ event: 'upgrade', by: self(), outcome: `sent to ${mesh().nameOf(to)} (${to})` });
+    const answer = await jobs.questions.ask(to, { kind: 'upgrade', step }, STEP_MS_MAX);
+    if (answer.kind === 'upgrade') return { outcome: answer.outcome, message: answer.message };
+    throw answer.kind === 'error' ? errorOf(answer) : new MeshError('refused', 'it answered something else');
+  }
+
+  answer(by: NodeId, step: UpgradeStep): JobAnswer {
+    const record = (outcome: string): void => this.#refusals.append(by, { event: 'upgrade', by, outcome });
+    try {
+      requireAdmin(this.#node.mesh(), by, 'upgrade other nodes');
+    } catch (error) {
+      record('refused: it is no admin');
+      return errorAnswer('not_permitted', messageOf(error));
+    }
+    const { outcome, message } = this.#take(by, step);
+    if (outcome === 'refused') record(`refused: ${message}`);
+    return { kind: 'upgrade', outcome, message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX) };
+  }
+
+  /** Records how an installation ended. The daemon that is told is mostly not the one that began it. */
+  ended(end: UpgradeEnd): Record<string, never> {
+    this.#last = end;
+    this.#node.audit.append({ event: 'upgrade', by: end.by, outcome: `${end.outcome}: ${end.message}` });
+    return {};
+  }
+
+  /** The lock also shows an installation that the last daemon began, or another node that runs from the same folder. */
+  get #isBusy(): boolean {
+    return this.#isInstalling || holderOf(program.upgradePlaces(this.#root).lock) !== null;
+  }
+
+  #take(by: NodeId, step: UpgradeStep): UpgradeResult {
+    if (step.step === 'offer') return this.#consider(by, step);
+    if (step.step === 'result') {
+      if (this.#isBusy) return PENDING;
+      const message = 'does not know how the upgrade ended: `meshwork status` shows its version. Try again';
+      return this.#last?.id === step.id ? this.#last : { outcome: 'failed', message };
+    }
+    const transfer = this.#transfer;
+    if (transfer?.id !== step.id || transfer.by !== by)
+      return refused('dropped this transfer, since it stalled or another upgrade began. Try again');
+    if (step.step === 'install') return this.#install(transfer, step.sha256);
+    transfer.expiry.refresh();
+    transfer.parts.push(Buffer.from(step.bytes, 'base64'));
+    if (transfer.parts.reduce((sum, { length }) => sum + length, 0) <= program.PACKAGE_BYTES_MAX) return PENDING;
+    this.#dropTransfer();
+    return refused(`takes no package of more than ${program.PACKAGE_BYTES_MAX} bytes`);
+  }
+
+  /** An offer that is taken ends any earlier transfer, so one that was cut off does not block the next. */
+  #consider(by: NodeId, { id, version, build }: Extract<UpgradeStep, { step: 'offer' }>): UpgradeResult {
+    if (this.#isBusy) return refused('is being upgraded already. Try again in a minute');
+    // The folder may have been installed anew since this daemon started.
+    const newer = [VERSION, program.manifestOf(this.#root).version].find((own) => isOlderVersion(version, own));
+    if (newer !== undefined) return { outcome: 'newer', message: `has the newer version ${newer}, and is left alone` };
+    if (program.buildHashOf(this.#root) === build && programHash(this.#cliPath) === STARTED_PROGRAM)
+      return { outcome: 'same', message: 'has this build already' };
+    const obstacle = this.#whyUnwanted(by) ?? program.whyIrreplaceable(this.#root);
+    if (obstacle !== null) return refused(obstacle);
+    this.#dropTransfer();
+    this.#transfer = { id, by, parts: [], expiry: setTimeout(() => this.#dropTransfer(), 2 * STEP_MS_MAX).unref() };
+    return PENDING;
+  }
+
+  /** A new program can do all that the daemon's account can, so by default it must not get around a limit on commands. */
+  #whyUnwanted(by: NodeId): string | null {
+    const { config, user, mesh, self, facts } = this.#node;
+    const { mode, accept, launcher } = config.exec;
+    const runsAnything =
+      mode === 'shell' &&
+      launcher === '' &&
+      user === null &&
+      facts().slots > 0 &&
+      (accept === 'members' || (accept !== 'none' && accept.some((one) => one === 'admin' || one === by))) &&
+      mesh().trust.members.get(self())?.roles.includes('run') === true;
+    if (config.upgrade.accept === 'admins' || (config.upgrade.accept === 'auto' && runsAnything)) return null;
+    const why =
+      config.upgrade.accept === 'none' ? 'its setting upgrade.accept is "none"' : 'it limits what others run there';
+    return `takes no upgrades, since ${why}. Its owner can install the new version, or set upgrade.accept = "admins" and run \`meshwork restart\``;
+  }
+
+  get #cliPath(): string {
+    return join(this.#root, 'dist/cli.js');
+  }
+
+  #install({ id, by, parts }: Transfer, sha256: string): UpgradeResult {
+    this.#dropTransfer();
+    const packed = Buffer.concat(parts);
+    if (program.sha256Of(packed) !== sha256) return refused('got a damaged package. Try again');
+    const { home, audit, log } = this.#node;
+    audit.append({ event: 'upgrade', by, outcome: `began: version ${VERSION} gets the package ${sha256}` });
+    const words = [this.#cliPath, '--home', home.path, 'upgrade', '--install', `${id}:${by}`];
+    const installer = spawn(process.execPath, words, { cwd: '/', detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
+    this.#isInstalling = true;
+    const onGone = (how: unknown): void => {
+      this.#isInstalling = false;
+      const message = `could not install it: the process for that ended (${messageOf(how)})`;
+      if (this.#last?.id !== id) this.ended({ id, by, outcome: 'failed', message });
+    };
+    installer.once('error', onGone).once('exit', (code, signal) => onGone(signal ?? `exit ${code}`));
+    installer.stdin.on('error', (error) => log.warn('the package was not read', { error: messageOf(error) }));
+    installer.stdin.end(packed);
+    installer.unref();
+    return PENDING;
+  }
+
+  #dropTransfer(): void {
+    clearTimeout(this.#transfer?.expiry);
+    this.#transfer = null;
+  }
+}
+
+const refused = (message: string): UpgradeResult => ({ outcome: 'refused', message });

@@ -1,0 +1,49 @@
+// The releases before 1.0.0, and what `status`, `doctor` and `upgrade` say of a node that is older than this one.
+import { ownCommand } from './meshwork-command.ts';
+import { isOlderVersion, VERSION } from './version.ts';
+
+/** All of these call themselves 0.1.0, so their protocol tells them apart. Each also lacks what those below it lack. */
+const EARLIER_RELEASES = [
+  { protocol: 1, commit: '7c0b640', lacks: '`drain`, ignored files' },
+  { protocol: 2, commit: 'c745746f', lacks: 'merged edits, `--live`, ports, `attach`' },
+  { protocol: 3, commit: '4b0980ad', lacks: '`--lock`, renames, shells that outlast a lost link, `upgrade`' },
+];
+
+export const INSTALL_LINE = `npm install -g --prefix ~/.local ./meshwork-${VERSION}.tgz && meshwork restart`;
+
+/** The name of the release whose newest protocol this is; null from 1.0.0 on. */
+export function earlierRelease(protocol: number | null | undefined): string | null {
+  const release = EARLIER_RELEASES.find((one) => one.protocol === protocol);
+  return release === undefined ? null : `0.1.0 (commit ${release.commit}, protocol ${release.protocol})`;
+}
+
+interface LinkedNode {
+  readonly name: string;
+  readonly version: string | null;
+  readonly protocol?: number | null;
+}
+
+/** Null unless the node is older than this one. `found` follows its name, and `remedy` is the command of `advice`. */
+export function olderNode({
+  name,
+  version,
+  protocol,
+}: LinkedNode): Record<'found' | 'advice' | 'remedy', string> | null {
+  const release = earlierRelease(protocol);
+  if (release !== null) {
+    const lacks = EARLIER_RELEASES.filter((one) => one.protocol >= (protocol ?? 0)).map((one) => one.lacks);
+    const found = `has the older version ${release}, and lacks ${lacks.join(', ')}`;
+    return {
+      found,
+      advice: `Install ${VERSION} there and run \`meshwork restart\``,
+      remedy: `on ${name}: meshwork restart`,
+    };
+  }
+  if (version === null || !isOlderVersion(version, VERSION)) return null;
+  const remedy = ownCommand(`upgrade ${name}`);
+  return {
+    found: `has the older version ${version}`,
+    advice: `An admin brings it ${VERSION} by \`${remedy}\``,
+    remedy,
+  };
+}

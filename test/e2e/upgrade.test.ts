@@ -1,0 +1,215 @@
+import { randomUUID } from 'node:crypto';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { copyPackage } from '../../src/cli/add/own-package.ts';
+import { buildHashOf, sha256Of } from '../../src/client/program-folder.ts';
+import type { UpgradeStep } from '../../src/protocol/upgrade.ts';
+import { type NodeId, VERSION } from '../../src/util/index.ts';
+import { CLI, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { ownPort } from '../fixtures/own-port.ts';
+import { mockedAccount, realAccount } from '../fixtures/service-managers.ts';
+import { soak } from '../fixtures/soak.ts';
+
+const OLD = '0.9.0';
+/** Has the new build's daemon run the file `fault` of its home first, if there is one. */
+const PRELUDE = `if (process.argv.includes('--foreground')) {
+  const fault = process.argv[3] + '/fault';
+  if (require('fs').existsSync(fault)) eval(require('fs').readFileSync(fault, 'utf8'));
+}`;
+
+let folder: string;
+let mesh: TestMesh;
+let desk: TestNode;
+
+const packageOf = (name: string): string => join(folder, name, 'meshwork');
+
+/** Installs the build under test outside the checkout: as an older version, or as the new one with PRELUDE. */
+function install(name: string, isOld: boolean): string {
+  const dist = join(packageOf(name), 'dist');
+  copyPackage(resolve(CLI, '../..'), dirname(dist));
+  const edit = (path: string, from: RegExp | string, to: string): void =>
+    writeFileSync(path, readFileSync(path, 'utf8').replace(from, to));
+  if (isOld) {
+    edit(join(dist, '../package.json'), VERSION, OLD);
+    for (const file of readdirSync(dist).filter((one) => /^(daemon|rest|front)-/.test(one))) {
+      edit(join(dist, file), /\bVERSION="[\d.\\\n]+"/, `VERSION="${OLD}"`);
+      // The cache of compiled code goes by the name of a bundle.
+      renameSync(join(dist, file), join(dist, `old-${file}`));
+      edit(join(dist, 'cli.js'), /\\\n/g, '');
+      edit(join(dist, 'cli.js'), file, `old-${file}`);
+    }
+  } else edit(join(dist, 'cli.js'), /\n/, `\n${PRELUDE}\n`);
+  return join(dist, 'cli.js');
+}
+
+async function upgrade(from: TestNode, ...names: string[]) {
+  const { code, stdout } = await from.run(['--json', 'upgrade', ...names]);
+  const { nodes = [], error } = JSON.parse(stdout.toString()) as {
+    nodes?: { name: string; outcome: string; message: string }[];
+    error?: { code: string };
+  };
+  return {
+    code,
+    ...(error && { error }),
+    ...Object.fromEntries(nodes.map((one) => [one.name, `${one.outcome}: ${one.message}`])),
+  };
+}
+
+const auditOf = (home: string): string[] =>
+  readFileSync(join(home, 'audit.log'), 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line) as { event: string; outcome: string })
+    .flatMap(({ event, outcome }) => (event === 'upgrade' ? outcome : []));
+
+/** Starts a job there. @returns a function that lets it end, and expects that it ran through */
+async function jobOn(name: string): Promise<() => Promise<void>> {
+  const gate = join(mesh.root, randomUUID());
+  const line = `echo begun; until [ -e ${gate} ]; do sleep 0.1; done; echo ended`;
+  const job = desk.start(['run', '--on', name, '--no-sync', '--cwd', '/', '--', line]);
+  await until('the job runs', () => job.stdoutSoFar().length > 0);
+  return async () => {
+    writeFileSync(gate, '');
+    const { code, stdout, stderr } = await job.done;
+    expect([code, stdout.toString()], stderr.toString()).toEqual([0, 'begun\nended\n']);
+  };
+}
+
+beforeAll(async () => {
+  folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-upgrade-')));
+  const builds = { desk: install('desk', false), tower: install('tower', true), laptop: install('laptop', true) };
+  mesh = await TestMesh.start(['desk', 'tower', 'laptop'], { builds });
+  desk = mesh.node('desk');
+});
+afterAll(async () => {
+  await mesh.stop();
+  rmSync(folder, { recursive: true });
+});
+
+describe('upgrade', () => {
+  it('is advised by `status`', async () => {
+    expect((await desk.status()).notices.join()).toMatch(
+      /tower has the older version 0\.9\.0.*`meshwork upgrade tower/,
+    );
+  });
+
+  it('is refused to a member that is no admin, and the node that was asked records that', async () => {
+    expect(await upgrade(mesh.node('tower'), 'laptop')).toMatchObject({ code: 125, error: { code: 'not_permitted' } });
+    expect(auditOf(mesh.node('laptop').home)).toEqual(['refused: it is no admin']);
+  });
+
+  it('changes nothing if the package is damaged, or if a second transfer begins', async () => {
+    const node = (await mesh.node('tower').status()).local_node as NodeId;
+    const send = async (step: UpgradeStep) => desk.ask((api) => api.call('upgrade', { node, step }));
+    const [first, second, before] = [randomUUID(), randomUUID(), buildHashOf(packageOf('tower'))];
+    for (const id of [first, second]) await send({ step: 'offer', id, version: VERSION, build: sha256Of('') });
+    expect((await send({ step: 'part', id: first, bytes: 'AAAA' })).message).toContain('another upgrade began');
+    expect((await send({ step: 'part', id: second, bytes: 'AAAA' })).outcome).toBe('pending');
+    expect((await send({ step: 'install', id: second, sha256: sha256Of('') })).message).toContain('damaged');
+    expect([buildHashOf(packageOf('tower')), readdirSync(join(folder, 'tower'))]).toEqual([before, ['meshwork']]);
+  });
+
+  it.each([
+    ['.git', /^refused: runs from the git checkout .*git pull/],
+    ['notes', /^refused: .*more than the package \(notes\)/],
+  ])('leaves a folder alone that has %s', async (name, said) => {
+    mkdirSync(join(packageOf('tower'), name));
+    expect(await upgrade(desk, 'tower')).toEqual({ code: 1, tower: expect.stringMatching(said) });
+    rmSync(join(packageOf('tower'), name), { recursive: true });
+  });
+
+  it('keeps the jobs of two nodes, of which one goes back since the new daemon fails after it took them over', async () => {
+    const [tower, laptop] = [mesh.node('tower'), mesh.node('laptop')];
+    const old = buildHashOf(packageOf('laptop'));
+    const usedPort = desk.upFlags[desk.upFlags.indexOf('--listen') + 1];
+    writeFileSync(join(laptop.home, 'fault'), `process.argv.push('--listen', '${usedPort}')`);
+    const jobs = await Promise.all([jobOn('tower'), jobOn('laptop')]);
+
+    expect(await upgrade(desk)).toEqual({
+      code: 1,
+      tower: `upgraded: went from version ${OLD} to ${VERSION}; 1 job ran on`,
+      laptop: expect.stringMatching(/^went_back: went back to version 0\.9\.0, since the new daemon did not come up/),
+    });
+
+    for (const end of jobs) await end();
+    const builds = ['tower/meshwork', 'tower/meshwork/.previous', 'laptop/meshwork'];
+    expect(builds.map((path) => buildHashOf(join(folder, path)))).toEqual([buildHashOf(packageOf('desk')), old, old]);
+    expect(statSync(join(packageOf('tower'), 'dist/cli.js')).mode & 0o100).toBe(0o100);
+    expect(['tower', 'laptop'].flatMap((name) => readdirSync(join(folder, name)))).toEqual(['meshwork', 'meshwork']);
+    expect(auditOf(tower.home).slice(-2).join()).toMatch(/^began: .*,upgraded: /);
+    expect(auditOf(laptop.home).at(-1)).toMatch(/^went_back: /);
+  });
+
+  it('leaves a node alone that has this build, or a newer one', async () => {
+    expect(await upgrade(desk, 'tower')).toEqual({ code: 0, tower: 'same: has this build already' });
+    const node = (await mesh.node('tower').status()).local_node as NodeId;
+    const step = { step: 'offer', id: randomUUID(), version: OLD, build: sha256Of('') } as const;
+    expect(await desk.ask((api) => api.call('upgrade', { node, step }))).toMatchObject({ outcome: 'newer' });
+  });
+
+  it.each([
+    ['[upgrade]\naccept = "none"', 'upgrade.accept is "none"'],
+    ['[exec]\nmode = "off"', 'it limits what others run there'],
+  ])('is refused by the setting %j', async (setting, why) => {
+    const laptop = mesh.node('laptop');
+    writeFileSync(join(laptop.home, 'config.toml'), setting);
+    await laptop.must(['restart']);
+    await mesh.linked();
+    expect(await upgrade(desk, 'laptop')).toEqual({ code: 1, laptop: expect.stringContaining(why) });
+    expect(auditOf(laptop.home).at(-1)).toContain(why);
+  });
+
+  it.runIf(soak).each([
+    ['a stand-in for systemd', mockedAccount, 'process.exit(1)'],
+    ['systemd', realAccount, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'],
+  ])('goes back, and then forth, under %s while a job runs', { timeout: 300_000 }, async (_, makeAccount, fault) => {
+    const account = await makeAccount();
+    if (account === null) return;
+    const name = `served-${await ownPort()}`;
+    const [cli, home] = [install(name, true), join(account.home, 'node')];
+    const there = async (...words: string[]): Promise<string> => {
+      const { code, stdout, stderr } = await account.run([process.execPath, cli, '--home', home, ...words]);
+      expect(code, stderr.toString()).toBe(0);
+      return stdout.toString();
+    };
+    try {
+      await there('up', '--name', name, '--listen', `127.0.0.1:${name.slice(7)}`, '--no-mdns');
+      await there('join', await desk.token());
+      await there('service', 'install');
+      await desk.sees(name, ({ nodes }) => nodes.some((one) => one.name === name && one.reachable));
+      const endJob = await jobOn(name);
+      writeFileSync(join(home, 'fault'), fault);
+      expect(await upgrade(desk, name)).toEqual({ code: 1, [name]: expect.stringMatching(/^went_back/) });
+      rmSync(join(home, 'fault'));
+      expect(await upgrade(desk, name)).toEqual({ code: 0, [name]: expect.stringMatching(/^upgraded/) });
+      await endJob();
+      const { daemon_pid: pid } = JSON.parse(await there('--json', 'status')) as { daemon_pid: number };
+      expect((await account.run(['systemctl', '--user', 'show', 'meshwork-*'])).stdout.toString()).toContain(
+        `MainPID=${pid}\n`,
+      );
+      expect(existsSync(join(packageOf(name), '.previous'))).toBe(true);
+    } finally {
+      await there('down');
+      await account.close();
+    }
+  });
+});
+
+it('`up --name` holds at the next `up`', async () => {
+  const laptop = mesh.node('laptop');
+  await laptop.down();
+  expect(await laptop.must(['up', ...laptop.upFlags.slice(2)])).toMatch(/^started: laptop /);
+});
