@@ -1,7 +1,7 @@
 // All that a round does to the files of one endpoint: hash, read, stage, place and clear. To "stage" is to collect new
 // content in a private folder. A "placing" then writes or deletes one path, if that is still as the scan saw it, and a
 // "receipt" records which placings were done, in case of a crash. "Link" means a symbolic link in this file.
-import { createHash } from 'node:crypto';
+import { createHash, type Hash } from 'node:crypto';
 import {
   constants,
   fstatSync,
@@ -101,6 +101,8 @@ export class FolderEndpoint implements Endpoint {
   readonly #replacedFiles: ReplacedFiles;
   readonly #inPlaceWriter: InPlaceWriter;
   readonly #staging: string;
+  /** Hashes of staged files that reuse pieces, as far as they are written. They are checked without being read again. */
+  readonly #sums = new Map<string, { readonly sum: Hash; readonly size: number }>();
   #hasStaging = false;
   #stagedCount = 0;
   #newestPlacedMs = 0;
@@ -231,6 +233,10 @@ export class FolderEndpoint implements Endpoint {
   async stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean> {
     return closingAsync(openSync(this.staged(name), constants.O_WRONLY | constants.O_CREAT, 0o600), async (fd) => {
       let [position, used] = [offset, 0];
+      const isFirst = offset === 0 && parts.some((part) => typeof part !== 'number');
+      const hashed = isFirst ? { sum: createHash('sha256'), size: 0 } : this.#sums.get(name);
+      const isHashed = hashed?.size === offset && fstatSync(fd).size === offset;
+      this.#sums.delete(name);
       return await this.withFiles(async (open) => {
         const slice = new TimeSlice();
         for (const part of parts) {
@@ -239,9 +245,11 @@ export class FolderEndpoint implements Endpoint {
           const bytes = typeof part === 'number' ? body.subarray(used, (used += size)) : readPiece(open, part, reading);
           if (bytes?.length !== size) return false;
           writeWithHoles(fd, bytes, position);
+          if (isHashed) hashed.sum.update(bytes);
           position += size;
           if (slice.isOver()) await slice.pass();
         }
+        if (isHashed) this.#sums.set(name, { sum: hashed.sum, size: position });
         return true;
       });
     });
@@ -275,6 +283,9 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async hashOfStaged(name: string): Promise<string> {
+    const hashed = this.#sums.get(name);
+    this.#sums.delete(name);
+    if (hashed?.size === (await this.stagedBytes(name))) return hashed.sum.digest('hex');
     const fd = openSync(this.staged(name), constants.O_RDONLY);
     return (await closingAsync(fd, () => new TimeSlice().runInSlices(hashing(fd)))).hash;
   }
@@ -362,6 +373,7 @@ export class FolderEndpoint implements Endpoint {
   }
 
   #clearStaging(isWhole = false): void {
+    this.#sums.clear();
     const paths = (ifThere(() => readdirSync(this.#staging)) ?? []).map((name) => join(this.#staging, name));
     const stays = (path: string): boolean =>
       !isWhole && basename(path).startsWith(RESUMABLE) && statSync(path).mtimeMs > Date.now() - RESUMABLE_MS_MAX;

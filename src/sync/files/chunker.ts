@@ -21,19 +21,35 @@ export function chunkEnd(bytes: Uint8Array, from: number, to: number): number {
   const end = Math.min(to, from + CHUNK_BYTES_MAX);
   if (end - from <= CHUNK_BYTES_MIN) return end;
   const middle = Math.min(end, from + CHUNK_BYTES_AVERAGE);
+  // Local names, since this loop runs for each byte.
+  const [table, strict, loose] = [GEAR, MASK_BEFORE | 0, MASK_BEHIND | 0];
   let gear = 0;
   for (let at = from + CHUNK_BYTES_MIN; at < end; at++) {
-    gear = ((gear << 1) + (GEAR[bytes[at] as number] as number)) | 0;
-    if ((gear & (at < middle ? MASK_BEFORE : MASK_BEHIND)) === 0) return at + 1;
+    gear = ((gear << 1) + (table[bytes[at] as number] as number)) | 0;
+    if ((gear & loose) === 0 && (at >= middle || (gear & strict) === 0)) return at + 1;
   }
   return end;
 }
+
+/** The bytes are valid only during the call. */
+type OnChunk = (chunk: Chunk, bytes: Uint8Array) => void;
 
 /** Cuts a file into chunks while it is read piece by piece. */
 export class ContentChunks {
   readonly #chunks: Chunk[] = [];
   readonly #buffer = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES_MAX);
+  /** The chunk that followed each hash before. Checking for it takes a third of the time of finding a chunk's end. */
+  readonly #following = new Map<string, Chunk>();
+  readonly #onChunk: OnChunk | undefined;
   #size = 0;
+
+  /** @param earlier the chunks of an earlier version of the file */
+  constructor(earlier: readonly Chunk[] = [], onChunk?: OnChunk) {
+    for (const [at, chunk] of earlier.entries())
+      if (chunk.size > CHUNK_BYTES_MIN && chunk.size <= CHUNK_BYTES_MAX)
+        this.#following.set(earlier[at - 1]?.hash ?? '', chunk);
+    this.#onChunk = onChunk;
+  }
 
   readonly add = (bytes: Uint8Array): void => {
     for (let done = 0; done < bytes.length;) {
@@ -54,13 +70,28 @@ export class ContentChunks {
   #cut(needed: number): void {
     let from = 0;
     while (this.#size - from >= needed) {
-      const to = chunkEnd(this.#buffer, from, this.#size);
-      this.#chunks.push({ hash: hashOf(this.#buffer.subarray(from, to)), size: to - from });
-      from = to;
+      const rest = this.#buffer.subarray(from, this.#size);
+      const chunkOf = (size: number): Chunk => ({ hash: hashOf(rest.subarray(0, size)), size });
+      const last = this.#chunks.at(-1)?.hash ?? '';
+      const likely = this.#following.get(last);
+      const isLikely = likely !== undefined && likely.size <= rest.length && chunkOf(likely.size).hash === likely.hash;
+      const chunk = isLikely ? likely : chunkOf(chunkEnd(rest, 0, rest.length));
+      // Long stretches of zeros are one chunk again and again.
+      if (chunk.hash === last) this.#following.set(last, chunk);
+      this.#chunks.push(chunk);
+      this.#onChunk?.(chunk, rest.subarray(0, chunk.size));
+      from += chunk.size;
     }
     this.#buffer.copyWithin(0, from, this.#size);
     this.#size -= from;
   }
+}
+
+/** Where each chunk begins in its file, by its hash. */
+export function offsetsOf(chunks: readonly Chunk[]): Map<string, number> {
+  const offsets = new Map<string, number>();
+  chunks.reduce((at, { hash, size }) => (offsets.set(hash, at), at + size), 0);
+  return offsets;
 }
 
 function highBits(count: number): number {

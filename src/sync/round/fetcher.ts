@@ -134,5 +134,5 @@ export function likeOf(path: string, { hash }: FileEntry, entries: Entries): { p
   for (const [other, entry] of hash === null ? [] : entries) {
     if (entry.kind === 'file' && entry.hash === hash) return { path: other, isSame: true };
   }
-  return hash !== null && (fileOf(entries.get(path))?.size ?? 0) > BATCH_BYTES ? { path, isSame: false } : null;
+  return (fileOf(entries.get(path))?.size ?? 0) > BATCH_BYTES ? { path, isSame: false } : null;
 }

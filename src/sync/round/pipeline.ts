@@ -3,10 +3,14 @@
 // is put together as a "staged" file in a private folder, so that an interrupted copy can be resumed.
 import { createHash } from 'node:crypto';
 import { MIB } from '../../util/index.ts';
-import { CHUNK_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { readAt } from '../../platform/file-bytes.ts';
+import { type Chunk, CHUNK_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
+import { ContentChunks, offsetsOf } from '../files/chunker.ts';
+import type { ChunkLists } from '../files/chunk-lists.ts';
+import { TimeSlice } from '../files/time-slice.ts';
 
 /** A call carries about this much. A larger file is put together in a staged file before it is placed. */
 export const BATCH_BYTES = MIB;
@@ -16,7 +20,12 @@ export const PIECES_AHEAD_MAX = 2;
 /** A broken link loses the pieces under way, so a piece above BATCH_BYTES is at most this share of the bytes so far. */
 const PIECE_SHARE = 1 / 8;
 /** The most bytes that an endpoint copies from its own files in one call. */
-const REUSED_BYTES_MAX = 64 * MIB;
+const REUSED_BYTES_MAX = 32 * MIB;
+/** The chunks of a smaller file are not kept, since a node cuts it again in a moment. */
+const LISTED_BYTES_MIN = 8 * MIB;
+
+const pieceBytesAfter = (carried: number): number =>
+  Math.min(PIECE_BYTES, Math.max(1, Math.floor((carried * PIECE_SHARE) / BATCH_BYTES)) * BATCH_BYTES);
 
 /** Keeps a few calls under way, and hands their answers on in their order. */
 export class Pipeline {
@@ -80,6 +89,69 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
   return isWhole ? { hash: sum?.digest('hex') ?? null } : null;
 }
 
+/**
+ * Sends a whole open file into a new staged file. It is read once: each piece is hashed, cut and sent while the
+ * receiver writes the last. @param had the chunks of the receiver's file at `path` @returns null if that file or this
+ * one has become shorter; else the hash of what was read
+ */
+export async function sendLarge(
+  { to, name, path, size, onBytes }: Omit<LargeCopy, 'like'>,
+  fd: number,
+  had: readonly Chunk[],
+  lists: ChunkLists,
+): Promise<{ readonly hash: string } | null> {
+  const [sum, offsets, writes, slice] = [
+    createHash('sha256'),
+    offsetsOf(had),
+    new Pipeline(PIECES_AHEAD_MAX),
+    new TimeSlice(),
+  ];
+  const [parts, sent, buffer] = [
+    new Array<number | Piece>(),
+    new Array<Uint8Array>(),
+    Buffer.allocUnsafeSlow(PIECE_BYTES),
+  ];
+  const add = (bytes: Uint8Array, offset?: number): void => {
+    parts.push(offset === undefined ? bytes.length : { path, offset, size: bytes.length });
+    if (offset === undefined) sent.push(had.length === 0 ? bytes : Buffer.from(bytes));
+    added += bytes.length;
+  };
+  const isCut = had.length > 0 || size >= LISTED_BYTES_MIN;
+  const cutter = new ContentChunks(
+    had,
+    had.length === 0 ? undefined : ({ hash }, bytes) => add(bytes, offsets.get(hash)),
+  );
+  let [read, added, staged, carried, isWhole] = [0, 0, 0, 0, true];
+  while (read < size && isWhole) {
+    const wanted = Math.min(size - read, pieceBytesAfter(carried));
+    const bytes = readAt(fd, read, wanted, buffer);
+    read += wanted;
+    isWhole = bytes.length === wanted;
+    if (!isWhole) break;
+    sum.update(bytes);
+    if (isCut) cutter.add(bytes);
+    if (read === size) cutter.finish();
+    if (had.length === 0) add(bytes);
+    const isDue =
+      added - staged >= REUSED_BYTES_MAX || sent.reduce((all, { length }) => all + length, 0) >= BATCH_BYTES;
+    if (isDue || read === size) {
+      const body = sent.length === 1 ? (sent.pop() ?? NO_BYTES) : Buffer.concat(sent.splice(0));
+      const call = to.stage(name, staged, parts.splice(0), body);
+      [staged, carried] = [added, carried + body.length];
+      await writes.add(call, (isStaged) => {
+        isWhole &&= isStaged;
+        onBytes(body.length);
+      });
+    }
+    if (slice.isOver()) await slice.pass();
+  }
+  await writes.end();
+  if (!isWhole) return null;
+  const hash = sum.digest('hex');
+  if (size >= LISTED_BYTES_MIN) lists.keep(hash, cutter.finish());
+  return { hash };
+}
+
 /** A stretch of the file that is either sent or copied from the receiver's own file. */
 interface Run {
   readonly piece: Piece;
@@ -93,8 +165,7 @@ function* stepsOf(runs: readonly Run[], had: number): Generator<Run & { readonly
     const start = end;
     end += piece.size;
     while (at < end) {
-      const batches = Math.max(1, Math.floor((carried * PIECE_SHARE) / BATCH_BYTES));
-      const size = Math.min(end - at, isReused ? REUSED_BYTES_MAX : Math.min(PIECE_BYTES, batches * BATCH_BYTES));
+      const size = Math.min(end - at, isReused ? REUSED_BYTES_MAX : pieceBytesAfter(carried));
       yield { piece: { path: piece.path, offset: piece.offset + at - start, size }, isReused, at };
       at += size;
       if (!isReused) carried += size;
@@ -109,8 +180,7 @@ async function runsOf({ from, to, path, offset, size, like }: LargeCopy): Promis
   const isSound =
     wanted.reduce((sum, one) => sum + one.size, 0) === size && wanted.every((one) => one.size <= CHUNK_BYTES_MAX);
   if (!isSound) return whole(path, false);
-  const offsets = new Map<string, number>();
-  had.reduce((at, chunk) => (offsets.set(chunk.hash, at), at + chunk.size), 0);
+  const offsets = offsetsOf(had);
   const runs: Run[] = [];
   let at = 0;
   for (const chunk of wanted) {

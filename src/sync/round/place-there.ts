@@ -22,7 +22,7 @@ import { readAt } from '../../platform/file-bytes.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
 import { isUnchanged, type OpenFile, resumableName } from '../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../endpoint/only-copy.ts';
-import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './pipeline.ts';
+import { BATCH_BYTES, batchesOf, copyLarge, Pipeline, sendLarge } from './pipeline.ts';
 import type { Compared, RoundParts } from './compare.ts';
 import { likeOf } from './fetcher.ts';
 import { type IntendedCall, intendedCall } from './intentions.ts';
@@ -145,11 +145,20 @@ export class Sender {
         const piece = { path, offset, size: offset > 0 ? size : now.size, from: store.endpoint, to: tree, onBytes };
         const like = offset > 0 ? null : likeOf(path, now, there);
         let name = resumableName(path, offset, piece.size, ino, mtimeMs, ctimeMs);
-        let copied = await copyLarge({ ...piece, name, like });
+        const isWholeFile = offset === 0 && like?.isSame !== true;
+        const [begun, had] = isWholeFile
+          ? await Promise.all([
+              tree.stagedBytes(name),
+              like === null ? [] : (store.chunkLists.get(fileOf(seen)?.hash) ?? tree.chunks(path)),
+            ])
+          : [null, []];
+        const send = (chunks: typeof had) => sendLarge({ ...piece, name }, file.fd, chunks, store.chunkLists);
+        let copied = await (begun === 0 ? send(had) : copyLarge({ ...piece, name, like }));
+        let isUnchecked = copied?.hash === null || had.length > 0;
         // If the file changed here during the copy, the mixed pieces match no known hash. So it is sent again, whole.
         if (copied === null ? like !== null : copied.hash === null && offset === 0 && !isUnchanged(file)) {
-          name = store.endpoint.newStagedName();
-          copied = await copyLarge({ ...piece, name, like: null });
+          [name, isUnchecked] = [store.endpoint.newStagedName(), false];
+          copied = await send([]);
         }
         const known = offset > 0 ? entry.hash : (copied?.hash ?? now.hash);
         const [hashed] =
@@ -157,8 +166,7 @@ export class Sender {
         const hash = known ?? (hashed?.isSteady === true ? hashed.hash : null);
         if (copied === null || hash === null) return void this.unplaced.set(path, false);
         if (offset === 0 && isUnchanged(file)) store.scanner.note(path, { hash, timeUs: now.timeUs }, file.stat);
-        const appends =
-          offset > 0 ? { appends: true as const } : copied.hash === null ? { isUnchecked: true as const } : {};
+        const appends = offset > 0 ? { appends: true as const } : isUnchecked ? { isUnchecked } : {};
         step.staged = { path, seen, entry: { ...now, hash }, content: name, ...appends };
       } finally {
         closeSync(file.fd);
@@ -247,9 +255,11 @@ export class Sender {
   }
 
   #agree(call: IntendedCall, placings: readonly Placing[], placed: readonly Placed[]): void {
-    for (const [at, { path, content }] of placings.entries()) {
+    for (const [at, { path, content, seen, isUnchecked }] of placings.entries()) {
       const result = placed[at] ?? false;
       if (result !== true) this.unplaced.set(path, result);
+      // The list may be damaged, or the file there may have changed unseen. The next try asks the node for its chunks.
+      if (result !== true && isUnchecked) this.#parts.store.chunkLists.drop(fileOf(seen)?.hash);
       if (content !== undefined) this.progress.files += 1;
     }
     call.conclude(placings, placed);

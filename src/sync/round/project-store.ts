@@ -9,6 +9,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
+import { ChunkLists } from '../files/chunk-lists.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import { type Scanner, scannerHere } from '../scan/scanners.ts';
@@ -62,6 +63,7 @@ export class ProjectStore {
   readonly endpoint: FolderEndpoint;
   readonly git: GitEndpoint;
   readonly contents: ContentStore;
+  readonly chunkLists: ChunkLists;
   readonly shelf: Shelf;
   readonly made: StoredMap<Provenance>;
   readonly intentions: StoredMap<Intention>;
@@ -90,6 +92,7 @@ export class ProjectStore {
     });
     this.git = new GitEndpoint({ root, scratch: join(folder, 'git'), env, side: 'here' });
     this.contents = new ContentStore(join(folder, 'contents'));
+    this.chunkLists = new ChunkLists(join(folder, 'chunks'));
     this.shelf = new Shelf(join(folder, SHELF_FILE));
     this.made = new StoredMap(join(folder, 'made'));
     this.intentions = new StoredMap(join(folder, 'intentions'));

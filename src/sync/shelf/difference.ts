@@ -1,6 +1,6 @@
 import { fstatSync, fsyncSync, openSync } from 'node:fs';
 import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
-import { ContentChunks } from '../files/chunker.ts';
+import { ContentChunks, offsetsOf } from '../files/chunker.ts';
 import { hashing } from '../files/file-content.ts';
 import { readAt, writeWhole } from '../../platform/file-bytes.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
@@ -17,9 +17,8 @@ const NOT_IN_BASE = -1;
 
 /** @returns false, with nothing written, if more than half of the file is not in the base */
 export async function writeDifference(whole: string, base: readonly Chunk[], to: string): Promise<boolean> {
-  const offsets = new Map<string, number>();
-  base.reduce((at, { hash, size }) => (offsets.set(hash, at), at + size), 0);
-  const [from, cutter, slice] = [openSync(whole, 'r'), new ContentChunks(), new TimeSlice()];
+  const offsets = offsetsOf(base);
+  const [from, cutter, slice] = [openSync(whole, 'r'), new ContentChunks(base), new TimeSlice()];
   return closingAsync(from, async () => {
     await slice.runInSlices(hashing(from, cutter.add));
     const chunks = cutter.finish();

@@ -1,0 +1,39 @@
+import { readdirSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { ifThere } from '../../platform/if-there.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
+import type { Chunk } from '../../protocol/sync/manifest.ts';
+import { TREE_ANSWERS } from '../../protocol/sync/tree-calls.ts';
+
+/** A list takes about 300 KiB for each GiB of its file. */
+const LISTS_MAX = 64;
+
+/**
+ * Keeps the chunks of the large files that were sent last, by the file's hash, so that no node has to cut the old
+ * version again. A list is only a hint: a node checks the hash of each file that it has put together by one.
+ */
+export class ChunkLists {
+  readonly #folder: string;
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  /** Null if there is no list, or an unreadable one. */
+  get(hash: string | null = null): readonly Chunk[] | null {
+    if (hash === null) return null;
+    const read = readJsonFile(join(this.#folder, hash), TREE_ANSWERS.chunks);
+    return read.ok ? (read.value as readonly Chunk[] | null) : null;
+  }
+
+  keep(hash: string, chunks: readonly Chunk[]): void {
+    const paths = (ifThere(() => readdirSync(this.#folder)) ?? []).map((name) => join(this.#folder, name));
+    paths.sort((one, other) => statSync(other).mtimeMs - statSync(one).mtimeMs);
+    for (const path of paths.slice(LISTS_MAX - 1)) rmSync(path);
+    ifThere(() => writeJsonFile(join(this.#folder, hash), chunks, { makesFolder: true }), ['ENOSPC', 'EDQUOT']);
+  }
+
+  drop(hash: string | null = null): void {
+    if (hash !== null) rmSync(join(this.#folder, hash), { force: true });
+  }
+}
