@@ -20,6 +20,7 @@ import { addSetupCommand } from './setup-command.ts';
 import { addShelfCommands } from './shelf-commands.ts';
 import type { UpOptions } from './mesh/up-flags.ts';
 import { addUpgradeCommand } from './mesh/upgrade-command.ts';
+import { addUninstallCommand } from './uninstall/uninstall-command.ts';
 import { addUiCommand } from './ui-command.ts';
 import { type CliCommand, type CliParts, repeat } from './command-context.ts';
 
@@ -38,6 +39,7 @@ export function addOtherCommands(program: CliCommand, parts: CliParts): void {
   addProjectCommands(program);
   addShelfCommands(program);
   addServiceCommand(program);
+  addUninstallCommand(program);
   addAuditCommand(program);
   addDoctorCommand(program, parts.examine);
   addUiCommand(program, parts.startUi);

@@ -21,9 +21,28 @@ import type { ConfigFlags } from '../settings/load-config.ts';
 import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
 import type { SystemService } from './system-service.ts';
 import { keepName } from '../settings/host-name.ts';
-import { ensureHome, isUsualHome, removeHome, resolveHome, type Home } from '../settings/home-paths.ts';
+import {
+  ensureHome,
+  hasNode,
+  ownPaths,
+  isUsualHome,
+  removeHome,
+  resolveHome,
+  type Home,
+} from '../settings/home-paths.ts';
 
-export { isUsualHome, keepName, mergedFlags, removeHome, resolveHome, settingsOfEnv, VERSION, type Home };
+export {
+  hasNode,
+  ownPaths,
+  isUsualHome,
+  keepName,
+  mergedFlags,
+  removeHome,
+  resolveHome,
+  settingsOfEnv,
+  VERSION,
+  type Home,
+};
 
 /** Whether a process runs. A zombie, which has ended but was not reaped by its parent, does not count. */
 export const isRunning = (pid: number): boolean => system.process(pid) !== null;

@@ -210,6 +210,7 @@ export class LocalProjects implements ProjectSync {
     const { files } = this.#options;
     this.#oldOrigins.packs.forget(origin);
     await files.remove(null, origin);
+    await this.#tidyIfIdle();
     return (await files.list()).workspaces.filter((one) => one.origin === origin).length;
   }
 

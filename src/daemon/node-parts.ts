@@ -94,6 +94,7 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   explain: ExplainService;
   /** The pure rules of slots and attempts, and the service that carries out what they decide. */
   executor: Executor;
+  attempts: AttemptJournal;
   executorJobs: ExecutorService;
   jobs: MeshJobs;
 }
@@ -201,9 +202,9 @@ function newExecutorService(parts: NodeParts): ExecutorService {
     attemptsMax: jobs.keep_max,
     logBytesMax: jobs.output_max_bytes,
   };
+  parts.attempts = AttemptJournal.open(parts.home.executorJournal, bounds, parts.log);
   return new ExecutorService({
     ...parts,
-    attempts: AttemptJournal.open(parts.home.executorJournal, bounds, parts.log),
     check: (from, reserve) => checkJob(parts, from, reserve, parts.jobLinks.origin(from)),
     workspaces: parts.projects.sessions,
   });

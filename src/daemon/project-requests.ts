@@ -29,13 +29,14 @@ import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';
 import { changeCounts } from '../client/changes.ts';
 import type { LocalProjects } from './local-projects.ts';
-import type { CommandMarks, OriginService } from '../jobs/index.ts';
+import type { AttemptJournal, CommandMarks, OriginService } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
 export interface ProjectRequestsOptions extends ThisNode {
   readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove'>;
   readonly projects: LocalProjects;
   readonly marks: CommandMarks;
+  readonly attempts: AttemptJournal;
   readonly originJobs: Pick<OriginService, 'find' | 'noteApplied' | 'records'>;
 }
 
@@ -213,7 +214,13 @@ export class ProjectRequests {
       return { ...same, origin: this.#options.nameIfKnown(origin), origin_id: origin, in_use: inUse, used_ms: usedMs };
     });
     const projects = await this.#options.files.listStores();
-    return { notices: [], workspaces, projects, store_bytes: projects.reduce((sum, { bytes }) => sum + bytes, 0) };
+    const { attempts, mesh } = this.#options;
+    const ended = attempts.records.find('').filter(({ end }) => end?.acked === false);
+    const unfetched = ended
+      .filter(({ from }) => kept.some(({ origin }) => origin === from) && mesh().trust.members.has(from))
+      .map(({ job }) => job);
+    const bytes = projects.reduce((sum, one) => sum + one.bytes, 0);
+    return { notices: [], workspaces, projects, unfetched, store_bytes: bytes };
   }
 
   /** Removes trees that no job uses, and empties shelves: those with these names, or all if none is given. */

@@ -22,7 +22,7 @@ function orNull<T>(useCache: () => T): T | null {
 }
 
 /** The cache's folder; null if another account could write there. TMPDIR is not asked, since it may lie in a project. */
-function ownFolder(): string | null {
+export function codeCacheFolder(): string | null {
   const uid = process.geteuid?.();
   const folder = `/tmp/meshwork-code-${uid}`;
   if (lstatSync(folder, { throwIfNoEntry: false }) === undefined) mkdirSync(folder, 0o700);
@@ -54,7 +54,7 @@ function write(folder: string, name: string, code: Buffer): void {
 export function loadBundle<T>(bundle: string, use = ''): T {
   const { version, platform, arch, execPath, execArgv } = process;
   const name = `${bundle}-${version}-${platform}-${arch}-${crc32([use, execPath, ...execArgv].join(' '))}`;
-  const folder = orNull(ownFolder);
+  const folder = orNull(codeCacheFolder);
   const cachedData = orNull(() => (folder === null ? null : read(`${folder}/${name}`))) ?? undefined;
   const filename = `${__dirname}/${bundle}`;
   const text = `(function (require, module, __filename) {${readFileSync(filename, 'utf8')}\n})`;
@@ -63,7 +63,7 @@ export function loadBundle<T>(bundle: string, use = ''): T {
     const save = (): void => {
       process.off('exit', save);
       // A cleaner of /tmp may have removed the folder meanwhile, and somebody else may have made it anew.
-      orNull(() => ownFolder() === folder && write(folder, name, script.createCachedData()));
+      orNull(() => codeCacheFolder() === folder && write(folder, name, script.createCachedData()));
     };
     process.on('exit', save);
     setTimeout(save, SAVE_AFTER_MS).unref();

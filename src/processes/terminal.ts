@@ -1,4 +1,5 @@
 import { chownSync, constants, openSync, writeSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { constants as osConstants } from 'node:os';
 import { Readable, Writable } from 'node:stream';
 import { type Logger, messageOf, systemCodeOf } from '../util/index.ts';
@@ -55,7 +56,7 @@ const FULL_MS = 2;
 /** Starts a command on its own pseudo-terminal, as `spawnCommand` does with pipes. All output is stdout. */
 export async function spawnTerminal(start: Start, size: TerminalSize, log: Logger): Promise<Spawned> {
   const { order } = start;
-  const library = await loadLibrary(log);
+  const library = loadLibrary(log);
   if (library === null) return failed(NO_TERMINALS);
   const launch = await describeLaunch(start, 'terminal');
   if ('kind' in launch) return launch;
@@ -76,9 +77,9 @@ export async function spawnTerminal(start: Start, size: TerminalSize, log: Logge
 const withoutGpgTty = (env: RunnerRun['env']): RunnerRun['env'] =>
   Object.fromEntries(Object.entries(env).filter(([name]) => name !== 'GPG_TTY'));
 
-async function loadLibrary(log: Logger): Promise<Library | null> {
+function loadLibrary(log: Logger): Library | null {
   try {
-    return await import('#node-pty');
+    return createRequire(import.meta.url)('#node-pty') as Library;
   } catch (error) {
     log.warn('there are no pseudo-terminals', { error: messageOf(error) });
     return null;

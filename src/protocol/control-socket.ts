@@ -432,6 +432,8 @@ export interface WorkspacesReport {
   readonly workspaces: readonly WorkspaceReport[];
   /** Absent if the daemon is of an earlier release. */
   readonly projects?: readonly OwnProjectReport[];
+  /** Ended jobs whose origins have not fetched their results and changes. Absent if the daemon is older. */
+  readonly unfetched?: readonly string[];
   /** The size of all that is stored beside the trees. */
   readonly store_bytes: number;
 }

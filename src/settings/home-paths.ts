@@ -7,11 +7,13 @@ import {
   mkdirSync,
   openSync,
   readdirSync,
+  realpathSync,
   rmdirSync,
   rmSync,
   statfsSync,
   statSync,
 } from 'node:fs';
+import { homedir } from 'node:os';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import envPaths from 'env-paths';
 import { KIB, MeshError, messageOf, systemCodeOf } from '../util/index.ts';
@@ -132,19 +134,42 @@ export function requireDiskSpace({ path }: Home): void {
 
 /** Names of what a node makes here. Other files may lie beside them, such as `lost+found` of a mounted disk. */
 const OWN_NAMES =
-  /^((identity|(trust|members|state|secrets|service)\.json|drained|host-name)(\..+)?|config\.toml|git-identities|jobs|shims|workspaces|conflicts|(agents|audit|control|daemon|runner)\..+|runner-(jobs|groups))$/;
+  /^(identity(\.(ssh|old-|tmp-).*)?|((trust|members|state|secrets|service)\.json|drained|host-name|(agents|audit|control|daemon|runner)\.(log|sock|lock|key|start|restarting))(\..+)?|audit\.old|config\.toml|git-identities|jobs|launches|shims|workspaces|conflicts|runner-(jobs|groups))$/;
+/** These have common names. Beside other files they may be the user's, so only OWN_INSIDE is taken out of them. */
+const COMMON_FOLDERS = /^(identity|jobs|launches|shims|conflicts|workspaces(\/projects)?)$/;
+const OWN_INSIDE =
+  /^(identity\/(key|cert)\.pem|\w+\/[0-9A-Z]{26}\b.*|jobs\/(\w+\.journal|(history|marks)\.json|load|suites|values|seen|mcp-output)|shims\/(rules|failed|meshwork-shim.*)|workspaces\/(for|jobs|changes(-for)?|mirrors|git-locks|folders-made|projects\.json|projects\/[0-9a-f]{32}))$/;
+
+const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), ['ENOENT', 'ENOTDIR']) ?? [];
 
 function ownNamesKeyFirst(home: Home): string[] {
-  const names = ifThere(() => readdirSync(home.path), ['ENOENT', 'ENOTDIR']) ?? [];
+  const names = namesIn(home.path).filter((name) => OWN_NAMES.test(name));
   // The key comes first, so that it is gone even if removing the rest fails.
-  return names.filter((name) => OWN_NAMES.test(name)).sort((a, b) => Number(isKey(b)) - Number(isKey(a)));
+  return names.sort((a, b) => Number(isKey(b)) - Number(isKey(a)));
 }
+
+export const hasNode = ({ identity }: Home): boolean => existsSync(join(identity, 'key.pem'));
+
+/** The node's files and folders, relative to MESHWORK_HOME. That may be a folder of the user's, named by mistake. */
+export function ownPaths(home: Home): string[] {
+  const wasUsed = isUsualHome(home) || hasNode(home) || [home.startReport, home.originJournal].some(existsSync);
+  const names = ownNamesKeyFirst(home).filter((name) => wasUsed || name === PLACES.shims);
+  if (wasUsed && names.length === namesIn(home.path).length && !isUsersHome(home)) return names;
+  const ownOf = (path: string): string[] => {
+    if (COMMON_FOLDERS.test(path)) return namesIn(join(home.path, path)).flatMap((name) => ownOf(`${path}/${name}`));
+    return !path.includes('/') || OWN_INSIDE.test(path) ? [path] : [];
+  };
+  return names.flatMap(ownOf);
+}
+
+const isUsersHome = ({ path }: Home): boolean => ifThere(() => realpathSync(path) === realpathSync(homedir())) === true;
 
 const isKey = (name: string): boolean => name.startsWith('identity');
 
 /** Removes what the node made, its key first. @returns why the folder itself stays; null if it is gone, too */
 export function removeHome(home: Home): string | null {
   const faults: MeshError[] = [];
+  const hadNode = hasNode(home);
   const remove = (act: () => void): void => {
     try {
       act();
@@ -152,13 +177,16 @@ export function removeHome(home: Home): string | null {
       faults.push(fileFault(error, home.path) ?? new MeshError('io', messageOf(error), error));
     }
   };
-  for (const name of ownNamesKeyFirst(home)) {
-    if (name === basename(home.workspaces)) remove(() => removePlainPath(home.trees));
-    remove(() => removeTree(join(home.path, name)));
+  for (const path of ownPaths(home)) {
+    if (path === PLACES.workspaces || path === PLACES.trees) remove(() => removePlainPath(home.trees));
+    remove(() => removeTree(join(home.path, path)));
   }
+  for (const path of hadNode ? ['workspaces/projects', ...ownNamesKeyFirst(home)] : [PLACES.shims])
+    ifThere(() => rmdirSync(join(home.path, path)), ['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EBUSY', 'EACCES', 'EPERM']);
   const [fault] = faults;
   if (fault !== undefined)
     throw new MeshError('io', `not all of ${home.path} could be removed: ${fault.message}`, fault);
+  if (isUsersHome(home)) return 'it is your home directory';
   try {
     rmdirSync(home.path);
     return null;

@@ -44,7 +44,6 @@ const MAY_USE: Record<string, RegExp> = {
   platform: /^zod$/,
   settings: /^(zod|smol-toml|env-paths)$/,
   commands: /^(unbash|zod|smol-toml)$/,
-  processes: /^#node-pty$/,
   mesh: /^(zod|ws|bonjour-service.*|@peculiar\/x509|reflect-metadata)$/,
   sync: /^(zod|diff|smol-toml)$/,
   jobs: /^zod$/,

@@ -4,7 +4,7 @@ import { type Command, Help, type HelpConfiguration } from 'commander';
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Daily use:': ['run', 'shell', 'map', 'explain', 'status', 'jobs', 'logs', 'attach', 'wait', 'cancel', 'ports', 'ui'],
   'Machines:':
-    'up down restart service add upgrade invite join rename promote leave revoke drain undrain doctor audit link'.split(
+    'up down restart service add upgrade invite join rename promote leave uninstall revoke drain undrain doctor audit link'.split(
       ' ',
     ),
   'Files:': ['cp', 'diff', 'undo', 'apply', 'secrets', 'workspaces'],

@@ -178,7 +178,7 @@ interface LeaveOptions {
 }
 
 /** Flags for a daemon that is started only to leave the mesh: it accepts no links and connects to its peers itself. */
-const UNHEARD = ['--listen', '127.0.0.1:0', '--no-mdns'];
+export const UNHEARD = ['--listen', '127.0.0.1:0', '--no-mdns'];
 
 /** `leave`: takes this node out of its mesh, into one of its own with a new key. `--purge` then removes the node. */
 export async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
@@ -225,7 +225,7 @@ const isDaemonRunning = (context: CliContext): Promise<boolean> =>
   );
 
 /** Ends the daemon and its service, and removes the node's files. @returns what was removed, for people */
-async function removeNode(context: CliContext): Promise<string> {
+export async function removeNode(context: CliContext): Promise<string> {
   const { home } = context;
   if (await isDaemonRunning(context)) await bringDown(await context.connect(), false);
   const service = await installedService(home);

@@ -64,13 +64,17 @@ export class ProjectRegistry {
     return (this.#projects.get(key)?.warm ?? []).map(({ node }) => node);
   }
 
+  get all(): readonly ProjectFacts[] {
+    return [...this.#projects.values()];
+  }
+
   get nodes(): readonly NodeId[] {
-    return [...this.#projects.values()].flatMap(({ warm }) => warm.map(({ node }) => node));
+    return this.all.flatMap(({ warm }) => warm.map(({ node }) => node));
   }
 
   /** The linked git work trees of which other nodes have trees. */
   get workTrees(): WorkTree[] {
-    return [...this.#projects.values()].flatMap(({ repository, ...facts }) =>
+    return this.all.flatMap(({ repository, ...facts }) =>
       repository === undefined || facts.warm.length === 0 ? [] : { ...facts, repository },
     );
   }
@@ -132,7 +136,7 @@ export class ProjectRegistry {
 
   /** Finds the project around a directory here, if jobs left its newest products, such as builds, on another node. */
   withProductsElsewhere(cwd: string): ProjectFacts | undefined {
-    return [...this.#projects.values()].find(({ root, products_at: at }) => at !== null && isAtOrBelow(root, cwd));
+    return this.all.find(({ root, products_at: at }) => at !== null && isAtOrBelow(root, cwd));
   }
 
   /** Notes that the node has a tree of the project. @param repository see `factsSchema` */

@@ -11,7 +11,7 @@ import {
   SOCKET_PATH_BYTES_MAX,
   socketAddress,
 } from '../../../src/settings/home-paths.ts';
-import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
+import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 
@@ -51,6 +51,18 @@ describe('MESHWORK_HOME', () => {
     }
     expect(removeHome(home)).toBeNull();
     expect(existsSync(home.path)).toBe(false);
+  });
+
+  it.each([
+    ['a node', ['identity/key.pem', 'state.json', 'jobs/origin.journal', `workspaces/projects/${'a'.repeat(32)}/x`]],
+    ['no node', []],
+  ])('loses none of the files of a user if it is their folder, with %s', (_, ours) => {
+    const path = folder();
+    const theirs = ['agents.md', 'identity/passport', 'jobs/cv.txt', 'workspaces/app/x', 'workspaces/projects/b/x'];
+    if (ours.length === 0) theirs.push('config.toml', 'state.json');
+    writeTree(path, Object.fromEntries([...ours, ...theirs].map((name) => [name, ''])));
+    expect(removeHome(homeAt(path))).toBe('other files are in it');
+    expect(filesBelow(path)).toEqual(theirs.toSorted());
   });
 
   it('is refused below a file, naming it', () => {

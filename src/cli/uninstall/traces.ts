@@ -1,0 +1,104 @@
+// What meshwork has put outside of MESHWORK_HOME, and how each piece is removed.
+import { existsSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import { execa } from 'execa';
+import { ok } from '../../util/index.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
+import { copyOf, fileChange } from '../../agents/setup/settings-file.ts';
+import { agentClients } from '../../agents/setup/setup.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
+
+export interface Trace {
+  /** For people. */
+  readonly what: string;
+  readonly remove: () => unknown;
+}
+
+const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
+const removeAll = (path: string): void => rmSync(path, { recursive: true, force: true });
+
+/** The line of `meshwork add --link-key` in ~/.ssh/authorized_keys. */
+const LINK_KEY = /^restrict,command="~\/\.local\/bin\/meshwork link" .*\n?/gm;
+
+/** Our entries in the settings of coding agents and of ssh. @throws MeshError `bad_config` if a file is malformed */
+export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
+  const { clients } = await agentClients({ env: process.env, packageFolder });
+  const keys = join(homedir(), '.ssh/authorized_keys');
+  const key = fileChange(keys, { add: ok, remove: (text) => ok(text.replace(LINK_KEY, '')) }, true);
+  const changes = Object.values(clients).flatMap((client) => client.plan(true).changes);
+  return changes.concat(key ?? []).map(({ path, make }) => ({
+    what: `the entries of meshwork in ${path}`,
+    remove: () => {
+      make();
+      // The copy has nothing but these entries that the file lacks.
+      rmSync(copyOf(path), { force: true });
+    },
+  }));
+}
+
+/** Names the lines about meshwork that the user has written. They stay, since other lines may depend on them. */
+export const ownLineNotices = (): string[] =>
+  FILES_BY_HAND.flatMap((file) =>
+    textOf(join(homedir(), file))
+      .split('\n')
+      .flatMap((line, at) => (/\b(meshwork|mw) (shims|completion)|"meshwork": *\{/.test(line) ? [at + 1] : []))
+      .map((number) => `line ${number} of ~/${file} calls meshwork: you added it, so take it out yourself`),
+  );
+
+/** The shelf's refs and notes in the repositories at and below these folders, submodules included. */
+export async function repositoryTraces(roots: readonly string[]): Promise<Trace[]> {
+  const git = (folder: string, ...words: string[]) =>
+    execa('git', ['--git-dir', folder, '-c', 'core.hooksPath=/dev/null', ...words]);
+  const shared = new Set<string>();
+  for (const root of new Set(roots)) {
+    // A project may be gone, or have folders that can't be read. Then `find` fails, and prints what it has found.
+    const search = [root, '-name', 'node_modules', '-prune', '-o', '-name', '.git', '-prune', '-print0'];
+    const { stdout = '' } = await execa('find', search, { reject: false });
+    for (const found of stdout.split('\0').filter((path) => path !== '')) {
+      // Git refuses a `.git` that is no repository, which then has nothing of ours.
+      const answer = await git(found, 'rev-parse', '--git-common-dir').catch(() => null);
+      if (answer !== null) shared.add(realpathSync(answer.stdout));
+    }
+  }
+  const traces: Trace[] = [];
+  for (const folder of shared) {
+    const paths = ['refs/meshwork', 'logs/refs/meshwork', 'meshwork-node-entries'].map((name) => join(folder, name));
+    const { stdout: refs } = await git(folder, 'for-each-ref', '--format=%(refname)', 'refs/meshwork/');
+    const remove = async (): Promise<void> => {
+      for (const ref of refs.match(/.+/g) ?? []) await git(folder, 'update-ref', '--no-deref', '-d', ref);
+      paths.filter(existsSync).forEach(removeAll);
+    };
+    if (refs !== '' || paths.some(existsSync)) traces.push({ what: `refs/meshwork and notes in ${folder}`, remove });
+  }
+  return traces;
+}
+
+const addedPackage = (): string => join(homedir(), '.local/lib/meshwork');
+const isPackage = (folder: string): boolean =>
+  existsSync(join(folder, 'dist/cli.js')) && !existsSync(join(folder, '.git'));
+
+/** The program that `add` put here, with what an interrupted `add` or `upgrade` has left. A checkout stays. */
+export function programTraces(packageFolder: string): Trace[] {
+  const [lib, bin] = [addedPackage(), join(homedir(), '.local/bin/meshwork')];
+  const upgrades = [lib, packageFolder].map((folder) => join(dirname(folder), `.${basename(folder)}.upgrade`));
+  const paths = [
+    ...[bin, `${bin}.old`].filter((path) => textOf(path).includes('# Made by `meshwork add`.')),
+    ...[lib, `${lib}.old`, `${lib}.new`].filter(isPackage),
+    ...[`${lib}.none`, `${bin}.none`, ...new Set(upgrades)].filter(existsSync),
+  ];
+  return paths.map((path) => ({ what: path, remove: () => removeAll(path) }));
+}
+
+/** The line that removes this program, if npm has installed or linked it; else null. */
+export function npmLine(packageFolder: string): string | null {
+  // A link of npm leads to a checkout, so then only the path by which the program was called has the prefix.
+  const prefixes = [dirname(dirname(dirname(packageFolder))), dirname(dirname(process.argv[1] ?? '/'))];
+  const isAt = (path: string): boolean => ifThere(() => realpathSync(path), UNREADABLE) === packageFolder;
+  const global = prefixes.find((prefix) => isAt(join(prefix, 'lib/node_modules/meshwork')));
+  if (global !== undefined) return `npm uninstall -g --prefix ${quoteWord(global)} meshwork`;
+  const project = dirname(dirname(packageFolder));
+  const isLocal = isAt(join(project, 'node_modules/meshwork')) && existsSync(join(project, 'package.json'));
+  return isLocal ? `npm uninstall --prefix ${quoteWord(project)} meshwork` : null;
+}

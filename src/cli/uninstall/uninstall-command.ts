@@ -1,0 +1,154 @@
+// `meshwork uninstall`: shows all that meshwork has made on this machine and for it elsewhere, asks, and removes it.
+import { existsSync, rmSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { escapeControls, MeshError, messageOf, nullOn, ownCommand } from '../../util/index.ts';
+import { codeCacheFolder } from '../../platform/code-cache.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { ensureDaemon, hasNode, installedService, ownPaths, resolveHome } from '../../client/daemon-control.ts';
+import { linkNotices } from '../../client/links-after-start.ts';
+import { requireYes } from '../ask-yes.ts';
+import type { CliCommand } from '../command-context.ts';
+import type { CliContext } from '../connect.ts';
+import { bringDown, stopService } from '../mesh/daemon-end.ts';
+import { removeNode, UNHEARD } from '../mesh/mesh-commands.ts';
+import { release } from '../mesh/restart-command.ts';
+import { printAnswer, printLine } from '../output.ts';
+import { nodeFindings, type NodeFindings, storedFindings } from './node-findings.ts';
+import type { Trace } from './traces.ts';
+
+interface UninstallOptions {
+  readonly yes?: boolean;
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+}
+
+/** A cancelled job's processes are gone within 5 s. Its node may be out of reach, though. */
+const CANCEL_MS_MAX = 15_000;
+const EXIT_SOME_STAYS = 1;
+
+export function addUninstallCommand(program: CliCommand): void {
+  program
+    .subcommand('uninstall', 'remove all that meshwork has made, here and on other nodes; shows it and asks first')
+    .option('-y, --yes', 'do not ask; it still refuses while jobs run or changes have not come home')
+    .option('--dry-run', 'only show what would be removed')
+    .option('--force', 'also end running jobs, and give up changes that have not come home')
+    .example('meshwork uninstall --dry-run')
+    .runs(uninstallCommand);
+}
+
+/** A stopped node is started, since only its daemon can tell the other nodes. If the node stays, it is stopped again. */
+async function uninstallCommand(context: CliContext, options: UninstallOptions): Promise<number> {
+  const { home, cliPath } = context;
+  if (!hasNode(home)) return uninstall(context, options, null, () => storedFindings(home));
+  // A service would keep these flags for later starts.
+  const flags = (await installedService(home)) === null ? UNHEARD : [];
+  const daemon = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
+  if (typeof daemon === 'string') {
+    const loss = `the daemon does not start, so its jobs and changes are unknown, and no other node is told: ${daemon}`;
+    const stored = await storedFindings(home);
+    return uninstall(context, options, null, async () => ({ ...stored, losses: [...stored.losses, loss] }));
+  }
+  const { api, started } = daemon;
+  try {
+    if (started) await linkNotices(api);
+    return await uninstall(context, options, api, () => nodeFindings(api, home));
+  } finally {
+    if (started && !api.closed) {
+      // Jobs outlive a daemon that crashed, and `down` would end them.
+      if ((await nodeFindings(api, home)).jobs.length === 0) await bringDown(api, false).then(() => stopService(home));
+      else if (flags.length > 0) await release(api);
+    }
+    api.close();
+  }
+}
+
+async function uninstall(
+  context: CliContext,
+  { yes = false, dryRun = false, force = false }: UninstallOptions,
+  api: ApiClient | null,
+  find: () => Promise<NodeFindings>,
+): Promise<number> {
+  const found = await find();
+  const { traces, npm, ...outside } = await tracesOf(context, found.roots);
+  const removes = [...found.removes, ...traces.map(({ what }) => what)];
+  const notices = [...found.notices, ...outside.notices];
+  const plan = { removes, losses: found.losses, notices, npm };
+  const lines = [
+    ...listed('This removes:', removes),
+    ...listed('This work would be lost:', found.losses),
+    ...notices.map((notice) => `! ${notice}`),
+  ];
+  if (!context.json) for (const line of lines) printLine(escapeControls(line));
+  const last = npm === null ? [] : ['To remove the program itself, run:', npm];
+  if (dryRun) {
+    printAnswer(context, { removed: false, ...plan }, ['Nothing was changed.', ...last]);
+    return 0;
+  }
+  if (!force) refuseLosses(found, context.json);
+  if (!yes && removes.length > 0) {
+    if (context.json || !process.stdin.isTTY)
+      throw new MeshError('refused', 'nothing was changed, since there is no terminal to ask at: `--yes` agrees');
+    await requireYes('Remove all this?');
+    // A job may have begun while the question was open.
+    if (!force) refuseLosses(await find(), true);
+  }
+  const reported = api === null ? [] : await leaveMesh(api, found.jobs);
+  const faults: string[] = [];
+  for (const { what, remove } of traces) {
+    try {
+      const said = await remove();
+      if (typeof said === 'string') reported.push(said);
+    } catch (error) {
+      faults.push(`! not removed: ${what}: ${messageOf(error)}`);
+    }
+  }
+  // This process saves its own code there when it exits, so the cache goes after that.
+  process.on('exit', () => rmSync(codeCacheFolder() ?? '', { recursive: true, force: true }));
+  const summary = removes.length === 0 ? 'There was nothing to remove.' : 'Removed.';
+  const after = [...reported, ...faults].map((line) => escapeControls(line));
+  const document = { removed: faults.length === 0, ...plan, notices: [...notices, ...after] };
+  printAnswer(context, document, [...after, ...(faults.length === 0 ? [summary] : []), ...last]);
+  return faults.length === 0 ? 0 : EXIT_SOME_STAYS;
+}
+
+const listed = (title: string, items: readonly string[]): string[] =>
+  items.length === 0 ? [] : [title, ...items.map((item) => `  ${item}`)];
+
+/** @param namesThem whether the user has not seen them yet */
+function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
+  if (losses.length === 0) return;
+  const remedy = `Save it first, or give it up by \`${ownCommand('uninstall --force')}\``;
+  const which = namesThem ? ` (${losses.join('; ')})` : '';
+  throw new MeshError('refused', `work would be lost${which}; nothing was changed. ${remedy}`);
+}
+
+/** All that is removed on this machine, in order. What the account's nodes share stays while its usual one does. */
+async function tracesOf(context: CliContext, roots: readonly string[]) {
+  const { home, cliPath } = context;
+  const { npmLine, ownLineNotices, programTraces, repositoryTraces, settingsTraces } = await import('./traces.ts');
+  const service = await installedService(home);
+  const what = `${service === null ? '' : `the service ${service.file}, and `}the node in ${home.path}: its daemon, key, settings, logs and shims`;
+  const node: Trace[] =
+    service !== null || ownPaths(home).length > 0 ? [{ what, remove: () => removeNode(context) }] : [];
+  const own = [...(await repositoryTraces(roots)), ...node];
+  const usual = resolveHome(undefined, process.env);
+  if (usual.path !== home.path && existsSync(usual.identity))
+    return { traces: own, npm: null, notices: [`the program and agents' settings stay for the node in ${usual.path}`] };
+  const folder = dirname(dirname(cliPath));
+  const traces = [...(await settingsTraces(folder)), ...own, ...programTraces(folder)];
+  return { traces, npm: npmLine(folder), notices: ownLineNotices() };
+}
+
+/** Ends the jobs, since no tree goes while one runs in it, then leaves the mesh. @returns what the other nodes did */
+async function leaveMesh(api: ApiClient, jobs: readonly string[]): Promise<string[]> {
+  for (const job of jobs)
+    await api.call('cancel', { job }).catch(nullOn('job_finished')).catch(nullOn('job_unreachable'));
+  const deadlineMs = performance.now() + CANCEL_MS_MAX;
+  for (const job of jobs)
+    await api
+      .call('wait', { job, wait_ms: Math.max(0, Math.ceil(deadlineMs - performance.now())) })
+      .catch(nullOn('job_unreachable'));
+  const left = await api.call('leave', { force: true, purge: true });
+  await bringDown(api, false);
+  return 'already' in left ? [] : [...left.notices];
+}

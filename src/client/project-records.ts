@@ -1,0 +1,15 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { silentLogger } from '../util/index.ts';
+import type { Home } from '../settings/home-paths.ts';
+import { ProjectRegistry, TreeJobs } from '../sync/index.ts';
+
+/** Reads the projects that a node has sent, and its jobs whose changes are not all here. It needs no daemon. */
+export function projectRecords({ workspaces }: Home) {
+  const folder = join(workspaces, 'jobs');
+  const jobs = existsSync(folder) ? new TreeJobs(folder, silentLogger).all : [];
+  return {
+    projects: new ProjectRegistry(join(workspaces, 'projects.json'), silentLogger).all,
+    pending: jobs.filter(({ returns, stage, terms }) => returns && stage !== 'home' && !terms.isSecondCopy),
+  };
+}
