@@ -1,6 +1,5 @@
 import type { Socket } from 'node:net';
 import type { IncomingStream, OutgoingStream, StreamMux } from '../protocol/stream-mux.ts';
-import { TUNNEL_WINDOW_BYTES } from '../protocol/ports.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { ByteRing } from './byte-ring.ts';
 
@@ -21,7 +20,8 @@ interface TunnelEvents {
 export class Tunnel {
   readonly #socket: Socket;
   readonly #events: TunnelEvents;
-  readonly #rings = { read: new ByteRing(), received: new ByteRing() };
+  readonly #windowBytes: number;
+  readonly #rings: Record<'read' | 'received', ByteRing>;
   #streams: { readonly out: OutgoingStream; readonly in: IncomingStream } | null = null;
   /** Set once the other node has said where to go on over the present link. */
   #isSending = false;
@@ -48,8 +48,10 @@ export class Tunnel {
   #timer: NodeJS.Timeout | undefined;
 
   /** @param socket must allow half-open connections */
-  constructor(socket: Socket, events: TunnelEvents) {
+  constructor(socket: Socket, windowBytes: number, events: TunnelEvents) {
     this.#socket = socket;
+    this.#windowBytes = windowBytes;
+    this.#rings = { read: new ByteRing(windowBytes), received: new ByteRing(windowBytes) };
     this.#events = events;
     socket.setNoDelay(true).pause();
     socket.on('data', (chunk: Buffer) => this.#onRead(this.#rings.read.copyOf(chunk)));
@@ -112,8 +114,8 @@ export class Tunnel {
     const onSent = (): void => {
       if (this.#isSending && out.queuedBytes === 0) this.#socket.resume();
     };
-    const out = mux.openOutgoing(outId, TUNNEL_WINDOW_BYTES, { onSent, onAbort });
-    const incoming: IncomingStream = mux.openIncoming(inId, TUNNEL_WINDOW_BYTES, {
+    const out = mux.openOutgoing(outId, this.#windowBytes, { onSent, onAbort });
+    const incoming: IncomingStream = mux.openIncoming(inId, this.#windowBytes, {
       onData: (bytes) => this.#onReceived(this.#rings.received.copyOf(bytes), incoming),
       onEnd: () => this.#onArrived('end'),
       onAbort,
@@ -135,7 +137,7 @@ export class Tunnel {
   /** The socket is read only while no bytes wait for credit, so the other node can lack only the last window. */
   #onRead(chunk: Buffer): void {
     for (let [first] = this.#kept; first !== undefined; [first] = this.#kept) {
-      if (this.#readBytes - this.#keptFrom - first.byteLength < TUNNEL_WINDOW_BYTES) break;
+      if (this.#readBytes - this.#keptFrom - first.byteLength < this.#windowBytes) break;
       this.#keptFrom += first.byteLength;
       this.#kept.shift();
     }
@@ -168,8 +170,7 @@ export class Tunnel {
     const from = this.#streams?.in;
     this.#isWriting = true;
     this.#receivedBytes += piece.byteLength;
-    // A new link brings new credit, and so may overwrite the ring while this piece waits.
-    this.#socket.write(Buffer.from(piece), () => {
+    this.#socket.write(piece, () => {
       this.#isWriting = false;
       from?.consumed(piece.byteLength);
       this.#writeNext();
@@ -188,6 +189,8 @@ export class Tunnel {
     this.#streams?.in.abort();
     this.#streams = null;
     this.#arrived = [];
+    // A new link brings new credit, which must not overwrite the piece that waits in the socket.
+    if (this.#isWriting) this.#rings.received = new ByteRing(this.#windowBytes);
     this.#isSending = false;
   }
 

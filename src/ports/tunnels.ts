@@ -2,13 +2,21 @@ import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { JobId, Logger, NodeId } from '../util/index.ts';
 import { STREAMS_MAX } from '../protocol/stream-mux.ts';
-import { type TunnelMessageOf, TUNNELS_PROTOCOL } from '../protocol/ports.ts';
+import {
+  TUNNEL_WINDOW_BYTES,
+  type TunnelMessageOf,
+  TUNNELS_PROTOCOL,
+  WIDE_TUNNEL_WINDOW_BYTES,
+} from '../protocol/ports.ts';
+import { isBeforeProtocol4 } from '../protocol/version.ts';
 import type { Peer } from '../mesh/index.ts';
 import { dialLoopback, type LoopbackHost } from './loopback.ts';
 import { Tunnel } from './tunnel.ts';
 
-/** The limit for connections with one other node. Their rings take at most 224 MiB for each direction. */
+/** The limit for connections with one other node. Their rings take at most 248 MiB for each direction. */
 const TUNNELS_MAX = 512;
+/** A new connection gets the wide window only while there are fewer than this. Many fill a link together. */
+const WIDE_TUNNELS_MAX = 32;
 /** How long connections through a port that leads back may go on after the last job of that port has ended. */
 export const LAST_BYTES_MS = 5000;
 
@@ -24,6 +32,7 @@ export interface Destination {
 interface Entry {
   readonly tunnel: Tunnel;
   readonly port: number;
+  readonly wide: boolean;
   /** Set at the node that has accepted the connection, which offers it anew over each link. */
   readonly offeredFor: JobId | null;
 }
@@ -53,20 +62,22 @@ export class Tunnels {
   /** Leads a connection that was accepted here to another node. Without a link, it waits for one. */
   lead(socket: Socket, { node, job, port }: Destination): void {
     if (!this.#makeRoom(node)) return void socket.on('error', () => undefined).resetAndDestroy();
-    const id = randomUUID();
-    this.#offer(node, id, this.#add(node, id, socket, { port, offeredFor: job }));
+    const [id, link] = [randomUUID(), this.linkTo(node)];
+    const wide = link !== null && !isBeforeProtocol4(link) && (this.#byNode.get(node)?.size ?? 0) < WIDE_TUNNELS_MAX;
+    this.#offer(node, id, this.#add(node, id, socket, { port, wide, offeredFor: job }));
   }
 
   receive(node: NodeId, message: TunnelMessageOf<'port.connect' | 'port.done'>): void {
     const known = this.#byNode.get(node)?.get(message.id);
     if (message.t === 'port.done') return known?.tunnel.onDone(message.is_whole);
-    const { id, job, port, forth, back, received } = message;
+    const { id, job, port, forth, back, received, wide = false } = message;
     const link = this.linkTo(node);
     if (link === null) return;
     const isPossible = link.mux.canOpen([forth, back]);
     const isNew = isPossible && known === undefined && received === null && this.#makeRoom(node);
     const hosts = isNew ? this.#options.admit({ node, job, port }) : null;
-    const entry = hosts === null ? known : this.#add(node, id, dialLoopback(hosts, port), { port, offeredFor: null });
+    const entry =
+      hosts === null ? known : this.#add(node, id, dialLoopback(hosts, port), { port, wide, offeredFor: null });
     if (entry === undefined) link.send({ t: 'port.done', id, is_whole: false });
     else if (isPossible) entry.tunnel.answer(link.mux, back, forth, received ?? 0);
     else entry.tunnel.reset();
@@ -117,7 +128,7 @@ export class Tunnels {
 
   #add(node: NodeId, id: string, socket: Socket, about: Omit<Entry, 'tunnel'>): Entry {
     const entries = this.#byNode.get(node) ?? new Map<string, Entry>();
-    const tunnel = new Tunnel(socket, {
+    const tunnel = new Tunnel(socket, about.wide ? WIDE_TUNNEL_WINDOW_BYTES : TUNNEL_WINDOW_BYTES, {
       tellDone: (isWhole) => this.linkTo(node)?.send({ t: 'port.done', id, is_whole: isWhole }),
       onClosed: () => {
         entries.delete(id);
@@ -129,10 +140,10 @@ export class Tunnels {
     return entry;
   }
 
-  #offer(node: NodeId, id: string, { tunnel, port, offeredFor: job }: Entry): void {
+  #offer(node: NodeId, id: string, { tunnel, port, wide, offeredFor: job }: Entry): void {
     const link = this.linkTo(node);
     if (link === null || job === null) return;
-    if (link.mux.size + 2 > STREAMS_MAX) return tunnel.reset();
-    link.send({ t: 'port.connect', id, job, port, ...tunnel.offer(link.mux) });
+    if (link.mux.size + 2 > STREAMS_MAX || (wide && isBeforeProtocol4(link))) return tunnel.reset();
+    link.send({ t: 'port.connect', id, job, port, wide, ...tunnel.offer(link.mux) });
   }
 }

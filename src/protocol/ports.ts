@@ -9,6 +9,8 @@ export const TUNNELS_PROTOCOL = 3;
 export const JOBS_ASKED_MAX = 512;
 /** Bytes of one connection that may be under way in each direction. */
 export const TUNNEL_WINDOW_BYTES = 256 * 1024;
+/** The same for a `wide` connection. It fills 50 Mbit/s at 100 ms there and back, or 1 Gbit/s at 5 ms. */
+export const WIDE_TUNNEL_WINDOW_BYTES = 1024 * 1024;
 
 const ports = z.array(portSchema).max(PORTS_MAX);
 const tunnelId = z.string().min(1).max(64);
@@ -43,6 +45,8 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
     back: streamIdSchema,
     /** How much the sender has received; null if it has never had an answer. */
     received: z.int().nonnegative().nullable(),
+    /** The same in each message about one connection, since a node can repeat no more than its window. */
+    wide: z.boolean().optional(),
   }),
   /** The sender needs no more of a connection: it has all bytes and their end, or the connection has failed. */
   z.object({ t: z.literal('port.done'), id: tunnelId, is_whole: z.boolean() }),

@@ -96,6 +96,7 @@ export const LATER_FIELDS: LaterFields = {
   4: {
     'port.ask': ['jobs.forward'],
     'port.list': ['jobs.unlisted'],
+    'port.connect': ['wide'],
     'job.reserve': ['group.item_ms', 'context.stty', 'locks', 'ancestors'],
     'job.start': [
       'spec.group.item_ms',

@@ -11,6 +11,7 @@ import { Tunnel } from '../../../src/ports/tunnel.ts';
 import { type TunnelLink, Tunnels } from '../../../src/ports/tunnels.ts';
 import { StreamMux } from '../../../src/protocol/stream-mux.ts';
 import { TUNNEL_WINDOW_BYTES, type TunnelMessage, type TunnelMessageOf } from '../../../src/protocol/ports.ts';
+import { messageFor } from '../../../src/protocol/version.ts';
 
 const [NODE, JOB] = ['peer' as NodeId, 'job' as JobId];
 
@@ -24,7 +25,7 @@ async function listen(onSocket: (socket: Socket) => void): Promise<number> {
 /** Two nodes whose link is lost, with all that is under way, whenever `isLost` says so. */
 async function rig(
   onSocket: (socket: Socket) => void,
-  { isLost = (): boolean => false, admits = true, losesDone = false } = {},
+  { isLost = (): boolean => false, admits = true, losesDone = false, protocol = 4 } = {},
 ) {
   const there = await listen(onSocket);
   let links: TunnelLink[] = [];
@@ -41,7 +42,7 @@ async function rig(
     const deliver = (arrive: () => void): void =>
       void setImmediate(() => links === made && (isLost() ? relink() : arrive()));
     const made: TunnelLink[] = (['first', 'second'] as const).map((kind, side) => ({
-      protocol: 3,
+      protocol,
       mux: new StreamMux((header, payload) => {
         const frame = Buffer.concat([header, payload ?? new Uint8Array()]);
         deliver(() => expect(made[1 - side]?.mux.receive(frame)).toBeNull());
@@ -49,7 +50,12 @@ async function rig(
       send: (message) => {
         const { t } = message as TunnelMessage;
         if (t === 'port.ask' || (losesDone && side === 0 && t === 'port.done')) return true;
-        deliver(() => sides[1 - side]?.receive(NODE, message as TunnelMessageOf<'port.connect' | 'port.done'>));
+        deliver(() =>
+          sides[1 - side]?.receive(
+            NODE,
+            messageFor(protocol, message) as TunnelMessageOf<'port.connect' | 'port.done'>,
+          ),
+        );
         return true;
       },
     }));
@@ -74,13 +80,30 @@ it.each([1, 2, 3, Date.now() % 100_000])(
   'connections lose and repeat nothing over many lost links, seed %i',
   async (seed) => {
     const random = seededRandom(seed);
-    const { dial, streamsOpen } = await rig((socket) => socket.pipe(socket), { isLost: () => random.next() < 0.02 });
+    const { dial, streamsOpen } = await rig((socket) => socket.pipe(socket), {
+      isLost: () => random.next() < 0.02,
+      protocol: 3 + (seed % 2),
+    });
     const sent = [0, 1, 70_000, 3_000_000].map((size) => Buffer.alloc(size, `${size} of seed ${seed}`));
     const echoes = await Promise.all(sent.map((bytes) => buffer(dial().end(bytes))));
     expect(echoes.map(hashOf)).toEqual(sent.map(hashOf));
     await expect.poll(streamsOpen).toEqual([0, 0]);
   },
 );
+
+it.each([
+  ['the first 32 connections have the wide window', 4, 32],
+  ['no connection with a node of protocol 3 has the wide window', 3, 0],
+])('%s', async (_, protocol, wide) => {
+  const opened = vi.spyOn(StreamMux.prototype, 'openOutgoing');
+  onTestFinished(() => opened.mockRestore());
+  const { dial } = await rig((socket) => socket.on('error', () => undefined).write('hello'), { protocol });
+  const clients = Array.from({ length: 34 }, () => dial().on('error', () => undefined));
+  await Promise.all(clients.map((client) => once(client, 'data')));
+  const credits = opened.mock.calls.map(([, creditBytes]) => creditBytes);
+  expect(credits).toHaveLength(2 * clients.length);
+  expect(credits.filter((bytes) => bytes > TUNNEL_WINDOW_BYTES)).toHaveLength(2 * wide);
+});
 
 it('a server may end its half first, and still gets all', async () => {
   let got = '';
@@ -124,7 +147,7 @@ it('new streams for a connection that is not read add nothing to what waits for 
   const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
   await once(socket, 'connect');
   socket.cork();
-  const tunnel = new Tunnel(socket, { tellDone: () => undefined, onClosed: () => undefined });
+  const tunnel = new Tunnel(socket, TUNNEL_WINDOW_BYTES, { tellDone: () => undefined, onClosed: () => undefined });
   onTestFinished(() => void socket.destroy());
   const mux = new StreamMux(() => undefined, 'first');
   const theirs = new StreamMux((head, bytes) => mux.receive(Buffer.concat([head, bytes ?? Buffer.of()])), 'second');
