@@ -1,7 +1,17 @@
 // Declares the options of `run`, `map` and `explain`, checks them, and turns them into a job's specification.
 import { isAbsolute, resolve } from 'node:path';
+import { homedir } from 'node:os';
 import { type Command as Program, Option } from 'commander';
-import { ARCH_ALIASES, MeshError, MIB, OS_ALIASES, parseDuration, parseSize } from '../util/index.ts';
+import {
+  ARCH_ALIASES,
+  MeshError,
+  MIB,
+  OS_ALIASES,
+  parseDuration,
+  parseSize,
+  splitAtEquals,
+  type Result,
+} from '../util/index.ts';
 import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
 import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client/types.ts';
 import { exportedFunctions } from '../protocol/inherited-variables.ts';
@@ -12,6 +22,7 @@ import { isUtf8, quote, wellFormed } from './argument-bytes.ts';
 import { CAPABILITY } from './command-words.ts';
 import { commandText } from './map/map-arguments.ts';
 import { repeat } from './command-context.ts';
+import type { CliContext } from './connect.ts';
 
 export interface JobOptions extends SyncOptions {
   readonly on?: string;
@@ -49,6 +60,11 @@ export interface JobOptions extends SyncOptions {
   readonly record?: boolean;
 }
 
+/** A call of `run` or `shell`, with its options. */
+export interface JobCall extends CliContext {
+  readonly options: JobOptions;
+}
+
 /** Adds the options that `run`, `map` and `explain` share, and for `run` those that `map` lacks. */
 export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'): P {
   program
@@ -68,41 +84,43 @@ export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'
       `run it again elsewhere, up to n times (at most ${RETRIES_MAX}), if its node fails; it may then run twice, so it must be safe to repeat`,
     )
     .option('--idempotent', 'it may run twice at once: lets `map` start a second copy of a slow job')
-    .option('--priority <n>', `-${PRIORITY_MAX} to ${PRIORITY_MAX}: jobs with a higher one start first; default: 0`);
-  program
+    .option('--priority <n>', `-${PRIORITY_MAX} to ${PRIORITY_MAX}: jobs with a higher one start first; default: 0`)
     .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
     .option('--notify', 'ring the terminal at the end if the command took more than a minute')
     .option('--no-notify', 'do not ring, whatever the settings say');
   addSyncOptions(program);
-  if (kind === 'run') {
-    program
-      .option(
-        '--background',
-        'print the job id and return; the job goes on with an empty stdin (see `jobs`, `logs`, `wait`)',
-      )
-      .option(
-        '--auto',
-        'let heavy commands, such as builds, wait for a slot here or on the best node; others run here at once',
-      )
-      .addOption(new Option('--shim', 'internal: a shim stands for the command').hideHelp())
-      .addOption(new Option('--nohup', 'internal: the shim was started to ignore a hangup').hideHelp())
-      .option('--split', 'run a test suite in parts on all capable nodes; exit 0 only if all of it ran once and passed')
-      .option('--junit <file>', 'with --split: write one JUnit report of all parts')
-      .addOption(new Option('--split-id <id>', 'internal: the split run is a job').hideHelp())
-      .option('--live', 'bring its changes back while it runs, as is done for shells, dev servers and watchers')
-      .option('--merge', 'write stdout and stderr to stdout, in the order written')
-      .option(
-        '--tty',
-        'give it a terminal, or say why not; default: if you type the command at one. With --background it is kept for `attach`',
-      )
-      .option('--no-tty', 'give it pipes and an empty stdin, even if you type the command at a terminal')
-      .option('-n', 'give it an empty stdin, such as in a loop that reads its own lines from stdin')
-      .option('--trace', 'say at the end, on stderr, where the time went');
-  }
-  return program;
+  if (kind === 'map') return program;
+  return program
+    .option(
+      '--background',
+      'print the job id and return; the job goes on with an empty stdin (see `jobs`, `logs`, `wait`)',
+    )
+    .option(
+      '--auto',
+      'let heavy commands, such as builds, wait for a slot here or on the best node; others run here at once',
+    )
+    .addOption(new Option('--shim', 'internal: a shim stands for the command').hideHelp())
+    .addOption(new Option('--nohup', 'internal: the shim was started to ignore a hangup').hideHelp())
+    .option('--split', 'run a test suite in parts on all capable nodes; exit 0 only if all of it ran once and passed')
+    .option('--junit <file>', 'with --split: write one JUnit report of all parts')
+    .addOption(new Option('--split-id <id>', 'internal: the split run is a job').hideHelp())
+    .option('--live', 'bring its changes back while it runs, as is done for shells, dev servers and watchers')
+    .option('--merge', 'write stdout and stderr to stdout, in the order written')
+    .option(
+      '--tty',
+      'give it a terminal, or say why not; default: if you type the command at one. With --background it is kept for `attach`',
+    )
+    .option('--no-tty', 'give it pipes and an empty stdin, even if you type the command at a terminal')
+    .option('-n', 'give it an empty stdin, such as in a loop that reads its own lines from stdin')
+    .option('--trace', 'say at the end, on stderr, where the time went');
 }
 
-const badArgument = (message: string): MeshError => new MeshError('bad_argument', `${message}; nothing was run`);
+export const badArgument = (message: string): MeshError => new MeshError('bad_argument', `${message}; nothing was run`);
+const badCommand = (message: string): MeshError => new MeshError('bad_command', `${message}; nothing was run`);
+
+/** The refusal of two options that can't be given together. */
+export const clash = (one: string, other: string, why?: string): MeshError =>
+  badArgument(`${one} and ${other} exclude each other${why === undefined ? '' : `: ${why}`}`);
 
 /** Makes a job of the options and the user's command: one word is a shell line, several are an argv without a shell. */
 export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: boolean): JobSpec {
@@ -117,14 +135,14 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
       submitter: sessionOf(process.env, `cli:${process.ppid}`),
       requires: requirementsOf(options),
       target: targetOf(options),
-      timeout_ms: options.timeout === undefined ? null : timeoutMsOf(options.timeout),
+      timeout_ms: options.timeout === undefined ? null : valueOf('--timeout', parseDuration(options.timeout)),
       stdin,
       merge: options.merge === true,
       durable: options.background === true,
       retries: wholeNumber('--retry', options.retry, 0, RETRIES_MAX),
       idempotent: options.idempotent === true,
       priority: wholeNumber('--priority', options.priority, -PRIORITY_MAX, PRIORITY_MAX),
-      sync: syncSpecOf(options, cwd, options.local === true),
+      sync: syncSpecOf(options, cwd),
       ...locksAsked(options.lock, '--lock'),
       ...(options.ports === false ? { ports: 'none' } : {}),
       ...(options.isShell === true ? { shell: true } : {}),
@@ -133,11 +151,25 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
   };
 }
 
-/** Makes the command of a job from the user's words, and keeps the bytes in them that are not UTF-8. */
+/**
+ * A job by which a command of meshwork does its work on a node: in that node's home, without a slot, files or ports.
+ * As a job it needs the same rights as any other command, and is in the audit log.
+ * @param serves the words of the meshwork command, which lists of jobs show
+ */
+export const ownJobSpec = (serves: string, node: string, words: readonly string[], stdin: boolean): JobSpec => ({
+  ...jobSpecOf(words, { on: node, cwd: homedir(), sync: false, ports: false }, stdin),
+  in_home: true,
+  serves,
+});
+
+/** Makes the command of a job. If it or a variable has bytes that are not UTF-8, that is a line which produces them. */
 export function jobCommandOf(words: readonly string[], options: JobOptions): Command {
   // JSON can't hold other bytes, so a shell sets these variables.
   const exported = (options.env ?? []).filter((item) => !isUtf8(item));
-  return withAllBytes(commandOf(words, options), words, exported);
+  const command = commandOf(words, options);
+  if (exported.length === 0 && words.every(isUtf8)) return command;
+  const exports = exported.map(splitAtEquals).map(([name, value = '']) => `export ${name}=${quote(value)}`);
+  return { kind: 'line', line: [...exports, commandText(words)].join('; ') };
 }
 
 /** Reads the number of an option. @returns 0 if the option is missing */
@@ -156,17 +188,7 @@ function directoryOf(given: string | undefined): string {
 }
 
 /** These builtins change the shell that reads them, so no program could do their work. */
-const SHELL_WORDS: ReadonlySet<string> = new Set([
-  '.',
-  'alias',
-  'cd',
-  'eval',
-  'exec',
-  'export',
-  'set',
-  'source',
-  'unset',
-]);
+const SHELL_WORDS: ReadonlySet<string> = new Set('. alias cd eval exec export set source unset'.split(' '));
 
 /** One word is a line for the shell. Several are a program, or an exported function, with its arguments. */
 function commandOf(words: readonly string[], { out, include, exclude, shim }: JobOptions): Command {
@@ -174,40 +196,24 @@ function commandOf(words: readonly string[], { out, include, exclude, shim }: Jo
   if (first === undefined) {
     const takesAll = (out ?? include ?? exclude) !== undefined;
     const why = takesAll ? ' (--out, --include and --exclude take all words before it)' : '';
-    throw new MeshError(
-      'bad_command',
-      `no command was given: it stands behind \`--\`, as in \`meshwork run -- make\`${why}; nothing was run`,
-    );
+    throw badCommand(`no command was given: it stands behind \`--\`, as in \`meshwork run -- make\`${why}`);
   }
-  if (rest.length === 0 && first.trim() === '')
-    throw new MeshError('bad_command', 'the command is empty; nothing was run');
-  if (rest.length > 0 && /^[A-Za-z_]\w*=/.test(first)) {
-    const remedy = 'use --env, or put the whole command in quotes';
-    throw new MeshError('bad_command', `${first} sets a variable only in a shell line: ${remedy}; nothing was run`);
-  }
-  if (rest.length > 0 && shim !== true && Object.hasOwn(exportedFunctions(process.env), first))
+  if (rest.length === 0 && first.trim() === '') throw badCommand('the command is empty');
+  if (rest.length === 0) return { kind: 'line', line: first };
+  const remedy = 'put the whole command in quotes';
+  if (/^[A-Za-z_]\w*=/.test(first))
+    throw badCommand(`${first} sets a variable only in a shell line: use --env, or ${remedy}`);
+  if (shim !== true && Object.hasOwn(exportedFunctions(process.env), first))
     return { kind: 'line', line: words.map(quote).join(' ') };
-  if (rest.length > 0 && SHELL_WORDS.has(first)) {
-    const remedy = "put the whole command in quotes, as in `meshwork run -- 'cd src && make'`";
-    throw new MeshError('bad_command', `${first} works only in a shell line: ${remedy}; nothing was run`);
-  }
-  return rest.length === 0 ? { kind: 'line', line: first } : { kind: 'argv', argv: [first, ...rest] };
-}
-
-/** If the command or a variable has bytes that are not UTF-8, makes a shell line that produces these bytes. */
-function withAllBytes(command: Command, words: readonly string[], exported: readonly string[]): Command {
-  if (exported.length === 0 && words.every(isUtf8)) return command;
-  const exports = exported.map((item) => {
-    const [name = '', ...value] = item.split('=');
-    return `export ${name}=${quote(value.join('='))}`;
-  });
-  return { kind: 'line', line: [...exports, commandText(words)].join('; ') };
+  if (SHELL_WORDS.has(first))
+    throw badCommand(`${first} works only in a shell line: ${remedy}, as in \`meshwork run -- 'cd src && make'\``);
+  return { kind: 'argv', argv: [first, ...rest] };
 }
 
 function targetOf(options: JobOptions): Target {
-  if (options.local === true && options.on !== undefined) throw badArgument('--local and --on exclude each other');
+  if (options.local === true && options.on !== undefined) throw clash('--local', '--on');
   const named = options.local === true ? '--local' : options.on === undefined ? null : '--on';
-  if (options.auto === true && named !== null) throw badArgument(`--auto and ${named} exclude each other`);
+  if (options.auto === true && named !== null) throw clash('--auto', named);
   if (options.auto === true) return { kind: 'bash' };
   if (options.local === true) return { kind: 'local' };
   if (options.on === '') throw badArgument('--on is empty: give the name of a node, or the start of its id');
@@ -225,38 +231,28 @@ function requirementsOf(options: JobOptions): Requirements {
   const odd = capabilities.find((need) => /^tool:(?:$|.*[,:])/.test(capabilityOf(need)));
   if (odd !== undefined)
     throw badArgument(`--need ${odd}: give tool:NAME, gpu or label:KEY=VALUE, and one --need for each`);
-  let memoryBytes: number | null = null;
-  if (options.mem !== undefined) {
-    const size = parseSize(options.mem);
-    if (!size.ok) throw badArgument(`--mem: ${size.error}`);
-    if (size.value < MIB) throw badArgument(`--mem ${options.mem} has no unit: give one, such as 512M or 2G`);
-    memoryBytes = size.value;
-  }
+  const memoryBytes = options.mem === undefined ? null : valueOf('--mem', parseSize(options.mem));
+  if (memoryBytes !== null && memoryBytes < MIB)
+    throw badArgument(`--mem ${options.mem} has no unit: give one, such as 512M or 2G`);
   return { os, arch, capabilities: capabilities.map(capabilityOf), cpus, memory_bytes: memoryBytes };
 }
 
 const capabilityOf = (need: string): string => (CAPABILITY.test(need) ? need : `tool:${need}`);
 
 /** Reads an option whose values have aliases, such as `macos`. @returns null if the option is missing */
-function lookUp<T>(
-  aliases: Readonly<Record<string, T>>,
-  text: string | undefined,
-  flag: string,
-  accepted: string,
-): T | null {
+function lookUp<T>(aliases: Record<string, T>, text: string | undefined, flag: string, accepted: string): T | null {
   if (text === undefined) return null;
   const value = Object.hasOwn(aliases, text.toLowerCase()) ? aliases[text.toLowerCase()] : undefined;
   if (value === undefined) throw badArgument(`${flag} ${text}: give ${accepted}`);
   return value;
 }
 
-function timeoutMsOf(text: string): number {
-  const duration = parseDuration(text);
-  if (!duration.ok) throw badArgument(`--timeout: ${duration.error}`);
-  return duration.value;
+function valueOf<T>(flag: string, parsed: Result<T, string>): T {
+  if (!parsed.ok) throw badArgument(`${flag}: ${parsed.error}`);
+  return parsed.value;
 }
 
-export interface SyncOptions {
+interface SyncOptions {
   /** `--sync DIR`; false: `--no-sync`. */
   readonly sync?: string | boolean;
   readonly out?: readonly string[];
@@ -268,7 +264,7 @@ export interface SyncOptions {
   readonly live?: boolean;
 }
 
-export function addSyncOptions(program: Program): void {
+function addSyncOptions(program: Program): void {
   program
     .option('--sync <dir>', 'use this folder as the project, or send it as well if it is elsewhere (../dep)')
     .option('--no-sync', 'send no files: run only on nodes that have the same files already')
@@ -286,32 +282,24 @@ export function addSyncOptions(program: Program): void {
   for (const name of ['sync', 'no-sync']) {
     program.on(`option:${name}`, () => {
       given.add(name);
-      if (given.size > 1) throw badArgument('--sync and --no-sync exclude each other');
+      if (given.size > 1) throw clash('--sync', '--no-sync');
     });
   }
 }
 
 /** How a project's files are synced for a job, or null with `--no-sync`. `--sync` is relative to `cwd`. */
-export function syncSpecOf(options: SyncOptions, cwd: string, local: boolean): SyncSpec | null {
+function syncSpecOf(options: JobOptions, cwd: string): SyncSpec | null {
   const given = givenOptions(options);
   if (options.live === true && options.sync === false)
-    throw badArgument(
-      '--live and --no-sync exclude each other: --live moves files both ways, and --no-sync sends none',
-    );
+    throw clash('--live', '--no-sync', '--live moves files both ways, and --no-sync sends none');
   if (options.live === true && options.return === false)
-    throw badArgument(
-      '--live and --no-return exclude each other: --live brings changes back, and --no-return brings none',
-    );
-  if (options.sync === false) {
-    const [other] = given;
-    if (other !== undefined) throw badArgument(`--no-sync and ${other} exclude each other`);
-    return null;
-  }
+    throw clash('--live', '--no-return', '--live brings changes back, and --no-return brings none');
+  if (options.sync === false && given[0] !== undefined) throw clash('--no-sync', given[0]);
+  if (options.sync === false) return null;
   const inVain = given.find((flag) => flag === '--no-return' || flag === '--clean');
-  if (local && inVain !== undefined)
-    throw badArgument(`--local and ${inVain} exclude each other: here the command works on your files themselves`);
-  if (options.return === false && options.out !== undefined)
-    throw badArgument('--no-return and --out exclude each other');
+  if (options.local === true && inVain !== undefined)
+    throw clash('--local', inVain, 'here the command works on your files themselves');
+  if (options.return === false && options.out !== undefined) throw clash('--no-return', '--out');
   if (options.sync === '') throw badArgument('--sync is empty: give a folder');
   return {
     root: typeof options.sync === 'string' ? resolve(cwd, options.sync) : null,

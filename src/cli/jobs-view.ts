@@ -1,6 +1,6 @@
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import { listedCommand } from '../jobs/rules/part-title.ts';
-import { escapeControls, formatDuration, HOUR_MS, ownCommand, withShortIds } from '../util/index.ts';
+import { escapeControls, formatDuration, HOUR_MS, ownCommand, withShortIds, namesOf } from '../util/index.ts';
 import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../jobs/rules/node-away-text.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
 import { type Cell, type Colour, fitted, headerOf, narrowed, painter, textTable, withoutColumn } from './text-table.ts';
@@ -45,9 +45,8 @@ export function jobsView(report: JobsReport, nowMs: number, columns: number | nu
 function portLines({ job, origin, ports = [] }: JobRecord, idChars: number): string[] {
   const open = ports.filter(({ leads }) => leads === 'there').map(({ port }) => `localhost:${port}`);
   if (open.length === 0) return [];
-  const more = open.length > PORTS_SHOWN_MAX ? ` and ${open.length - PORTS_SHOWN_MAX} more` : '';
-  const shown = open.slice(0, PORTS_SHOWN_MAX).join(', ');
-  return [`${job.slice(0, idChars)} is reached from ${escapeControls(origin)} at ${shown}${more}`];
+  const shown = namesOf(open, open.length, PORTS_SHOWN_MAX);
+  return [`${job.slice(0, idChars)} is reached from ${escapeControls(origin)} at ${shown}`];
 }
 
 /** Says what will happen to the jobs on nodes that are out of reach, without repeating a sentence. */
@@ -117,8 +116,7 @@ function cellsOf(job: ListedJob, idChars: number, nowMs: number): Cell[] {
 
 function colourOf(job: JobRecord): Colour {
   if (job.state !== 'finished') return stateText(job) === 'running' ? 'green' : 'yellow';
-  if (hasSucceeded(job)) return 'dim';
-  return job.reason === 'cancelled' ? 'dim' : 'red';
+  return hasSucceeded(job) || job.reason === 'cancelled' ? 'dim' : 'red';
 }
 
 /** The state of a job or how it ended, such as `running`, `queued #3`, `exit 0`, `SIGKILL` or `timeout`. */
@@ -129,19 +127,8 @@ export function stateText(record: JobRecord): string {
   if (record.state !== 'finished')
     return record.queue_position === null ? record.state : `queued #${record.queue_position}`;
   const late = record.late ? ' (late)' : '';
-  switch (record.reason) {
-    case 'exited':
-      return `exit ${record.return_code ?? '?'}${late}`;
-    case 'signaled':
-      return `${record.signal ?? 'signal'}${late}`;
-    case null:
-      return 'finished';
-    case 'lost':
-      return `${endedByDown(record) ? 'node went down' : record.reason}${late}`;
-    case 'timeout':
-    case 'cancelled':
-    case 'refused':
-    case 'unknown':
-      return `${record.reason}${late}`;
-  }
+  if (record.reason === 'exited') return `exit ${record.return_code ?? '?'}${late}`;
+  if (record.reason === 'signaled') return `${record.signal ?? 'signal'}${late}`;
+  if (record.reason === 'lost' && endedByDown(record)) return `node went down${late}`;
+  return record.reason === null ? 'finished' : `${record.reason}${late}`;
 }

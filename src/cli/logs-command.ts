@@ -118,10 +118,8 @@ function jsonLines(stream: LogStream, from: number) {
 
 function streamOf(text = 'merged'): LogStream {
   if (text === 'merged' || text === 'stdout' || text === 'stderr') return text;
-  throw new MeshError(
-    'bad_argument',
-    `--stream ${text}: give stdout or stderr; without it both come as they were written`,
-  );
+  const remedy = 'give stdout or stderr; without it both come as they were written';
+  throw new MeshError('bad_argument', `--stream ${text}: ${remedy}`);
 }
 
 function offsetOf(text = '0'): number {

@@ -11,6 +11,7 @@ import {
   ID_CHARS_SHOWN,
 } from '../util/index.ts';
 import type { RunReport } from '../client/refusal.ts';
+import { painter } from './text-table.ts';
 
 /** How much of each stream `--json` holds; beyond it head and tail are kept and `truncated` is set. */
 const JSON_HEAD_BYTES_MAX = 12 * MIB;
@@ -21,8 +22,10 @@ let fault: string | null = null;
 
 export const outputFault = (): string | null => fault;
 
-function noteFault(error: unknown): void {
+/** Notes why writing has failed, and throws that. */
+function writeFailed(error: unknown): never {
   if (systemCodeOf(error) !== 'EPIPE') fault ??= messageOf(error);
+  throw error;
 }
 
 export type OutStream = NodeJS.WriteStream & { readonly fd: number };
@@ -34,10 +37,7 @@ export async function writeTo(stream: OutStream, bytes: Uint8Array): Promise<voi
   if (isFile) return writeAll(stream.fd, bytes);
   await new Promise<void>((resolve, reject) => {
     stream.write(bytes, (error) => (error === null || error === undefined ? resolve() : reject(error)));
-  }).catch((error: unknown) => {
-    noteFault(error);
-    throw error;
-  });
+  }).catch(writeFailed);
 }
 
 function isPipeOrSocket(fd: number): boolean {
@@ -74,13 +74,10 @@ export function printAnswer({ json }: { readonly json: boolean }, document: obje
 /** A node as messages name it, such as `desk (k3j9x2ma)`. */
 export const nameAndId = (name: string, id: string): string => `${name} (${id.slice(0, ID_CHARS_SHOWN)})`;
 
-/** Characters that JSON leaves as they are and a terminal may obey: DEL, C1, separators, bidirectional controls. */
-const TERMINAL_CONTROLS = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
-
 /** JSON without characters that a terminal may obey, because parts of it come from other nodes. */
 export function jsonText(document: unknown, indent: number): string {
-  const escaped = (char: string): string => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return JSON.stringify(document, null, indent).replaceAll(TERMINAL_CONTROLS, escaped);
+  // JSON leaves DEL, C1, separators and bidirectional controls as they are. The newlines here are its own.
+  return escapeControls(JSON.stringify(document, null, indent), '\n');
 }
 
 /** Prints `meshwork: ` and the text on stderr. Parts of the text may come from another node. */
@@ -91,7 +88,7 @@ export function printError(text: string): void {
 /** Prints one line as `printError` does, but dim on a terminal. */
 export function printDimError(text: string): void {
   const line = `meshwork: ${escapeControls(withShortIds(text))}`;
-  printErrorLines(stderrColourWanted() ? `\u001B[2m${line}\u001B[0m\n` : `${line}\n`);
+  printErrorLines(`${painter(stderrColourWanted())('dim', line)}\n`);
 }
 
 function printErrorLines(lines: string): void {
@@ -123,37 +120,24 @@ function writeAll(fd: number, bytes: Uint8Array): void {
     try {
       rest = rest.subarray(writeSync(fd, rest));
     } catch (error) {
-      if (systemCodeOf(error) !== 'EAGAIN') {
-        noteFault(error);
-        throw error;
-      }
+      if (systemCodeOf(error) !== 'EAGAIN') writeFailed(error);
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
     }
   }
 }
 
 /** Collects one stream for `--json`, in bounded memory. */
-export class JsonOutput {
-  readonly #kept = new HeadAndTail(JSON_HEAD_BYTES_MAX, JSON_TAIL_BYTES_MAX);
-
-  push(bytes: Uint8Array): void {
-    this.#kept.push(bytes);
-  }
-
-  get totalBytes(): number {
-    return this.#kept.totalBytes;
-  }
-
-  get droppedBytes(): number {
-    return this.#kept.droppedBytes;
+export class JsonOutput extends HeadAndTail {
+  constructor() {
+    super(JSON_HEAD_BYTES_MAX, JSON_TAIL_BYTES_MAX);
   }
 
   /** The output as text, with U+FFFD for bytes that are not UTF-8, and a line that says how much was left out. */
   text(): string {
-    const { head, tail } = this.#kept.parts();
+    const { head, tail } = this.parts();
     const decoder = new TextDecoder();
-    if (this.#kept.droppedBytes === 0) return decoder.decode(head);
-    return `${decoder.decode(head)}\n[... ${this.#kept.droppedBytes} bytes left out ...]\n${decoder.decode(tail)}`;
+    if (this.droppedBytes === 0) return decoder.decode(head);
+    return `${decoder.decode(head)}\n[... ${this.droppedBytes} bytes left out ...]\n${decoder.decode(tail)}`;
   }
 }
 

@@ -1,8 +1,9 @@
-import { MeshError, MS_PER_SECOND } from '../util/index.ts';
+import { MS_PER_SECOND } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { awayAfter, awayText, backText } from '../jobs/rules/node-away-text.ts';
-import type { Away, JobEvent, JobRecord } from '../client/types.ts';
+import type { Away, JobEvent } from '../client/types.ts';
+import { nullIfRefused } from '../client/refusal.ts';
 import { printDimError } from './output.ts';
 import { showNotice, wasShown } from './run/live-notices.ts';
 
@@ -76,34 +77,23 @@ export async function tellingNews<T>(
   only?: 'reach' | 'notices',
 ): Promise<T> {
   const [line, over] = [new ReachLine(), new AbortController()];
-  const tell = ({ executed_on: node, away, notices }: JobRecord): void => {
-    if (only !== 'notices' && node !== null) line.note(node, away ?? null);
-    if (only !== 'reach') for (const notice of notices) if (!wasShown(notice)) showNotice(notice);
+  const poll = async (): Promise<T> => {
+    let id = job;
+    for (await pause(ASK_AGAIN_MS, over.signal); !over.signal.aborted; await pause(ASK_AGAIN_MS, over.signal)) {
+      // The caller's own request gets the same error, and reports it if it lasts.
+      const record = await api.call('job', { job: id }).catch(nullIfRefused);
+      if (record === null) continue;
+      if (over.signal.aborted || record.state === 'finished') break;
+      id = record.job;
+      if (only !== 'notices' && record.executed_on !== null) line.note(record.executed_on, record.away ?? null);
+      if (only !== 'reach') for (const notice of record.notices) if (!wasShown(notice)) showNotice(notice);
+    }
+    return waiting;
   };
   try {
-    return await Promise.race([waiting, pollRecord(api, job, tell, over.signal).then(() => waiting)]);
+    return await Promise.race([waiting, poll()]);
   } finally {
     over.abort();
     line.close();
-  }
-}
-
-async function pollRecord(
-  api: ApiClient,
-  name: string,
-  tell: (record: JobRecord) => void,
-  over: AbortSignal,
-): Promise<void> {
-  let job = name;
-  for (await pause(ASK_AGAIN_MS, over); !over.aborted; await pause(ASK_AGAIN_MS, over)) {
-    try {
-      const record = await api.call('job', { job });
-      if (over.aborted || record.state === 'finished') return;
-      job = record.job;
-      tell(record);
-    } catch (error) {
-      // The caller's own request gets the same error, and reports it if it lasts.
-      if (!(error instanceof MeshError)) throw error;
-    }
   }
 }

@@ -10,6 +10,7 @@ import { painter } from './text-table.ts';
 import type { CliCommand } from './command-context.ts';
 
 type Agent = 'claude' | 'codex' | AgentByHand;
+const AGENTS: readonly Agent[] = ['claude', 'codex', ...AGENTS_BY_HAND];
 
 interface SetupCommandOptions {
   readonly yes?: boolean;
@@ -24,11 +25,7 @@ export function addSetupCommand(program: CliCommand): void {
       "have heavy commands of a coding agent wait for a slot, here or on the best node; asks before it changes the agent's settings",
     )
     .addArgument(
-      new Argument('<agent>', 'for others than Claude Code and Codex, it only says what to put where').choices([
-        'claude',
-        'codex',
-        ...AGENTS_BY_HAND,
-      ] satisfies Agent[]),
+      new Argument('<agent>', 'for others than Claude Code and Codex, it only says what to put where').choices(AGENTS),
     )
     .option('--yes', 'ask nothing: for scripts')
     .option('--remove', 'take out what setup added')
@@ -40,18 +37,15 @@ export function addSetupCommand(program: CliCommand): void {
 /** `setup`: makes the changes that the user agrees to, then tests the agent's hook. `--remove` tests nothing. */
 async function setupCommand(context: CliContext, agent: Agent, options: SetupCommandOptions): Promise<void> {
   const { agentClients, makeChanges, faultOf } = await import('../agents/setup/setup.ts');
-  const isRemoval = options.remove === true;
-  if (options.statusLine === true && agent !== 'claude') {
+  const { remove: isRemoval = false, statusLine: wantsStatusLine = false } = options;
+  if (wantsStatusLine && agent !== 'claude') {
     throw new MeshError('bad_argument', '--status-line is for Claude Code alone; nothing was changed');
   }
   if (agent !== 'claude' && agent !== 'codex') {
     const steps = stepsByHand(agent, { ...setupOptions(context), shell: process.env['SHELL'], isRemoval });
     return printAnswer(context, { agent, changed: [], notices: steps }, steps);
   }
-  const { program, clients } = await agentClients({
-    ...setupOptions(context),
-    wantsStatusLine: options.statusLine === true,
-  });
+  const { program, clients } = await agentClients({ ...setupOptions(context), wantsStatusLine });
   const client = clients[agent];
   if (!isRemoval) requireHomeOfHooks(context, client.name, agent);
   if (program === null && !isRemoval) {

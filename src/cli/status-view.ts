@@ -59,11 +59,8 @@ export function statusView(
   const wide = rowsWith(columns !== null);
   const rows = columns !== null && widthOf(wide) <= columns ? wide : rowsWith(false);
   const isNameEnough = new Set(nodes.map(({ name }) => name)).size === nodes.length;
-  const narrow = narrowed(
-    rows,
-    columns,
-    LEFT_OUT_FIRST.filter((header) => header !== 'ID' || isNameEnough),
-  );
+  const leftOutFirst = LEFT_OUT_FIRST.filter((header) => header !== 'ID' || isNameEnough);
+  const narrow = narrowed(rows, columns, leftOutFirst);
   const cut = (some: Rows): Rows => withShortNames(fitted(some, columns, LAST_COLUMN), columns);
   const lines = [textTable(narrowed(narrow, columns, LEFT_OUT_LAST, cut), paint)];
   for (const notice of [...status.notices, ...awayNotices(jobs)]) {
@@ -162,10 +159,8 @@ function percentText(percent: number, hasBar: boolean): string {
 function stateCell({ state, status, stopped, away }: NodeReport): Cell {
   if (stopped === true && state !== 'left') return { text: 'stopped', colour: 'dim' };
   if (away !== undefined || state === 'suspect' || state === 'dead') return { text: 'unreachable', colour: 'yellow' };
-  if (state === 'alive') {
-    return status === 'overloaded' ? { text: status, colour: 'yellow' } : { text: state, colour: 'green' };
-  }
-  return { text: state, colour: 'red' };
+  if (state !== 'alive') return { text: state, colour: 'red' };
+  return status === 'overloaded' ? { text: status, colour: 'yellow' } : { text: state, colour: 'green' };
 }
 
 const queued = ({ jobs_queued: jobs }: NodeReport): string => (jobs === null || jobs === 0 ? '' : ` +${jobs} queued`);

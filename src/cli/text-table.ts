@@ -1,12 +1,7 @@
 // Lays out tables and wrapped text for a terminal, by the display width of their characters.
-const RESET = '\u001B[0m';
-const COLOURS = {
-  dim: '\u001B[2m',
-  bold: '\u001B[1m',
-  red: '\u001B[31m',
-  yellow: '\u001B[33m',
-  green: '\u001B[32m',
-} as const;
+
+/** The numbers of the terminal's SGR sequence. */
+const COLOURS = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33 } as const;
 
 export type Colour = keyof typeof COLOURS;
 export type Paint = (colour: Colour, text: string) => string;
@@ -20,7 +15,7 @@ export interface Cell {
 export const painter =
   (wanted: boolean): Paint =>
   (name, text) =>
-    wanted ? `${COLOURS[name]}${text}${RESET}` : text;
+    wanted ? `\u001B[${COLOURS[name]}m${text}\u001B[0m` : text;
 
 type Row = readonly Cell[];
 
@@ -32,19 +27,12 @@ const GAP = 2;
 
 export function textTable(rows: readonly Row[], paint: Paint): string {
   const widths = widthsOf(rows);
-  return rows
-    .map((row) =>
-      row
-        .map((cell, column) => {
-          const width = widths[column] ?? 0;
-          const padding = ' '.repeat(width - displayWidth(cell.text));
-          const padded = cell.right === true ? padding + cell.text : cell.text + padding;
-          return cell.colour === undefined ? padded : paint(cell.colour, padded);
-        })
-        .join(' '.repeat(GAP))
-        .trimEnd(),
-    )
-    .join('\n');
+  const cellText = ({ text, colour, right }: Cell, column: number): string => {
+    const padding = ' '.repeat((widths[column] ?? 0) - displayWidth(text));
+    const padded = right === true ? padding + text : text + padding;
+    return colour === undefined ? padded : paint(colour, padded);
+  };
+  return rows.map((row) => row.map(cellText).join(' '.repeat(GAP)).trimEnd()).join('\n');
 }
 
 /** Cuts texts of the last column so that the table fits `columns`, if `charsMin` allows. Their `kept` side stays. */
@@ -124,9 +112,7 @@ let segmenter: Intl.Segmenter | null = null;
 /** How many cells of a terminal a text without control characters takes. */
 export function displayWidth(text: string): number {
   if (PLAIN.test(text)) return text.length;
-  let cells = 0;
-  for (const character of charactersOf(text)) cells += cellsOf(character);
-  return cells;
+  return charactersOf(text).reduce((cells, character) => cells + cellsOf(character), 0);
 }
 
 /** Cuts a text to a width, between characters as people see them, and adds no `…`. @param kept which side stays */

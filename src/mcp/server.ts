@@ -15,7 +15,7 @@ import { ensureDaemon, nodeElsewhere } from '../client/daemon-control.ts';
 import { SeenEnds } from '../client/seen-ends.ts';
 import { sessionOf } from '../client/session-name.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
-import { noteUnknown } from '../agents/unknown-shape.ts';
+import { noteUnknown } from '../agents/hook-command.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
 import { DaemonConnection, type DaemonApi } from './daemon-connection.ts';
 import { JobResources, jobCancel, jobList, jobOutput } from './job-tools.ts';

@@ -1,10 +1,18 @@
 // `meshwork attach`: follows a running job and, if it has a terminal, lets the user type into it.
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
-import { hasCode, MeshError, messageOf, ownCommand, systemCodeOf, TerminalModes } from '../../util/index.ts';
+import {
+  hasCode,
+  MeshError,
+  messageOf,
+  ownCommand,
+  systemCodeOf,
+  TerminalModes,
+  type ErrorCode,
+} from '../../util/index.ts';
 import { pause, within } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
-import { gapText } from '../../client/logs.ts';
+import { gapText, type LogsIo } from '../../client/logs.ts';
 import type { JobRecord, Steered, Steering, TerminalSize } from '../../client/types.ts';
 import { SHELL_COMMAND } from '../../jobs/rules/run-object.ts';
 import { type CliContext, withApi } from '../connect.ts';
@@ -17,7 +25,7 @@ import { noteModes, writeJobOutput } from '../run/live-notices.ts';
 import { LentTerminal } from '../run/terminal.ts';
 import { cutToWidth } from '../text-table.ts';
 import type { CliCommand } from '../command-context.ts';
-import { reportLeft } from './job-control.ts';
+import { reportLeft } from '../run/run-report.ts';
 import { LEAVE_KEYS } from './leave-keys.ts';
 import { type Steer, steerOrTell } from './suspension.ts';
 
@@ -32,7 +40,7 @@ const COMMAND_CELLS_MAX = 24;
  * These errors mean that a link or a daemon is down and may come back. Requests are retried after them until the
  * reading of the output gives up.
  */
-const PASSING: readonly string[] = ['job_unreachable', 'job_unknown', 'lost', 'limit', 'daemon_restarting'];
+const PASSING: readonly ErrorCode[] = ['job_unreachable', 'job_unknown', 'lost', 'limit', 'daemon_restarting'];
 
 export function addAttachCommand(program: CliCommand): void {
   program
@@ -145,23 +153,21 @@ async function follow(
   const left = terminal === null ? null : lend(terminal, steer, offset === 0 ? [] : (seen?.modes ?? []));
   const typed = keys === null ? Promise.resolve() : typeAll(keys, steer, over.signal);
   let hasLeft = false;
-  const read = api.logs(
-    { job, stream: 'merged', offset, follow: true },
-    {
-      onBytes: async (bytes) => {
-        // After leaving, this process still sends the last keys, but the terminal is the user's again.
-        if (hasLeft) return;
-        const write = (shown: Uint8Array): Promise<void> => writeJobOutput(process.stdout, shown);
-        await (terminal?.show(bytes, write) ?? write(bytes));
-      },
-      onGap: (from, to) => printError(gapText('merged', from, to)),
-      onAttempt: (attempt) => {
-        printError(`the command was run again: what follows is the output of attempt ${attempt}`);
-        void steerOrTell(steer, { act: 'look' }, 'keys will not reach it');
-      },
-      signal: over.signal,
+  const io: LogsIo = {
+    onBytes: async (bytes) => {
+      // After leaving, this process still sends the last keys, but the terminal is the user's again.
+      if (hasLeft) return;
+      const write = (shown: Uint8Array): Promise<void> => writeJobOutput(process.stdout, shown);
+      await (terminal?.show(bytes, write) ?? write(bytes));
     },
-  );
+    onGap: (from, to) => printError(gapText('merged', from, to)),
+    onAttempt: (attempt) => {
+      printError(`the command was run again: what follows is the output of attempt ${attempt}`);
+      void steerOrTell(steer, { act: 'look' }, 'keys will not reach it');
+    },
+    signal: over.signal,
+  };
+  const read = api.logs({ job, stream: 'merged', offset, follow: true }, io);
   try {
     const ends = [read.then(() => 'ended' as const), ...(left === null ? [] : [left])];
     const end = await tellingNews(api, job, Promise.race(ends));
@@ -196,7 +202,7 @@ async function patiently(steer: Steer, steering: Steering, over: AbortSignal): P
       return await steer(steering);
     } catch (error) {
       if (over.aborted) throw new MeshError('cancelled', 'the job was left', error);
-      if (steering.act === 'suspend' || !(error instanceof MeshError && PASSING.includes(error.code))) throw error;
+      if (steering.act === 'suspend' || !hasCode(error, ...PASSING)) throw error;
       await pause(TRY_AGAIN_MS, over);
     }
   }

@@ -1,4 +1,4 @@
-import { MeshError, messageOf } from '../../util/index.ts';
+import { messageOf, type ErrorCode, hasCode } from '../../util/index.ts';
 import { within } from '../../platform/pause.ts';
 import type { Steered, Steering } from '../../client/types.ts';
 import { printError } from '../output.ts';
@@ -6,7 +6,7 @@ import { printError } from '../output.ts';
 /** How long this process waits to hear that the command has stopped. The daemon goes on trying without it. */
 const STOP_MS_MAX = 500;
 /** These errors are not reported: the command has ended, or `fg` came before the command could be stopped. */
-const NOTHING_TO_TELL: readonly string[] = ['job_finished', 'cancelled', 'lost'];
+const NOTHING_TO_TELL: readonly ErrorCode[] = ['job_finished', 'cancelled', 'lost'];
 
 export type Steer = (steering: Steering) => Promise<Steered>;
 
@@ -15,8 +15,7 @@ export async function steerOrTell(steer: Steer, steering: Steering, failure: str
   try {
     return await steer(steering);
   } catch (error) {
-    const isOver = error instanceof MeshError && NOTHING_TO_TELL.includes(error.code);
-    if (!isOver) printError(`${failure}: ${messageOf(error)}`);
+    if (!hasCode(error, ...NOTHING_TO_TELL)) printError(`${failure}: ${messageOf(error)}`);
     return null;
   }
 }

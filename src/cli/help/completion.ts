@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { MeshError, VERSION } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
+import { nullIfRefused } from '../../client/refusal.ts';
 import { optionOf, splitAtCommand, takesCommand } from '../command-words.ts';
 import fish from './complete.fish' with { type: 'text' };
 import bash from './complete.sh' with { type: 'text' };
@@ -94,13 +95,8 @@ async function valuesOf(flags: string, connect: Connect): Promise<Completion> {
   const name = /[<[]([a-z]+)/.exec(flags)?.[1] ?? '';
   const source = Object.hasOwn(SOURCES, name) ? SOURCES[name] : undefined;
   if (typeof source !== 'function') return source ?? among([]);
-  try {
-    return among(await withApi(connect, source));
-  } catch (error) {
-    // Without a daemon no name is known. A message would end up in the middle of the user's command line.
-    if (error instanceof MeshError) return among([]);
-    throw error;
-  }
+  // Without a daemon no name is known. A message would end up in the middle of the user's command line.
+  return among((await withApi(connect, source).catch(nullIfRefused)) ?? []);
 }
 
 const ABOUT_CHARS_MAX = 80;

@@ -1,6 +1,7 @@
-import { countOf, MeshError } from '../../util/index.ts';
+import { countOf } from '../../util/index.ts';
 import { type AuditCheck, verifyAudit } from '../../client/audit.ts';
-import { type CliContext, type Connect, withApi } from '../connect.ts';
+import { nullIfRefused } from '../../client/refusal.ts';
+import { type CliContext, type Connect, askDaemon } from '../connect.ts';
 import type { CliCommand } from '../command-context.ts';
 import { printAnswer } from '../output.ts';
 
@@ -29,10 +30,7 @@ async function verifyCommand({ home, json, connect }: CliContext): Promise<numbe
 
 /** Hash of the last line that the daemon wrote. Null if none answers: missing lines at the end are not noticed then. */
 const lastHash = (connect: Connect): Promise<string | null> =>
-  withApi(connect, async (api) => (await api.call('doctor', {})).audit_last).catch((error: unknown) => {
-    if (error instanceof MeshError) return null;
-    throw error;
-  });
+  askDaemon(connect, 'doctor', {}).then((report) => report.audit_last, nullIfRefused);
 
 function linesOf({ segments, lines, faults, cut, gaps, more }: AuditCheck, path: string): string[] {
   const size = `${countOf(lines, 'line')} in ${countOf(segments, 'file')}`;

@@ -6,12 +6,12 @@ import { isatty } from 'node:tty';
 import {
   droppedByShell,
   fitLimits,
-  hasCode,
   MeshError,
   messageOf,
   MS_PER_SECOND,
   shellStart,
   withoutShims,
+  nullOn,
 } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { askSplitOffer, splitWords } from '../../client/split/own-run.ts';
@@ -20,12 +20,15 @@ import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-vari
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { deadline } from '../../platform/pause.ts';
 import type { JobHandle } from '../../client/job-session.ts';
+import { nullIfRefused } from '../../client/refusal.ts';
 import { printAside } from './changes-view.ts';
-import { withApi, type CliContext, type Connect } from '../connect.ts';
+import { withApi, askDaemon } from '../connect.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
-import { jobSpecOf, type JobOptions } from '../job-options.ts';
+import { jobSpecOf, type JobOptions, type JobCall } from '../job-options.ts';
+import { printError } from '../output.ts';
 import { terminalSize } from './terminal.ts';
 import { inOneLine } from './one-line.ts';
+import { tracedInPlace } from './trace-view.ts';
 
 /** How long a busy daemon may take to answer. It is busy when the limit on heavy commands matters most. */
 const ANSWER_MS_MAX = 5000;
@@ -51,11 +54,7 @@ export const mayRunInPlace = (options: JobOptions): boolean =>
   options.auto === true && Object.keys(options).every((name) => OPTIONS_IN_PLACE.includes(name));
 
 /** `run --auto`: null if the command is to be submitted; else why it simply runs here, '' if nobody needs to know. */
-export async function whyInPlace(
-  connect: Connect,
-  words: readonly string[],
-  options: JobOptions,
-): Promise<string | null> {
+export async function whyInPlace({ connect, words, options }: JobCall): Promise<string | null> {
   const spec = jobSpecOf(words, options, false);
   if (process.env['MESHWORK'] === 'off') return '';
   let timer: NodeJS.Timeout | undefined;
@@ -78,38 +77,25 @@ export async function whyInPlace(
  * commands lacks src/client/split.
  * @returns the exit code; null if the command is to run whole
  */
-export async function runSplitUnasked(
-  context: CliContext,
-  words: readonly string[],
-  options: JobOptions,
-): Promise<number | null> {
+export async function runSplitUnasked(call: JobCall): Promise<number | null> {
+  const { connect, words, options, json } = call;
   if ([options.tty, options.trace, options.live].includes(true)) return null;
   const spec = { ...jobSpecOf(words, options, false), terminal: isatty(0) ? terminalSize() : null };
-  if (!(await withApi(context.connect, (api) => askSplitOffer(api, spec, null))).auto) return null;
+  if (!(await withApi(connect, (api) => askSplitOffer(api, spec, null))).auto) return null;
   const timeout = options.timeout === undefined ? [] : [`--timeout=${options.timeout}`];
-  const argv = splitWords(spec, context, ['--no-notify', ...timeout, ...(context.json ? ['--json'] : [])]);
+  const argv = splitWords(spec, call, ['--no-notify', ...timeout, ...(json ? ['--json'] : [])]);
   return runInPlace({ ...spec, command: { kind: 'argv', argv } }, options, '');
 }
 
 async function needsNoSlot(api: ApiClient, spec: JobSpec): Promise<boolean> {
-  try {
-    return (await api.call('classify', { spec })).stays;
-  } catch (error) {
-    // The daemon is older than this program, and has no such request.
-    if (hasCode(error, 'protocol_mismatch')) return false;
-    throw error;
-  }
+  // A daemon that is older than this program has no such request.
+  return (await api.call('classify', { spec }).catch(nullOn('protocol_mismatch')))?.stays === true;
 }
 
 /** The locks of a command, with those that its project gives it; undefined if it has none. */
 export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {
-  try {
-    return (await api.call('classify', { spec })).locks?.slice();
-  } catch (error) {
-    // The daemon is older, or the project's settings are wrong. The job itself says so.
-    if (error instanceof MeshError) return spec.locks;
-    throw error;
-  }
+  // If the daemon is older, or the project's settings are wrong, the job itself says so.
+  return ((await api.call('classify', { spec }).catch(nullIfRefused)) ?? spec).locks?.slice();
 }
 
 /** Codes with which a daemon refuses a job before anything runs. */
@@ -145,10 +131,7 @@ const inheritedEnvironment = (): NodeJS.ProcessEnv =>
 const LONE_PROGRAM = /^[\w./+-]+$/;
 
 /** The program of a shim is started without sh where that is possible, since dash drops a part of the environment. */
-function startWords(
-  { command, env }: Pick<JobSpec, 'command' | 'env'>,
-  { nohup, shim }: JobOptions,
-): readonly string[] {
+function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): readonly string[] {
   const words = command.kind === 'line' ? [command.line] : command.argv;
   // Node.js has raised the limit of open files for itself, and a child would inherit that.
   const { lines: last } = fitLimits(callersLimits(), ownLimits());
@@ -159,11 +142,22 @@ function startWords(
     if (![0, 1, 2].some(isatty)) return ['nohup', ...words];
   }
   const first = nohup === true ? ["trap '' HUP"] : [];
-  return shellStart(isOfShim ? { kind: 'argv', argv: [...words] } : command, {
-    first,
-    last,
-    carried: droppedByShell({ ...inheritedEnvironment(), ...env }),
-  });
+  const carried = droppedByShell({ ...inheritedEnvironment(), ...env });
+  return shellStart(isOfShim ? { kind: 'argv', argv: [...words] } : command, { first, last, carried });
+}
+
+/**
+ * Runs a command here that needs no job, or can't get one. With MESHWORK=off, a daemon that listens is told before and
+ * after: if the command has just failed on another node, its end shows whether it needs this machine.
+ */
+export async function runWithoutJob({ connect, words, options }: JobCall, why: string): Promise<number> {
+  const spec = jobSpecOf(words, options, false);
+  const tell = (code: number | null) =>
+    askDaemon(connect, 'run_in_place', { spec, exit_code: code }).catch(nullIfRefused);
+  const isWatched = process.env['MESHWORK'] === 'off' && (await tell(null)) !== null;
+  const code = await tracedInPlace(options, () => runInPlace(spec, options, why));
+  if (isWatched) for (const notice of (await tell(code))?.notices ?? []) printError(notice);
+  return code;
 }
 
 /**
@@ -172,7 +166,7 @@ function startWords(
  * the descriptors in `open`.
  */
 export async function runInPlace(
-  { command, cwd, env }: JobSpec,
+  spec: JobSpec,
   options: JobOptions,
   why: string,
   begun: readonly Uint8Array[] | null = null,
@@ -181,11 +175,11 @@ export async function runInPlace(
   const cause = why.replace(/(?:; nothing was run|\.)$/, '');
   const shown = process.stderr.isTTY ? cause : inOneLine([cause], '`meshwork explain` says more', CAUSE_CHARS_MAX);
   if (cause !== '') printAside([`${shown}. So the command runs here, without waiting for a slot`]);
-  const [program = '', ...words] = startWords({ command, env }, options);
+  const [program = '', ...words] = startWords(spec, options);
   const further = Array.from({ length: Math.max(2, ...open) - 2 }, (_, at) => at + 3);
   const child = spawn(program, words, {
-    cwd,
-    env: { ...inheritedEnvironment(), ...env },
+    cwd: spec.cwd,
+    env: { ...inheritedEnvironment(), ...spec.env },
     stdio: [
       begun !== null ? 'pipe' : options.n === true ? 'ignore' : 'inherit',
       'inherit',

@@ -1,17 +1,18 @@
 // Prints what a job changed: which files came back, and which stayed on other nodes.
 import { existsSync, realpathSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
-import { escapeControls, formatSize, literalGlob } from '../../util/index.ts';
+import { join, relative } from 'node:path';
+import { escapeControls, formatSize, literalGlob, countOf, quoted } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { changeCounts } from '../../client/changes.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
+import { withParents } from '../../platform/with-parents.ts';
 import { printError, stderrColourWanted } from '../output.ts';
+import { painter } from '../text-table.ts';
 
 const LEFT_SHOWN_MAX = 3;
-const FOLDERS_UP_MAX = 256;
 const ROOT_MARKS = ['.git', '.meshwork.toml', '.meshworkignore'] as const;
 
-export interface ChangesSeen {
+interface ChangesSeen {
   readonly returned: number;
   readonly returnedName: string | null;
   readonly deleted: number;
@@ -84,15 +85,12 @@ export function leftLines({ left, leftCount }: ChangesSeen, folder: string): str
 
 /** Says on stderr which files stayed on other nodes, as a script may need them; at a terminal also what came back. */
 export function printChanges(seen: ChangesSeen, cwd: string, syncRoot: string | null): void {
-  const { isTTY } = process.stderr;
   const returned = returnedLine(seen);
-  if (isTTY && returned !== null) printDim([returned]);
-  if (seen.left.length === 0) return;
-  const lines = leftLines(seen, folderInProject(cwd, syncRoot));
-  printAside(lines);
+  if (process.stderr.isTTY && returned !== null) printAside([returned]);
+  if (seen.left.length > 0) printAside(leftLines(seen, folderInProject(cwd, syncRoot)));
 }
 
-const files = (count: number): string => (count === 1 ? '1 file' : `${count} files`);
+const files = (count: number): string => countOf(count, 'file');
 
 const isFolder = ({ path, files: count }: LeftThere): boolean => path.endsWith('/') || count > 1;
 
@@ -109,7 +107,7 @@ function patternOf(left: LeftThere, folder: string): string {
   const here = literalGlob(relative(join('/', folder), join('/', path)));
   // The directory itself may have stayed there.
   const pattern = here === '' ? '**' : isFolder(left) ? `${here}/**` : here;
-  return `'${escapeControls(pattern).replaceAll("'", String.raw`'\''`)}'`;
+  return quoted(escapeControls(pattern));
 }
 
 /** The path of a directory below its project's root, which is `syncRoot` or the nearest folder with a `ROOT_MARKS`. */
@@ -117,22 +115,15 @@ export function folderInProject(cwd: string, syncRoot: string | null): string {
   if (syncRoot !== null) return relative(syncRoot, cwd);
   // A link may lead into another project.
   const realCwd = ifThere(() => realpathSync(cwd)) ?? cwd;
-  let folder = realCwd;
-  for (let up = 0; up < FOLDERS_UP_MAX; up++) {
-    if (ROOT_MARKS.some((mark) => existsSync(join(folder, mark)))) return relative(folder, realCwd);
-    const parent = dirname(folder);
-    if (parent === folder) break;
-    folder = parent;
-  }
-  return '';
+  const isRoot = (folder: string): boolean => ROOT_MARKS.some((mark) => existsSync(join(folder, mark)));
+  return relative(withParents(realCwd).find(isRoot) ?? realCwd, realCwd);
 }
 
 /** Prints remarks on stderr: dim at a terminal, elsewhere after this program's name, as the command may write there, too. */
 export function printAside(lines: readonly string[]): void {
-  if (process.stderr.isTTY) printDim(lines);
-  else for (const line of lines) printError(line);
-}
-
-function printDim(lines: readonly string[]): void {
-  for (const line of lines) process.stderr.write(stderrColourWanted() ? `\u001B[2m${line}\u001B[0m\n` : `${line}\n`);
+  const paint = painter(stderrColourWanted());
+  for (const line of lines) {
+    if (process.stderr.isTTY) process.stderr.write(`${paint('dim', line)}\n`);
+    else printError(line);
+  }
 }

@@ -13,23 +13,12 @@ const SIGNAL_BASE = 128;
 const FAILURES_SHOWN_MAX = 100;
 
 /** Exit code of `run`: the command's own, 128+n for a signal, 124, 125 or 130. */
-export function exitCodeOf(result: RunReport): number {
-  switch (result.reason) {
-    case 'exited':
-      // An error means that a part of its output or changes did not arrive.
-      return result.error === undefined ? (result.return_code ?? EXIT_MESHWORK) : EXIT_MESHWORK;
-    case 'signaled':
-      return result.signal === null ? EXIT_MESHWORK : signalExitCode(result.signal);
-    case 'timeout':
-      return EXIT_TIMEOUT;
-    case 'cancelled':
-      return EXIT_CANCELLED;
-    case 'refused':
-    case 'lost':
-    case 'unknown':
-    case null:
-      return EXIT_MESHWORK;
-  }
+export function exitCodeOf({ reason, return_code: code, signal, error }: RunReport): number {
+  // An error after an exit means that a part of its output or changes did not arrive.
+  if (reason === 'exited' && error === undefined) return code ?? EXIT_MESHWORK;
+  if (reason === 'signaled' && signal !== null) return signalExitCode(signal);
+  if (reason === 'timeout') return EXIT_TIMEOUT;
+  return reason === 'cancelled' ? EXIT_CANCELLED : EXIT_MESHWORK;
 }
 
 export function signalExitCode(signal: string): number {

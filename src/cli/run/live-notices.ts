@@ -1,10 +1,9 @@
 // Prints the notices of a running job between its output, without tearing a program that draws the whole screen.
-import { TerminalModes } from '../../util/index.ts';
+import { TerminalModes, NEWLINE } from '../../util/index.ts';
 import { type OutStream, printError, writeTo } from '../output.ts';
 
 /** So many notices wait for the screen, and so many are remembered. The oldest go first. */
 const NOTICES_MAX = 64;
-const LINE_FEED = 0x0a;
 
 // A process has one terminal, so this state is the module's.
 let modes = new TerminalModes();
@@ -42,7 +41,7 @@ export function noteModes(names: readonly string[]): void {
 export async function writeJobOutput(stream: OutStream, bytes: Uint8Array): Promise<void> {
   if (stream.isTTY && process.stderr.isTTY) {
     modes.read(Buffer.from(bytes).toString('latin1'));
-    isLineBegun = bytes.at(-1) !== LINE_FEED;
+    isLineBegun = bytes.at(-1) !== NEWLINE;
   }
   await writeTo(stream, bytes.slice());
   if (waiting.length > 0 && !modes.isFullScreen) printWaitingNotices();

@@ -1,6 +1,6 @@
 // `run --auto` stands in for a command that was typed without it, such as `make 2>&1 | tail -5`. Each line of meshwork
 // would take the place of one of that command's, so outside of a terminal there is at most one.
-import { escapeControls, ownCommand } from '../../util/index.ts';
+import { escapeControls, ownCommand, countOf } from '../../util/index.ts';
 import { quote } from '../argument-bytes.ts';
 import { changeCounts } from '../../client/changes.ts';
 import type { JobSpec, RunObject } from '../../client/types.ts';
@@ -44,8 +44,8 @@ export function endLine(result: RunObject, remarks: readonly string[]): string |
   const { conflicts, heldBack } = changeCounts(result.changes);
   const whereAll = `\`meshwork wait ${result.job_id}\` says more`;
   const missing = [
-    ...(conflicts > 0 ? [conflicts === 1 ? '1 conflict' : `${conflicts} conflicts`] : []),
-    ...(heldBack > 0 ? [`${heldBack === 1 ? '1 change' : `${heldBack} changes`} held back`] : []),
+    ...(conflicts > 0 ? [countOf(conflicts, 'conflict')] : []),
+    ...(heldBack > 0 ? [`${countOf(heldBack, 'change')} held back`] : []),
   ];
   if (missing.length === 0) return remarks.length === 0 ? null : inOneLine(remarks, whereAll);
   const paths = [...result.changes.conflicts, ...result.changes.held_back];

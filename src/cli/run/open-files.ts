@@ -2,10 +2,10 @@
 // such a command runs as a child of this process, or is refused.
 import { fstatSync, lstatSync, readdirSync, type Stats } from 'node:fs';
 import { MeshError } from '../../util/index.ts';
-import type { ApiClient } from '../../client/api-client.ts';
 import { nodeMeant } from '../../client/nodes.ts';
 import type { JobOptions } from '../job-options.ts';
 import { ifThere } from '../../platform/if-there.ts';
+import { type Connect, askDaemon } from '../connect.ts';
 
 /** The ways to name a descriptor: `/dev/fd/3`, `/proc/self/fd/3`, `<&3`, `>&3` and `read -u 3`. */
 const NAMED = /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-\w*u\s*)(\d{1,4})(?![\w.])/g;
@@ -59,15 +59,10 @@ export function openFilesRefusal(open: readonly number[], what: string): MeshErr
 }
 
 /** @throws MeshError `refused` if the options name another node, or need a job */
-export async function checkRunsHere(
-  open: readonly number[],
-  options: JobOptions,
-  connect: () => Promise<ApiClient>,
-): Promise<void> {
+export async function checkRunsHere(open: readonly number[], options: JobOptions, connect: Connect): Promise<void> {
   const { on } = options;
   if (on !== undefined) {
-    const api = await connect();
-    const status = await api.call('status', {}).finally(() => api.close());
+    const status = await askDaemon(connect, 'status', {});
     const named = nodeMeant(on, status);
     if (!named.ok || named.value.id !== status.local_node) throw openFilesRefusal(open, on);
   }

@@ -1,10 +1,10 @@
 // Prints the end of a job for the user: notices, errors, and the summary of where it ran.
-import { errorCodeOf, escapeControls, formatDuration, messageOf } from '../../util/index.ts';
+import { errorCodeOf, escapeControls, formatDuration, messageOf, ownCommand } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { adviceOf } from '../../jobs/rules/node-away-text.ts';
-import { refusalReport } from '../../client/refusal.ts';
-import type { RunObject } from '../../client/types.ts';
-import { printAside } from './changes-view.ts';
+import { refusalReport, nullIfRefused } from '../../client/refusal.ts';
+import type { RunObject, JobSpec } from '../../client/types.ts';
+import { printAside, addChanges, NOTHING_SEEN, leftLines, folderInProject, printChanges } from './changes-view.ts';
 import { EXIT_MESHWORK, signalExitCode } from './exit-code.ts';
 import { printWaitingNotices, wasShown } from './live-notices.ts';
 import { endLine } from './one-line.ts';
@@ -44,16 +44,34 @@ function cancellationOf({ error, reason, executed_on: node }: RunObject): string
   return [`the job was cancelled${node === null ? ' before it ran' : ` on ${node}`}`];
 }
 
-/** Reports the end of a job in at most one line. @param isOwnEnd whether this process has ended the job @param last is never cut */
-export function reportInOneLine(
-  result: RunObject,
-  isOwnEnd: boolean,
-  left: readonly string[],
-  last: string | null = null,
-): void {
-  const remarks = [...failureOf(result), ...(isOwnEnd ? [] : cancellationOf(result)), ...otherNotices(result), ...left];
-  const line = [endLine(result, remarks), last].filter((part) => part !== null).join('; ');
-  if (line !== '') printError(line);
+interface Telling {
+  /** Whether this process has ended the job. */
+  readonly isOwnEnd: boolean;
+  /** Null if the summary of where the command ran is not shown. */
+  readonly ownName: Promise<string | null> | null;
+  readonly isOneLine: boolean;
+  /** What is said at the very end. It is never cut. */
+  readonly last: string | null;
+}
+
+export async function reportToPeople(result: RunObject, { cwd, sync }: JobSpec, telling: Telling): Promise<void> {
+  const root = sync?.root ?? null;
+  const seen = addChanges(NOTHING_SEEN, result.changes, result.executed_on, result.notices);
+  // A refusal is printed with all its reasons, since there is no output of the command that they could displace.
+  if (telling.isOneLine && result.reason !== 'refused') {
+    const cancellation = telling.isOwnEnd ? [] : cancellationOf(result);
+    const left = leftLines(seen, folderInProject(cwd, root));
+    const end = endLine(result, [...failureOf(result), ...cancellation, ...otherNotices(result), ...left]);
+    const line = [end, telling.last].filter((part) => part !== null).join('; ');
+    if (line !== '') printError(line);
+    return;
+  }
+  reportEnd(result);
+  if (!telling.isOwnEnd) reportCancellation(result);
+  const summary = telling.ownName === null ? null : summaryOf(result, await telling.ownName);
+  if (summary !== null) printAside([summary]);
+  printChanges(seen, cwd, root);
+  if (telling.last !== null) printError(telling.last);
 }
 
 /** Reports why nothing was run. With `--json` that is a run object, too, so that scripts read a single shape. */
@@ -85,15 +103,9 @@ const SAVED_MS_MIN = 1000;
 const SAVED_SHARE_MIN = 0.1;
 const WAIT_MS_MIN = 1000;
 
-/** The name of this node; null if the daemon does not answer. */
-export async function ownNameOf(api: ApiClient): Promise<string | null> {
-  try {
-    return (await api.call('settings', {})).name;
-  } catch {
-    // The job itself shows what is wrong with the daemon.
-    return null;
-  }
-}
+/** The name of this node; null if the daemon does not answer. The job itself shows what is wrong then. */
+export const ownNameOf = (api: ApiClient): Promise<string | null> =>
+  api.call('settings', {}).then(({ name }) => name, nullIfRefused);
 
 /** The node on which a command has failed by itself; null if it has not, if that is this node, or after Ctrl-C. */
 export async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<string | null> {
@@ -129,9 +141,12 @@ function endOf({ reason, return_code: code, signal }: RunObject): string {
   return `${reason === 'signaled' ? signal : reason === 'timeout' ? 'timed out' : reason} `;
 }
 
-export function printSummary(result: RunObject, ownName: string | null): void {
-  const line = summaryOf(result, ownName);
-  if (line !== null) printAside([line]);
-}
-
 const ordinal = (count: number): string => ['', 'first', 'second', 'third'][count] ?? `${count}th`;
+
+/** Tells the user who has left a job how to come back. @returns the exit code */
+export function reportLeft(job: string): number {
+  // The cursor is wherever the job's program has put it.
+  if (process.stderr.isTTY) process.stderr.write('\n');
+  printError(`job ${job} goes on; \`${ownCommand(`attach ${job}`)}\` comes back to it`);
+  return 0;
+}

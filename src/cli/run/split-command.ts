@@ -1,13 +1,13 @@
 import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { isJobId } from '../../util/index.ts';
+import { isJobId, NEWLINE } from '../../util/index.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { reportFileOf } from '../../client/split/own-run.ts';
 import type { Write } from '../../client/split/part-jobs.ts';
 import { RunsWhole } from '../../client/split/runner.ts';
 import { SplitRun, type SplitReport } from '../../client/split/split-run.ts';
-import { withApi, type CliContext } from '../connect.ts';
-import { jobSpecOf, type JobOptions } from '../job-options.ts';
+import { withApi } from '../connect.ts';
+import { jobSpecOf, type JobCall } from '../job-options.ts';
 import { JsonOutput, printError, printJson, withOutput, writeTo } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';
 import { allLocks } from './auto-command.ts';
@@ -18,11 +18,7 @@ const FAILURES_SHOWN_MAX = 20;
 const MESSAGE_CHARS_MAX = 200;
 
 /** `run --split`. @returns the exit code, or a notice on why the command has to run whole; nothing has run then */
-export function splitCommand(
-  { connect, home, json }: CliContext,
-  words: readonly string[],
-  options: JobOptions,
-): Promise<number | string> {
+export function splitCommand({ connect, home, json, words, options }: JobCall): Promise<number | string> {
   const { splitId: id = '' } = options;
   const spec = { ...jobSpecOf(words, options, false), ...(isJobId(id) ? { batch: id } : {}) };
   const kept = { stdout: new JsonOutput(), stderr: new JsonOutput() };
@@ -33,7 +29,7 @@ export function splitCommand(
     if (json) return kept[stream].push(bytes);
     if (bytes.byteLength === 0) return;
     bar?.clear();
-    isInLine = bytes.at(-1) !== '\n'.charCodeAt(0);
+    isInLine = bytes.at(-1) !== NEWLINE;
     // Without a reader the verdict still counts. Other faults of the output are reported when this process ends.
     await Promise.allSettled([writeTo(process[stream], bytes)]);
   };
@@ -76,12 +72,6 @@ function endLines({ notices, tests, route, error, reason }: SplitReport): string
   });
   const more = tests.failed > failures.length ? [`${tests.failed - failures.length} more failed`] : [];
   const limit = reason === 'timeout' ? ['the run reached its time limit and was ended'] : [];
-  return [
-    ...notices,
-    ...failures,
-    ...more,
-    route,
-    ...limit,
-    ...(error === undefined ? [] : [`${error.message} [${error.code}]`]),
-  ];
+  const fault = error === undefined ? [] : [`${error.message} [${error.code}]`];
+  return [...notices, ...failures, ...more, route, ...limit, ...fault];
 }

@@ -1,19 +1,19 @@
 import { spawnSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
 import { isatty } from 'node:tty';
-import { KeyedQueue, MeshError, TerminalModes } from '../../util/index.ts';
+import { KeyedQueue, MeshError, TerminalModes, hasCode, messageOf } from '../../util/index.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { isIdInUse } from '../../platform/signals.ts';
 import type { JobEvent, JobSpec, StopSignal, TerminalSize } from '../../client/types.ts';
 import { agentSessionOf } from '../../client/session-name.ts';
+import type { JobHandle } from '../../client/job-session.ts';
 import type { JobOptions } from '../job-options.ts';
-import { noteRawTerminal, printText } from '../output.ts';
+import { noteRawTerminal, printText, printError } from '../output.ts';
 import { LeaveKeys } from '../attach/leave-keys.ts';
 import { type Steer, steerOrTell, Suspension } from '../attach/suspension.ts';
 import { signalExitCode } from './exit-code.ts';
 import { KeyDemand } from './key-demand.ts';
-import { ownSttyWords } from './terminal-settings.ts';
 
 const CELLS_MAX = 10_000;
 const CTRL_C = 3;
@@ -45,8 +45,30 @@ export function withTerminal(spec: JobSpec, stty: string[] = ownSttyWords()): Jo
   return { ...spec, terminal: terminalSize(), ...(stty.length === 0 ? {} : { context: { ...spec.context, stty } }) };
 }
 
+/** How a job's terminal begins, as far as users set it otherwise and stty(1) of Linux and macOS name it alike. */
+const NEW_KEYS = 'intr=^C quit=^\\ erase=^? kill=^U eof=^D start=^Q stop=^S susp=^Z werase=^W lnext=^V'.split(' ');
+const NEW_FLAGS = '-iutf8 icrnl ixon -ixoff ixany echo echoe echok echoctl echoke iexten -noflsh -tostop'.split(' ');
+
+/** The arguments of `stty` that make a job's terminal like the one that `stty -a` has described. */
+export function sttyWordsOf(settings: string): string[] {
+  const keys = [...settings.matchAll(/(\w+) = (\^[?-_]|<undef>|[!-~]);/g)].flatMap(([, name = '', key = '']) => {
+    const usual = NEW_KEYS.find((one) => one.startsWith(`${name}=`));
+    return usual === undefined || usual === `${name}=${key}` ? [] : [name, key === '<undef>' ? 'undef' : key];
+  });
+  const present = settings.split(/\s+/);
+  const opposites = NEW_FLAGS.map((flag) => (flag.startsWith('-') ? flag.slice(1) : `-${flag}`));
+  return [...keys, ...opposites.filter((flag) => present.includes(flag))];
+}
+
+/** The same for the terminal at stdin. There are none if stdin is no terminal, or `stty` is missing. */
+function ownSttyWords(): string[] {
+  const env = { ...process.env, LC_ALL: 'C' };
+  const { status, stdout } = spawnSync('stty', ['-a'], { stdio: ['inherit', 'pipe', 'ignore'], env, encoding: 'utf8' });
+  return status === 0 ? sttyWordsOf(stdout) : [];
+}
+
 /** What the terminal needs from the job that it is lent to. */
-export interface Borrower {
+interface Borrower {
   readonly steer: Steer;
   readonly resize: (size: TerminalSize) => void;
   /** Called after three quick Ctrl-C. If it is null, Ctrl-C only goes to the job. */
@@ -304,3 +326,25 @@ export class LentTerminal {
 /** Limits a size of the terminal. A terminal that does not know its size says 0, and gets `unknown`. */
 const cells = (count: number, unknown: number): number =>
   Math.min(CELLS_MAX, Math.max(1, Math.floor(count) || unknown));
+
+/**
+ * Lets the user's keys and shell control a job in the foreground.
+ * @param terminal null if the command has pipes
+ * @returns a function that ends this control, and that may be called more than once
+ */
+export function controlJob(job: JobHandle, terminal: LentTerminal | null, { isShell }: JobOptions): () => void {
+  const steer: Steer = (steering) => job.steer(steering);
+  if (terminal === null) {
+    const suspension = new Suspension(steer, null);
+    return () => suspension.close();
+  }
+  const leave = (): void =>
+    void job.detach().catch((error: unknown) => {
+      // `lost` is not reported here: either the job has ended first, or the job's result reports the lost connection.
+      if (!hasCode(error, 'lost')) printError(`the shell can't be left: ${messageOf(error)}`);
+    });
+  // In a shell, people press Ctrl-C again and again to end its command, not the shell.
+  const ends = isShell === true ? { cancel: null, leave } : { cancel: () => job.cancel(), leave: null };
+  terminal.lendTo({ steer, resize: (size) => job.resize(size), ...ends });
+  return () => terminal.takeBack();
+}

@@ -2,6 +2,7 @@ import { escapeControls, formatDuration, formatSize, ownCommand } from '../../ut
 import type { ApiClient } from '../../client/api-client.ts';
 import { changeCounts } from '../../client/changes.ts';
 import type { JobTrace, RunObject } from '../../client/types.ts';
+import { nullIfRefused } from '../../client/refusal.ts';
 import type { JobOptions } from '../job-options.ts';
 import { painter, textTable } from '../text-table.ts';
 import { printAside } from './changes-view.ts';
@@ -37,12 +38,8 @@ const files = (count: number): string => (count === 1 ? '1 file' : `${count.toLo
 
 /** `trace` for the run object of a job that has ended; nothing if its daemon can't tell. */
 export async function traceOf(api: ApiClient, { job_id: job }: RunObject): Promise<{ readonly trace?: JobTrace }> {
-  try {
-    const { trace } = await api.call('job', { job });
-    return trace === undefined ? {} : { trace };
-  } catch {
-    return {};
-  }
+  const { trace } = (await api.call('job', { job }).catch(nullIfRefused)) ?? {};
+  return trace === undefined ? {} : { trace };
 }
 
 export async function printTrace(api: ApiClient, result: RunObject): Promise<void> {
@@ -56,12 +53,8 @@ export async function printTrace(api: ApiClient, result: RunObject): Promise<voi
 export async function tracedInPlace({ trace }: JobOptions, run: () => Promise<number>): Promise<number> {
   const startedMs = performance.now();
   const code = await run();
-  if (trace === true) {
-    const tookMs = performance.now() - startedMs;
-    const before = formatDuration(startedMs);
-    printAside([
-      `ran here, as a child of this program and no job, in ${formatDuration(tookMs)}; deciding that took ${before}`,
-    ]);
-  }
+  const [took, before] = [performance.now() - startedMs, startedMs].map(formatDuration);
+  if (trace === true)
+    printAside([`ran here, as a child of this program and no job, in ${took}; deciding that took ${before}`]);
   return code;
 }

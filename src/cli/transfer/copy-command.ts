@@ -12,7 +12,7 @@ import { type CliContext, withApi } from '../connect.ts';
 import SCRIPT from './copy.sh' with { type: 'text' };
 import { printError, printJson } from '../output.ts';
 import type { CliCommand } from '../command-context.ts';
-import { ownJobSpec } from './own-job.ts';
+import { ownJobSpec } from '../job-options.ts';
 
 /** How much of the beginning, and of the end, of what one end says is kept. */
 const SAID_BYTES_MAX = MIB;

@@ -5,7 +5,7 @@ import type { ApiClient } from '../../client/api-client.ts';
 import { nodeNamed } from '../../client/nodes.ts';
 import type { ListedPort } from '../../client/types.ts';
 import { type CliContext, withApi, askDaemon } from '../connect.ts';
-import { ownJobSpec } from './own-job.ts';
+import { ownJobSpec } from '../job-options.ts';
 import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';
 import { cutToWidth, headerOf, painter, textTable, widthOf } from '../text-table.ts';
 import type { CliCommand } from '../command-context.ts';
@@ -61,8 +61,7 @@ async function openPort(context: CliContext, remote: string, local: string | und
     const { id, name } = nodeNamed(typed, status);
     if (id === status.local_node) throw new MeshError('bad_argument', `${name} is this node; nothing was opened`);
     const spec = { ...ownJobSpec(`ports open ${name}:${there}`, id, WAITING, false), durable: true, forward };
-    const ignore = (): void => undefined;
-    const job = await api.submit(spec, { stdin: null, onStdout: ignore, onStderr: ignore }).job;
+    const job = await api.submit(spec).job;
     const line = await whenOpen(api, job);
     const { ports } = await api.call('ports', {});
     printAnswer(context, { ports, opened: ports.filter((one) => one.job === job) }, [line]);
@@ -109,8 +108,6 @@ function portsView(ports: readonly ListedPort[]): string {
   const starts = ports.map((one) => [...endsOf(one), one.job.slice(0, JOB_ID_CHARS)].map((text) => ({ text })));
   const widthLeft = Math.max(COMMAND_CELLS_MIN, (terminalColumns() ?? Infinity) - widthOf(starts) - 2);
   const commands = ports.map(({ command }) => ({ text: cutToWidth(escapeControls(command), widthLeft, 'start') }));
-  return textTable(
-    [header, ...starts.map((cells, at) => [...cells, ...commands.slice(at, at + 1)])],
-    painter(colourWanted()),
-  );
+  const rows = starts.map((cells, at) => [...cells, ...commands.slice(at, at + 1)]);
+  return textTable([header, ...rows], painter(colourWanted()));
 }

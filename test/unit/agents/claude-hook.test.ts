@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { answerClaude } from '../../../src/agents/claude-hook.ts';
-import { noteUnknown } from '../../../src/agents/unknown-shape.ts';
+import { noteUnknown } from '../../../src/agents/hook-command.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
