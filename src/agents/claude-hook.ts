@@ -3,15 +3,13 @@ import { isAtOrBelow, MS_PER_SECOND } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import { runsUnasked } from './claude-rules.ts';
 import { placesOf, readClaudeRules, readSessionShell, realFolder } from './claude-settings.ts';
-import { allowChanged } from './hook-answer.ts';
+import { allowChanged } from './hook-command.ts';
 import { rewriteLine } from './rewrite-line.ts';
 
 const SLOT_WAIT_MS_MAX = 300 * MS_PER_SECOND;
 /** Claude Code's own limits for a Bash call, where its environment names no others. */
 const DEFAULT_MS = 120 * MS_PER_SECOND;
 const MOST_MS = 600 * MS_PER_SECOND;
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Options of `claude` that hold permission rules. Hooks can't see those rules. */
 const RULES_OF_ITS_OWN = /\s--(?:disallowed-?tools|(?:managed-)?settings|setting-sources)\b/i;
@@ -22,7 +20,7 @@ const RULES_OF_ITS_OWN = /\s--(?:disallowed-?tools|(?:managed-)?settings|setting
  */
 export function answerClaude(
   event: unknown,
-  env: Environment,
+  env: NodeJS.ProcessEnv,
   claudePid: number,
   onUnknown: (field: string) => void = () => undefined,
 ): string {
@@ -65,7 +63,7 @@ function bashInput(given: unknown): BashInput | null {
 }
 
 /** Adds the time to wait for a slot, up to Claude Code's own limit for timeouts. */
-function timeoutWithWait(givenMs: number | undefined, env: Environment): number {
+function timeoutWithWait(givenMs: number | undefined, env: NodeJS.ProcessEnv): number {
   const own = givenMs ?? (Number(env['BASH_DEFAULT_TIMEOUT_MS']) || DEFAULT_MS);
   return Math.max(own, Math.min(own + SLOT_WAIT_MS_MAX, Number(env['BASH_MAX_TIMEOUT_MS']) || MOST_MS));
 }

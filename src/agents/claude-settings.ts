@@ -1,12 +1,13 @@
 // Reads the permission rules from Claude Code's settings files, and the shell state that it has saved.
-import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { readdirSync, readFileSync, realpathSync, statSync, existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { withoutMark } from '../util/index.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { withParents } from '../platform/with-parents.ts';
 import type { ClaudeRules } from './claude-rules.ts';
 import type { SessionShell } from './rewrite-line.ts';
 
-export interface ClaudePlaces {
+interface ClaudePlaces {
   /** `~/.claude`, or CLAUDE_CONFIG_DIR. */
   readonly config: string;
   /** `.claude.json`: which projects the user trusts. */
@@ -19,7 +20,7 @@ export interface ClaudePlaces {
 /** Settings that an organization's macOS profile installs. They are not JSON. */
 const PROFILE = '/Library/Managed Preferences/com.anthropic.claudecode.plist';
 
-export function placesOf(env: Readonly<Record<string, string | undefined>>, cwd: string): ClaudePlaces {
+export function placesOf(env: NodeJS.ProcessEnv, cwd: string): ClaudePlaces {
   const home = env['HOME'] ?? '/';
   const own = env['CLAUDE_CONFIG_DIR'];
   return {
@@ -81,16 +82,12 @@ function trustsAnyOf(stateFile: string, folders: readonly string[]): boolean {
 
 /** The top of the repository's main work tree, also for a linked one; `folder` itself outside of a repository. */
 function mainCheckout(folder: string): string {
-  for (let top = folder; ; top = dirname(top)) {
-    const git = join(top, '.git');
-    const found = ifThere(() => statSync(git), UNSEEN);
-    if (found?.isDirectory() === true) return top;
-    if (found !== null) {
-      const linked = /^gitdir: (.*)\/\.git\/worktrees\/[^/]+\s*$/.exec(readFileSync(git, 'utf8'))?.[1];
-      return linked === undefined ? top : resolve(top, linked);
-    }
-    if (top === dirname(top)) return folder;
-  }
+  const top = withParents(folder).find((one) => existsSync(join(one, '.git')));
+  if (top === undefined) return folder;
+  const git = join(top, '.git');
+  if (statSync(git).isDirectory()) return top;
+  const linked = /^gitdir: (.*)\/\.git\/worktrees\/[^/]+\s*$/.exec(readFileSync(git, 'utf8'))?.[1];
+  return linked === undefined ? top : resolve(top, linked);
 }
 
 /** Reads the newest shell state that an agent saved in `folder`. Without one, the user's `shell` tells if it is zsh. */
@@ -106,6 +103,9 @@ export function readSessionShell(folder: string, shell: string): SessionShell {
       [`\n${name} ()`, `\nalias -- ${name}=`, `\nalias ${name}=`].some((start) => text.includes(start)),
   };
 }
+
+/** The text of an agent's file; '' if this process can't see it. */
+export const textIfSeen = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '';
 
 /** A folder with all links followed; null if there is none. */
 export const realFolder = (folder: string): string | null =>

@@ -1,23 +1,21 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
 import { resolveHome } from '../client/home-paths.ts';
-import { readSessionShell } from './claude-settings.ts';
-import { allowChanged } from './hook-answer.ts';
+import { readSessionShell, textIfSeen } from './claude-settings.ts';
+import { allowChanged } from './hook-command.ts';
 import { rewriteLine } from './rewrite-line.ts';
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 const OFF = 'MESHWORK=off ';
 
-export const codexHome = (env: Environment): string => env['CODEX_HOME'] || join(env['HOME'] ?? '/', '.codex');
+export const codexHome = (env: NodeJS.ProcessEnv): string => env['CODEX_HOME'] || join(env['HOME'] ?? '/', '.codex');
 
 /**
  * Answers a `PreToolUse` hook of Codex for its shell. From Codex's sandbox no command reaches the daemon, and one that
  * did would leave the sandbox. So only what runs without a sandbox is changed.
  */
-export function answerCodex(event: unknown, env: Environment, onUnknown: (field: string) => void): string {
+export function answerCodex(event: unknown, env: NodeJS.ProcessEnv, onUnknown: (field: string) => void): string {
   const { cwd, transcript_path: record, tool_input: input } = (event ?? {}) as Readonly<Record<string, unknown>>;
   const { command } = (input ?? {}) as { readonly command?: unknown };
   if (typeof command !== 'string' || typeof cwd !== 'string') {
@@ -29,12 +27,8 @@ export function answerCodex(event: unknown, env: Environment, onUnknown: (field:
   const line = rewriteLine(command.slice(off.length), () =>
     readSessionShell(join(home, 'shell_snapshots'), env['SHELL'] ?? ''),
   );
-  if (
-    line === null ||
-    hasUserRule(line.call.names, [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))])
-  ) {
-    return '';
-  }
+  const folders = [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))];
+  if (line === null || hasUserRule(line.call.names, folders)) return '';
   // A session may have no record file.
   if (typeof record !== 'string') return '';
   const isFree = hasFullAccess(record);
@@ -43,19 +37,15 @@ export function answerCodex(event: unknown, env: Environment, onUnknown: (field:
 }
 
 /** Whether the daemon waits to learn if this line, which has failed on another node, passes here. */
-function hasFailedThere(line: string, env: Environment): boolean {
-  const failed = ifThere(() => readFileSync(join(resolveHome(undefined, env).shims, 'failed'), 'utf8'), UNSEEN);
-  return failed?.includes(` ${line}\n`) === true;
+function hasFailedThere(line: string, env: NodeJS.ProcessEnv): boolean {
+  return textIfSeen(join(resolveHome(undefined, env).shims, 'failed')).includes(` ${line}\n`);
 }
 
 /** Whether a rule of the user is for one of these programs. Codex would not find the program in a changed command. */
 function hasUserRule(names: readonly string[], folders: readonly string[]): boolean {
-  // To ask first is faster than to catch an error for each folder.
-  const present = folders.map((folder) => join(folder, 'rules')).filter((rules) => existsSync(rules));
-  const files = present.flatMap((rules) =>
-    (ifThere(() => readdirSync(rules), UNSEEN) ?? []).map((name) => join(rules, name)),
-  );
-  const texts = files.map((file) => ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '');
+  const filesIn = (rules: string): string[] =>
+    (ifThere(() => readdirSync(rules), UNSEEN) ?? []).map((name) => join(rules, name));
+  const texts = folders.flatMap((folder) => filesIn(join(folder, 'rules'))).map(textIfSeen);
   return names.some((name) => texts.some((text) => text.includes(`"${name}"`)));
 }
 

@@ -1,6 +1,7 @@
-import { readFileSync, writeSync } from 'node:fs';
-import { messageOf } from '../util/index.ts';
-import { noteUnknown } from './unknown-shape.ts';
+import { readFileSync, writeSync, appendFileSync } from 'node:fs';
+import { messageOf, KIB } from '../util/index.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { resolveHome } from '../client/home-paths.ts';
 
 /** With this exit code, agents show the hook's stderr and still run the command. Only 2 would block it. */
 const EXIT_UNREADABLE = 125;
@@ -25,10 +26,27 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
   const answer = answerTo(event, process.env, (field) => (unknown = field));
   // Node.js takes some milliseconds to make a stream of stdout.
   writeSync(1, answer);
-  if (unknown !== null) {
-    // Imported only here, because an agent waits for its hook at every call.
-    const { resolveHome } = await import('../client/home-paths.ts');
-    noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(unknown);
-  }
+  if (unknown !== null) noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(unknown);
   return 0;
 }
+
+const LOG_BYTES_MAX = 64 * KIB;
+const UNWRITABLE = [...UNSEEN, 'EROFS', 'ENOSPC', 'EDQUOT'];
+
+/** Logs to `file`, once for each field, that an agent sent its hook something that this version does not know. */
+export const noteUnknown =
+  (agent: string, file: string) =>
+  (field: string): void => {
+    const line = `${agent} gives its hook \`${field}\` in a shape that this version of meshwork does not know. Such commands stay as they were typed`;
+    const note = (): void => {
+      const known = ifThere(() => readFileSync(file, 'utf8')) ?? '';
+      if (known.includes(line) || known.length > LOG_BYTES_MAX) return;
+      appendFileSync(file, `${new Date().toISOString()} ${line}\n`, { mode: 0o600 });
+    };
+    // A log that can't be written is ignored: the agent needs its answer even where no node is set up.
+    ifThere(note, UNWRITABLE);
+  };
+
+/** The answer by which a `PreToolUse` hook makes an agent run a call with changed input, and allows it once. */
+export const allowChanged = (updatedInput: object): string =>
+  JSON.stringify({ hookSpecificOutput: { hookEventName: 'PreToolUse', permissionDecision: 'allow', updatedInput } });

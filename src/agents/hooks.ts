@@ -7,7 +7,6 @@
 // `setup/` is `meshwork setup`: it adds the MCP server and the hooks to an agent's settings, shows the change first, and
 // can take it back. The plugins that agents load are in `integrations/`. docs/agents.md has the user's view.
 
-// The hooks that meshwork answers, by the name of the coding agent.
 import { answerClaude } from './claude-hook.ts';
 import { answerCodex } from './codex-hook.ts';
 import { type HookedAgent, hookCommand } from './hook-command.ts';

@@ -1,6 +1,6 @@
 // Answers the hooks by which Claude Code learns of the end of jobs that its tool calls left running.
 import { readFileSync } from 'node:fs';
-import { escapeControls, hasCode, isTable, MeshError, nullOn, parseJson, shortened } from '../util/index.ts';
+import { escapeControls, hasCode, isTable, nullOn, parseJson, shortened } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
 import { type ApiClient, connectNextDaemon } from '../client/api-client.ts';
 import { resolveHome } from '../client/home-paths.ts';
@@ -9,6 +9,7 @@ import { offsetOfTail } from '../client/log-tail.ts';
 import { SEEN_KEPT_MS, SeenEnds } from '../client/seen-ends.ts';
 import type { JobRecord } from '../client/types.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
+import { nullIfRefused } from '../client/refusal.ts';
 
 /** With this exit code of a hook, Claude Code gives its stderr to the model, and lets the model go on. */
 const EXIT_WAKE = 2;
@@ -74,13 +75,8 @@ export async function tellJobNews(env: NodeJS.ProcessEnv): Promise<number> {
 const callOf = ({ batch, job }: JobRecord): string => batch ?? job;
 
 async function isServer(api: ApiClient, { command, cwd, again, ports = [] }: JobRecord): Promise<boolean> {
-  const template = jobTemplateOf({
-    cwd: again?.cwd ?? cwd ?? '/',
-    env: {},
-    submitter: 'hook',
-    requires: {},
-    sync: null,
-  });
+  const folder = again?.cwd ?? cwd ?? '/';
+  const template = jobTemplateOf({ cwd: folder, env: {}, submitter: 'hook', requires: {}, sync: null });
   const spec = { ...template, command: { kind: 'line', line: command } } as const;
   const classified = await api.call('classify', { spec }).catch(nullOn('bad_config'));
   // A test suite may listen, too, but it ends.
@@ -130,11 +126,9 @@ async function lastLines(api: ApiClient, job: string): Promise<string[]> {
   const onBytes = (bytes: Uint8Array): void => {
     text = (text + decoder.decode(bytes, { stream: true })).slice(-TAIL_CHARS_MAX);
   };
-  try {
-    await api.logs({ ...log, offset: await offsetOfTail(api, log, LINES_SHOWN_MAX), follow: false }, { onBytes });
-  } catch (error) {
-    // The end is news without its output, too. job_output says why that can't be read.
-    if (!(error instanceof MeshError)) throw error;
-  }
+  // The end is news without its output, too. job_output says why that can't be read.
+  await offsetOfTail(api, log, LINES_SHOWN_MAX)
+    .then((offset) => api.logs({ ...log, offset, follow: false }, { onBytes }))
+    .catch(nullIfRefused);
   return text === '' ? [] : text.replace(/\r?\n$/, '').split(/\r?\n/);
 }

@@ -1,3 +1,4 @@
+import { quoted } from '../util/index.ts';
 import { classOf, defaultClassLists } from '../commands/rules/classify.ts';
 import { readShellCall, type ShellCall } from './shell-call.ts';
 
@@ -7,7 +8,7 @@ export interface SessionShell {
   readonly defines: (name: string) => boolean;
 }
 
-export interface RewrittenLine {
+interface RewrittenLine {
   readonly command: string;
   readonly call: ShellCall;
 }
@@ -21,7 +22,7 @@ export function rewriteLine(text: string, sessionShell: () => SessionShell): Rew
   const { isZsh, defines } = sessionShell();
   const call = readShellCall(text, isZsh);
   if (call === null || call.names.some(defines)) return null;
-  return { command: `${call.lead}meshwork run --auto -- '${call.line.replaceAll("'", String.raw`'\''`)}'`, call };
+  return { command: `${call.lead}meshwork run --auto -- ${quoted(call.line)}`, call };
 }
 
 /** By the built-in lists. Scripts of package.json count by name here; `run --auto` reads them. */

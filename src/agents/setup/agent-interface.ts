@@ -2,7 +2,10 @@
 import { MS_PER_SECOND } from '../../util/index.ts';
 
 /** How long a hook or a shell may take in a test. */
-export const ANSWER_MS_MAX = 20 * MS_PER_SECOND;
+const ANSWER_MS_MAX = 20 * MS_PER_SECOND;
+
+/** Options of execa for a hook or shell that is tested. */
+export const TRIAL = { extendEnv: false, timeout: ANSWER_MS_MAX, reject: false } as const;
 
 export interface Change {
   readonly path: string;
@@ -12,7 +15,7 @@ export interface Change {
   readonly undo: () => void;
 }
 
-export interface Plan {
+interface Plan {
   readonly changes: readonly Change[];
   /** Other settings that may keep the hook from working. */
   readonly notices: readonly string[];

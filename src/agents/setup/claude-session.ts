@@ -3,9 +3,7 @@ import { basename, join } from 'node:path';
 import { execa } from 'execa';
 import { isShimFolder, MeshError } from '../../util/index.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
-import { ANSWER_MS_MAX } from './agent-interface.ts';
-
-type Environment = Readonly<Record<string, string | undefined>>;
+import { TRIAL } from './agent-interface.ts';
 
 /** Prints the PATH and the switch as a program gets them, on a line that differs from what start files print. */
 const TELL = String.raw`printf '\nplanted %s %s\n' "$MESHWORK" "$PATH"`;
@@ -17,7 +15,12 @@ const PLANTED_LINE = /^planted (\S*) (.*)$/gm;
  * @param config the folder of Claude Code's settings. The test lies there, since programs may not run from /tmp.
  * @returns whether the command reached its program through a shim
  */
-export async function meetsShim(command: string, plugin: string, config: string, given: Environment): Promise<boolean> {
+export async function meetsShim(
+  command: string,
+  plugin: string,
+  config: string,
+  given: NodeJS.ProcessEnv,
+): Promise<boolean> {
   const { hooks } = JSON.parse(readFileSync(join(plugin, 'hooks/hooks.json'), 'utf8')) as {
     hooks: { SessionStart?: [{ hooks: [{ command: string }] }] };
   };
@@ -36,14 +39,7 @@ export async function meetsShim(command: string, plugin: string, config: string,
       CLAUDE_PLUGIN_ROOT: plugin,
       CLAUDE_ENV_FILE: written,
     };
-    const options = {
-      env,
-      extendEnv: false,
-      cwd: folder,
-      stdin: 'ignore',
-      timeout: ANSWER_MS_MAX,
-      reject: false,
-    } as const;
+    const options = { ...TRIAL, env, cwd: folder, stdin: 'ignore' } as const;
     const { exitCode, stderr } = await execa('/bin/sh', ['-c', hook], options);
     if (exitCode !== 0) throw new MeshError('refused', `it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`);
     const shell = [given['CLAUDE_CODE_SHELL'], given['SHELL']].find((path) => /(?:ba|z)sh$/.test(path ?? '')) ?? 'bash';

@@ -3,13 +3,11 @@ import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { isTable, MeshError, ok, withoutMark } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import { placesOf, realFolder } from '../claude-settings.ts';
+import { placesOf, realFolder, textIfSeen } from '../claude-settings.ts';
 import { meetsShim } from './claude-session.ts';
 import type { AgentClient, Change } from './agent-interface.ts';
 import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 const STATUS_LINE = { type: 'command', command: 'meshwork status --short' };
 
@@ -33,7 +31,7 @@ const statusLineEntry: Entry = {
  * installed package, so the plugin is always of the same version as the program that it calls.
  * @param plugin the folder of the plugin, by a path that an upgrade of the package keeps
  */
-export function claudeClient(env: Environment, plugin: string, wantsStatusLine: boolean): AgentClient {
+export function claudeClient(env: NodeJS.ProcessEnv, plugin: string, wantsStatusLine: boolean): AgentClient {
   const { config, state } = placesOf(env, '/');
   const link = join(config, 'skills', 'meshwork');
   const settings = join(config, 'settings.json');
@@ -59,29 +57,30 @@ export function claudeClient(env: Environment, plugin: string, wantsStatusLine: 
         notices: isRemoval ? [] : conflictNotices(settings, state, wantsStatusLine),
       };
     },
-    todo: () =>
-      whyIgnored(settings, textOf(settings), 'Claude Code') ?? whySandboxed(settings) ?? whyWithoutHooks(settings),
-    takes: async (command) => whySandboxed(settings) === null && meetsShim(command, link, config, env),
+    todo: () => whyIgnored(settings, textOf(settings), 'Claude Code') ?? whyWithoutHooks(settings),
+    takes: async (command) => !isSandboxed(settings) && meetsShim(command, link, config, env),
   };
 }
 
-function whySandboxed(settingsFile: string): string | null {
-  const read = readObject(textOf(settingsFile));
-  const sandbox = read.ok ? read.value['sandbox'] : undefined;
-  return isTable(sandbox) && (sandbox as { enabled?: unknown }).enabled === true
-    ? `${settingsFile} switches on the sandbox, which no command leaves through meshwork; the MCP tools work there`
-    : null;
+/** The settings in a file; none if it can't be read. */
+function settingsIn(file: string): Readonly<Record<string, unknown>> {
+  const read = readObject(textOf(file));
+  return read.ok ? read.value : {};
 }
 
-function whyWithoutHooks(settingsFile: string): string | null {
-  const read = readObject(textOf(settingsFile));
-  return read.ok && read.value['disableAllHooks'] === true
-    ? `disableAllHooks in ${settingsFile} switches its hooks off`
-    : null;
+function isSandboxed(settingsFile: string): boolean {
+  const { sandbox } = settingsIn(settingsFile);
+  return isTable(sandbox) && sandbox['enabled'] === true;
+}
+
+function whyWithoutHooks(file: string): string | null {
+  if (isSandboxed(file))
+    return `${file} switches on the sandbox, which no command leaves through meshwork; the MCP tools work there`;
+  return settingsIn(file)['disableAllHooks'] === true ? `disableAllHooks in ${file} switches its hooks off` : null;
 }
 
 /** Claude Code reads files with a byte order mark, too. */
-const textOf = (file: string): string => withoutMark(ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '');
+const textOf = (file: string): string => withoutMark(textIfSeen(file));
 const readJson = (file: string): unknown => JSON.parse(withoutMark(readFileSync(file, 'utf8')));
 
 /** Whether a link leads to this plugin, also where the package is gone. */
@@ -109,11 +108,10 @@ function planLink(link: string, before: string | null, after: string | null): Ch
 }
 
 function conflictNotices(settingsFile: string, stateFile: string, wantsStatusLine: boolean): string[] {
-  const settings = readObject(textOf(settingsFile));
+  const { statusLine } = settingsIn(settingsFile);
   const { mcpServers: servers } = (ifThere(() => readJson(stateFile), UNSEEN) ?? {}) as {
     readonly mcpServers?: { readonly meshwork?: object };
   };
-  const statusLine = settings.ok ? settings.value['statusLine'] : undefined;
   return [
     ...(servers?.meshwork === undefined
       ? []

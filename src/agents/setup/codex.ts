@@ -1,13 +1,13 @@
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { MeshError, withoutMark } from '../../util/index.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { codexHome } from '../codex-hook.ts';
-import { type AgentClient, ANSWER_MS_MAX } from './agent-interface.ts';
+import { textIfSeen } from '../claude-settings.ts';
+import { type AgentClient, TRIAL } from './agent-interface.ts';
 import { hookEntry, othersIn, type OwnHook, ownHook } from './hooks-json.ts';
 import { whyIgnored } from './json-text.ts';
 import { hookState, serverEntry } from './server-table.ts';
@@ -19,17 +19,12 @@ const PROGRAM = 'dist/codex-hook';
 const isOurs = (command: string): boolean => command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
 
 /** The setup of Codex. `packageFolder` is a path that an upgrade of the package keeps. */
-export function codexClient(
-  env: Readonly<Record<string, string | undefined>>,
-  packageFolder: string,
-  serverArgs: readonly string[],
-): AgentClient {
+export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serverArgs: readonly string[]): AgentClient {
   const home = codexHome(env);
   const hooksFile = join(home, 'hooks.json');
   const configFile = join(home, 'config.toml');
-  const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '';
   const hook = { matcher: '^Bash$', command: quoteWord(join(packageFolder, PROGRAM)) };
-  const present = (): OwnHook | null => ownHook(textOf(hooksFile), isOurs);
+  const present = (): OwnHook | null => ownHook(textIfSeen(hooksFile), isOurs);
   return {
     name: 'Codex',
     isSetUp: () => present() !== null,
@@ -38,10 +33,10 @@ export function codexClient(
         fileChange(hooksFile, hookEntry(hook, isOurs), isRemoval),
         fileChange(configFile, serverEntry(serverArgs), isRemoval),
       ].filter((change) => change !== null),
-      notices: isRemoval ? [] : othersIn(hooksFile, textOf(hooksFile), isOurs),
+      notices: isRemoval ? [] : othersIn(hooksFile, textIfSeen(hooksFile), isOurs),
     }),
     todo: () =>
-      whyIgnored(hooksFile, textOf(hooksFile), 'Codex') ?? whyNotRun(present(), hooksFile, textOf(configFile)),
+      whyIgnored(hooksFile, textIfSeen(hooksFile), 'Codex') ?? whyNotRun(present(), hooksFile, textIfSeen(configFile)),
     takes: async (command) => {
       const folder = mkdtempSync(join(tmpdir(), 'meshwork-hook-'));
       try {
@@ -49,20 +44,11 @@ export function codexClient(
         writeFileSync(record, TURN);
         const event = { cwd: folder, tool_name: 'Bash', tool_input: { command }, transcript_path: record };
         const inShell = (line: string) =>
-          execa(env['SHELL'] ?? '/bin/sh', ['-lc', line], {
-            env,
-            extendEnv: false,
-            cwd: folder,
-            input: JSON.stringify(event),
-            timeout: ANSWER_MS_MAX,
-            reject: false,
-          });
+          execa(env['SHELL'] ?? '/bin/sh', ['-lc', line], { ...TRIAL, env, cwd: folder, input: JSON.stringify(event) });
         if ((await inShell('command -v meshwork')).exitCode !== 0) {
           const text = 'a login shell, in which Codex runs commands, does not find `meshwork`';
-          throw new MeshError(
-            'refused',
-            `${text}: add its folder to PATH in the profile of that shell, such as ~/.profile`,
-          );
+          const remedy = 'add its folder to PATH in the profile of that shell, such as ~/.profile';
+          throw new MeshError('refused', `${text}: ${remedy}`);
         }
         const { stdout, stderr, exitCode } = await inShell(present()?.command ?? hook.command);
         if (exitCode !== 0) throw new Error(`it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`);

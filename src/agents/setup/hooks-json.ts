@@ -54,8 +54,7 @@ export interface OwnHook extends Handler {
 }
 
 export function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
-  const read = readHooks(text);
-  const handlers = (read.ok ? groupsOf(read.value) : []).flatMap(({ hooks = [], matcher }, group) =>
+  const handlers = groupsIn(text).flatMap(({ hooks = [], matcher }, group) =>
     hooks.map((handler, at) => ({ command: '', ...handler, matcher, place: [group, at] })),
   );
   return handlers.find(({ command }) => isOurs(command)) ?? null;
@@ -63,9 +62,7 @@ export function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
 
 /** Notices about other hooks for Bash calls, since two hooks that change a call interfere with each other. */
 export function othersIn(file: string, text: string, isOurs: IsOurs): string[] {
-  const read = readHooks(text);
-  const groups = read.ok ? groupsOf(read.value) : [];
-  return groups
+  return groupsIn(text)
     .filter(({ matcher = '' }) => matcher === '' || matcher === '*' || matcher.includes('Bash'))
     .flatMap(({ hooks = [] }) => hooks.flatMap(({ type, command }) => command ?? type ?? []))
     .filter((hook) => !isOurs(hook))
@@ -75,11 +72,14 @@ export function othersIn(file: string, text: string, isOurs: IsOurs): string[] {
     });
 }
 
-const groupsOf = ({ hooks }: HooksFile): readonly Group[] => hooks?.PreToolUse ?? [];
+function groupsIn(text: string): readonly Group[] {
+  const read = readHooks(text);
+  return (read.ok ? read.value.hooks?.PreToolUse : undefined) ?? [];
+}
 
 /** What to cut out next to remove our hooks: a handler, or the group or object that holds nothing else. */
 function placeToRemove(file: HooksFile, isOurs: IsOurs): JSONPath | null {
-  const groups = groupsOf(file);
+  const groups = file.hooks?.PreToolUse ?? [];
   for (const [at, { hooks = [] }] of groups.entries()) {
     const handler = hooks.findIndex(({ command = '' }) => isOurs(command));
     if (handler === -1) continue;

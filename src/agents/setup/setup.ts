@@ -1,22 +1,23 @@
 // The logic of `meshwork setup`: which coding agents it knows, how it applies its changes, and how it tests them.
-import { readlinkSync } from 'node:fs';
+import { readlinkSync, existsSync, readdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { MeshError, messageOf, MS_PER_SECOND } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { MeshError, messageOf, MS_PER_SECOND, isShimFolder } from '../../util/index.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import type { Check } from '../../client/types.ts';
 import { realFolder } from '../claude-settings.ts';
+import { neededByShims } from '../shims/folder.ts';
 import { claudeClient } from './claude.ts';
 import type { AgentClient, Change } from './agent-interface.ts';
 import { codexClient } from './codex.ts';
-import { shimsFinding } from './shims-finding.ts';
+import { startLine } from './by-hand.ts';
 
 const POLL_MS_MAX = 10 * MS_PER_SECOND;
 /** A test command that the built-in lists call heavy, and that nobody's permission rules mention. */
 const TRIAL_COMMAND = 'ninja -C planted-by-meshwork';
 
 export interface SetupOptions {
-  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly env: NodeJS.ProcessEnv;
   readonly packageFolder: string;
   /** How the MCP server is started, behind `meshwork`. */
   readonly serverArgs?: readonly string[];
@@ -104,4 +105,31 @@ export async function agentFindings(options: SetupOptions): Promise<Omit<Check, 
     }),
   );
   return [...findings, shimsFinding(options.env)];
+}
+
+const NAMES_SHOWN_MAX = 5;
+
+/** Tells `doctor` whether the shims can work, and come first in the PATH of the shell that called it. */
+function shimsFinding(env: NodeJS.ProcessEnv): Omit<Check, 'node'> {
+  const { line, file } = startLine(env['SHELL']);
+  const finding = (ok: boolean, found: string, remedy: string | null) => ({ name: 'shims', ok, found, remedy });
+  const entries = (env['PATH'] ?? '').split(':');
+  const folder = entries.find(isShimFolder);
+  if (folder === undefined)
+    return finding(true, `are not in this shell's PATH; \`${line}\` in ${file} puts them first`, null);
+  const names = ifThere(() => readdirSync(folder), UNSEEN);
+  if (names === null) return finding(false, `${folder} is in this shell's PATH, but is gone`, line);
+  const gone = neededByShims(folder).find((path) => !existsSync(path));
+  if (gone !== undefined)
+    return finding(false, `run every command here, because they need ${gone}, which is gone`, line);
+  const hiddenBy = (entry: string): string[] => names.filter((name) => existsSync(join(entry, name)));
+  const earlier = entries.slice(0, entries.indexOf(folder)).filter((entry) => hiddenBy(entry).length > 0);
+  if (earlier.length === 0) return finding(true, `come first in this shell's PATH: ${folder}`, null);
+  const hidden = [...new Set(earlier.flatMap(hiddenBy))];
+  const shown = `${hidden.slice(0, NAMES_SHOWN_MAX).join(', ')}${hidden.length > NAMES_SHOWN_MAX ? ' and others' : ''}`;
+  const found = `do not come first in this shell's PATH: ${shown} of ${earlier.join(', ')} run without meshwork. Their line belongs at the end of ${file}`;
+  // An environment that the user has just activated is no fault of the start file.
+  const activated = [`${env['VIRTUAL_ENV']}/bin`, `${env['CONDA_PREFIX']}/bin`, env['NVM_BIN']];
+  const isExpected = earlier.every((entry) => activated.includes(entry) || entry.endsWith('node_modules/.bin'));
+  return finding(isExpected, found, line);
 }
