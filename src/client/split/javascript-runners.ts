@@ -104,6 +104,7 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
   const covers = isOn && !args.has('--no-coverage');
   const reports = '--run --reporter --outputFile* --coverage --coverage.enabled';
   const common = args.without(`${FILTERS} ${reports} --coverage.thresholds* --coverage.reportsDirectory`);
+  const forOne = args.without(`${FILTERS} ${reports} --coverage* ${BY_NAME}`);
   const coverage = `--coverage.enabled --coverage.thresholds= --coverage.reportsDirectory="$mw/coverage" --reporter=blob --outputFile.blob=${COVERAGE}`;
   const output = line(...(shown.length > 0 ? shown : ['default']).map((name) => `--reporter=${name}`));
   return {
@@ -119,14 +120,7 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
       const hasBailed = args.has('--bail') && /"numFailedTests":\s*[1-9]/.test(files.report());
       return readJestReport(files, ['skipped', 'todo', ...(hasBailed ? ['pending'] : [])], covers);
     },
-    alone: ({ unit, name }) =>
-      line(
-        program,
-        'run',
-        asPaths([unit]),
-        args.without(`${FILTERS} ${reports} --coverage* ${BY_NAME}`),
-        named('-t ', name),
-      ),
+    alone: ({ unit, name }) => line(program, 'run', asPaths([unit]), forOne, named('-t ', name)),
     watchesAtTerminal: first !== 'run' && !args.has('--run --no-watch') && !args.values('--watch').includes('false'),
     alsoRuns: isMatchedByVitest,
     junit,

@@ -106,11 +106,8 @@ export class Lanes {
   note(node: Node, pieces: readonly Piece[], tookMs: number, ran: ReadonlyMap<string, number>): void {
     const workMs = Math.max(1, tookMs - this.startMs, tookMs * WORK_SHARE_MIN);
     const ids = unitsOf(pieces).map(({ id }) => id);
-    const shares = sharesOfTime(
-      ids.map((id) => Math.max(0, ran.get(id) ?? 0)),
-      workMs,
-      node.width,
-    );
+    const reportedMs = ids.map((id) => Math.max(0, ran.get(id) ?? 0));
+    const shares = sharesOfTime(reportedMs, workMs, node.width);
     node.done.push({ costMs: costOf(pieces), workMs, times: new Map(ids.map((id, at) => [id, shares[at] ?? 0])) });
   }
 

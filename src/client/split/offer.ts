@@ -26,7 +26,7 @@ export async function suiteOf({ command, cwd, sync }: JobSpec): Promise<Found> {
 }
 
 /** What the daemon knows of a command. */
-export interface Known {
+interface Known {
   readonly home: Home;
   /** What it took when it last ran whole; 0 if that is not known. */
   readonly lastMs: number;
@@ -59,10 +59,8 @@ export async function offerFor(
   await writeSuiteHistory(home, spec, { ...history, was_hinted: true });
   const words = quoted(spec.command.kind === 'line' ? [spec.command.line] : spec.command.argv);
   const how = `\`${ownCommand(`run --split -- ${words}`)}\`, or \`split: true\` of cluster_bash`;
-  return {
-    ...none,
-    hint: `${nodes} nodes could share this suite: ${how}. [split] auto = true in .meshwork.toml makes that the rule`,
-  };
+  const rule = '[split] auto = true in .meshwork.toml makes that the rule';
+  return { ...none, hint: `${nodes} nodes could share this suite: ${how}. ${rule}` };
 }
 
 async function rootOf(cwd: string): Promise<string> {

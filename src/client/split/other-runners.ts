@@ -84,6 +84,7 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
   const [, coverage, plain = ''] = /^(.*\bcoverage) run\b.*?( -m pytest)$/.exec(program) ?? [];
   if (coverage !== undefined && / (?:-[ap]|--append|--parallel-mode|--data-file)\b/.test(program))
     throw new RunsWhole("the parts of a suite can't keep these options of `coverage run`");
+  const bare = plain === '' ? program : `python3${plain}`;
   const [, standing] = PYTEST_JUNIT.exec(config) ?? [];
   const start = (data: string): string =>
     line(
@@ -115,11 +116,7 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
       )})${coverage === undefined ? '' : joined}`,
     read: ({ report }) => reportOfCases(pytestCases(report())),
     alone: ({ unit, name }) =>
-      line(
-        plain === '' ? program : `python3${plain}`,
-        args.only('-c -o -p --rootdir'),
-        quoted([name === '' ? unit : `${unit}::${name}`]),
-      ),
+      line(bare, args.only('-c -o -p --rootdir'), quoted([name === '' ? unit : `${unit}::${name}`])),
     junit: args.values(junit).at(-1) ?? standing,
     merge: hasPlugin ? `${byPlugin} ${UNLESS_NO_TESTS}` : coverage && `${coverage} combine "$parts"/*`,
   };
@@ -180,6 +177,7 @@ export function goTest({ program, words }: Call): Runner {
   if (args.values(FILTERS).some((word) => word.endsWith('.go'))) throw new RunsWhole('it names files of one package');
   const profile = args.values('-coverprofile').at(-1);
   const common = args.without(`${FILTERS} -coverprofile -json`);
+  const coverage = profile === undefined ? '' : `-coverprofile=${COVERAGE}`;
   const build = args.only('-tags -mod -modfile -race');
   const selector = (name: string): string =>
     quoted([name.replaceAll(/[^/]+/g, (level) => `^${literalPattern(level)}$`)]);
@@ -189,15 +187,7 @@ export function goTest({ program, words }: Call): Runner {
     list: line(program.replace(/test$/, 'list -e'), build, args.only(FILTERS), `>${REPORT}`),
     units: ({ report }) => linesOf(report()).map((id) => ({ id })),
     // Options that go does not know belong to the tests, and must follow the packages.
-    run: (ids) =>
-      line(
-        program,
-        '-json',
-        profile === undefined ? '' : `-coverprofile=${COVERAGE}`,
-        quoted(ids),
-        common,
-        `>${REPORT}`,
-      ),
+    run: (ids) => line(program, '-json', coverage, quoted(ids), common, `>${REPORT}`),
     read: ({ report }) => ({
       ...readGoEvents(report(), args.has('-v')),
       ...(args.has('-json') ? { text: report() } : {}),

@@ -69,14 +69,8 @@ export function asOwnJob(
   const batch = makeJobId(Date.now(), randomBytes(16));
   const words = splitWords(spec, program, [...more, '--no-notify', `--split-id=${batch}`]).map(quoteWord);
   const line = `${partTitle(lineOf(spec.command), WHOLE_RUN)}\nexec ${words.join(' ')}`;
-  const here = {
-    target: { kind: 'local' },
-    sync: null,
-    requires: REQUIRES_NOTHING,
-    retries: 0,
-    locks: undefined,
-  } as const;
-  return { ...spec, ...here, command: { kind: 'line', line }, batch };
+  const here = { target: { kind: 'local' }, sync: null, requires: REQUIRES_NOTHING } as const;
+  return { ...spec, ...here, retries: 0, locks: undefined, command: { kind: 'line', line }, batch };
 }
 
 /**

@@ -79,13 +79,10 @@ export class PartOutput implements JobOutput {
 
   /** A file of "$mw/out"; null if the line left none. @throws if it has not arrived whole */
   file(name: string): Buffer | null {
-    const sections = Buffer.concat(this.#packed ?? [])
-      .toString('latin1')
-      .split('#');
-    const section = sections.find((one) => one.startsWith(`${name}\n`))?.slice(name.length);
-    return section === undefined
-      ? null
-      : gunzipSync(Buffer.from(section, 'base64'), { maxOutputLength: FILES_BYTES_MAX });
+    const packed = Buffer.concat(this.#packed ?? []).toString('latin1');
+    const section = packed.split('#').find((one) => one.startsWith(`${name}\n`));
+    if (section === undefined) return null;
+    return gunzipSync(Buffer.from(section.slice(name.length), 'base64'), { maxOutputLength: FILES_BYTES_MAX });
   }
 
   get files(): LeftFiles {

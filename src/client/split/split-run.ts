@@ -179,9 +179,8 @@ export class SplitRun {
     const { sync, requires } = this.#asked.spec;
     if (isHere && sync?.clean !== true) return {};
     const { runner } = this.#suite;
-    const capabilities = [
-      ...new Set([...requires.capabilities, ...this.#explained.tools.map((tool) => `tool:${tool}`)]),
-    ];
+    const tools = this.#explained.tools.map((tool) => `tool:${tool}`);
+    const capabilities = [...new Set([...requires.capabilities, ...tools])];
     const own = sync === null ? null : { ...sync, exclude: [...sync.exclude, ...(runner.ownFiles ?? [])] };
     return { target: { kind: 'node', node: id }, sync: own, requires: { ...requires, capabilities } };
   }

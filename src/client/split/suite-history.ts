@@ -26,13 +26,10 @@ export type SuiteHistory = z.infer<typeof historySchema>;
 
 type Named = Pick<JobSpec, 'cwd' | 'command'>;
 
-const fileOf = (home: Home, { cwd, command }: Named): string =>
-  join(
-    home.suites,
-    `${createHash('sha256')
-      .update(`${cwd}\0${lineOf(command)}`)
-      .digest('hex')}.json`,
-  );
+function fileOf(home: Home, { cwd, command }: Named): string {
+  const hash = createHash('sha256').update(`${cwd}\0${lineOf(command)}`);
+  return join(home.suites, `${hash.digest('hex')}.json`);
+}
 
 export async function readSuiteHistory(home: Home, suite: Named): Promise<SuiteHistory> {
   const text = await whenThere(readFile(fileOf(home, suite), 'utf8'), UNREADABLE);

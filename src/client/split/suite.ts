@@ -45,6 +45,7 @@ export interface Step {
 }
 
 type ShellNode = NonNullable<ReturnType<typeof parseShellLine>>['commands'][number]['command'];
+type CommandNode = Extract<ShellNode, { type: 'Command' }>;
 type Scope = Omit<Step, 'text' | 'words'>;
 
 export interface Suite {
@@ -80,10 +81,7 @@ const within = (scope: Scope, ...lines: readonly string[]): Scope => ({
 });
 
 /** The words of a command, and the variables that it sets for itself, also by `env` and `cross-env`. */
-function wordsOf({ prefix, name, args }: Extract<ShellNode, { type: 'Command' }>): {
-  readonly words: Word[];
-  readonly exports: string[];
-} {
+function wordsOf({ prefix, name, args }: CommandNode): { readonly words: Word[]; readonly exports: string[] } {
   const words = [...(name === undefined ? [] : [name]), ...args].map((word) => {
     const { text: value, dynamic } = readWord(word);
     // What a glob stands for are files, so it is a filter like any other.
@@ -147,41 +145,31 @@ async function scriptSteps(
   const ofManager =
     tool === 'npm' ? words.slice(0, dashes < 0 ? undefined : dashes) : words.filter((word) => !passed.includes(word));
   if (ofManager.some(({ value }) => /^-(?!-?$|s$|-silent$)/.test(value))) return null;
-  const found = await Promise.all(
-    withParents(scope.directory).map((folder) => files.text(join(folder, 'package.json'))),
-  );
+  const folders = withParents(scope.directory);
+  const found = await Promise.all(folders.map((folder) => files.text(join(folder, 'package.json'))));
   const at = found.findIndex((text) => text !== null);
   const manifest = manifestSchema.safeParse(parseJson(found[at] ?? '')).data;
-  const [directory, main] = [withParents(scope.directory)[at], manifest?.scripts[call.name]];
+  const [directory, main] = [folders[at], manifest?.scripts[call.name]];
   if (manifest === undefined || directory === undefined || main === undefined || manifest.config !== undefined)
     return null;
   const [pre, post] = [manifest.scripts[`pre${call.name}`], manifest.scripts[`post${call.name}`]];
   // Whether yarn runs these depends on its version, and with Plug'n'Play only yarn can start a runner.
-  if (
-    tool === 'yarn' &&
-    ((pre ?? post) !== undefined || (await files.text(join(directory, 'yarn.lock')))?.includes('__metadata') !== false)
-  )
-    return null;
+  const lockFile = tool === 'yarn' ? await files.text(join(directory, 'yarn.lock')) : null;
+  if (tool === 'yarn' && ((pre ?? post) !== undefined || lockFile?.includes('__metadata') !== false)) return null;
   const depthInProject = found.findLastIndex((text) => text !== null) - at;
   const bins = Array.from({ length: depthInProject + 1 }, (_, up) => `$PWD/${'../'.repeat(up)}node_modules/.bin`);
   const moved = { ...(at === 0 ? scope : within(scope, `cd ${relative(scope.directory, directory)}`)), directory };
-  const stepsOfScript = (name: string, text: string | undefined): Promise<Step[]> => {
+  const stepsOfScript = (name: string, text: string): Promise<Step[]> => {
     const named = { lifecycle_event: name, package_name: manifest.name, package_version: manifest.version };
     const variables = Object.entries(named).map(([key, value]) => `npm_${key}=${quoted([value])}`);
     const setup = [...moved.setup, `export PATH="${bins.join(':')}:$PATH" ${variables.join(' ')}`];
-    return text === undefined
-      ? Promise.resolve([])
-      : stepsOf(text, { ...moved, setup, isInScript: true }, files, depth + 1);
+    return stepsOf(text, { ...moved, setup, isInScript: true }, files, depth + 1);
   };
-  const own = await stepsOfScript(
-    call.name,
-    line(main, ...passed.filter((word) => word !== words[dashes]).map(({ text }) => text)),
-  );
-  return [
-    ...(await stepsOfScript(`pre${call.name}`, pre)),
-    ...own,
-    ...(await stepsOfScript(`post${call.name}`, post)),
-  ].map((step) => (own.includes(step) ? step : { ...step, isHook: true }));
+  const extra = passed.filter((word) => word !== words[dashes]).map(({ text }) => text);
+  const own = await stepsOfScript(call.name, line(main, ...extra));
+  const hook = async (name: string, text: string | undefined): Promise<Step[]> =>
+    text === undefined ? [] : (await stepsOfScript(name, text)).map((step) => ({ ...step, isHook: true }));
+  return [...(await hook(`pre${call.name}`, pre)), ...own, ...(await hook(`post${call.name}`, post))];
 }
 
 function runnerIn(step: Step, files: SmallFileReader): (() => Runner | Promise<Runner>) | null {

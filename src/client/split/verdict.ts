@@ -1,6 +1,6 @@
 /** A suite passes only if each listed unit is in the report of its own part and of no other, and nothing there failed. */
 import { stripVTControlCharacters } from 'node:util';
-import type { Result } from '../../util/index.ts';
+import { type Result, namesOf } from '../../util/index.ts';
 import type { Report, TestCase, Unit } from './runner.ts';
 
 const FAILURES_MAX = 1000;
@@ -12,7 +12,7 @@ export interface JudgedCase extends TestCase {
   readonly node: string;
 }
 
-export interface Failure extends Pick<JudgedCase, 'name' | 'file' | 'node' | 'message'> {
+interface Failure extends Pick<JudgedCase, 'name' | 'file' | 'node' | 'message'> {
   /** The line that runs it alone, here. */
   readonly rerun: string;
 }
@@ -25,11 +25,6 @@ export interface Tests extends Readonly<Record<TestCase['status'], number>> {
 /** A failure that no test has reported. @param unit empty if it concerns no single unit */
 export function failureOf(unit: string, name: string, node: string, message: string): JudgedCase {
   return { unit, file: unit, name, node, message, status: 'failed', ms: 0 };
-}
-
-export function namesOf(ids: readonly string[]): string {
-  const more = ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : '';
-  return ids.slice(0, NAMED_MAX).join(', ') + more;
 }
 
 export interface EndedPart {
@@ -60,7 +55,10 @@ export function judgePart({ node, units, exitCode, report }: EndedPart): JudgedC
     ...strays.map((id) => failureOf(id, '', node, 'it ran in a part that was not given it, so maybe twice')),
   ];
   if (exitCode === 0 || all.some(({ status }) => status === 'failed')) return all;
-  return [...all, failureOf('', `the part with ${namesOf([...ids])}`, node, `no test failed, but ${end}`)];
+  return [
+    ...all,
+    failureOf('', `the part with ${namesOf([...ids], ids.size, NAMED_MAX)}`, node, `no test failed, but ${end}`),
+  ];
 }
 
 export function countsOf(cases: readonly TestCase[]): Record<TestCase['status'], number> {
