@@ -5,9 +5,10 @@ import { KIB, MeshError, namesOf, withoutShims } from '../util/index.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import type { ApplyReport, Check, JobRecord } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
+import { NO_IO } from '../client/job-session.ts';
 import { Feed } from './feed.ts';
 import { rowOf, shownDeep } from './rows.ts';
-import type { Output, Requests } from './api-types.ts';
+import type { Output, Requests, Act } from './api-types.ts';
 
 /** If more output is new to a page than this, it gets only the end. */
 const OUTPUT_BYTES_MAX = 256 * KIB;
@@ -93,39 +94,25 @@ async function readOutput(api: ApiClient, id: string, asked: number | undefined)
   const onBytes = (bytes: Uint8Array): void => void (kept = Buffer.concat([kept, bytes]).subarray(-OUTPUT_BYTES_MAX));
   const read = await api.logs({ job: id, stream: 'merged', offset, follow: false }, { onBytes });
   const { attempt, next_offset: nextOffset, ended: hasEnded } = read;
-  return {
-    base64: kept.toString('base64'),
-    attempt,
-    nextOffset,
-    hasEnded,
-    isCut: nextOffset - kept.length > (asked ?? 0),
-  };
+  const isCut = nextOffset - kept.length > (asked ?? 0);
+  return { base64: kept.toString('base64'), attempt, nextOffset, hasEnded, isCut };
 }
 
-async function act(api: ApiClient, { job: id, action, seen, path }: Requests['act'][0]): Promise<Requests['act'][1]> {
-  switch (action) {
-    case 'cancel':
-      await api.call('cancel', { job: id });
-      return { job: id, lines: ['The job is being ended.'] };
-    case 'apply': {
-      const paths = path === undefined ? {} : { paths: [path] };
-      return { job: id, lines: linesOf(await api.call('apply', { job: id, ...paths }), 'Applied', 'In conflict') };
-    }
-    case 'undo':
-      return { job: id, lines: linesOf(await api.call('undo', { job: id, cwd: '/' }), 'Taken back', 'Not taken back') };
-    case 'again':
-      return { job: await runAgain(api, id, seen), lines: [] };
-  }
+async function act(api: ApiClient, { job: id, action, seen, path }: Act): Promise<Requests['act'][1]> {
+  if (action === 'again') return { job: await runAgain(api, id, seen), lines: [] };
+  if (action === 'cancel')
+    return api.call('cancel', { job: id }).then(() => ({ job: id, lines: ['The job is being ended.'] }));
+  if (action === 'undo')
+    return { job: id, lines: linesOf(await api.call('undo', { job: id, cwd: '/' }), 'Taken back', 'Not taken back') };
+  const paths = path === undefined ? {} : { paths: [path] };
+  return { job: id, lines: linesOf(await api.call('apply', { job: id, ...paths }), 'Applied', 'In conflict') };
 }
 
 function linesOf({ changes, notices }: ApplyReport, done: string, failed: string): string[] {
   const line = (what: string, paths: readonly string[]): string[] =>
     paths.length === 0 ? [] : [`${what}: ${namesOf(paths, paths.length, PATHS_SHOWN_MAX)}`];
-  const lines = [
-    ...line(done, [...changes.returned, ...changes.deleted]),
-    ...line(failed, changes.conflicts),
-    ...notices,
-  ];
+  const changed = [...changes.returned, ...changes.deleted];
+  const lines = [...line(done, changed), ...line(failed, changes.conflicts), ...notices];
   return lines.length === 0 ? ['No file was changed.'] : lines;
 }
 
@@ -157,7 +144,6 @@ async function runAgain(api: ApiClient, id: string, seen: string): Promise<strin
   const target = again.node === null ? ({ kind } as const) : ({ kind: 'node', node: again.node } as const);
   const asked = { cwd: again.cwd, submitter: 'page', target, timeout_ms: again.timeout_ms, durable: true };
   const template = jobTemplateOf({ ...asked, ...environmentOf([], process.env, ''), requires: {}, sync: {} });
-  const ignore = (): void => undefined;
-  const io = { stdin: null, onStdout: ignore, onStderr: ignore, variables: variablesOf(again.activated) };
+  const io = { ...NO_IO, variables: variablesOf(again.activated) };
   return (await api.submit({ ...template, command: { kind: 'line', line: command } }, io).result).job_id;
 }

@@ -61,6 +61,15 @@ export interface Output {
   readonly hasEnded: boolean;
 }
 
+export interface Act {
+  readonly job: string;
+  readonly action: 'cancel' | 'again' | 'apply' | 'undo';
+  /** The `digest` of the job as the page shows it. */
+  readonly seen: string;
+  /** An absolute path, which limits `apply` to one file. */
+  readonly path?: string | undefined;
+}
+
 /** The requests of the page, each with its question and its answer. */
 export interface Requests {
   readonly changes: [{ readonly version: number }, Changes];
@@ -68,16 +77,7 @@ export interface Requests {
   /** Without `offset`, the end of the output so far. */
   readonly output: [{ readonly job: string; readonly offset?: number }, Output];
   readonly diff: [{ readonly job: string }, DiffReport];
-  /** `seen` is the `digest` of the job as the page shows it. `path` is absolute, and limits `apply` to one file. */
-  readonly act: [
-    {
-      readonly job: string;
-      readonly action: 'cancel' | 'again' | 'apply' | 'undo';
-      readonly seen: string;
-      readonly path?: string | undefined;
-    },
-    { readonly lines: readonly string[]; readonly job: string },
-  ];
+  readonly act: [Act, { readonly lines: readonly string[]; readonly job: string }];
   readonly invite: [object, { readonly token: string; readonly seconds: number; readonly notices: readonly string[] }];
   readonly health: [object, { readonly checks: readonly Check[] }];
 }

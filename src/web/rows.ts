@@ -24,25 +24,16 @@ function resultOf(record: JobRecord): Result {
 }
 
 function textOf({ reason, return_code: code, signal, error, detail, state }: JobRecord): string {
-  switch (reason) {
-    case null:
-      return detail === '' ? state : detail;
-    case 'exited':
-      return error === null ? `exit ${code}` : `exit ${code}, but incomplete`;
-    case 'signaled':
-      return `ended by ${signal ?? 'a signal'}`;
-    case 'timeout':
-      return 'timed out';
-    case 'unknown':
-      return 'outcome unknown';
-    default:
-      return reason;
-  }
+  if (reason === 'exited') return error === null ? `exit ${code}` : `exit ${code}, but incomplete`;
+  if (reason === 'signaled') return `ended by ${signal ?? 'a signal'}`;
+  if (reason === 'timeout') return 'timed out';
+  if (reason === 'unknown') return 'outcome unknown';
+  return reason ?? (detail === '' ? state : detail);
 }
 
 /** Makes the page's row for a job. @param nowMs the time on the clock of the node that reported the record */
 export function rowOf(record: JobRecord, nowMs: number): Row {
-  const { finished_ms: finishedMs, duration_ms: durationMs, queue_position: position, changes } = record;
+  const { finished_ms: finishedMs, duration_ms: durationMs, queue_position: position, changes, batch: run } = record;
   const result = resultOf(record);
   const submittedMs = record.submitted_ms;
   // A clock may be set back while a job runs. Still no job ends before it began.
@@ -52,9 +43,7 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
   return {
     id: record.job,
     command: brief(listedCommand(record.command)),
-    ...(title === null || record.batch === undefined
-      ? {}
-      : { split: { run: record.batch, command: brief(title.command) } }),
+    ...(title === null || run === undefined ? {} : { split: { run, command: brief(title.command) } }),
     origin: record.origin_id,
     node: record.executed_on_id,
     nodeName: brief(record.executed_on ?? ''),

@@ -12,19 +12,20 @@ import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ifThere } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
+import type { ApiClient } from '../client/api-client.ts';
 import { type AnswersOptions, answersOf } from './api-routes.ts';
 import { PageServer } from './server.ts';
 
 const NOT_WRITABLE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'EROFS', 'ENOSPC', 'EDQUOT'];
 
-export interface UiOptions extends AnswersOptions {
+interface UiOptions extends AnswersOptions {
   /** The files of the page. */
   readonly folder: string;
   /** The port of localhost for the page. With 0, the system chooses a free one. */
   readonly port: number;
 }
 
-export interface Ui {
+interface Ui {
   readonly address: string;
   /** Has the user's browser open the page. @param onFailure gets why that did not work */
   open(onFailure: (why: string) => void): void;
@@ -33,7 +34,7 @@ export interface Ui {
 
 /** Serves the page of the mesh until `close`. @throws MeshError `port_in_use` */
 export async function startUi(options: UiOptions): Promise<Ui> {
-  const clients = new Set<Awaited<ReturnType<UiOptions['connect']>>>();
+  const clients = new Set<ApiClient>();
   const connect: UiOptions['connect'] = async () => {
     const client = await options.connect();
     clients.add(client);

@@ -2,11 +2,9 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { messageOf } from '../../util/index.ts';
 import type { DiffFile, DiffReport, JobRecord } from '../../client/types.ts';
-import type { Requests } from '../api-types.ts';
-import { linkTo, Message } from './parts.tsx';
+import type { Requests, Act } from '../api-types.ts';
+import { linkTo, Paragraph } from './parts.tsx';
 import { ask } from './server.tsx';
-
-type Action = Requests['act'][0]['action'];
 
 /** When one of these is taken, the next conflict gets its button. */
 const LOSERS_SHOWN_MAX = 10;
@@ -51,15 +49,11 @@ export function Buttons({ info: { record, digest }, diff, isOwn, onDone }: Butto
   // Null while the server is at work.
   const [said, setSaid] = useState<readonly string[] | null>([]);
   const [isAsking, setAsking] = useState(false);
-  const act = async (action: Action, more: { readonly path?: string } = {}): Promise<void> => {
+  const act = async (action: Act['action'], more: { readonly path?: string } = {}): Promise<void> => {
     setSaid(null);
     setAsking(false);
-    const { job, lines } = await ask('act', { job: record.job, action, seen: digest, ...more }).catch(
-      (error: unknown) => ({
-        job: record.job,
-        lines: [messageOf(error)],
-      }),
-    );
+    const failed = (error: unknown) => ({ job: record.job, lines: [messageOf(error)] });
+    const { job, lines } = await ask('act', { job: record.job, action, seen: digest, ...more }).catch(failed);
     setSaid(lines);
     if (job === record.job) onDone();
     else location.hash = linkTo({ id: job });
@@ -105,9 +99,7 @@ export function Buttons({ info: { record, digest }, diff, isOwn, onDone }: Butto
       {isAsking && <Question record={record} run={() => act('again')} />}
       <div role="status">
         {said?.map((line) => (
-          <p>
-            <Message text={line} />
-          </p>
+          <Paragraph text={line} />
         ))}
       </div>
     </>

@@ -7,7 +7,7 @@ import type { JobPort } from '../../protocol/job-record.ts';
 import { mapFields, RESULT_FIELDS, type ResultType } from '../../protocol/result-fields.ts';
 import { Buttons } from './job-buttons.tsx';
 import { Output } from './output.tsx';
-import { clockText, linkTo, Message, Sign, tookText } from './parts.tsx';
+import { clockText, linkTo, Message, Sign, tookText, Paragraph } from './parts.tsx';
 import { ask, POLL_MS, useRepeated } from './server.tsx';
 
 const PATCH_LINES_MAX = 2000;
@@ -19,25 +19,19 @@ const STATES: Readonly<Record<DiffFile['state'], string>> = {
   undone: 'taken back',
 };
 
+const AGENTS = new Map(Object.entries({ claude: 'Claude Code', codex: 'Codex', mcp: 'an MCP client' }));
+
 function askerOf({ session = '', origin, batch }: JobRecord): string {
   const [kind = ''] = session.split(':');
-  const agent = new Map([
-    ['claude', 'Claude Code'],
-    ['codex', 'Codex'],
-    ['mcp', 'an MCP client'],
-  ]).get(kind);
+  const agent = AGENTS.get(kind);
   if (agent !== undefined) return `an agent (${agent}) at ${origin}`;
   const who =
     kind === 'page' ? 'this page' : session.startsWith('pts/') ? `a terminal (${session})` : 'a terminal or script';
   return `${batch === undefined ? '' : 'a batch (map) of '}${who} at ${origin}`;
 }
 
-function stepsOf({
-  trace,
-  queue_ms: queueMs,
-  sync_ms: syncMs,
-  duration_ms: durationMs,
-}: JobRecord): (readonly [string, number])[] {
+function stepsOf(record: JobRecord): (readonly [string, number])[] {
+  const { trace, queue_ms: queueMs, sync_ms: syncMs, duration_ms: durationMs } = record;
   const steps = [
     ['finding a machine', (trace?.reading_ms ?? 0) + (trace?.choosing_ms ?? 0)],
     ['waiting for a slot', trace === undefined ? queueMs : trace.waiting_ms],
@@ -102,21 +96,16 @@ function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
   );
 }
 
-function Patch({
-  file: { path, state, patch },
-  isOpen,
-}: {
+interface PatchProps {
   readonly file: DiffFile;
   readonly isOpen: boolean;
-}): JSX.Element {
+}
+
+function Patch({ file: { path, state, patch }, isOpen }: PatchProps): JSX.Element {
   const [isShown, setShown] = useState(isOpen);
   const all = isShown ? patch.trimEnd().split('\n') : [];
-  const lines = all.slice(
-    Math.max(
-      0,
-      all.findIndex((line) => line.startsWith('@@')),
-    ),
-  );
+  const firstHunk = all.findIndex((line) => line.startsWith('@@'));
+  const lines = all.slice(Math.max(0, firstHunk));
   const kindOf = (line: string): string => (line.startsWith('+') ? 'added' : line.startsWith('-') ? 'removed' : '');
   return (
     <details open={isShown} onToggle={(event) => setShown(event.currentTarget.open)}>
@@ -190,13 +179,13 @@ function Changes({ record, diff }: { readonly record: JobRecord; readonly diff: 
 
 /** Follows a job's record until it has finished, and its differences if its project is at this node. */
 function useJob(id: string, self: string) {
-  const [info, setTold] = useState<Requests['job'][1] | null>(null);
+  const [info, setInfo] = useState<Requests['job'][1] | null>(null);
   const [diff, setDiff] = useState<DiffReport | null>(null);
   const [round, setRound] = useState(0);
   const diffReason = useRef('');
   const fault = useRepeated(async () => {
     const answer = await ask('job', { job: id });
-    setTold(answer);
+    setInfo(answer);
     const { state, notices, origin_id: origin, executed_on_id: node } = answer.record;
     // Differences cost too much to fetch at every poll. A conflict or a held change always comes with a notice.
     const reason = JSON.stringify([round, state, notices]);
@@ -240,11 +229,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
           </h2>
           <button onClick={close}>Close</button>
         </header>
-        {fault !== null && (
-          <p class="fault">
-            <Message text={fault} />
-          </p>
-        )}
+        {fault !== null && <Paragraph kind="fault" text={fault} />}
         {info !== null && record !== undefined && row !== undefined && (
           <>
             <p class={`verdict ${row.result}`}>
@@ -257,9 +242,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
               <span class="dim">{row.startMs !== null && `· ${tookText(row, Date.now())}`}</span>
             </p>
             {[record.error?.message ?? [], record.notices].flat().map((text) => (
-              <p class="notice">
-                <Message text={text} />
-              </p>
+              <Paragraph kind="notice" text={text} />
             ))}
             <Buttons info={info} diff={diff} isOwn={record.origin_id === self} onDone={reload} />
             {record.attempt > 0 && <Output key={record.attempt} job={record.job} />}

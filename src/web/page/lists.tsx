@@ -16,6 +16,7 @@ import {
   Section,
   Sign,
   tookText,
+  Paragraph,
 } from './parts.tsx';
 import { withSplitRuns, type ListedRow } from './split-rows.ts';
 import { ask, useRepeated } from './server.tsx';
@@ -43,9 +44,7 @@ export function Queue({ mesh, unfinished }: { readonly mesh: Mesh; readonly unfi
           return (
             <div key={row.id} class="waiter">
               <JobLink row={row} note={`has waited ${tookText(row, mesh.nowMs)}`} />
-              <p class="dim">
-                <Message text={row.text} />
-              </p>
+              <Paragraph kind="dim" text={row.text} />
               {blockers.length > 0 && (
                 <p class="behind">
                   <span class="dim">behind</span>
@@ -105,15 +104,13 @@ function useScrolling(rows: readonly Row[]) {
   return { first, handlers: { ref, onScroll, onKeyDown } };
 }
 
-function JobRow({
-  row,
-  nowMs,
-  onOpen,
-}: {
+interface JobRowProps {
   readonly row: ListedRow;
   readonly nowMs: number;
   readonly onOpen: () => void;
-}): JSX.Element {
+}
+
+function JobRow({ row, nowMs, onOpen }: JobRowProps): JSX.Element {
   const open = (event: Event): void => {
     event.preventDefault();
     onOpen();
@@ -143,15 +140,13 @@ function JobRow({
   );
 }
 
-export function Jobs({
-  mesh,
-  filter,
-  setFilter,
-}: {
+interface JobsProps {
   readonly mesh: Mesh;
   readonly filter: Filter;
   readonly setFilter: (filter: Filter) => void;
-}): JSX.Element {
+}
+
+export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
   const [open, setOpen] = useState<ReadonlySet<string>>(new Set());
   const found = useMemo(() => {
     const words = filter.text.toLowerCase().split(/\s+/).filter(Boolean);
@@ -191,11 +186,10 @@ export function Jobs({
         {...handlers}
       >
         {found.length === 0 && (
-          <p class="dim">
-            <Message
-              text={mesh.rows.length === 0 ? 'No jobs yet. Try `meshwork run -- make` in a project.' : 'No job fits.'}
-            />
-          </p>
+          <Paragraph
+            kind="dim"
+            text={mesh.rows.length === 0 ? 'No jobs yet. Try `meshwork run -- make` in a project.' : 'No job fits.'}
+          />
         )}
         <div style={inPixels({ height: found.length * ROW_PX, paddingTop: from * ROW_PX })}>
           {found.slice(from, from + ROWS_IN_SIGHT + 2 * ROWS_AROUND).map((row) => (
@@ -272,11 +266,7 @@ export function Health({ changed }: { readonly changed: string }): JSX.Element {
   return (
     <Section id="health" title="Health" tools={<button onClick={again}>Check again</button>}>
       <div class="box" aria-live="polite">
-        {checks === null && (
-          <p class="dim">
-            <Message text={fault ?? '`meshwork doctor` is looking…'} />
-          </p>
-        )}
+        {checks === null && <Paragraph kind="dim" text={fault ?? '`meshwork doctor` is looking…'} />}
         {faults.map((check) => (
           <Finding check={check} />
         ))}

@@ -1,14 +1,13 @@
 // The entry point and the top-level layout of the page of `meshwork ui`.
 import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { namesOf } from '../../util/index.ts';
+import { namesOf, HOUR_MS } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
-import { Failures } from './failures.tsx';
 import { Job } from './job.tsx';
 import { type Filter, Gains, Health, Jobs, Queue } from './lists.tsx';
-import { isWork, type Mesh, NO_MESH, withChanges } from './mesh.ts';
+import { isWork, type Mesh, NO_MESH, withChanges, failuresOf } from './mesh.ts';
 import { Now, stateOf } from './now.tsx';
-import { counted, Message } from './parts.tsx';
+import { counted, Paragraph, clockText, JobLink } from './parts.tsx';
 import { ask, POLL_MS, useRepeated } from './server.tsx';
 import { TimeLine } from './time-line.tsx';
 // oxlint-disable-next-line import/no-unassigned-import -- The build makes page.css of it.
@@ -18,15 +17,49 @@ const BUSY_SHOWN_MAX = 3;
 
 const jobInAddress = (): string | undefined => /^#job=(\w+)$/.exec(location.hash)?.[1];
 
-function Summary({
-  mesh,
-  unfinished,
-  search,
-}: {
+const FAILED_SHOWN_MAX = 3;
+/** The browser keeps the ids of dismissed jobs under this name, so that a reload does not bring them back. */
+const DISMISSED = 'dismissed';
+
+interface FailuresProps {
   readonly mesh: Mesh;
-  readonly unfinished: readonly Row[];
   readonly search: (text: string) => void;
-}): JSX.Element {
+}
+
+/** The banner at the top of the page, which shows the latest failures until they are mended or dismissed. */
+function Failures({ mesh: { rows, nowMs }, search }: FailuresProps): JSX.Element | null {
+  const [dismissed, setDismissed] = useState(() => new Set(localStorage.getItem(DISMISSED)?.split(' ')));
+  const all = failuresOf(rows, nowMs - HOUR_MS);
+  const failed = all.filter(({ id }) => !dismissed.has(id));
+  const dismiss = (): void => {
+    const ids = all.map(({ id }) => id);
+    setDismissed(new Set(ids));
+    localStorage.setItem(DISMISSED, ids.join(' '));
+  };
+  if (failed.length === 0) return null;
+  return (
+    <div class="box failures">
+      <div class="heading">
+        <b>{counted(failed.length, 'job')} failed in the last hour</b>
+        <button onClick={dismiss}>Dismiss</button>
+      </div>
+      {failed.slice(0, FAILED_SHOWN_MAX).map((row) => (
+        <JobLink
+          key={row.id}
+          row={row}
+          note={`${row.text}${row.nodeName && ` on ${row.nodeName}`}, ended ${clockText(row.endMs ?? nowMs, nowMs)}`}
+        />
+      ))}
+      {failed.length > FAILED_SHOWN_MAX && <button onClick={() => search('failed')}>List all that failed</button>}
+    </div>
+  );
+}
+
+interface SummaryProps extends FailuresProps {
+  readonly unfinished: readonly Row[];
+}
+
+function Summary({ mesh, unfinished, search }: SummaryProps): JSX.Element {
   const { machines, nowMs } = mesh;
   const work = unfinished.filter(isWork);
   const running = work.filter(({ result }) => result === 'running').length;
@@ -77,20 +110,12 @@ function Page(): JSX.Element {
           <a href="#health">Health</a>
         </nav>
       </header>
-      <div role="alert">
-        {fault !== null && (
-          <p class="fault box">
-            <Message text={fault} />
-          </p>
-        )}
-      </div>
+      <div role="alert">{fault !== null && <Paragraph kind="fault box" text={fault} />}</div>
       {mesh.machines.length > 0 && (
         <main class={fault === null ? '' : 'stale'}>
           <Summary mesh={mesh} unfinished={unfinished} search={(text) => list({ text })} />
           {mesh.notices.map((text) => (
-            <p class="notice">
-              <Message text={text} />
-            </p>
+            <Paragraph kind="notice" text={text} />
           ))}
           <Now mesh={mesh} unfinished={unfinished} />
           <TimeLine mesh={mesh} list={(rows) => list({ text: '', only: new Set(rows.map(({ id }) => id)) })} />

@@ -65,7 +65,9 @@ export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
   return [...last.values()].filter((row) => row.result !== 'ok').sort((a, b) => (b.endMs ?? 0) - (a.endMs ?? 0));
 }
 
-export interface OffloadedTime {
+const DAY_FORMAT = { weekday: 'short', day: 'numeric', month: 'short' } as const;
+
+interface OffloadedTime {
   readonly day: string;
   readonly project: string;
   readonly jobs: number;
@@ -79,11 +81,8 @@ export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
     if (node === origin || startMs === null || endMs === null) continue;
     const date = new Date(endMs);
     const dayMs = date.setHours(0, 0, 0, 0);
-    const {
-      jobs = 0,
-      ms = 0,
-      day = date.toLocaleDateString('en', { weekday: 'short', day: 'numeric', month: 'short' }),
-    } = gains.get(`${dayMs} ${project}`) ?? {};
+    const known = gains.get(`${dayMs} ${project}`);
+    const { jobs, ms, day } = known ?? { jobs: 0, ms: 0, day: date.toLocaleDateString('en', DAY_FORMAT) };
     gains.set(`${dayMs} ${project}`, { dayMs, day, project, jobs: jobs + 1, ms: ms + endMs - startMs });
   }
   return [...gains.values()].sort((a, b) => b.dayMs - a.dayMs || b.ms - a.ms);

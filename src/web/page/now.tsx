@@ -5,7 +5,7 @@ import { messageOf } from '../../util/index.ts';
 import type { LoadSample } from '../../client/types.ts';
 import type { Machine, Requests, Row } from '../api-types.ts';
 import { isWork, type Mesh } from './mesh.ts';
-import { clockText, Copyable, JobLink, Message, Section, tookText } from './parts.tsx';
+import { clockText, Copyable, JobLink, Section, tookText, Paragraph } from './parts.tsx';
 import { ask } from './server.tsx';
 
 const HOUR_S = 3600;
@@ -54,31 +54,29 @@ function Curve({ label, value, samples, field, most }: CurveProps): JSX.Element 
 export function stateOf(machine: Machine, nowMs: number, shells = 0): { readonly kind: string; readonly text: string } {
   const { reachable, state, age_ms: ageMs, slots, status } = machine;
   const since = ageMs === null ? '' : ` since ${clockText(nowMs - ageMs, nowMs)}`;
+  const absence = machine.stopped === true ? 'stopped' : state === 'left' ? 'gone' : 'unreachable';
   if (!reachable || state !== 'alive' || machine.away !== undefined)
-    return {
-      kind: 'away',
-      text: `${machine.stopped === true ? 'stopped' : state === 'left' ? 'gone' : 'unreachable'}${since}`,
-    };
+    return { kind: 'away', text: `${absence}${since}` };
   const taken = slotsTaken(machine);
   if (slots !== null && taken >= slots) return { kind: 'busy', text: 'busy: all slots taken' };
   if (status === 'overloaded') return { kind: 'busy', text: 'busy: overloaded' };
   return (machine.jobs_running ?? 0) > shells ? { kind: 'working', text: 'working' } : { kind: 'idle', text: 'idle' };
 }
 
-function Card({
-  machine,
-  mesh,
-  jobs,
-}: {
+interface CardProps {
   readonly machine: Machine;
   readonly mesh: Mesh;
-  readonly jobs: readonly Row[];
-}): JSX.Element {
+  readonly unfinished: readonly Row[];
+}
+
+function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
   const { id, name, os, arch, cores, slots, cpu_percent: cpu, memory_percent: memory } = machine;
+  const jobs = unfinished.filter(({ node }) => node === id);
   const { kind, text } = stateOf(machine, mesh.nowMs, jobs.filter((row) => !isWork(row)).length);
   const samples = mesh.samples[id] ?? NO_SAMPLES;
   const percent = (value: number | null): string =>
     value === null || kind === 'away' ? '–' : `${Math.round(value)} %`;
+  const taken = kind === 'away' ? '–' : `${slotsTaken(machine)} of ${slots}`;
   const facts = [
     id === mesh.self && 'this machine',
     os !== null && `${os}/${arch}`,
@@ -95,13 +93,7 @@ function Card({
       <p class="dim">{facts.filter(Boolean).join(' · ')}</p>
       <Curve label="Processor" value={percent(cpu)} samples={samples} field={1} most={100} />
       <Curve label="Memory" value={percent(memory)} samples={samples} field={2} most={100} />
-      <Curve
-        label="Slots"
-        value={kind === 'away' ? '–' : `${slotsTaken(machine)} of ${slots}`}
-        samples={samples}
-        field={3}
-        most={slots || 1}
-      />
+      <Curve label="Slots" value={taken} samples={samples} field={3} most={slots || 1} />
       {jobs.slice(0, JOBS_SHOWN_MAX).map((row) => (
         <JobLink key={row.id} row={row} note={tookText(row, mesh.nowMs)} />
       ))}
@@ -116,11 +108,7 @@ function Invitation({ name }: { readonly name: string }): JSX.Element {
   return (
     <div class="invitation" aria-live="polite">
       <button onClick={invite}>Invite</button>
-      {typeof made === 'string' && (
-        <p class="fault">
-          <Message text={made} />
-        </p>
-      )}
+      {typeof made === 'string' && <Paragraph kind="fault" text={made} />}
       {made !== null && typeof made !== 'string' && (
         <>
           <p>
@@ -129,9 +117,7 @@ function Invitation({ name }: { readonly name: string }): JSX.Element {
           </p>
           <Copyable text={made.token} />
           {made.notices.map((text) => (
-            <p class="dim">
-              <Message text={text} />
-            </p>
+            <Paragraph kind="dim" text={text} />
           ))}
         </>
       )}
@@ -144,12 +130,7 @@ export function Now({ mesh, unfinished }: { readonly mesh: Mesh; readonly unfini
     <Section id="now" title="Now" tools={<span class="dim">Curves show the last hour. A job takes a slot.</span>}>
       <div class="cards">
         {mesh.machines.map((machine) => (
-          <Card
-            key={machine.id}
-            machine={machine}
-            mesh={mesh}
-            jobs={unfinished.filter(({ node }) => node === machine.id)}
-          />
+          <Card key={machine.id} machine={machine} mesh={mesh} unfinished={unfinished} />
         ))}
         {mesh.nearby.map(({ name, address }) => (
           <article key={address} class="card outside" aria-label={name}>

@@ -2,13 +2,25 @@ import Anser from 'anser';
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { escapeControls } from '../../util/index.ts';
-import { Message } from './parts.tsx';
+import { Paragraph } from './parts.tsx';
 import { ask, POLL_MS, useRepeated } from './server.tsx';
-import { withColoursAlone } from './terminal-text.ts';
 
 const OUTPUT_CHARS_MAX = 100_000;
 /** The box follows new output, unless the reader has scrolled further up than this. */
 const FOLLOWS_PX = 40;
+
+/* oxlint-disable no-control-regex -- Escape sequences begin with a control character. */
+
+/** Titles, links and other strings for a terminal, and the sequences that move its cursor or change its modes. */
+const NOT_COLOUR =
+  /\x1b[\]P^_X][^\x07\x1b\n]*(?:\x07|\x1b\\)?|\x1b\[(?![\d;]*m)[0-?]*[ -/]*[@-~]|\x1b[ -/]*[0-Z\\^-~]/g;
+
+/** Leaves the colours in a command's output. A line that was drawn over itself is shown as it was last. */
+function withColoursAlone(output: string): string {
+  const lines = output.replaceAll(NOT_COLOUR, '').split('\n');
+  const lastDrawn = lines.map((line) => line.split('\r').findLast((part) => part !== '') ?? '');
+  return escapeControls(lastDrawn.join('\n'), '\n\t\x1b');
+}
 
 /** Terminal colours are meant for a black or white background, so they are mixed to be readable on this one. */
 const styleOf = ({ fg, bg, decorations }: Anser.AnserJsonEntry): Record<string, string> => ({
@@ -30,10 +42,8 @@ export function Output({ job }: { readonly job: string }): JSX.Element {
     const { decoder, offset } = reading.current;
     const read = await ask('output', { job, ...(offset === undefined ? {} : { offset }) });
     reading.current.offset = read.nextOffset;
-    const more = decoder.decode(
-      Uint8Array.from(atob(read.base64), (char) => char.charCodeAt(0)),
-      { stream: true },
-    );
+    const bytes = Uint8Array.from(atob(read.base64), (char) => char.charCodeAt(0));
+    const more = decoder.decode(bytes, { stream: true });
     setShown((before) => {
       const all = read.isCut ? more : before.text + more;
       const isLonger = all.length > OUTPUT_CHARS_MAX;
@@ -67,11 +77,7 @@ export function Output({ job }: { readonly job: string }): JSX.Element {
       <pre class="output" ref={box} tabIndex={0} aria-label="Output" onScroll={onScroll}>
         {text === '' ? <i>{hasEnded ? 'It has printed nothing.' : 'Nothing so far.'}</i> : pieces}
       </pre>
-      {fault !== null && (
-        <p class="fault">
-          <Message text={fault} />
-        </p>
-      )}
+      {fault !== null && <Paragraph kind="fault" text={fault} />}
     </>
   );
 }

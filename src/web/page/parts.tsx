@@ -80,15 +80,18 @@ export const Message = ({ text }: { readonly text: string }): JSX.Element => (
   </>
 );
 
+/** A message as a paragraph. @param kind its CSS class */
+export const Paragraph = ({ kind, text }: { readonly kind?: string; readonly text: string }): JSX.Element => (
+  <p class={kind}>
+    <Message text={text} />
+  </p>
+);
+
 export function Copyable({ text }: { readonly text: string }): JSX.Element {
   const [label, setLabel] = useState('Copy');
   const copy = async (): Promise<void> => {
-    setLabel(
-      await navigator.clipboard.writeText(text).then(
-        () => 'Copied',
-        () => 'Not copied',
-      ),
-    );
+    const [{ status }] = await Promise.allSettled([navigator.clipboard.writeText(text)]);
+    setLabel(status === 'fulfilled' ? 'Copied' : 'Not copied');
     setTimeout(setLabel, COPIED_MS, 'Copy');
   };
   return (

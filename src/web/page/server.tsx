@@ -7,6 +7,7 @@ import type { Requests } from '../api-types.ts';
 /** This pause and the server's own time together bring a change to the page within a second. */
 export const POLL_MS = 400;
 const KEY = 'key';
+const SERVER_GONE = '`meshwork ui` has ended, so this page is not kept up to date. Run it again for a new one.';
 
 // Only the server's first answer has the key, so it is stored for reloads and other tabs. The used token is removed
 // from the address.
@@ -22,13 +23,10 @@ export async function ask<Name extends keyof Requests>(
   question: Requests[Name][0],
 ): Promise<Requests[Name][1]> {
   const headers = { 'x-key': localStorage.getItem(KEY) ?? '' };
-  const response = await fetch(`/api/${name}`, { method: 'POST', headers, body: JSON.stringify(question) }).catch(
-    (cause: unknown) => {
-      throw new Error('`meshwork ui` has ended, so this page is not kept up to date. Run it again for a new one.', {
-        cause,
-      });
-    },
-  );
+  const request = { method: 'POST', headers, body: JSON.stringify(question) };
+  const response = await fetch(`/api/${name}`, request).catch((cause: unknown) => {
+    throw new Error(SERVER_GONE, { cause });
+  });
   if (!response.ok) throw new Error(await response.text());
   return (await response.json()) as Requests[Name][1];
 }

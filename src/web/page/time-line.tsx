@@ -32,27 +32,24 @@ const spanOf = (ms: number, toMs: number, nowMs: number): Span => ({
 
 function fittingMs({ rows, nowMs }: Mesh): number {
   const longest = Math.max(...FITTING_MS);
-  const ageMs = rows.reduce(
-    (most, { submittedMs: at }) => (nowMs - at > longest ? most : Math.max(most, nowMs - at)),
-    0,
-  );
+  const ages = rows.map(({ submittedMs }) => nowMs - submittedMs).filter((ms) => ms <= longest);
+  const ageMs = ages.reduce((most, ms) => Math.max(most, ms), 0);
   return FITTING_MS.find((ms) => ms > ageMs) ?? longest;
 }
 
-interface BarProps {
-  readonly bar: Bar;
+/** What all lanes and bars get. */
+interface Zoomed {
   readonly view: View;
   readonly zoomTo: (rows: readonly Row[]) => void;
 }
 
+interface JobBarProps extends Readonly<Record<'left' | 'top' | 'width', number>> {
+  readonly row: Row;
+  readonly view: View;
+}
+
 /** Draws the bar of one job. That of a failed job is always wide enough for its sign. */
-function JobBar({
-  row,
-  view,
-  left,
-  top,
-  width,
-}: { readonly row: Row; readonly view: View } & Readonly<Record<'left' | 'top' | 'width', number>>): JSX.Element {
+function JobBar({ row, view, left, top, width }: JobBarProps): JSX.Element {
   const { result, command, text } = row;
   const isMark = result === 'failed' && width < LABEL_PX_MIN;
   const shownWidth = isMark ? Math.max(MARK_PX, width) : width;
@@ -74,7 +71,11 @@ function JobBar({
 }
 
 /** Draws a bar with one job or several, and left of it the time for which the first job waited. */
-function AnyBar({ bar: { rows, track, waitsFrom, left, right }, view, zoomTo }: BarProps): JSX.Element {
+function AnyBar({
+  bar: { rows, track, waitsFrom, left, right },
+  view,
+  zoomTo,
+}: Zoomed & { readonly bar: Bar }): JSX.Element {
   const [first] = rows;
   const top = track * TRACK_PX;
   const place = { left, top, width: right - left - 1 };
@@ -123,7 +124,7 @@ function Lane({
   name,
   rows,
   ...shown
-}: Omit<BarProps, 'bar'> & { readonly name: string; readonly rows: readonly Row[] }): JSX.Element {
+}: Zoomed & { readonly name: string; readonly rows: readonly Row[] }): JSX.Element {
   const bars = barsOf(rows, shown.view);
   const height = TRACK_PX * (1 + bars.reduce((most, { track }) => Math.max(most, track), 0));
   return (
@@ -155,7 +156,7 @@ function Axis({ view }: { readonly view: View }): JSX.Element {
   );
 }
 
-function Lanes({ rows, machines, view, zoomTo }: Omit<BarProps, 'bar'> & Pick<Mesh, 'rows' | 'machines'>): JSX.Element {
+function Lanes({ rows, machines, view, zoomTo }: Zoomed & Pick<Mesh, 'rows' | 'machines'>): JSX.Element {
   const names = machines.map(({ id, name }) => `${id} ${name}`).join();
   return useMemo(() => {
     const byNode = new Map<string | null, Row[]>();
@@ -267,13 +268,12 @@ function useWidth(axis: { readonly current: HTMLElement | null }): number {
   return widthPx;
 }
 
-export function TimeLine({
-  mesh,
-  list,
-}: {
+interface TimeLineProps {
   readonly mesh: Mesh;
   readonly list: (rows: readonly Row[]) => void;
-}): JSX.Element {
+}
+
+export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
   const [chosen, setSpan] = useState<Span | null>(null);
   const axis = useRef<HTMLDivElement>(null);
   const widthPx = useWidth(axis);
