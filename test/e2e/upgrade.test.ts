@@ -21,7 +21,7 @@ import { type NodeId, VERSION } from '../../src/util/index.ts';
 import { CLI, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import { mockedAccount, realAccount } from '../fixtures/service-managers.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, someOf } from '../fixtures/soak.ts';
 
 const OLD = '0.9.0';
 /** Has the new build's daemon run the file `fault` of its home first, if there is one. */
@@ -122,10 +122,15 @@ describe('upgrade', () => {
     expect([buildHashOf(packageOf('tower')), readdirSync(join(folder, 'tower'))]).toEqual([before, ['meshwork']]);
   });
 
-  it.each([
-    ['.git', /^refused: runs from the git checkout .*git pull/],
-    ['notes', /^refused: .*more than the package \(notes\)/],
-  ])('leaves a folder alone that has %s', async (name, said) => {
+  it.each(
+    someOf(
+      [
+        ['.git', /^refused: runs from the git checkout .*git pull/],
+        ['notes', /^refused: .*more than the package \(notes\)/],
+      ],
+      1,
+    ),
+  )('leaves a folder alone that has %s', async (name, said) => {
     mkdirSync(join(packageOf('tower'), name));
     expect(await upgrade(desk, 'tower')).toEqual({ code: 1, tower: expect.stringMatching(said) });
     rmSync(join(packageOf('tower'), name), { recursive: true });
@@ -160,10 +165,15 @@ describe('upgrade', () => {
     expect(await desk.ask((api) => api.call('upgrade', { node, step }))).toMatchObject({ outcome: 'newer' });
   });
 
-  it.each([
-    ['[upgrade]\naccept = "none"', 'upgrade.accept is "none"'],
-    ['[exec]\nmode = "off"', 'it limits what others run there'],
-  ])('is refused by the setting %j', async (setting, why) => {
+  it.each(
+    someOf(
+      [
+        ['[upgrade]\naccept = "none"', 'upgrade.accept is "none"'],
+        ['[exec]\nmode = "off"', 'it limits what others run there'],
+      ],
+      1,
+    ),
+  )('is refused by the setting %j', async (setting, why) => {
     const laptop = mesh.node('laptop');
     writeFileSync(join(laptop.home, 'config.toml'), setting);
     await laptop.must(['restart']);
@@ -172,40 +182,44 @@ describe('upgrade', () => {
     expect(auditOf(laptop.home).at(-1)).toContain(why);
   });
 
-  it.runIf(soak).each([
+  it.runIf(soak).for([
     ['a stand-in for systemd', mockedAccount, 'process.exit(1)'],
     ['systemd', realAccount, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'],
-  ])('goes back, and then forth, under %s while a job runs', { timeout: 300_000 }, async (_, makeAccount, fault) => {
-    const account = await makeAccount();
-    if (account === null) return;
-    const name = `served-${await ownPort()}`;
-    const [cli, home] = [install(name, true), join(account.home, 'node')];
-    const there = async (...words: string[]): Promise<string> => {
-      const { code, stdout, stderr } = await account.run([process.execPath, cli, '--home', home, ...words]);
-      expect(code, stderr.toString()).toBe(0);
-      return stdout.toString();
-    };
-    try {
-      await there('up', '--name', name, '--listen', `127.0.0.1:${name.slice(7)}`, '--no-mdns');
-      await there('join', await desk.token());
-      await there('service', 'install');
-      await desk.sees(name, ({ nodes }) => nodes.some((one) => one.name === name && one.reachable));
-      const endJob = await jobOn(name);
-      writeFileSync(join(home, 'fault'), fault);
-      expect(await upgrade(desk, name)).toEqual({ code: 1, [name]: expect.stringMatching(/^went_back/) });
-      rmSync(join(home, 'fault'));
-      expect(await upgrade(desk, name)).toEqual({ code: 0, [name]: expect.stringMatching(/^upgraded/) });
-      await endJob();
-      const { daemon_pid: pid } = JSON.parse(await there('--json', 'status')) as { daemon_pid: number };
-      expect((await account.run(['systemctl', '--user', 'show', 'meshwork-*'])).stdout.toString()).toContain(
-        `MainPID=${pid}\n`,
-      );
-      expect(existsSync(join(packageOf(name), '.previous'))).toBe(true);
-    } finally {
-      await there('down');
-      await account.close();
-    }
-  });
+  ] as const)(
+    'goes back, and then forth, under %s while a job runs',
+    { timeout: 300_000 },
+    async ([, makeAccount, fault], { skip }) => {
+      const account = await makeAccount();
+      if (account === null) return skip();
+      const name = `served-${await ownPort()}`;
+      const [cli, home] = [install(name, true), join(account.home, 'node')];
+      const there = async (...words: string[]): Promise<string> => {
+        const { code, stdout, stderr } = await account.run([process.execPath, cli, '--home', home, ...words]);
+        expect(code, stderr.toString()).toBe(0);
+        return stdout.toString();
+      };
+      try {
+        await there('up', '--name', name, '--listen', `127.0.0.1:${name.slice(7)}`, '--no-mdns');
+        await there('join', await desk.token());
+        await there('service', 'install');
+        await desk.sees(name, ({ nodes }) => nodes.some((one) => one.name === name && one.reachable));
+        const endJob = await jobOn(name);
+        writeFileSync(join(home, 'fault'), fault);
+        expect(await upgrade(desk, name)).toEqual({ code: 1, [name]: expect.stringMatching(/^went_back/) });
+        rmSync(join(home, 'fault'));
+        expect(await upgrade(desk, name)).toEqual({ code: 0, [name]: expect.stringMatching(/^upgraded/) });
+        await endJob();
+        const { daemon_pid: pid } = JSON.parse(await there('--json', 'status')) as { daemon_pid: number };
+        expect((await account.run(['systemctl', '--user', 'show', 'meshwork-*'])).stdout.toString()).toContain(
+          `MainPID=${pid}\n`,
+        );
+        expect(existsSync(join(packageOf(name), '.previous'))).toBe(true);
+      } finally {
+        await there('down');
+        await account.close();
+      }
+    },
+  );
 });
 
 it('`up --name` holds at the next `up`', async () => {

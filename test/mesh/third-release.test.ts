@@ -67,6 +67,9 @@ describe.runIf(hasCommit(THIRD_RELEASE))('nodes and homes of the third release',
     if (node === desk && isUpdate && step === 1) {
       const { stderr } = await desk.run(['run', '--on', 'tower', '--lock', 'db', '--', 'true'], { cwd: project });
       expect(stderr.toString()).toContain('has an earlier release, which knows no locks');
+      expect(await desk.must(['status'])).toContain('tower has the older version 0.1.0 (commit 4b0980ad, protocol 3)');
+      const upgrade = await desk.run(['upgrade']);
+      expect([upgrade.code, upgrade.stdout.toString()]).toEqual([1, expect.stringContaining('run `npm install -g')]);
     }
     const daemon = processesAt(node.home).find(({ args }) => args.includes('--detached-child'));
     expect(daemon?.args).toContain(isUpdate ? CLI : released);

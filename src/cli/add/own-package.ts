@@ -1,15 +1,7 @@
 // Copies the running meshwork package, so that it can be sent to another machine.
-import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-
-interface PackageJson {
-  readonly version?: string;
-  readonly files?: readonly string[];
-}
-
-const readPackage = (folder: string): PackageJson =>
-  JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as PackageJson;
+import { manifestOf, sha256Of } from '../../client/program-folder.ts';
 
 /** Identifies a build, even if its version is not new. `hash` is of dist/cli.js, which names all other files by content. */
 export interface Build {
@@ -19,13 +11,13 @@ export interface Build {
 
 /** The version of a package, and the hash of its program. @param program its dist/cli.js */
 export const buildOf = (program: string): Build => ({
-  version: readPackage(dirname(dirname(program))).version ?? '',
-  hash: createHash('sha256').update(readFileSync(program)).digest('hex'),
+  version: manifestOf(dirname(dirname(program))).version,
+  hash: sha256Of(readFileSync(program)),
 });
 
 /** Copies the package at `root`, which has all that it needs on every platform. @param to a folder, made if missing */
 export function copyPackage(root: string, to: string): void {
-  for (const name of ['package.json', ...(readPackage(root).files ?? [])]) {
+  for (const name of ['package.json', ...(manifestOf(root).files ?? [])]) {
     mkdirSync(dirname(join(to, name)), { recursive: true });
     cpSync(join(root, name), join(to, name), { recursive: true });
   }

@@ -59,7 +59,7 @@ export async function updateMember(
 function checkInstalled({ installed }: MachineSurvey, version: string, host: string): void {
   if (installed === null) {
     const byHand = `Where its port cannot be reached, \`${ownCommand(`restart --peer ssh://${host}`)}\` links to it through ssh`;
-    const text = `${host} is in this mesh already, and its meshwork was not installed by \`add\`; nothing was changed. Update it as it was installed, then run \`meshwork restart\` there. ${byHand}`;
+    const text = `${host} is in this mesh already, and its meshwork was not installed by \`add\`; nothing was changed. Run \`${ownCommand('upgrade')}\`, or update it as it was installed, then run \`meshwork restart\` there. ${byHand}`;
     throw new MeshError('already_in_mesh', text);
   }
   if (installed.version.localeCompare(version, 'en', { numeric: true }) <= 0) return;

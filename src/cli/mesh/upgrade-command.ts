@@ -53,7 +53,8 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
     const others = status.nodes.filter(({ id, state }) => id !== status.local_node && state !== 'left');
     const isAdmin = status.nodes.some(({ id, roles }) => id === status.local_node && roles.includes('admin'));
     const root = dirname(dirname(context.cliPath));
-    const program = { build: buildHashOf(root), packed: packProgram(root) };
+    let packed: Buffer | undefined;
+    const program = { build: buildHashOf(root), pack: () => (packed ??= packProgram(root)) };
     const nodes = [];
     for (const node of new Set(typed.length === 0 ? others : named)) {
       const send: Send = (step) => api.call('upgrade', { node: node.id as NodeId, step });
@@ -73,7 +74,7 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
 /** @throws MeshError only while nothing was changed there */
 async function upgradeNode(
   { name, reachable, protocol }: NodeReport,
-  { build, packed }: { readonly build: string; readonly packed: Buffer },
+  { build, pack }: { readonly build: string; readonly pack: () => Buffer },
   send: Send,
 ): Promise<UpgradeResult> {
   if (!reachable) throw new MeshError('node_unreachable', `it is not linked, and \`${ownCommand('doctor')}\` says why`);
@@ -85,6 +86,8 @@ async function upgradeNode(
   }
   const id = randomUUID();
   let result = await send({ step: 'offer', id, version: VERSION, build });
+  if (result.outcome !== 'pending') return result;
+  const packed = pack();
   for (let at = 0; result.outcome === 'pending' && at < packed.length; at += UPGRADE_PART_BYTES_MAX)
     result = await send({ step: 'part', id, bytes: packed.toString('base64', at, at + UPGRADE_PART_BYTES_MAX) });
   if (result.outcome !== 'pending') return result;
