@@ -41,10 +41,10 @@ async function make(): Promise<Counted> {
 
 const ROWS: readonly (readonly [work: string, trips: number, count: () => Promise<Counted>])[] = [
   ['`true` without files', 2, () => link.count(['run', '--on', 'there', '--no-sync', '--', 'true'], { cwd: '/' })],
-  ['`true` in an unchanged project', 7, () => runIn(root, 'true')],
+  ['`true` in an unchanged project', 3, () => runIn(root, 'true')],
   [
     'an edit and `make`, whose product comes home',
-    12,
+    4,
     () => {
       edit();
       return make();
@@ -52,7 +52,7 @@ const ROWS: readonly (readonly [work: string, trips: number, count: () => Promis
   ],
   [
     'a commit and `make`',
-    14,
+    5,
     () => {
       edit();
       git(root, 'commit', '-qam', 'next');
@@ -61,14 +61,14 @@ const ROWS: readonly (readonly [work: string, trips: number, count: () => Promis
   ],
   [
     'a formatter that changes 100 files',
-    10,
+    4,
     async () => {
       const counted = await runIn(root, 'sh', '-c', `sed -i '1s/.*/formatted ${++edits}/' src/1/*`);
       expect(textOf('src/1/595.txt')).toMatch(`formatted ${edits}\n`);
       return counted;
     },
   ],
-  ['the first command in a project', 13, () => runIn(newProject(), 'true')],
+  ['the first command in a project', 6, () => runIn(newProject(), 'true')],
 ];
 
 describe.skipIf(lacks('make'))('round trips', () => {

@@ -167,7 +167,9 @@ export class ExecutorService implements ExecutorJobs {
 
   receive(from: NodeId, message: JobMessage): void {
     const asked = message.t === 'job.reserve' ? this.#options.launcher.asked(message) : message;
-    this.post({ kind: 'message', from, message: asked });
+    const post = (): void => this.post({ kind: 'message', from, message: asked });
+    const needsTree = message.t === 'job.start' || message.t === 'job.detach' || message.t === 'job.resize';
+    if (!needsTree || this.#options.workspaces?.holds(from, message, post) !== true) post();
   }
 
   linkDown(peer: NodeId, heardAtMs?: number): void {

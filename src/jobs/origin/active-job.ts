@@ -24,7 +24,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 
 /** Sends projects' files to executors, and brings changes back. */
 export interface ProjectSync {
-  readonly sync: Pick<JobStarts, 'begin' | 'abort'>;
+  readonly sync: Pick<JobStarts, 'prepareFor' | 'begin' | 'abort'>;
   readonly returns: Pick<JobEnds, 'nodeOf' | 'notStarted' | 'bringBack' | 'bringBackPart' | 'hold' | 'lost' | 'giveUp'>;
   /** Called when the job has finished and its journal says so. @param ranOn the node that ran it; null if none did */
   finished(job: JobId, ranOn: NodeId | null): void;

@@ -42,6 +42,8 @@ export class OriginEffects {
   carryOut(effect: OriginEffect): void {
     switch (effect.kind) {
       case 'send':
+        if (effect.message.t === 'job.reserve' && effect.message.workspace)
+          this.#options.projects?.sync.prepareFor(effect.to);
         return void this.send(effect.to, effect.message);
       case 'sync': {
         const { job, attempt, place } = effect;

@@ -55,8 +55,16 @@ const requestSchema = z.discriminatedUnion('kind', [
 ]);
 export type GitRequest = z.infer<typeof requestSchema>;
 
-/** `at` is the place of this call's body within the whole body of the request. */
-export const gitCallSchema = z.object({ request: requestSchema, at: count });
+/**
+ * `at` is the place of this call's body within the whole body of the request. Since version 4, a call that is sent
+ * before the last one is answered names that one's `id` in `after`, and fails unless that one has succeeded.
+ */
+export const gitCallSchema = z.object({
+  request: requestSchema,
+  at: count,
+  id: mark.optional(),
+  after: mark.optional(),
+});
 
 /** `bytes` is the size of the answer's whole body, which is a pack or JSON. Its first piece comes at once. */
 export const gitAnswerSchema = z.union([

@@ -3,13 +3,12 @@
 // answer.
 import { z } from 'zod';
 import { MIB } from '../../util/index.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
 import { gitFingerprintsSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs.ts';
 import { CHUNKS_PER_FILE_MAX, MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { treeRulesSchema } from './tree-rules.ts';
-import { projectKeySchema, treeNameSchema } from './tree-session.ts';
+import { outputGlobsSchema, projectKeySchema, treeNameSchema, wantedSchema } from './tree-session.ts';
 
 /** Limit for a call or an answer. The largest is the first list of a tree, with about 200 bytes for each file. */
 export const CALL_BYTES_MAX = 128 * MIB;
@@ -18,6 +17,9 @@ export const BODY_BYTES_MAX = 8 * MIB;
 /** A large file is carried in pieces of up to this size. */
 export const PIECE_BYTES = 4 * MIB;
 export const PATHS_PER_CALL_MAX = 4096;
+/** Limits for the files that come with a scan unasked. Of a larger file, only the changed chunks travel. */
+export const AHEAD_BYTES_MAX = 4 * MIB;
+export const AHEAD_FILE_BYTES_MAX = MIB;
 const REPOSITORIES_MAX = 4096;
 export const FAULT_CHARS_MAX = 2000;
 
@@ -91,7 +93,7 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({
     op: z.literal('look'),
     rules: treeRulesSchema,
-    outputs: z.array(z.string().min(1).max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX).readonly(),
+    outputs: outputGlobsSchema,
     prepared: some(anyPath),
     /** The names of the folders of dependencies that travel. Absent: none do. */
     installed: some(anyPath).optional(),
@@ -105,7 +107,11 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     /** Since version 4. `open` has the ids of the calls of `place` whose answers the origin lacks. */
     counts: countsSchema.optional(),
     open: some(stagedName).optional(),
+    /** Since version 4: the answer may bring these files. */
+    wanted: wantedSchema.optional(),
   }),
+  /** Since version 4. Counts a round that has no `look` of its own. */
+  z.object({ op: z.literal('count'), counts: countsSchema }),
   z.object({ op: z.literal('hash'), files: some(toHashSchema) }),
   z.object({ op: z.literal('writing'), paths: many(filePathSchema) }),
   z.object({ op: z.literal('read'), pieces: some(pieceSchema) }),
@@ -142,6 +148,10 @@ export type TreeCallOf<Op extends TreeCall['op']> = Extract<TreeCall, { op: Op }
 
 export const addressedCallSchema = z.object({ project: projectKeySchema, tree: treeNameSchema, call: treeCallSchema });
 
+/** The files in the body of a scan, with their sizes, and files that nobody has open for writing. */
+const filesAheadSchema = z.object({ files: some(z.tuple([filePathSchema, count])), closed: some(filePathSchema) });
+export type FilesAhead = z.infer<typeof filesAheadSchema>;
+
 export const TREE_ANSWERS = {
   look: z.object({
     identity: z.string().max(256),
@@ -166,7 +176,11 @@ export const TREE_ANSWERS = {
     /** Since version 4: the tree's count of rounds, and a receipt for each call that is `open`. */
     count: roundCountSchema.nullable().optional(),
     receipts: some(z.string().max(PATHS_PER_CALL_MAX)).optional(),
+    ahead: filesAheadSchema.optional(),
+    /** Only in a scan that was sent at a job's end: what it answers, see `TreeList.questionOf`. */
+    question: contentHashSchema.optional(),
   }),
+  count: roundCountSchema.nullable(),
   hash: some(hashedSchema.nullable()),
   writing: many(filePathSchema),
   /** For each piece, whether it is in the body. */

@@ -167,6 +167,15 @@ const viewNeedsSchema = z.object({
 });
 export type ViewNeeds = z.infer<typeof viewNeedsSchema>;
 
+/** Changed files that may be sent unasked. `portable` is all but build folders. */
+export const wantedSchema = z.enum(['sources', 'portable', 'all']);
+export type Wanted = z.infer<typeof wantedSchema>;
+export const outputGlobsSchema = z.array(z.string().min(1).max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX).readonly();
+const callNumber = z.int().min(1).max(0xffff_ffff);
+/** When the command has ended, the executor repeats the tree's last `look` with these values, and answers as `call`. */
+const lastLookSchema = z.object({ call: callNumber, outputs: outputGlobsSchema, wanted: wantedSchema });
+export type LastLook = z.infer<typeof lastLookSchema>;
+
 export const treeMessageSchema = z.discriminatedUnion('t', [
   /** Origin → executor: asks for a tree of the project. A private one is for this job alone. */
   z.object({
@@ -189,12 +198,19 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     is_own_path: z.boolean(),
     /** The names of the real files of those `programs` that the executor has, by their paths. */
     programs: z.record(z.string(), z.string()).optional(),
+    /** Since version 4: the `cwd` that `ws.ready` is going to have, without notices, if nothing has to be prepared. */
+    cwd: z.string().max(PATH_CHARS_MAX).optional(),
   }),
   /** Origin → executor: a round has filled the tree. These steps replace those of `ws.tree`, given what was sent. */
   z.object({
     t: z.literal('ws.filled'),
     ...attemptShape,
     prepare: z.array(comparedStepSchema).max(PREPARE_STEPS_MAX).optional(),
+    /** Since version 4. The tree is filled only after this call, which travels on the other socket. */
+    after_call: callNumber.optional(),
+    /** Since version 4. `job.start` follows at once, for this `cwd` of `ws.taken`, and waits until the tree is ready. */
+    starts_in: z.string().max(PATH_CHARS_MAX).optional(),
+    last_look: lastLookSchema.optional(),
   }),
   /** Origin → executor: opens the two streams that carry the calls of all rounds on this link, and their answers. */
   z.object({ t: z.literal('ws.channel'), up: streamIdSchema, down: streamIdSchema }),

@@ -1,5 +1,7 @@
 import type { Entries, Entry, ExclusionReason } from '../../protocol/sync/file-entry.ts';
-import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
+import type { Placed, Placing, TreeCallOf } from '../../protocol/sync/tree-calls.ts';
+import { treeRulesSchema } from '../../protocol/sync/tree-rules.ts';
+import { hashOf } from '../files/file-content.ts';
 import { isAlike } from '../scan/snapshot-map.ts';
 
 export type Difference = readonly [path: string, entry: Entry | null][];
@@ -11,6 +13,8 @@ export type Difference = readonly [path: string, entry: Entry | null][];
 export class TreeList {
   readonly version: string;
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
+  /** How many calls have followed the scan. */
+  calls = 0;
   readonly #seen: Entries;
   readonly #placed = new Map<string, Entry | null>();
 
@@ -18,6 +22,18 @@ export class TreeList {
     this.version = version;
     this.#seen = seen;
     this.excluded = excluded;
+  }
+
+  /** Equal at both nodes only if they mean the same scan, after the same calls. Parsing puts the rules' keys in order. */
+  questionOf({
+    rules,
+    outputs,
+    prepared,
+    installed,
+    repositories,
+  }: Omit<TreeCallOf<'look'>, 'op' | 'version'>): string {
+    const asked = [treeRulesSchema.safeParse(rules).data, outputs, prepared, installed, repositories];
+    return hashOf(Buffer.from(JSON.stringify([this.version, this.calls, ...asked])));
   }
 
   notePlaced(placings: readonly Placing[], results: readonly Placed[]): void {

@@ -129,6 +129,17 @@ export async function placeOf(
   return { ...WITHOUT_VIEW, isOwnPath: view !== null, root: real, cwd: join(real, below), enter };
 }
 
+/** The `cwd` that `placeOf` will give, judging by the place of the project's root. */
+export function cwdExpected(
+  { root, folder, typed, keepsBuilds }: AskedPlace,
+  tree: string,
+  ofRoot: ProjectPlace,
+): string {
+  const below = textOfBytes(folder);
+  const isShown = ofRoot.isOwnPath || (ofRoot.root === root && keepsBuilds !== true);
+  return isShown ? (typed ?? join(root, below)) : join(ifThere(() => realpathSync(tree)) ?? tree, below);
+}
+
 /** Distributions have a package that puts a script for podman at this path. */
 const SYSTEM_DOCKER = '/usr/bin/docker';
 const SCRIPT_BYTES_MAX = 1024;

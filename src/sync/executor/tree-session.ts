@@ -10,9 +10,16 @@ import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { type AskedPlace, folderWithin, placeOf, type ProjectPlace, whatShunsView } from './project-path.ts';
+import {
+  type AskedPlace,
+  cwdExpected,
+  folderWithin,
+  placeOf,
+  type ProjectPlace,
+  whatShunsView,
+} from './project-path.ts';
 import { type DependencyInstaller, wrongStepPath } from './dependency-installer.ts';
-import type { TreeLink } from '../thread/tree-channel.ts';
+import type { ServedChannel, TreeLink } from '../thread/tree-channel.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 const PROGRESS_MS_MIN = 200;
@@ -61,23 +68,29 @@ export interface TakenTree {
   old?: OldJob | undefined;
   /** Names what has changed in the dependencies that were prepared for the attempt. */
   changesSince?: (() => Promise<string | null>) | undefined;
+  /** Sends the origin a scan of the tree, once the command has ended. */
+  sendLastLook?: (() => void) | undefined;
 }
 
 /** Frees a tree, whose files stay. Never throws. @param isUnused the attempt's command has never started */
 export async function letGo(taken: TakenTree, isUnused: boolean, { files, log }: SessionOptions): Promise<void> {
   const { id } = taken.openedTree;
   taken.place?.release();
-  await files
-    .close(id, isUnused)
-    .catch((error: unknown) => log.error('a workspace could not be released', { id, error: messageOf(error) }));
+  const closed = files.close(id, isUnused);
+  if (!isUnused) taken.sendLastLook?.();
+  await closed.catch((error: unknown) =>
+    log.error('a workspace could not be released', { id, error: messageOf(error) }),
+  );
 }
 
 /** Gets a tree ready for one attempt, from `ws.tree` to `ws.ready`. The origin fills it meanwhile, by a round. */
 export class TreeSession {
   readonly from: NodeId;
   readonly key: LeaseKey;
-  /** Call this when the origin's round has ended. */
-  filled: (prepare?: Wish['prepare']) => void = () => undefined;
+  /** What the origin has sent without waiting for `ws.ready`, by type. Null unless it does so and the session goes on. */
+  held: Map<string, () => void> | null = null;
+  #onFilled: () => void = () => undefined;
+  #filled: TreeMessageOf<'ws.filled'> | null = null;
   #wish: Wish;
   readonly #filler: Filler | null;
   readonly #options: SessionOptions;
@@ -127,13 +140,36 @@ export class TreeSession {
     this.#link.send({ t: 'ws.failed', ...attemptKey(this.key), ...refusal, message });
   }
 
+  /** Call this when the origin's round has ended. */
+  async filled(filled: TreeMessageOf<'ws.filled'>, channel: ServedChannel | undefined): Promise<void> {
+    if (this.#filled !== null || this.#isReady || this.#filler !== null) return;
+    const { prepare = this.#wish.prepare, after_call: lastCall = 0, last_look: look } = filled;
+    [this.#filled, this.#wish] = [filled, { ...this.#wish, prepare }];
+    if (filled.starts_in !== undefined) this.held = new Map();
+    const taken = this.#taken;
+    if (taken !== null && look !== undefined) {
+      const { files } = this.#options;
+      const isFar = !this.#link.isHere;
+      taken.sendLastLook = () => channel?.answerAhead(look.call, files.scanAhead(taken.openedTree.id, look, isFar));
+    }
+    await channel?.whenRead(lastCall);
+    this.#onFilled();
+  }
+
+  /** Passes on what was held. Unless the tree is ready by now, the lease has ended, and a start is refused. */
+  passOnHeld(): void {
+    const { held } = this;
+    this.held = null;
+    for (const passOn of held?.values() ?? []) passOn();
+  }
+
   /** Ends the session. Its tree is free as soon as the running step has stopped. */
   close(why: string): void {
     if (this.#isOver) return;
     this.#options.log.info('workspace given up', { ...attemptKey(this.key), why });
     if (this.ready !== null) void letGo(this.ready, true, this.#options);
     this.#over.abort();
-    this.filled();
+    this.#onFilled();
     this.#filler?.close(why);
   }
 
@@ -157,23 +193,25 @@ export class TreeSession {
       return { code: 'refused', message };
     }
     const programs = await programsOf(wish.t === 'ws.tree' ? (wish.programs ?? []) : [], this.#options);
+    const keepsBuilds = wish.t === 'ws.tree' && wish.compiles === true && wish.build_tree === undefined;
+    const shunning = wish.t === 'ws.tree' ? await whatShunsView(wish) : null;
+    const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView: shunning !== null };
+    const expected = shunning === null ? cwdExpected(asked, openedTree.tree, early) : undefined;
     if (this.#isOver) return null;
-    const filling = this.#fill(openedTree, early, programs);
-    const filled = await filling;
+    const filled = await this.#fill(openedTree, { is_own_path: early.isOwnPath, programs, cwd: expected });
     if (!filled.ok) return filled.error;
     if (this.#isOver) return null;
 
     const cwd = folderWithin(openedTree.tree, folder, user);
     if (!cwd.ok) return { code: 'refused', message: cwd.error };
-    const keepsBuilds = wish.t === 'ws.tree' && wish.compiles === true && wish.build_tree === undefined;
-    const shunning = wish.t === 'ws.tree' ? await whatShunsView(wish) : null;
-    const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView: shunning !== null };
     // An old origin runs no round that would fetch changes from a private tree, so the tree need not be kept for one.
     const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
     await files.begin(openedTree.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);
     const place = (taken.place = await this.#placeOf(asked, openedTree.tree));
     early.release();
     if (this.#isOver) return null;
+    if ((this.#filled?.starts_in ?? place.cwd) !== place.cwd)
+      return { code: 'busy', message: 'it shows the project at another path than it has said' };
     const onProgress = (line: string): void =>
       this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line: line.slice(-LINE_CHARS_MAX) });
     const signal = this.#over.signal;
@@ -208,18 +246,15 @@ export class TreeSession {
 
   #fill(
     { id, name }: OpenedTree,
-    { isOwnPath }: ProjectPlace,
-    programs: Record<string, string>,
+    facts: Pick<TreeMessageOf<'ws.taken'>, 'is_own_path' | 'programs' | 'cwd'>,
   ): Promise<Result<null, TreeRefusal>> {
     if (this.#filler !== null) return this.#filler.fill(id, (progress) => this.#noteProgress(progress));
     return new Promise((resolve) => {
-      this.filled = (prepare = this.#wish.prepare) => {
-        this.filled = () => undefined;
-        this.#wish = { ...this.#wish, prepare };
+      this.#onFilled = () => {
         const message = wrongStepPath(this.#wish);
         resolve(message === null ? ok(null) : err({ code: 'refused', message }));
       };
-      this.#link.send({ t: 'ws.taken', ...attemptKey(this.key), tree: name, is_own_path: isOwnPath, programs });
+      this.#link.send({ t: 'ws.taken', ...attemptKey(this.key), tree: name, ...facts });
     });
   }
 

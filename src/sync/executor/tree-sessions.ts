@@ -14,7 +14,7 @@ import {
   type Wish,
   TreeSession,
 } from './tree-session.ts';
-import { serveChannel, type TreeLink } from '../thread/tree-channel.ts';
+import { serveChannel, type ServedChannel, type TreeLink } from '../thread/tree-channel.ts';
 
 /** Slots bound running sessions; this also counts those that are still letting go of their trees. */
 const SESSIONS_MAX = 1024;
@@ -28,6 +28,7 @@ interface TreeSessionsOptions extends SessionOptions {
 export type AttemptTrees = Pick<
   TreeSessions,
   | 'leaseEnded'
+  | 'holds'
   | 'begin'
   | 'release'
   | 'placeOf'
@@ -44,8 +45,8 @@ export class TreeSessions {
   readonly #sessions = new Map<string, TreeSession>();
   /** The trees of attempts that have begun. An attempt of an earlier daemon has null if its tree is gone. */
   readonly #inUse = new Map<string, TakenTree | null>();
-  /** For each origin, the function that closes the streams which carry its calls. */
-  readonly #channels = new Map<NodeId, () => void>();
+  /** For each origin, the streams that carry its calls. */
+  readonly #channels = new Map<NodeId, ServedChannel>();
 
   constructor(options: TreeSessionsOptions) {
     this.#options = options;
@@ -62,13 +63,14 @@ export class TreeSessions {
       case 'ws.close': {
         const session = this.#sessions.get(attemptName(message));
         if (session?.from !== from) return;
-        return message.t === 'ws.filled' ? session.filled(message.prepare) : this.#end(session, 'the origin closed it');
+        if (message.t === 'ws.close') return this.#end(session, 'the origin closed it');
+        return void session.filled(message, this.#channels.get(from));
       }
       case 'ws.channel': {
-        this.#channels.get(from)?.();
+        this.#channels.get(from)?.close();
         if (link?.mux.canOpen([message.up, message.down]) !== true) return;
-        const close = serveChannel(link.mux, message, (call) => files.serve(from, call), log);
-        return void this.#channels.set(from, close);
+        const channel = serveChannel(link.mux, message, (call) => files.serve(from, call), log);
+        return void this.#channels.set(from, channel);
       }
       default:
         unreachable(message);
@@ -83,7 +85,16 @@ export class TreeSessions {
   /** Call this when a lease has ended without a start. It ends the session that has this lease, if there is one. */
   leaseEnded(key: LeaseKey): void {
     const session = this.#sessions.get(attemptName(key));
-    if (session?.key.lease === key.lease) this.#end(session, 'its lease ended');
+    if (session?.key.lease === key.lease) {
+      this.#end(session, 'its lease ended');
+      session.passOnHeld();
+    }
+  }
+
+  /** Keeps a message back until the attempt's tree is ready or has failed, if its origin has not waited for that. */
+  holds(from: NodeId, message: AttemptKey & { readonly t: string }, passOn: () => void): boolean {
+    const session = this.#sessions.get(attemptName(message));
+    return session?.from === from && session.held?.set(message.t, passOn) !== undefined;
   }
 
   /** Gives the attempt the tree that its session has made ready. @returns false if there is none */
@@ -198,6 +209,7 @@ export class TreeSessions {
     this.#sessions.set(name, session);
     await session.serve();
     if (session.ready === null && this.#sessions.get(name) === session) this.#sessions.delete(name);
+    session.passOnHeld();
   }
 
   /** A session that is still being served is removed by `#open`, once its tree is free. */

@@ -5,21 +5,30 @@
 import { basename } from 'node:path';
 import { hashOf } from '../files/file-content.ts';
 import {
+  attemptName,
   bytesOfText,
   formatDuration,
   type JobId,
   type LeaseId,
   MeshError,
   messageOf,
-  MS_PER_SECOND,
   type NodeId,
+  RecentMap,
   unreachable,
 } from '../../util/index.ts';
 import type { SyncInput, SyncKey } from '../rules/sync-events.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
+import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import { within } from '../../platform/pause.ts';
 import { tellIfBlocked } from '../../platform/user-files.ts';
 import type { Receiver } from '../rules/sent-dependencies.ts';
-import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../thread/origin-interface.ts';
+import {
+  type RoundFault,
+  type RoundOutcome,
+  type RoundProgress,
+  type TreeTerms,
+  wantedAhead,
+} from '../thread/origin-interface.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import {
@@ -31,11 +40,11 @@ import {
 } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
-import { grouped } from '../rules/largest-folders.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { consentedPaths, withheldFrom } from './consented-paths.ts';
 import { type Comparison, withWithheld } from './installs.ts';
 import { missingBuilds } from './missing-builds.ts';
+import { progressText } from './progress-text.ts';
 import { rootsOf } from './project-parts.ts';
 import { installFingerprint, unpreparedNotice } from './preparation-plan.ts';
 import type { RoundQueue, Wish } from './round-queue.ts';
@@ -55,7 +64,11 @@ const STILL_PREPARING_MS_MAX = 35 * 60_000;
 const COSTLY_FAILURE_MS = 20_000;
 /** Minimum time between two messages about progress that are passed on. */
 const PROGRESS_MS_MIN = 200;
+/** A round on guessed terms holds up the project's other rounds, so it waits no longer for `ws.taken`. */
+const GUESS_MS_MAX = 2000;
+const REMEMBERED_MAX = 1024;
 
+type Taken = Omit<TreeMessageOf<'ws.taken'>, 't' | 'job' | 'attempt'>;
 export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
 
 /** Files that the executor lacked, and their bytes. */
@@ -106,10 +119,14 @@ interface Start {
   readonly node: NodeId;
   readonly name: string;
   readonly link: TreeLink;
+  /** When the slot was asked for, and when it was granted. */
+  readonly reservedAtMs: number;
   readonly startedAtMs: number;
   readonly over: AbortController;
   stage: 'looking' | 'taken' | 'filling' | 'ready';
   project: JobProject | null;
+  taken: Taken | null;
+  onTaken: (taken: Taken | null) => void;
   /** The steps that install the dependencies which are not sent. */
   prepare: readonly PrepareStep[];
   comparison: Comparison | null;
@@ -125,17 +142,27 @@ export class JobStarts {
   readonly #starts = new Map<JobId, Start>();
   /** The rounds under way that follow a preparation, by their trees. */
   readonly #restoring = new Map<string, Promise<RoundOutcome>>();
+  /** What each node last answered for a project's shared tree. */
+  readonly #lastTaken = new RecentMap<string, Taken>(REMEMBERED_MAX);
+  /** Jobs that were started without waiting for `ws.ready`. If one comes again, it waits, and so learns what is wrong. */
+  readonly #hurried = new RecentMap<JobId, true>(REMEMBERED_MAX);
   readonly #recurring = new RepeatedNotices();
 
   constructor(options: JobStartsOptions) {
     this.#options = options;
   }
 
+  /** Call this when a node is asked for a slot. Opening the channel for its calls takes a round trip, too. */
+  prepareFor(node: NodeId): void {
+    const link = this.#options.link(node);
+    if (link !== null && !isBeforeProtocol4(link)) this.#options.rounds.channelOf(link);
+  }
+
   /** Without a link nothing happens: the scheduler learns of that by itself. */
   begin(
     job: JobId,
     attempt: number,
-    { node, name, lease }: { readonly node: NodeId; readonly name: string; readonly lease: LeaseId },
+    { node, name, lease, reservedAtMs }: Pick<Start, 'node' | 'name' | 'reservedAtMs'> & { readonly lease: LeaseId },
     spec: JobSpec,
     environment: ClientEnvironment = {},
   ): void {
@@ -154,10 +181,13 @@ export class JobStarts {
       node,
       name,
       link,
+      reservedAtMs,
       startedAtMs,
       over: new AbortController(),
       stage: 'looking',
       project: null,
+      taken: null,
+      onTaken: () => undefined,
       prepare: [],
       comparison: null,
       notices: [],
@@ -180,7 +210,7 @@ export class JobStarts {
     if (start?.node !== from || start.key.attempt !== message.attempt) return;
     switch (message.t) {
       case 'ws.taken':
-        return void this.#failOnError(start, () => this.#fill(start, message));
+        return this.#onTaken(start, message);
       case 'ws.progress':
         if (message.phase !== 'preparing') return this.#progress(start, 'syncing', null);
         return this.#progress(start, 'preparing', message.line);
@@ -208,6 +238,52 @@ export class JobStarts {
     const interpreters = new Set(scanned.value.survey.installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
     const programs = [...interpreters].slice(0, PREPARE_STEPS_MAX);
     link.send({ t: 'ws.tree', ...wish, home, is_private: isPrivate(spec, scanned.value), compiles, ...view, programs });
+    const answered = new Promise<Taken | null>((resolve) => (start.onTaken = resolve));
+    start.over.signal.addEventListener('abort', () => start.onTaken(null));
+    const guess = this.#guessOf(start, scanned.value);
+    if (guess !== null) {
+      await this.#fill(start, scanned.value, guess, async () => {
+        if (start.taken === null) await within(answered, GUESS_MS_MAX);
+        const isRight = start.taken !== null && factsOf(start.taken) === factsOf(guess);
+        if (isRight && start.stage === 'taken') start.stage = 'filling';
+        return isRight;
+      });
+    }
+    const taken = await answered;
+    if (taken === null || start.stage !== 'taken' || start.over.signal.aborted) return;
+    start.stage = 'filling';
+    await this.#fill(start, scanned.value, taken);
+  }
+
+  /**
+   * What `ws.taken` will probably say, so that the round's first call can travel with `ws.tree`. Null where a wrong guess
+   * would show: if it announces an install, or if the items of a batch share the round.
+   */
+  #guessOf(start: Start, project: JobProject): Taken | null {
+    const { spec, link, node } = start;
+    const isPlain = !isPrivate(spec, project) && project.item === undefined && project.project.parts === undefined;
+    if (!isPlain || isBeforeProtocol4(link)) return null;
+    const guess = this.#lastTaken.get(`${node} ${project.project.key}`) ?? {
+      tree: SHARED_TREE,
+      is_own_path: link.ownPaths,
+    };
+    const { prepare } = dependenciesTo(this.#receiverOf(node, guess), project);
+    return prepare.ok && prepare.value.length === 0 ? guess : null;
+  }
+
+  #receiverOf(node: NodeId, { is_own_path: isOwnPath, programs = {} }: Taken): Receiver | null {
+    const known = this.#options.receiverOf(node);
+    return known && { ...known, isOwnPath, programs };
+  }
+
+  #onTaken(start: Start, taken: Taken): void {
+    const { stage, project, spec, name, node } = start;
+    const isAwaited = stage === 'taken' && start.taken === null && project !== null;
+    if (!isAwaited || (taken.tree !== SHARED_TREE) !== isPrivate(spec, project))
+      return this.#fail(start, { code: 'refused', message: `${name} offered a tree that was not asked for` });
+    if (taken.tree === SHARED_TREE) this.#lastTaken.set(`${node} ${project.project.key}`, taken);
+    start.taken = taken;
+    start.onTaken(taken);
   }
 
   async #sendToOld(start: Start, scanned: JobProject, old: OldStarter): Promise<void> {
@@ -271,6 +347,7 @@ export class JobStarts {
       prepared: [...prepare.value.flatMap(({ makes }) => makes), ...(names.length === 0 ? [] : staying)],
       installed: names,
       isSecondCopy: isSecondCopy(spec),
+      tripMs: project.isLive || isBeforeProtocol4(start.link) ? undefined : start.startedAtMs - start.reservedAtMs,
       batch: spec.batch,
     };
   }
@@ -298,17 +375,15 @@ export class JobStarts {
     };
   }
 
-  /** Runs a round with every other node that works on the project, and then the job's own. */
-  async #fill(start: Start, taken: TreeMessageOf<'ws.taken'>): Promise<void> {
+  /**
+   * Runs a round with every other node that works on the project, and then the job's own.
+   * @param isGuessRight is given if `taken` is a guess. Unless it is confirmed, the start stays in the stage `taken`.
+   */
+  async #fill(start: Start, project: JobProject, taken: Taken, isGuessRight?: () => Promise<boolean>): Promise<void> {
     const { rounds, projects } = this.#options;
-    const { key, name, project, spec, over } = start;
-    if (start.stage !== 'taken' || project === null || (taken.tree !== SHARED_TREE) !== isPrivate(spec, project)) {
-      return this.#fail(start, { code: 'refused', message: `${name} offered a tree that was not asked for` });
-    }
-    start.stage = 'filling';
-    const { tree, is_own_path: isOwnPath, programs = {} } = taken;
-    const known = this.#options.receiverOf(start.node);
-    const terms = this.#termsOf(start, project, tree, isOwnPath, known && { ...known, isOwnPath, programs });
+    const { key, over } = start;
+    start.notices = [];
+    const terms = this.#termsOf(start, project, taken.tree, taken.is_own_path, this.#receiverOf(start.node, taken));
     if (terms === null) return;
     start.notices = [...start.notices, ...(await this.#roundsBeside(terms, project.item))];
     if (start.prepare.length > 0)
@@ -318,12 +393,15 @@ export class JobStarts {
       job: key.job,
       onProgress: (progress) => this.#progress(start, 'syncing', progress),
       onFilled: (outcome) => void this.#failOnError(start, async () => this.#onFilled(start, project, terms, outcome)),
+      isGuessRight,
     };
     const { fault } = await tellIfBlocked(
       () => rounds.run({ terms, why: 'start', item: project.item, starting, signal: over.signal }),
       project.project.root,
       (text) => this.#progress(start, 'syncing', text),
     );
+    // The call has overtaken `ws.tree`, which travels on the other socket.
+    if (fault?.code === 'gone' && isGuessRight !== undefined) start.stage = 'taken';
     if (fault !== null && start.stage === 'filling') this.#fail(start, fault);
   }
 
@@ -349,7 +427,7 @@ export class JobStarts {
   #onFilled(start: Start, scanned: JobProject, terms: TreeTerms, outcome: RoundOutcome): void {
     const { key, spec, name } = start;
     const { fault, atMs, boundHere } = outcome;
-    if (fault !== null && fault.code !== 'rests' && fault.code !== 'locked') return;
+    if (start.stage !== 'filling' || (fault !== null && fault.code !== 'rests' && fault.code !== 'locked')) return;
     const { project, folder, sync, settings, outputs, isLive } = scanned;
     const isAlone = this.#options.rounds.jobsIn(terms).length === 0;
     const old = fault === null ? [] : [`the files on ${name} are older than those here, since ${fault.message}`];
@@ -381,8 +459,28 @@ export class JobStarts {
       return this.#fail(start, { code: 'refused', message: `on this machine, ${messageOf(error)}` });
     }
     start.stage = 'ready';
-    start.link.send({ t: 'ws.filled', job, attempt, prepare: [...(start.comparison?.steps ?? [])] });
+    const ahead = isBeforeProtocol4(start.link) ? {} : this.#sentAhead(start, scanned, record, isAlone);
+    start.link.send({ t: 'ws.filled', job, attempt, prepare: [...(start.comparison?.steps ?? [])], ...ahead });
     this.#options.onStarted();
+    if (ahead.starts_in === undefined) return;
+    this.#hurried.set(job, true);
+    this.#onReady(start, { cwd: ahead.starts_in, notices: [] });
+  }
+
+  /** The fields of `ws.filled` that spare the job a wait for `ws.ready`, and one for the scan after its end. */
+  #sentAhead(start: Start, project: JobProject, job: TreeJob, isAlone: boolean): Partial<TreeMessageOf<'ws.filled'>> {
+    const { terms, outputs, returns } = job;
+    const channel = this.#options.rounds.channelOf(start.link);
+    const isPrepared = start.prepare.length > 0 || this.#wishOf(start, project).builds !== undefined;
+    // Jobs that run side by side share their rounds.
+    const hasOwnRound = returns && isAlone && terms.batch === undefined;
+    return {
+      after_call: channel.lastOpenCall,
+      starts_in: isPrepared || this.#hurried.has(job.job) ? undefined : start.taken?.cwd,
+      last_look: hasOwnRound
+        ? { call: channel.expect(attemptName(job)), outputs, wanted: wantedAhead(terms) }
+        : undefined,
+    };
   }
 
   /** Reports progress, at a limited rate. @param news is null for a mere sign of life from the executor */
@@ -418,7 +516,7 @@ export class JobStarts {
   }
 
   /** The tree is ready: the scheduler may start the command. */
-  #onReady(start: Start, { cwd, notices }: TreeMessageOf<'ws.ready'>): void {
+  #onReady(start: Start, { cwd, notices }: Pick<TreeMessageOf<'ws.ready'>, 'cwd' | 'notices'>): void {
     const { key, node, spec } = start;
     const { registry, log, notify, post } = this.#options;
     if (start.stage !== 'ready' || start.project === null) return;
@@ -481,6 +579,9 @@ export class JobStarts {
   }
 }
 
+const factsOf = ({ tree, is_own_path: isOwnPath, programs = {} }: Taken): string =>
+  JSON.stringify([tree, isOwnPath, programs]);
+
 const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
   withheldFrom(survey, typed, project.root, folder).slice(0, WITHHELD_MAX);
 
@@ -490,22 +591,3 @@ const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean => sync.clean |
 
 /** Failures that may be transient. */
 const PASSING = new Set<RoundFault['code']>(['busy', 'io', 'expired', 'unknown', 'away', 'gone', 'unstable']);
-
-const MEGABYTE = 1_000_000;
-/** An estimate of the time left would jump before this much time has passed. */
-const ESTIMATE_MS_MIN = 1000;
-
-/** Makes a line such as `2,310 of 7,500 files, 18 of 58 MB, 3 s left`. */
-export function progressText({ files, bytes, filesInAll, bytesInAll }: RoundProgress, spentMs: number): string {
-  const parts = [
-    `${grouped(files)} of ${grouped(filesInAll)} files`,
-    `${megabytes(bytes)} of ${megabytes(bytesInAll)} MB`,
-  ];
-  if (spentMs >= ESTIMATE_MS_MIN && bytes > 0 && bytesInAll > bytes) {
-    parts.push(`${Math.ceil(((bytesInAll - bytes) / bytes) * (spentMs / MS_PER_SECOND))} s left`);
-  }
-  return parts.join(', ');
-}
-
-const megabytes = (bytes: number): string =>
-  grouped(bytes < 10 * MEGABYTE ? Math.round((bytes / MEGABYTE) * 10) / 10 : Math.round(bytes / MEGABYTE));

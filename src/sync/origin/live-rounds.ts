@@ -15,6 +15,8 @@ const PAUSE_PER_DURATION = 30;
 const PAUSE_MS_MAX = 30_000;
 /** The quickest of so many rounds counts, since a busy machine or a thorough scan makes single ones slow. */
 const DURATIONS_KEPT = 3;
+/** On a slow link the first round waits for so many round trips: a short job would end during it, and wait for it. */
+const FIRST_PAUSE_TRIPS = 6;
 
 export interface LiveRoundsOptions {
   readonly rounds: RoundQueue;
@@ -67,7 +69,8 @@ export class LiveRounds {
     const wanted = new Map([...rounds.needingClosingRound, ...busy]);
     for (const name of this.#trees.keys()) if (!wanted.has(name)) this.#trees.delete(name);
     for (const [name, terms] of wanted) {
-      const ticked = this.#trees.get(name) ?? { dueAtMs: nowMs() + TICK_MS - POLL_MS, durationsMs: [] };
+      const firstPauseMs = Math.max(TICK_MS - POLL_MS, FIRST_PAUSE_TRIPS * (terms.tripMs ?? 0));
+      const ticked = this.#trees.get(name) ?? { dueAtMs: nowMs() + firstPauseMs, durationsMs: [] };
       this.#trees.set(name, ticked);
       // A batch's own rounds make a tick needless, and its closing round waits until all ended items have had theirs.
       const isNeedless = busy.has(name)

@@ -2,7 +2,7 @@
 // wishes for one tree share the next round. For batches, a recent round "serves" further items without a new one, and
 // ended items "linger" to share one. A job's `stage` is `running`, then `done`, `cut` or `lost`; after a full round it
 // is `home`, or `owed` while changes are still there. The fault `rests` means that rounds pause, as during a rebase.
-import { bytesOfText, type JobId, MeshError, messageOf, namesOf, RecentMap } from '../../util/index.ts';
+import { attemptName, bytesOfText, type JobId, MeshError, messageOf, namesOf, RecentMap } from '../../util/index.ts';
 import { bindsProject } from '../rules/newest-products.ts';
 import type {
   Ask,
@@ -59,6 +59,8 @@ export interface Wish {
     readonly onProgress: (progress: RoundProgress) => void;
     /** Called before the project's next round begins, so that the next round knows of the job. */
     readonly onFilled: (outcome: RoundOutcome) => void;
+    /** The terms are a guess. The round gets no answer before this has confirmed them, and else ends. */
+    readonly isGuessRight?: (() => Promise<boolean>) | undefined;
   };
   /** For `start` and `beside`: the job that is about to start is an item of a batch. The time is monotonic. */
   readonly item?: { readonly batch: string; readonly submittedMs: number } | undefined;
@@ -184,15 +186,21 @@ export class RoundQueue {
     if (link === null) return withoutRound({ code: 'away', message: 'the link is down' });
     if (isOldExecutor(link)) return withoutRound({ code: 'refused', message: goneBackText(terms.nodeName) });
     const isNeeded = wishes.some(({ why }) => why === 'start' || why === 'prepared');
-    const channel = this.#channelOf(link);
+    const channel = this.channelOf(link);
     if (!isNeeded && channel.isSilent) return withoutRound({ code: 'away', message: 'it does not answer' });
     const jobs = this.jobsIn(terms);
-    const request = this.#requestOf(terms, wishes, jobs, link);
+    const patienceMs = isNeeded ? PATIENCE_MS : SHORT_PATIENCE_MS;
+    const [only] = jobs.length === 1 ? jobs : [];
+    const scanAhead = only?.stage === 'done' ? channel.takeExpected(attemptName(only), patienceMs) : null;
+    const request = { ...this.#requestOf(terms, wishes, jobs, link), hasScanAhead: scanAhead !== null };
     const ask: Ask = async (call, progress) => {
       if (wishes.every(({ signal }) => signal?.aborted === true))
         throw new MeshError('job_unreachable', 'it was given up');
       if (progress !== null) for (const { starting } of wishes) starting?.onProgress(progress);
-      return channel.call(call, isNeeded ? PATIENCE_MS : SHORT_PATIENCE_MS);
+      const answer = await (scanAhead !== null && call.length === 0 ? scanAhead() : channel.call(call, patienceMs));
+      for (const { starting } of wishes)
+        if ((await starting?.isGuessRight?.()) === false) throw new MeshError('job_unreachable', 'it was given up');
+      return answer;
     };
     const beganMs = nowMs();
     const outcome = this.#withUnreported(request, wishes, await this.#options.files.round(request, ask));
@@ -226,7 +234,7 @@ export class RoundQueue {
       this.#serving.set(name, { ...last, beganMs });
   }
 
-  #channelOf(link: TreeLink): TreeChannel {
+  channelOf(link: TreeLink): TreeChannel {
     const known = this.#channels.get(link.mux);
     const channel = known === undefined || known.isClosed ? new TreeChannel(link) : known;
     this.#channels.set(link.mux, channel);

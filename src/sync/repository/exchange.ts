@@ -85,6 +85,7 @@ export class Exchange {
   #agreed: GitState = NO_STATE;
   #here: Snapshot | null = null;
   #there: NodeSnapshot | null = null;
+  #making: Promise<NodeSnapshot | null> | null = null;
   #hasObjects = false;
   #isHeld = false;
   #isOnOtherBranch = false;
@@ -181,6 +182,10 @@ export class Exchange {
   async before(isHeld: boolean, isOnOtherBranch: boolean): Promise<void> {
     this.#isHeld = isHeld;
     this.#isOnOtherBranch = isOnOtherBranch && !isHeld;
+    // The root's folder is always there, so its new repository is made while the files travel.
+    const isNew = this.folder === '' && this.#fingerprints.there === undefined && !this.#wasDeletedThere;
+    if (isNew && this.#here !== null && this.#node.isPipelined)
+      void Promise.allSettled([(this.#making = this.#node.make(this.#here))]);
     if (this.#there === null) return;
     if (this.#here === null || this.#here.format !== this.#there.format) return this.#removeThere();
     if (this.isSettled || this.#context.mode !== 'full') return;
@@ -322,9 +327,8 @@ export class Exchange {
   }
 
   async #makeThere(here: Snapshot): Promise<void> {
-    if (!(await this.#node.make(here))) return;
-    this.#there = await this.#node.read(null, false);
-    this.#agree(this.#there, null);
+    this.#there = await (this.#making ?? this.#node.make(here));
+    if (this.#there !== null) this.#agree(this.#there, null);
   }
 
   async #makeHere(): Promise<void> {

@@ -1,7 +1,13 @@
+import { randomUUID } from 'node:crypto';
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { z } from 'zod';
 import { escapeControls, parseJson } from '../../util/index.ts';
-import { GIT_PIECE_BYTES, gitAnswerSchema, type GitRequest } from '../../protocol/sync/git-calls.ts';
+import {
+  GIT_PIECE_BYTES,
+  gitAnswerSchema,
+  type gitCallSchema,
+  type GitRequest,
+} from '../../protocol/sync/git-calls.ts';
 import { GitFailure } from './failure.ts';
 import { readPiece, withFile } from './git-files.ts';
 
@@ -10,18 +16,26 @@ export type GitCall = (args: unknown, body?: Uint8Array) => Promise<{ value: unk
 
 /** This is enough for an index of two million files. */
 const JSON_BYTES_MAX = 256 * 1024 * 1024;
+/** So many calls that only bring data may be under way while the next one is sent. */
+const UNANSWERED_MAX = 3;
+
+type Answer = { readonly bytes: number; readonly piece: Uint8Array };
 
 /** Carries the error of a lost link past the handling of git's failures: it ends the whole round. */
 export class LinkLost extends Error {}
 
 /** The origin's client for git calls. It cuts bodies into pieces, and validates each answer. */
 export class GitLink {
+  /** The node answers calls in their order and knows `after`, so a call need not wait for the one before. */
+  readonly isPipelined: boolean;
   readonly #call: GitCall;
   readonly #nodeName: string;
+  readonly #unanswered: { readonly id: string; readonly answer: Promise<Answer> }[] = [];
   #packBytesLeft: number;
 
   /** @param packBytesMax holds for all packs together that come by this link */
-  constructor(call: GitCall, nodeName: string, packBytesMax: number) {
+  constructor(call: GitCall, nodeName: string, packBytesMax: number, isPipelined = false) {
+    this.isPipelined = isPipelined;
     this.#call = call;
     this.#nodeName = nodeName;
     this.#packBytesLeft = packBytesMax;
@@ -33,8 +47,9 @@ export class GitLink {
     return this.#parse(answer, parseJson(Buffer.concat(pieces).toString('utf8')));
   }
 
+  /** It may return before the node has answered. Then the next `ask` fails if this has failed, and is not carried out. */
   sendFile(request: GitRequest, file: string | Buffer): Promise<void> {
-    return withFile(file, 'r', (fd) => this.#exchange(request, fd, JSON_BYTES_MAX, () => undefined));
+    return withFile(file, 'r', async (fd) => void (await this.#send(request, fd, UNANSWERED_MAX)));
   }
 
   fetchPack(request: GitRequest, sent: unknown, file: string): Promise<void> {
@@ -44,25 +59,47 @@ export class GitLink {
     });
   }
 
-  /** Sends bytes or an open file with the request, and hands the pieces of the answer's body to `take`. */
-  async #exchange(request: GitRequest, body: Buffer | number, bytesMax: number, take: (piece: Uint8Array) => void) {
+  /** Sends bytes or an open file with the request, and waits until at most `openMax` calls lack their answers. */
+  async #send(request: GitRequest, body: Buffer | number, openMax: number): Promise<{ answer: Promise<Answer> }> {
     const size = typeof body === 'number' ? fstatSync(body).size : body.length;
-    const pieceAt = (at: number): Uint8Array =>
-      typeof body === 'number' ? readPiece(body, at, size) : new Uint8Array(body.subarray(at, at + GIT_PIECE_BYTES));
-    let at = 0;
-    for (; size - at > GIT_PIECE_BYTES; at += GIT_PIECE_BYTES) await this.#once({ kind: 'put' }, at, pieceAt(at));
-    const { bytes, piece: first } = await this.#once(request, at, pieceAt(at));
+    for (let at = 0; ; at += GIT_PIECE_BYTES) {
+      const piece =
+        typeof body === 'number' ? readPiece(body, at, size) : new Uint8Array(body.subarray(at, at + GIT_PIECE_BYTES));
+      const [id, isLast] = [randomUUID(), size - at <= GIT_PIECE_BYTES];
+      const after = this.#unanswered.at(-1)?.id;
+      const answer = this.#once({ request: isLast ? request : { kind: 'put' }, at, id, after }, piece);
+      this.#unanswered.push({ id, answer });
+      // A failure is thrown when the call's turn comes.
+      void Promise.allSettled([answer]);
+      await this.#waitForAllBut(isLast ? openMax : UNANSWERED_MAX);
+      if (isLast) return { answer };
+    }
+  }
+
+  async #waitForAllBut(count: number): Promise<void> {
+    try {
+      while (this.#unanswered.length > (this.isPipelined ? count : 0)) await this.#unanswered.shift()?.answer;
+    } catch (error) {
+      await Promise.allSettled(this.#unanswered.splice(0).map(({ answer }) => answer));
+      throw error;
+    }
+  }
+
+  /** Sends the request, and hands the pieces of the answer's body to `take`. */
+  async #exchange(request: GitRequest, body: Buffer, bytesMax: number, take: (piece: Uint8Array) => void) {
+    const { bytes, piece: first } = await (await this.#send(request, body, 0)).answer;
     if (bytes > bytesMax)
       throw new GitFailure(`${this.#nodeName} would send ${bytes} bytes, and at most ${bytesMax} may come`);
     for (let from = 0; from < bytes; from += GIT_PIECE_BYTES) {
-      const piece = from === 0 ? first : (await this.#once({ kind: 'get', from }, 0, new Uint8Array(0))).piece;
+      const piece =
+        from === 0 ? first : (await this.#once({ request: { kind: 'get', from }, at: 0 }, new Uint8Array(0))).piece;
       if (piece.length !== Math.min(GIT_PIECE_BYTES, bytes - from)) this.#refuse();
       take(piece);
     }
   }
 
-  async #once(request: GitRequest, at: number, body: Uint8Array): Promise<{ bytes: number; piece: Uint8Array }> {
-    const said = await this.#call({ request, at }, body).catch((cause: unknown) => {
+  async #once(call: z.infer<typeof gitCallSchema>, body: Uint8Array): Promise<Answer> {
+    const said = await this.#call(call, body).catch((cause: unknown) => {
       throw new LinkLost('the link is lost', { cause });
     });
     const answer = this.#parse(gitAnswerSchema, said.value);

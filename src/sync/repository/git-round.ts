@@ -28,6 +28,8 @@ const REPEAT_MS = 60 * 60_000;
 export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'notify' | 'shelve' | 'withheld'> {
   readonly here: GitEndpoint;
   readonly there: GitCall;
+  /** The node takes a call before it has answered the last one. */
+  readonly isPipelined?: boolean;
   /** All packs that the node sends in this round may have this size together. */
   readonly bytesMax: number;
   /** The fingerprint of each repository, and whether git is busy in it. Both scans must cover the same folders. */
@@ -68,7 +70,7 @@ export class GitRound {
     const { repositories, lastMs } = options.here;
     const agreed = new AgreedStates(options.agreed);
     const context = { ...options, repositories, agreed, notifyOnce: (notice: string) => this.#notifyOnce(notice) };
-    const link = new GitLink(options.there, options.nodeName, options.bytesMax);
+    const link = new GitLink(options.there, options.nodeName, options.bytesMax, options.isPipelined);
     const fingerprintsHere = new Map(Object.entries(options.fingerprints.here));
     const fingerprintsThere = new Map(Object.entries(options.fingerprints.there));
     const folders = new Set([...fingerprintsHere.keys(), ...fingerprintsThere.keys(), ...agreed.all.keys()]);

@@ -41,25 +41,33 @@ type Served = { value: GitAnswer; body: Uint8Array };
 export class GitServer {
   readonly #repositories: Repositories;
   readonly #states = new WeakMap<Repository, RecentMap<string, Snapshot>>();
+  #lastSucceeded: string | undefined;
 
   constructor(repositories: Repositories) {
     this.#repositories = repositories;
   }
 
   async serve(args: unknown, body: Uint8Array): Promise<Served> {
-    const { request, at } = gitCallSchema.parse(args);
+    const { request, at, id, after } = gitCallSchema.parse(args);
     try {
-      const [asked, answer] = [this.#repositories.scratchFile('asked'), this.#repositories.scratchFile('answer')];
-      if (request.kind === 'get') return await answerFrom(answer, request.from);
-      if (at > 0 && statSync(asked).size !== at) throw new GitFailure('a piece of the request is missing');
-      writeFileSync(asked, body, { flag: at === 0 ? 'w' : 'a' });
-      if (request.kind === 'put') return { value: { bytes: 0 }, body: NO_BODY };
-      const value = await this.#do(request, asked, answer).finally(() => rmSync(asked, { force: true }));
-      if (request.kind !== 'pack') writeFileSync(answer, JSON.stringify(value ?? null));
-      return await answerFrom(answer, 0);
+      if (after !== undefined && after !== this.#lastSucceeded) throw new GitFailure('the step before has failed');
+      const served = await this.#serve(request, at, body);
+      this.#lastSucceeded = id;
+      return served;
     } catch (error) {
       return { value: { failed: describeFailure(error).slice(0, WORDS_CHARS_MAX) }, body: NO_BODY };
     }
+  }
+
+  async #serve(request: GitRequest, at: number, body: Uint8Array): Promise<Served> {
+    const [asked, answer] = [this.#repositories.scratchFile('asked'), this.#repositories.scratchFile('answer')];
+    if (request.kind === 'get') return answerFrom(answer, request.from);
+    if (at > 0 && statSync(asked).size !== at) throw new GitFailure('a piece of the request is missing');
+    writeFileSync(asked, body, { flag: at === 0 ? 'w' : 'a' });
+    if (request.kind === 'put') return { value: { bytes: 0 }, body: NO_BODY };
+    const value = await this.#do(request, asked, answer).finally(() => rmSync(asked, { force: true }));
+    if (request.kind !== 'pack') writeFileSync(answer, JSON.stringify(value ?? null));
+    return answerFrom(answer, 0);
   }
 
   async #do(request: Exclude<GitRequest, { kind: 'put' | 'get' }>, asked: string, answer: string): Promise<unknown> {

@@ -45,6 +45,10 @@ export class NodeRepository {
     this.#here = here;
   }
 
+  get isPipelined(): boolean {
+    return this.#link.isPipelined;
+  }
+
   /**
    * Keys that may not come home keep their agreed values, and are listed in `refused`.
    * @param takesAll is for a tree that is overwritten: none of its state comes home, and all of it is to be replaced
@@ -66,10 +70,14 @@ export class NodeRepository {
     return { ...answer, state, refused };
   }
 
-  /** Returns false if the folder is missing there. */
-  make({ format, state }: Snapshot): Promise<boolean> {
+  /** Makes the repository, and reads it in the same round trip. Returns null if the folder is missing there. */
+  async make({ format, state }: Snapshot): Promise<NodeSnapshot | null> {
     const settings = [...state].filter(([key]) => key.startsWith(CONFIG));
-    return this.#link.ask({ kind: 'make', repository: this.#folder, format }, settings, z.boolean());
+    const made = this.#link.ask({ kind: 'make', repository: this.#folder, format }, settings, z.boolean());
+    if (!this.isPipelined && !(await made)) return null;
+    const read = this.read(null, false);
+    await Promise.allSettled([made, read]);
+    return (await made) ? read : null;
   }
 
   async remove(): Promise<void> {

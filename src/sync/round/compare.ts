@@ -2,14 +2,13 @@
 // the paths that differ from the agreed state, and hashes only those files whose content decides. `pair` is what the
 // origin stores about this project and this tree. An entry's `top` is its topmost ignored folder, and its `twin`
 // another path of the same hard-linked file. A `mark` is the fingerprint of a git repository's state.
-import { randomBytes } from 'node:crypto';
 import { ownCommand } from '../../util/index.ts';
 import { stampOf } from '../rules/round/renames.ts';
 import { type Budget, type Scope, scopeOf } from '../rules/round/carried-products.ts';
 import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
 import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
 import { pause } from '../../platform/pause.ts';
-import type { RoundRequest } from '../thread/origin-interface.ts';
+import { type RoundRequest, wantedAhead } from '../thread/origin-interface.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
@@ -20,15 +19,15 @@ import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { BATCH_BYTES } from './pipeline.ts';
 import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
-import { settle, settleHere } from './intentions.ts';
+import { settleHere } from './intentions.ts';
 import type { Pair, ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
+import { scanSentAhead, scanThere } from './scan-there.ts';
 import { type ScanThere, RoundError, type TreeClient } from './tree-client.ts';
 
 /** How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until its job ends. */
 const GIT_WAIT_MS_MAX = 1500;
 const GIT_POLL_MS = 50;
-const COUNT_DIGITS = 12;
 export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
@@ -88,8 +87,10 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
       repositories,
       depth: isThorough ? 'thorough' : depth,
       identity,
+      wanted: kind === 'full' && jobs.length > 0 ? wantedAhead(request) : undefined,
     } as const;
-    const seen = await scanThere(parts, call);
+    const sentAhead = await scanSentAhead(parts, call, scannedMs);
+    const seen = sentAhead ?? (await scanThere(parts, call));
     const travels = (folder: string): boolean => mayTravel(store, here, folder);
     const allowed = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
     const there = { ...seen, marks: Object.fromEntries(allowed) };
@@ -101,7 +102,7 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
       fingerprintsHere,
       scannedMs,
       isNewFolder,
-      skewMs: isApart ? there.nowMs - askedMs : 0,
+      skewMs: isApart && sentAhead === null ? there.nowMs - askedMs : 0,
     };
     const busy = (marks: GitFingerprints, how: string): boolean => Object.values(marks).some((one) => one.busy === how);
     const rests = kind !== 'overwrite' && busy(there.marks, 'rebase') ? rebaseText(nodeName) : null;
@@ -117,35 +118,6 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     if (!isBusyThere && !isPeriodic) return scans;
     throw new RoundError('locked', `git is at work ${isBusyThere ? `on ${nodeName}` : 'here'} (index.lock)`);
   }
-}
-
-/**
- * Scans the tree, and finds out what an interrupted round had placed. Both nodes count their rounds, in order to detect
- * that one was restored from a backup: the next count is stored before it is sent, so the tree must have the last or
- * the next.
- */
-async function scanThere(
-  parts: RoundParts,
-  call: Parameters<TreeClient['scan']>[0],
-  isAgain = false,
-): Promise<ScanThere> {
-  const { store, pair, tree } = parts;
-  const { count: last = null, nextCount: unconfirmed } = pair.facts;
-  const number = String(Number.parseInt(last ?? '0', 10) + 1).padStart(COUNT_DIGITS, '0');
-  const next = unconfirmed ?? `${number}-${randomBytes(4).toString('hex')}`;
-  pair.update({ nextCount: next });
-  pair.flush();
-  const seen = await tree.scan({ ...call, counts: { last, next }, open: [...pair.intentions.all.keys()] });
-  const { count = null, entries, receipts } = seen;
-  // A tree that was restored by copying is a new folder, and all its files look as if a job had just written them.
-  const isCopy = entries.size > 0 && (pair.facts.identities?.there ?? seen.identity) !== seen.identity;
-  const isOtherCount = count !== last && count !== next;
-  const isRestored = pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
-  pair.update({ count, nextCount: undefined, isRestored });
-  await settle(store, pair, { endpoint: tree, entries, receipts });
-  // After an unconfirmed or unexpected count, a backup could hold the same value and go unnoticed. So count once more.
-  const isCounted = unconfirmed === undefined && (count === null || !isOtherCount);
-  return isCounted || isAgain ? seen : scanThere(parts, call, true);
 }
 
 /** A mirror stands in for a node of an old release, which knows no modes of folders. So these are not compared. */

@@ -44,9 +44,14 @@ type Result = {
 /**
  * Runs one round: scans both endpoints, plans, writes the shelf, brings git's objects and stashes, places files here
  * and then there, moves git's refs, and stores the agreed state. It may be cut off at any moment: the next round
- * resumes.
+ * resumes. @param onCounted gets the tree's count of rounds if the round has not waited for it
  */
-export async function runRound(store: ProjectStore, request: RoundRequest, ask: Ask): Promise<RoundOutcome> {
+export async function runRound(
+  store: ProjectStore,
+  request: RoundRequest,
+  ask: Ask,
+  onCounted?: (count: string | null) => void,
+): Promise<RoundOutcome> {
   const pair = store.pair(request.node, request.tree);
   const parts = { request, store, pair, tree: new TreeClient(ask, request, pair), report: new Report() };
   const round = new Round(parts);
@@ -63,6 +68,7 @@ export async function runRound(store: ProjectStore, request: RoundRequest, ask: 
   } catch (error) {
     fault = faultOf(error, store);
   }
+  void parts.tree.counted?.then(onCounted);
   const { changes, notices, advice } = parts.report;
   return { ...round.result, fault, changes, notices: [...notices], advice };
 }
@@ -176,6 +182,7 @@ class Round {
     return GitRound.open({
       here: store.git,
       there: tree.git,
+      isPipelined: tree.speaks(4) && request.isMirror !== true,
       fingerprints: { here: fingerprintsHere, there: there.marks },
       agreed: pair.git,
       nodeName: request.nodeName,

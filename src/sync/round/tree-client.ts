@@ -7,6 +7,7 @@ import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts
 import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import {
   answerSchema,
+  type Counts,
   type Hashed,
   PATHS_PER_CALL_MAX,
   type Piece,
@@ -17,11 +18,13 @@ import {
   type TreeAnswer,
   type TreeCall,
   type TreeCallOf,
+  type TreeFault,
   type UvRecord,
 } from '../../protocol/sync/tree-calls.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { TreeList } from '../endpoint/tree-list.ts';
+import { hashOf } from '../files/file-content.ts';
 
 /** Aborts a round with a fault that is reported to its jobs. */
 export class RoundError extends Error {
@@ -33,6 +36,12 @@ export class RoundError extends Error {
   }
 }
 
+export type ScanCall = Omit<TreeCallOf<'look'>, 'op' | 'version'>;
+type Answer<Op extends TreeCall['op']> = { readonly value: TreeAnswer<Op>; readonly body: Uint8Array };
+
+/** After these calls, the files that came with the scan may be outdated. */
+const CHANGES_FILES = new Set<TreeCall['op']>(['place', 'rename', 'clear', 'uv']);
+
 export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
   readonly entries: Entries;
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
@@ -42,6 +51,12 @@ export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
 export class TreeClient implements Endpoint {
   /** Goes to the daemon with each call. */
   progress: RoundProgress | null = null;
+  /** The answer to `count`; null if the round has not counted so, or if the answer was lost. */
+  counted: Promise<string | null> | null = null;
+  #hasScanAhead: boolean;
+  /** What came with the last scan, so that `hash`, `read` and `writing` need no call for it. */
+  #contents = new Map<string, Uint8Array>();
+  #closed = new Set<string>();
   readonly #ask: Ask;
   readonly #request: RoundRequest;
   readonly #known: { list: TreeList | null };
@@ -51,6 +66,7 @@ export class TreeClient implements Endpoint {
     this.#known = known;
     this.#ask = ask;
     this.#request = request;
+    this.#hasScanAhead = request.hasScanAhead === true;
   }
 
   /** Whether the tree's node knows the calls and fields that came with this version of the protocol. */
@@ -58,18 +74,59 @@ export class TreeClient implements Endpoint {
     return (this.#request.protocol ?? protocol) >= protocol;
   }
 
-  async scan(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): Promise<ScanThere> {
+  async scan(call: ScanCall): Promise<ScanThere> {
     const known = this.#known.list;
-    const { value } = await this.#call({ op: 'look', ...call, version: known?.version ?? null });
+    const answer = await this.#call({ op: 'look', ...call, version: known?.version ?? null });
+    const seen = this.#take(answer, known);
+    this.#known.list = new TreeList(seen.version, seen.entries, seen.excluded);
+    return seen;
+  }
+
+  /** The scan that the node made at a job's end, if it is the answer to this call. It can be had once. */
+  async scanSentAhead(call: ScanCall): Promise<ScanThere | null> {
+    const known = this.#known.list;
+    if (!this.#hasScanAhead || known === null) return null;
+    this.#hasScanAhead = false;
+    const { value, body } = await this.#carry(new Uint8Array(0));
+    const { data } = TREE_ANSWERS.look.safeParse(value);
+    return data?.question === known.questionOf(call) ? this.#take({ value: data, body }, known) : null;
+  }
+
+  /** Counts the round without waiting for the answer. If that is lost, the next round counts again. */
+  count(counts: Counts): void {
+    this.counted = this.#call({ op: 'count', counts }).then(
+      ({ value }) => value,
+      () => null,
+    );
+  }
+
+  #take({ value, body }: Answer<'look'>, known: TreeList | null): ScanThere {
     const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;
     const entries = last.changedBy(value.entries);
     if (entries.size > MANIFEST_ENTRIES_MAX) throw this.#wrong(`more than ${MANIFEST_ENTRIES_MAX} files`);
-    const excluded = value.out === null ? last.excluded : new Map(value.out);
-    this.#known.list = new TreeList(value.version, entries, excluded);
-    return { ...value, entries, excluded };
+    let used = 0;
+    this.#contents = new Map(value.ahead?.files.map(([path, size]) => [path, body.subarray(used, (used += size))]));
+    this.#closed = new Set(value.ahead?.closed);
+    if (used !== body.length) throw this.#wrong(`${body.length} bytes where ${used} were announced`);
+    return { ...value, entries, excluded: value.out === null ? last.excluded : new Map(value.out) };
+  }
+
+  /** These pieces, if all of them came with the scan. */
+  #sentAhead(pieces: readonly Piece[]): Uint8Array[] | null {
+    const found = pieces.flatMap(({ path, offset, size }) => {
+      const bytes = this.#contents.get(path);
+      return bytes?.length === offset + size ? [bytes.subarray(offset)] : [];
+    });
+    return found.length === pieces.length ? found : null;
   }
 
   async hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]> {
+    const contents = this.#sentAhead(files.map((file) => ({ ...file, offset: 0 })));
+    if (contents !== null) {
+      return contents.map((bytes, at) => {
+        return { hash: hashOf(bytes), prefixHash: hashOf(bytes.subarray(0, files[at]?.prefixBytes)), isSteady: true };
+      });
+    }
     const hashed: (Hashed | null)[] = [];
     for (let at = 0; at < files.length; at += PATHS_PER_CALL_MAX) {
       const some = files.slice(at, at + PATHS_PER_CALL_MAX);
@@ -79,10 +136,12 @@ export class TreeClient implements Endpoint {
   }
 
   async writing(paths: readonly string[]): Promise<readonly string[]> {
-    return paths.length === 0 ? [] : (await this.#call({ op: 'writing', paths })).value;
+    return paths.every((path) => this.#closed.has(path)) ? [] : (await this.#call({ op: 'writing', paths })).value;
   }
 
   async read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]> {
+    const contents = this.#sentAhead(pieces);
+    if (contents !== null) return contents;
     const { value, body } = await this.#call({ op: 'read', pieces });
     let used = 0;
     const read = this.#oneForEach(pieces, value).map((isThere, at) =>
@@ -148,29 +207,39 @@ export class TreeClient implements Endpoint {
     if (records.length > 0) await this.#call({ op: 'uv', records: records.slice(0, PATHS_PER_CALL_MAX) });
   }
 
+  /**
+   * Nothing of the round depends on the answer, and a lost call is like a link that was cut just before. A node of
+   * protocol 4 carries the call out before it starts a job (`after_call` of `ws.filled`), so it is not waited for.
+   */
   async finish(call: Omit<TreeCallOf<'finish'>, 'op'>): Promise<void> {
-    await this.#call({ op: 'finish', ...call });
+    const finished = this.#call({ op: 'finish', ...call });
+    if ((this.#request.protocol ?? 0) >= 4) void Promise.allSettled([finished]);
+    else await finished;
   }
 
   git = (args: unknown, body: Uint8Array = NO_BYTES): Promise<{ value: unknown; body: Uint8Array }> =>
     this.#call({ op: 'git', args }, body);
 
-  async #call<C extends TreeCall>(
-    call: C,
-    body: Uint8Array = NO_BYTES,
-  ): Promise<{ value: TreeAnswer<C['op']>; body: Uint8Array }> {
+  async #call<C extends TreeCall>(call: C, body: Uint8Array = NO_BYTES): Promise<Answer<C['op']>> {
     const { scan, tree, isFar } = this.#request;
-    const frame = encodeCallFrame({ value: { project: scan.project.key, tree, call }, body, isFar });
-    const bytes = await this.#ask(frame, this.progress).catch((error: unknown) => {
-      throw new RoundError('away', messageOf(error));
-    });
-    const answer = decodeCallFrame(bytes);
-    const { data } = answerSchema.safeParse(answer.value);
-    if (data !== undefined && 'fault' in data) throw new RoundError(data.fault.code, data.fault.message);
-    const parsed = TREE_ANSWERS[call.op].safeParse(data?.value);
+    if (this.#known.list !== null) this.#known.list.calls += 1;
+    if (CHANGES_FILES.has(call.op)) this.#contents.clear();
+    const answer = await this.#carry(
+      encodeCallFrame({ value: { project: scan.project.key, tree, call }, body, isFar }),
+    );
+    if (answer.fault !== undefined) throw new RoundError(answer.fault.code, answer.fault.message);
+    const parsed = TREE_ANSWERS[call.op].safeParse(answer.value);
     if (parsed.success) return { value: parsed.data as TreeAnswer<C['op']>, body: answer.body };
     const [issue] = parsed.error.issues;
     throw this.#wrong(`${call.op}: ${issue?.path.join('.') ?? ''} ${issue?.message ?? ''}`);
+  }
+
+  async #carry(frame: Uint8Array): Promise<{ value?: unknown; fault?: TreeFault; body: Uint8Array }> {
+    const bytes = await this.#ask(frame, this.progress).catch((error: unknown) => {
+      throw new RoundError('away', messageOf(error));
+    });
+    const { value, body } = decodeCallFrame(bytes);
+    return { ...answerSchema.safeParse(value).data, body };
   }
 
   #oneForEach<T>(asked: readonly unknown[], answers: readonly T[]): readonly T[] {

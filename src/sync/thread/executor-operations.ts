@@ -12,7 +12,7 @@ import {
 import type { KeptTree, OpenedTree, OldJob, OpenRequest, SiblingTree, TreeRefusal } from './executor-interface.ts';
 import type { ChangePack } from '../../protocol/sync/changes.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';
-import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
+import { type LastLook, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { readInstall } from '../packages/read-install.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
@@ -57,7 +57,15 @@ export class ExecutorOperations {
   }
 
   /** Takes the project's tree, which it may share with other commands, or a private copy. */
-  async open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
+  open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
+    // The origin's first call follows its request at once, and must find the shared tree.
+    const { origin, project, isPrivate } = request;
+    return isPrivate
+      ? this.#open(request)
+      : this.queue.take(`${origin}/${project}/${SHARED_TREE}`, () => this.#open(request));
+  }
+
+  async #open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
     if (!(await this.room.makeRoomFor(request.origin, request.project))) {
       return err({ code: 'busy', message: 'there are too many of your projects there, and all are in use' });
     }
@@ -83,25 +91,29 @@ export class ExecutorOperations {
   /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller gives its buffer away. */
   async serve(origin: NodeId, frame: Uint8Array): Promise<Uint8Array> {
     let isFar = false;
-    const answer = async (): Promise<Result<Served, TreeFault>> => {
+    const answer = async (): Promise<Answer> => {
       const decoded = decodeCallFrame(frame);
       isFar = decoded.isFar;
       const { data, error } = addressedCallSchema.safeParse(decoded.value);
       if (data === undefined)
         return err({ code: 'refused', message: `a call is not understood there: ${error.issues[0]?.message ?? ''}` });
-      const id = `${origin}/${data.project}/${data.tree}`;
-      return this.queue.take(id, async () => {
-        const tree = this.trees.find(id);
-        if (tree === null) return err({ code: 'gone', message: 'the tree of the project there is gone' });
-        return this.#servedOf(tree).serve(data.call, decoded.body);
-      });
+      return this.#inTurn(`${origin}/${data.project}/${data.tree}`, (server) => server.serve(data.call, decoded.body));
     };
-    const served = await answer().catch((error: unknown) =>
-      err<TreeFault>(isDiskFull(error) ? DISK_FULL : { code: 'io', message: messageOf(error) }),
-    );
-    if (served.ok) return encodeCallFrame({ value: { value: served.value.value }, body: served.value.body, isFar });
-    const fault = { ...served.error, message: served.error.message.slice(0, FAULT_CHARS_MAX) };
-    return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
+    return frameOf(await answer().catch(faultOf), isFar);
+  }
+
+  /** Answers the `last_look` of a command that has released its tree. @param id of the opened tree */
+  async scanAhead(id: string, look: LastLook, isFar: boolean): Promise<Uint8Array> {
+    const scanned = this.#inTurn(id.slice(0, id.lastIndexOf('/')), (server) => server.scanAhead(look));
+    return frameOf(await scanned.catch(faultOf), isFar);
+  }
+
+  #inTurn(id: string, work: (server: TreeServer) => Promise<Answer>): Promise<Answer> {
+    return this.queue.take(id, async () => {
+      const tree = this.trees.find(id);
+      if (tree === null) return err({ code: 'gone', message: 'the tree of the project there is gone' });
+      return work(this.#servedOf(tree));
+    });
   }
 
   /** Notes that the command may run from now on. @param note for `reopen` @param returns its changes are to go home */
@@ -183,6 +195,8 @@ export class ExecutorOperations {
     const isMeant = names !== null || of !== undefined;
     for (const { origin, name, trees } of this.#projects()) {
       if ((of !== undefined && of !== origin) || names?.includes(name) === false) continue;
+      // A command returns before the last call of its round has been carried out.
+      for (const tree of trees) if (tree.leases.size === 0) await this.queue.take(tree.id, async () => undefined);
       if (trees.some((tree) => tree.leases.size > 0 || (!isMeant && !tree.isSpare))) continue;
       for (const tree of trees) bytes += await this.room.remove(tree);
       removed.push(name);
@@ -235,6 +249,17 @@ export class ExecutorOperations {
     this.#served.get(tree)?.scanner.rest();
     this.#served.delete(tree);
   }
+}
+
+type Answer = Result<Served, TreeFault>;
+
+const faultOf = (error: unknown): Answer =>
+  err(isDiskFull(error) ? DISK_FULL : { code: 'io', message: messageOf(error) });
+
+function frameOf(answer: Answer, isFar: boolean): Uint8Array {
+  if (answer.ok) return encodeCallFrame({ value: { value: answer.value.value }, body: answer.value.body, isFar });
+  const fault = { ...answer.error, message: answer.error.message.slice(0, FAULT_CHARS_MAX) };
+  return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
 }
 
 /** The id of an opened tree consists of the tree's id and the attempt's name. */

@@ -3,7 +3,7 @@ import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobInTree } from '../rules/round/held-changes.ts';
 import type { Installed } from '../rules/sent-dependencies.ts';
 import type { Changes, LeftThere } from '../../protocol/sync/changes.ts';
-import type { WsFailure } from '../../protocol/sync/tree-session.ts';
+import type { Wanted, WsFailure } from '../../protocol/sync/tree-session.ts';
 import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './executor-interface.ts';
 
 export interface SurveyRequest {
@@ -65,7 +65,10 @@ export interface RoundProgress {
   readonly bytesInAll: number;
 }
 
-/** Carries a call to the tree's node, and its answer back. It rejects if the node is out of reach. */
+/**
+ * Carries a call to the tree's node, and its answer back. It rejects if the node is out of reach. An empty call takes
+ * the answer that `RoundRequest.hasScanAhead` announces.
+ */
 export type Ask = (call: Uint8Array, progress: RoundProgress | null) => Promise<Uint8Array>;
 
 /** A job that has run in the tree since its last full round. */
@@ -105,6 +108,8 @@ export interface TreeTerms {
   readonly installed?: readonly string[] | undefined;
   /** The job is the second copy of another one. Its files replace whatever the first one leaves. */
   readonly isSecondCopy: boolean;
+  /** How long the node took to grant the slot, which is about one round trip. Only for a job that is not live. */
+  readonly tripMs?: number | undefined;
   /** The batch to which the shelf ascribes what comes home, see `JobSpec.batch`. */
   readonly batch?: string | undefined;
 }
@@ -112,6 +117,10 @@ export interface TreeTerms {
 /** Completes "the node …" with why builds don't pass between it and here. */
 export const otherPlaceText = ({ isOtherPlatform }: TreeTerms): string =>
   isOtherPlatform === true ? 'has another platform' : 'has the project at another path';
+
+/** Which changed files would come home, so that the node may send them before it is asked. */
+export const wantedAhead = ({ budget, isSamePlace }: TreeTerms): Wanted =>
+  budget === null ? 'sources' : isSamePlace ? 'all' : 'portable';
 
 export interface ShelfTerms {
   /** The limit for all contents that are stored for one project. */
@@ -133,6 +142,8 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly isPeriodic: boolean;
   /** The scan of the tree checks every file. */
   readonly isThorough: boolean;
+  /** The node has scanned the tree when the round's one job ended, and sends that without being asked. */
+  readonly hasScanAhead?: boolean;
   /** `apply` asks for what an earlier round postponed. The cause may be gone, so git is tried even if it just failed. */
   readonly isRetry?: boolean;
   readonly jobs: readonly RoundJob[];

@@ -24,6 +24,7 @@ import { settleHere } from '../round/intentions.ts';
 import { identitiesIn, PROJECT_FILE, ProjectStore, SHELF_FILE } from '../round/project-store.ts';
 import { quoted } from '../round/report.ts';
 import { runRound } from '../round/round.ts';
+import { confirmCount } from '../round/scan-there.ts';
 import { keepWithinLimit } from '../round/shelf-limit.ts';
 import { removeCopies } from '../round/shelf-writer.ts';
 import { survey } from '../round/survey.ts';
@@ -72,9 +73,19 @@ export class OriginOperations {
     return this.enqueue(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
       if (request.isRetry === true) store.git.lastMs.clear();
-      const outcome = await runRound(store, { ...request, scan: this.#withSent(request.scan) }, ask);
+      const onCounted = (count: string | null): void => this.#confirm(request, count);
+      const outcome = await runRound(store, { ...request, scan: this.#withSent(request.scan) }, ask, onCounted);
       return keepWithinLimit(store, request, outcome);
     });
+  }
+
+  /** If this fails, or the project was forgotten or renamed meanwhile, the next round just counts once more. */
+  #confirm({ scan: { project }, node, tree }: RoundRequest, count: string | null): void {
+    const confirm = async (): Promise<void> => {
+      if (this.#stores.get(project.key)?.store.project.root !== project.root) return;
+      await this.#using(project, (store) => confirmCount(store.pair(node, tree), count));
+    };
+    void Promise.allSettled([this.#queue.take(project.key, confirm)]);
   }
 
   /** Applies or undoes what the shelf holds of a job. */

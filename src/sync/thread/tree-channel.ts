@@ -1,4 +1,14 @@
-import { err, formatDuration, type Logger, MeshError, messageOf, MIB, ok, type Result } from '../../util/index.ts';
+import {
+  err,
+  formatDuration,
+  type Logger,
+  MeshError,
+  messageOf,
+  MIB,
+  ok,
+  RecentMap,
+  type Result,
+} from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/stream-frame.ts';
 import {
@@ -34,6 +44,8 @@ const CALL_MS_MAX = 10 * 60_000;
 /** An executor reads no further calls while so many are open, or while they and unsent answers have so many bytes. */
 const OPEN_CALLS_MAX = 64;
 const OPEN_BYTES_MAX = 32 * MIB;
+/** How many answers may be expected that no call has asked for. An older one is dropped, and its round asks. */
+const EXPECTED_MAX = 16;
 
 function writeFrame(stream: OutgoingStream, number: number, bytes: Uint8Array): void {
   const head = Buffer.allocUnsafe(HEAD_BYTES);
@@ -62,6 +74,7 @@ interface OpenCall {
 /** The origin's end. It lasts as long as its link. */
 export class TreeChannel {
   readonly #calls = new Pending<number, Result<Uint8Array, string>, OpenCall>();
+  readonly #expected = new RecentMap<string, { readonly number: number; answer?: Uint8Array }>(EXPECTED_MAX);
   readonly #up: OutgoingStream;
   readonly #down: IncomingStream;
   #lastNumber = 0;
@@ -99,21 +112,47 @@ export class TreeChannel {
     return this.#isSilent;
   }
 
+  /** The number of the newest call that has no answer yet. */
+  get lastOpenCall(): number | undefined {
+    return this.#calls.entries().findLast(([, { endsAt }]) => endsAt > 0)?.[0];
+  }
+
   /** @param patienceMs how long the node may be silent @throws MeshError `job_unreachable` */
-  async call(bytes: Uint8Array, patienceMs: number): Promise<Uint8Array> {
-    if (this.#isClosed) throw new MeshError('job_unreachable', 'the link is down');
-    const number = ++this.#lastNumber;
-    this.#watch ??= setInterval(() => this.#giveUpSilent(), SIGN_MS).unref();
+  call(bytes: Uint8Array, patienceMs: number): Promise<Uint8Array> {
     this.#writtenBytes += HEAD_BYTES + bytes.length;
-    const answered = this.#calls.wait(number, { sentAtMs: nowMs(), patienceMs, endsAt: this.#writtenBytes });
-    writeFrame(this.#up, number, bytes);
-    const answer = await answered;
+    const answered = this.#answerTo(++this.#lastNumber, patienceMs, this.#writtenBytes);
+    if (!this.#isClosed) writeFrame(this.#up, this.#lastNumber, bytes);
+    return answered;
+  }
+
+  /** Sets a number aside for an answer that the executor will send without a call. */
+  expect(name: string): number {
+    this.#expected.set(name, { number: ++this.#lastNumber });
+    return this.#lastNumber;
+  }
+
+  /** Returns what waits for that answer, as `call` does; null if none is expected under this name. */
+  takeExpected(name: string, patienceMs: number): (() => Promise<Uint8Array>) | null {
+    const expected = this.#expected.get(name);
+    if (expected === undefined) return null;
+    this.#expected.delete(name);
+    const answered = Promise.resolve(expected.answer ?? this.#answerTo(expected.number, patienceMs, 0));
+    // The round may end without taking it.
+    void Promise.allSettled([answered]);
+    return () => answered;
+  }
+
+  async #answerTo(number: number, patienceMs: number, endsAt: number): Promise<Uint8Array> {
+    if (this.#isClosed) throw new MeshError('job_unreachable', 'the link is down');
+    this.#watch ??= setInterval(() => this.#giveUpSilent(), SIGN_MS).unref();
+    const answer = await this.#calls.wait(number, { sentAtMs: nowMs(), patienceMs, endsAt });
     if (!answer.ok) throw new MeshError('job_unreachable', answer.error);
     return answer.value;
   }
 
   /** An answer frees the call's buffer for reuse. So an answer before the call was fully sent would leak other data. */
   #onAnswer(number: number, bytes: Uint8Array): void {
+    for (const expected of this.#expected.values()) if (expected.number === number) expected.answer = bytes;
     if ((this.#calls.aboutOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
     else this.#calls.settle(number, ok(bytes));
   }
@@ -138,18 +177,33 @@ export class TreeChannel {
   }
 }
 
-/** The executor's end. @returns what closes it */
+export interface ServedChannel {
+  /** Resolves once the call with this number has been passed on, or the channel is closed. */
+  whenRead(number: number): Promise<void>;
+  /** Sends an answer for which the origin has set a number aside. */
+  answerAhead(number: number, answering: Promise<Uint8Array>): void;
+  close(): void;
+}
+
+/** The executor's end. */
 export function serveChannel(
   mux: StreamMux,
   { up, down }: TreeMessageOf<'ws.channel'>,
   serve: (call: Uint8Array) => Promise<Uint8Array>,
   log: Logger,
-): () => void {
+): ServedChannel {
+  const awaited = new Pending<symbol, void, number>();
+  let lastRead = 0;
+  const noteRead = (number: number): void => {
+    lastRead = Math.max(lastRead, number);
+    awaited.settleAll(undefined, (wanted) => wanted <= lastRead);
+  };
   const reader = new FrameReader(CALL_FRAMES);
   const open = { calls: 0, bytes: 0, unconsumed: 0 };
   let sign: NodeJS.Timeout | undefined;
   const close = (): void => {
     clearInterval(sign);
+    noteRead(Number.POSITIVE_INFINITY);
     incoming.abort();
     outgoing.abort();
   };
@@ -158,12 +212,11 @@ export function serveChannel(
     incoming.consumed(open.unconsumed);
     open.unconsumed = 0;
   };
-  const answer = async (number: number, call: Uint8Array): Promise<void> => {
-    const bytes = call.length;
+  const answer = async (number: number, bytes: number, answering: Promise<Uint8Array>): Promise<void> => {
     [open.calls, open.bytes] = [open.calls + 1, open.bytes + bytes];
     if (open.calls === 1) sign = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), SIGN_MS);
     try {
-      writeFrame(outgoing, number, await serve(call));
+      writeFrame(outgoing, number, await answering);
     } catch (error) {
       log.warn('a call about a tree was not answered', { error: messageOf(error) });
       close();
@@ -179,8 +232,9 @@ export function serveChannel(
       open.unconsumed += chunk.length;
       const malformed = reader.push(chunk, ({ number }, call) => {
         // Tiny calls use almost no flow-control credit, so their number is bounded, too.
-        if (open.calls < OPEN_CALLS_MAX * OPEN_CALLS_MAX) void answer(number, call);
+        if (open.calls < OPEN_CALLS_MAX * OPEN_CALLS_MAX) void answer(number, call.length, serve(call));
         else close();
+        noteRead(number);
       });
       if (malformed === null) readOn();
       else close();
@@ -189,5 +243,9 @@ export function serveChannel(
     onAbort,
   });
   incoming.grant(STREAM_CREDIT_BYTES_MAX);
-  return close;
+  return {
+    whenRead: async (number) => (number <= lastRead ? undefined : awaited.wait(Symbol(), number)),
+    answerAhead: (number, answering) => void answer(number, 0, answering),
+    close,
+  };
 }

@@ -4,6 +4,7 @@ import { bytesOfText, err, type JobId, KIB, ok, type Result, unreachable } from 
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import { type TreeAnswer, type TreeCall, type TreeCallOf, type TreeFault } from '../../protocol/sync/tree-calls.ts';
+import type { LastLook } from '../../protocol/sync/tree-session.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { unlockForGood } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -16,6 +17,7 @@ import { renameAll } from '../endpoint/renamer.ts';
 import { TreeList } from '../endpoint/tree-list.ts';
 import { writeUvRecords } from '../endpoint/install-records.ts';
 import type { TreeQuota } from './tree-quota.ts';
+import { filesAhead } from './files-ahead.ts';
 import { countRound } from './round-count.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
 import type { Tree } from './tree.ts';
@@ -55,6 +57,9 @@ export class TreeServer {
   /** The list of files that was last sent to the origin. */
   #sentList: TreeList | null = null;
   #repositories: readonly string[] = [];
+  #lastLook: TreeCallOf<'look'> | null = null;
+  /** A round has begun to write, and has not finished. A scan would remove its staged files. */
+  #isWriting = false;
 
   constructor(tree: Tree, around: Surroundings) {
     const { root, meta } = tree;
@@ -77,12 +82,18 @@ export class TreeServer {
   async serve(call: TreeCall, body: Uint8Array): Promise<Result<Served, TreeFault>> {
     const { endpoint } = this;
     const plain = (value: unknown): Result<Served, TreeFault> => ok({ value, body: NO_BYTES });
+    if (this.#sentList !== null) this.#sentList.calls += 1;
+    if (call.op === 'stage' || call.op === 'place') this.#isWriting = true;
+    else if (call.op === 'look' || call.op === 'finish') this.#isWriting = false;
     const bytes = bytesWrittenBy(call, body);
     const fault = bytes === 0 ? null : await this.#around.room.reserve(this.#tree, bytes);
     if (fault !== null) return err(fault);
     switch (call.op) {
       case 'look':
+        this.#lastLook = call;
         return this.#scan(call);
+      case 'count':
+        return plain(countRound(this.#tree.meta, call.counts));
       case 'hash':
         return plain(await endpoint.hash(call.files));
       case 'writing':
@@ -132,7 +143,21 @@ export class TreeServer {
     }
   }
 
-  async #scan(call: TreeCallOf<'look'>): Promise<Result<Served, TreeFault>> {
+  /**
+   * Repeats the last scan for the round after a job, before its origin asks. The origin may not take the answer, so this
+   * changes neither the list that both nodes keep, nor the count or the receipts.
+   */
+  async scanAhead({ outputs, wanted }: LastLook): Promise<Result<Served, TreeFault>> {
+    const [last, list] = [this.#lastLook, this.#sentList];
+    if (last?.counts === undefined || list === null || this.#isWriting || this.#tree.running.length > 0)
+      return ok({ value: null, body: NO_BYTES });
+    const counts = { last: last.counts.next, next: last.counts.next };
+    const call = { ...last, outputs, wanted, counts, depth: 'thorough', version: list.version } as const;
+    return this.#scan(call, list.questionOf(call));
+  }
+
+  /** @param question is given for a scan that the origin has not asked for */
+  async #scan(call: TreeCallOf<'look'>, question?: string): Promise<Result<Served, TreeFault>> {
     const tree = this.#tree;
     const nowMs = Date.now();
     const { running, isUnsettled } = tree;
@@ -155,12 +180,17 @@ export class TreeServer {
     const marks = this.#git.fingerprints([...new Set([...call.repositories, ...repositories])]);
     const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
-    [this.#sentList, this.#repositories] = [new TreeList(version, entries, excluded), repositories];
+    const isAsked = question === undefined;
+    if (isAsked) this.#sentList = new TreeList(version, entries, excluded);
+    this.#repositories = repositories;
+    const difference = sentList?.differenceTo(entries) ?? [];
+    const mayBeOpen = depth === 'thorough' || running.length > 0;
+    const files = call.wanted && (await filesAhead(this.endpoint, { entries, difference }, call.wanted, mayBeOpen));
     const value: TreeAnswer<'look'> = {
       identity,
       version,
       isWhole: sentList === null,
-      entries: sentList === null ? [...entries] : sentList.differenceTo(entries),
+      entries: sentList === null ? [...entries] : difference,
       out: sentList?.excluded === excluded ? null : [...excluded],
       repositories,
       foldsNames,
@@ -169,11 +199,13 @@ export class TreeServer {
       nowMs,
       running: running.map((attempt) => attempt.split('.')[0] as JobId),
       isUnsettled,
-      newer: identity === call.identity ? [] : await this.#changedSinceRest(entries),
+      newer: identity === call.identity || !isAsked ? [] : await this.#changedSinceRest(entries),
       count: call.counts && countRound(tree.meta, call.counts),
-      receipts: this.endpoint.receipts.keep(call.open ?? []),
+      receipts: isAsked ? this.endpoint.receipts.keep(call.open ?? []) : [],
+      ahead: files?.ahead,
+      question,
     };
-    return ok({ value, body: NO_BYTES });
+    return ok({ value, body: files?.body ?? NO_BYTES });
   }
 
   /** The paths that changed since the tree was last settled. A folder counts if an entry in it was added or removed. */

@@ -372,6 +372,7 @@ describe('a daemon that starts again', () => {
     const ended = (): string => (second.attempts.records.get(key)?.end === null ? 'under way' : 'written down');
     const workspaces: AttemptTrees = {
       leaseEnded: () => undefined,
+      holds: () => false,
       begin: () => false,
       release: () => void calls.push(`release ${ended()}`),
       placeOf: () => null,

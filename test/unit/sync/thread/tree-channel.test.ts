@@ -27,7 +27,7 @@ function opened() {
 describe('the channel for calls about a tree', () => {
   it('keeps the bytes of calls apart', async () => {
     const { wire, channel, asked } = opened();
-    const close = serveChannel(wire.second, asked, async (call) => Uint8Array.from(call), silentLogger);
+    const served = serveChannel(wire.second, asked, async (call) => Uint8Array.from(call), silentLogger);
     const calls = [MIB, 3, MIB + 7, 0, MIB - 1].map((bytes, at) => numbered(at * 1000, bytes));
     const answers: Uint8Array[] = [];
     for (const some of [calls.slice(0, 3), calls.slice(3)]) {
@@ -40,7 +40,7 @@ describe('the channel for calls about a tree', () => {
     }
     expect(answers.map(hashOf)).toEqual(calls.map(hashOf));
     expect(wire.violations).toEqual([]);
-    close();
+    served.close();
   });
 
   it('is closed if a node answers a call that it has not taken yet', async () => {
