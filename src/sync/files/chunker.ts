@@ -12,6 +12,9 @@ const MASK_BEHIND = highBits(AVERAGE_BITS - 2);
 /** Stored and sent chunks depend on this table, so it must not change. */
 const GEAR = gearTable(0x6d_77_63_31);
 
+const rolled = (gear: number, byte: number): number => ((gear << 1) + (GEAR[byte] as number)) | 0;
+const mayEnd = (gear: number): boolean => (gear & MASK_BEHIND) === 0;
+
 /**
  * Finds the end of a file's next chunk by its content, so that an insertion changes only the chunks around it. The
  * method is FastCDC (Xia et al., USENIX ATC 2016).
@@ -21,12 +24,21 @@ export function chunkEnd(bytes: Uint8Array, from: number, to: number): number {
   const end = Math.min(to, from + CHUNK_BYTES_MAX);
   if (end - from <= CHUNK_BYTES_MIN) return end;
   const middle = Math.min(end, from + CHUNK_BYTES_AVERAGE);
-  // Local names, since this loop runs for each byte.
-  const [table, strict, loose] = [GEAR, MASK_BEFORE | 0, MASK_BEHIND | 0];
+  const words = new DataView(bytes.buffer, bytes.byteOffset);
   let gear = 0;
   for (let at = from + CHUNK_BYTES_MIN; at < end; at++) {
-    gear = ((gear << 1) + (table[bytes[at] as number] as number)) | 0;
-    if ((gear & loose) === 0 && (at >= middle || (gear & strict) === 0)) return at + 1;
+    // Four bytes at a time take less than half as long. They are passed over while none of them can end the chunk.
+    for (; at + 4 < end; at += 4) {
+      const word = words.getInt32(at, true);
+      const first = rolled(gear, word & 0xff);
+      const second = rolled(first, (word >> 8) & 0xff);
+      const third = rolled(second, (word >> 16) & 0xff);
+      const fourth = rolled(third, word >>> 24);
+      if (mayEnd(first) || mayEnd(second) || mayEnd(third) || mayEnd(fourth)) break;
+      gear = fourth;
+    }
+    gear = rolled(gear, bytes[at] as number);
+    if ((gear & (at < middle ? MASK_BEFORE : MASK_BEHIND)) === 0) return at + 1;
   }
   return end;
 }
