@@ -6,10 +6,14 @@ import { workspaceTrail } from '../platform/thread-position.ts';
 import { MirrorOperations } from '../compat/executors/thread/mirror-operations.ts';
 import { OriginOperations } from '../sync/thread/origin-operations.ts';
 import { keepNotesOfLeftovers, removeLeftovers } from '../sync/repository/stale-locks.ts';
+import { largestWalk } from '../sync/scan/walker.ts';
 import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from '../sync/thread/thread-messages.ts';
 import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';
 
 /** Entry point of the worker thread that reads and writes projects' files. It is built as a bundle of its own. */
+
+/** A new thread needs seconds to load and classify a project with this many paths. */
+const LARGE_PROJECT_PATHS = 20_000;
 
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;
@@ -22,6 +26,7 @@ process.on('exit', removeLeftovers);
 const origin = new OriginOperations(settings);
 const mirrors = new MirrorOperations(settings, (project, work) => origin.enqueue(project, work));
 let executor: AllExecutorOperations | undefined;
+let isLarge = false;
 
 async function run(op: string, args: readonly unknown[]): Promise<unknown> {
   try {
@@ -35,6 +40,11 @@ async function run(op: string, args: readonly unknown[]): Promise<unknown> {
     // An unexpected error is printed with its stack: the daemon logs the thread's stderr.
     if (codeOf(error) === 'internal') process.stderr.write(`${op}: ${inspect(error)}\n`);
     throw fullDiskFault(error, settings.folder) ?? error;
+  } finally {
+    if (!isLarge && largestWalk >= LARGE_PROJECT_PATHS) {
+      isLarge = true;
+      port.postMessage({ t: 'large' });
+    }
   }
 }
 

@@ -14,6 +14,8 @@ import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-m
 /** Limit for calls that wait for the thread. A node's sessions and jobs need far fewer. */
 export const CALLS_OPEN_MAX = 4096;
 const IDLE_MS = 60 * MS_PER_SECOND;
+/** A thread that knows a large project stays so many times as long. People pause for minutes between commands. */
+const LARGE_IDLE_TIMES = 15;
 const STOP_MS_MAX = 2 * MS_PER_SECOND;
 const LOG_CHARS_MAX = 2000;
 /** Enough for a manifest of a million entries. If a project needs more, the thread ends, not the daemon. */
@@ -33,6 +35,7 @@ export interface SyncThreadOptions extends ThreadSettings {
 interface Running {
   readonly worker: Worker;
   readonly calls: ThreadCalls;
+  idleMs: number;
 }
 
 /**
@@ -87,13 +90,23 @@ export class SyncThread<MoreFiles = object> {
       if (running === this.#running && calls.size === 0) {
         worker.unref();
         clearTimeout(this.#idleTimer);
-        this.#idleTimer = setTimeout(() => void this.#end('it was idle'), this.#options.idleMs ?? IDLE_MS).unref();
+        this.#idleTimer = setTimeout(() => void this.#end('it was idle'), running.idleMs).unref();
       }
     }
   }
 
   #launch(): Running {
-    const { workerUrl, log, folder, home, env, user, quotaBytes, heapMb = HEAP_MB_MAX } = this.#options;
+    const {
+      workerUrl,
+      log,
+      folder,
+      home,
+      env,
+      user,
+      quotaBytes,
+      heapMb = HEAP_MB_MAX,
+      idleMs = IDLE_MS,
+    } = this.#options;
     const trail = workspaceTrail.renew();
     const worker = new Worker(workerUrl, {
       name: 'workspace',
@@ -111,7 +124,11 @@ export class SyncThread<MoreFiles = object> {
       log.warn('the workspace thread is lost; the next call starts it again', { reason });
       void this.#end(reason, 0);
     };
-    worker.on('message', (message: ThreadMessage) => calls.receive(message));
+    const running = { worker, calls, idleMs };
+    worker.on('message', (message: ThreadMessage | { t: 'large' }) => {
+      if (message.t === 'large') running.idleMs = LARGE_IDLE_TIMES * idleMs;
+      else calls.receive(message);
+    });
     worker.on('messageerror', (error) => onLost(messageOf(error)));
     worker.on('error', (error) => onLost(messageOf(error)));
     worker.on('exit', (code) => onLost(`it ended with code ${code}`));
@@ -120,7 +137,7 @@ export class SyncThread<MoreFiles = object> {
       output.on('data', (text: string) => log.warn('workspace thread', { text: text.slice(0, LOG_CHARS_MAX) }));
       output.on('error', (error: Error) => log.debug('workspace thread', { error: error.message }));
     }
-    return { worker, calls };
+    return running;
   }
 
   /** Asks the thread to stop between two steps, and terminates it if it has not after `patienceMs`. */

@@ -114,6 +114,16 @@ describe('WorkspaceThread', () => {
     await open;
   });
 
+  it('stays longer once it knows a large project', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    const thread = threadWith(`parentPort.postMessage({ t: 'large' }); reply(threadId)`, IDLE_MS);
+    const first = await thread.files.list();
+    vi.advanceTimersByTime(14 * IDLE_MS);
+    expect(await thread.files.list()).toBe(first);
+    vi.advanceTimersByTime(15 * IDLE_MS);
+    expect(await thread.files.list()).not.toBe(first);
+  });
+
   it('bounds the calls that are open', async () => {
     const thread = threadWith('');
     const open = Array.from({ length: CALLS_OPEN_MAX }, async () => thread.files.close('here').catch(() => 'rejected'));
