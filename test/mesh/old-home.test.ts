@@ -4,14 +4,17 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { CLI, processesAt, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
-import { buildAt, hasCommit, RELEASED } from '../fixtures/other-builds.ts';
+import { buildAt, hasCommit, RELEASED, SECOND_RELEASE, THIRD_RELEASE } from '../fixtures/other-builds.ts';
+import { someOf } from '../fixtures/soak.ts';
+
+const RELEASES = someOf([RELEASED, SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place: changes that wait for
  * `apply`, versions kept aside, decisions about secrets, ended jobs, identity, mesh, history and settings.
  */
-describe.runIf(hasCommit(RELEASED))('a MESHWORK_HOME that the released version wrote', () => {
-  const released = buildAt(RELEASED);
+describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) => {
+  const released = buildAt(release);
   let mesh: TestMesh;
   let desk: TestNode;
   let tower: TestNode;
@@ -80,7 +83,7 @@ describe.runIf(hasCommit(RELEASED))('a MESHWORK_HOME that the released version w
     const builds = { desk: released.cli, tower: released.cli };
     mesh = await TestMesh.start(['desk', 'tower'], { builds });
     [desk, tower] = [mesh.node('desk'), mesh.node('tower')];
-    const settings = execFileSync('git', ['show', `${RELEASED}:config/meshwork.example.toml`]);
+    const settings = execFileSync('git', ['show', `${release}:config/meshwork.example.toml`]);
     for (const { home } of [desk, tower]) writeFileSync(join(home, 'config.toml'), settings);
     for (const node of [desk, tower]) await node.must(['restart']);
     await mesh.linked();
@@ -156,5 +159,26 @@ describe.runIf(hasCommit(RELEASED))('a MESHWORK_HOME that the released version w
     expect(await apply(desk, jobs.cancelledToo)).toMatchObject({ returned: ['later.txt'] });
     expect(read('later.txt')).toBe('later\n');
     expect(await runOn('tower', 'cat later.txt mine.txt')).toMatchObject({ stdout: 'later\nmine\n', return_code: 0 });
+  });
+});
+
+describe.each(someOf([SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1))('a node of the release %s', (release) => {
+  it.each(someOf(['inviter', 'joiner'], 1))('pairs as the %s, and jobs with files run both ways', async (old) => {
+    const mesh = await TestMesh.start(['inviter', 'joiner'], { builds: { [old]: buildAt(release).cli } });
+    try {
+      for (const [from, to] of [
+        ['inviter', 'joiner'],
+        ['joiner', 'inviter'],
+      ] as const) {
+        const cwd = mesh.folder(from);
+        writeFileSync(join(cwd, '.meshworkignore'), '');
+        writeFileSync(join(cwd, 'in'), from);
+        const ran = await mesh.node(from).json(['run', '--on', to, '--', 'tr a-z A-Z < in > out'], { cwd });
+        expect(ran).toMatchObject({ executed_on: to, changes: { returned: ['out'] } });
+        expect(readFileSync(join(cwd, 'out'), 'utf8')).toBe(from.toUpperCase());
+      }
+    } finally {
+      await mesh.stop();
+    }
   });
 });
