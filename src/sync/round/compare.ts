@@ -277,7 +277,10 @@ function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
   return sent;
 }
 
-/** Picks the files to hash here. A new one is skipped, unless it may be renamed, or is large and the tree may have it. */
+/**
+ * Picks the files to hash here. A new one, or a large one that changed only here, is hashed while it is sent, unless it
+ * may be renamed, or is large and the tree has a file of its size.
+ */
 function toHashHere({ agreed, here, there, changed }: Scope): string[] {
   let sizes: ReadonlySet<number> | null = null;
   const gone = new Set([...changed].flatMap((path) => (here.has(path) ? [] : stampOf(agreed.get(path)))));
@@ -285,7 +288,9 @@ function toHashHere({ agreed, here, there, changed }: Scope): string[] {
     const entry = fileOf(here.get(path));
     if (entry === undefined) return false;
     if (entry.hash !== null) return isLog(path) && hasGrown(entry, agreed.get(path));
-    if (agreed.has(path) || there.has(path) || (gone.size > 0 && gone.has(stampOf(entry)))) return true;
+    const isOnlySent = entry.size > BATCH_BYTES && !isLog(path) && isSame(there.get(path), agreed.get(path));
+    if (!isOnlySent && (agreed.has(path) || there.has(path))) return true;
+    if (gone.size > 0 && gone.has(stampOf(entry))) return true;
     return entry.size > BATCH_BYTES && (sizes ??= new Set(Array.from(there.values(), sizeOf))).has(entry.size);
   });
 }
