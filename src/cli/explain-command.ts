@@ -7,6 +7,10 @@ import { getsTerminal, terminalSize } from './run/terminal.ts';
 import { type CliContext, askDaemon } from './connect.ts';
 import { printReport } from './output.ts';
 
+/** Shorter terms of a score are not shown. */
+const TERM_S_MIN = 0.05;
+type ExplainCandidate = ExplainReport['candidates'][number];
+
 const TERM_TEXTS: Readonly<Record<string, string>> = {
   queue_wait: 'waiting',
   run: 'running',
@@ -51,7 +55,7 @@ export function explainView(report: ExplainReport): string {
   if (report.candidates.length > 0) lines.push('', 'candidates, best score first:');
   for (const candidate of report.candidates) {
     const terms = Object.entries(candidate.terms)
-      .filter(([, seconds]) => seconds >= 0.05)
+      .filter(([, seconds]) => seconds >= TERM_S_MIN)
       .map(([name, seconds]) => `${formatDuration(seconds * MS_PER_SECOND)} ${TERM_TEXTS[name] ?? name}`);
     const sum = terms.length > 1 ? `: ${terms.join(', ')}` : '';
     const mark = candidate.chosen ? '>' : ' ';
@@ -63,7 +67,7 @@ export function explainView(report: ExplainReport): string {
     const memory = usableBytes === undefined ? '' : `  (waits for memory: ${formatSize(usableBytes)} are free)`;
     const files = bytes === null ? '' : bytes === 0 ? '  (has the files)' : `  (${formatSize(bytes)} of files to send)`;
     lines.push(
-      `  ${mark} ${escapeControls(candidate.name)}  done in about ${formatDuration(candidate.score_s * MS_PER_SECOND)}${sum}${slow}${files}${memory}`,
+      `  ${mark} ${escapeControls(candidate.name)}  done in about ${formatDuration(candidate.score_s * MS_PER_SECOND)}${sum}${slow}${files}${linkText(candidate)}${memory}`,
     );
   }
   if (report.rejected.length > 0) lines.push('', 'not considered:');
@@ -76,6 +80,15 @@ export function explainView(report: ExplainReport): string {
   }
   for (const notice of report.notices) lines.push(`! ${escapeControls(notice)}`);
   return lines.join('\n');
+}
+
+/** The speed of a node's link, if that adds noticeably to its score. */
+function linkText({ terms, rtt_ms: rttMs = 0, link_bytes_per_s: rate, sync_bytes: bytes }: ExplainCandidate): string {
+  const parts = [
+    ...((terms['rtt'] ?? 0) < TERM_S_MIN ? [] : [`${Math.round(rttMs)} ms there and back`]),
+    ...(rate === undefined || (bytes ?? 0) / rate < TERM_S_MIN ? [] : [`${formatSize(rate)}/s`]),
+  ];
+  return parts.length === 0 ? '' : `  (link: ${parts.join(', ')})`;
 }
 
 const round = (value: number): string => String(Math.round(value * 10) / 10);

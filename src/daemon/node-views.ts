@@ -3,17 +3,15 @@ import { ID_CHARS_SHOWN, namesOf, type NodeId, olderNode } from '../util/index.t
 import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';
 import type { TrustSet } from '../mesh/rules/trust/trust-set.ts';
 import { isSshUrl } from '../platform/ssh.ts';
-import type { NodeReport, StatusReport, ReportedLoad } from '../protocol/control-socket.ts';
+import type { NodeReport, StatusReport, ReportedLoad, ReportedSpeed } from '../protocol/control-socket.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { Away } from '../protocol/job-record.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import { clusterNotices } from '../jobs/index.ts';
 import { type Mesh, sameNames, type ThisNode } from '../mesh/index.ts';
+import type { LinkSpeed } from '../mesh/rules/link-meter.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { localNetworkAdvice, mayBeBarred, meansNoRoute } from '../platform/local-network-advice.ts';
-
-/** Assumed for every link. Only its ratio to seconds of work matters. */
-const RTT_MS = 1;
 
 /** What placement sees of this node, and of every other one that was heard of. */
 export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, nowMs: number): NodeView[] {
@@ -33,7 +31,6 @@ export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, no
       reachable: true,
       ownPaths: true,
       acceptsOurs: true,
-      rttMs: 0,
     },
     ...others.map((member): NodeView => ({
       ...refusedSinceField(mesh.refusedSinceMs(member.id)),
@@ -50,7 +47,7 @@ export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, no
       ownPaths: mesh.links.get(member.id)?.ownPaths === true,
       acceptsOurs: weMaySubmit && members.get(member.id)?.roles.includes('run') === true,
       ...(ourRoles.includes('admin') ? { mayUndrain: true as const } : {}),
-      rttMs: RTT_MS,
+      ...mesh.links.speedOf(member.id),
     })),
   ];
 }
@@ -112,6 +109,7 @@ export function statusReport(
           ...stoppedField(mesh, id),
           ...awayField(own.away?.get(id)),
           ...protocolField(mesh.links.get(id)?.protocol),
+          ...speedFields(mesh.links.speedOf(id)),
           ...sshField(mesh.links.get(id)?.remoteAddress),
         }),
       ),
@@ -151,6 +149,12 @@ function localNetworkNotices({ watch, discovery }: Mesh, { os }: Facts, nodes: r
 }
 
 const protocolField = (protocol: number | undefined) => (protocol === undefined ? {} : { protocol });
+
+/** A link's speed as `status` and `explain` report it. */
+export const speedFields = ({ rttMs, bytesPerS }: LinkSpeed): ReportedSpeed => ({
+  ...(rttMs === undefined ? {} : { rtt_ms: Math.round(rttMs * 10) / 10 }),
+  ...(bytesPerS === undefined ? {} : { link_bytes_per_s: Math.round(bytesPerS) }),
+});
 
 const sshField = (remoteAddress = ''): Pick<NodeReport, 'linked_through'> =>
   isSshUrl(remoteAddress) ? { linked_through: remoteAddress } : {};

@@ -260,7 +260,13 @@ export interface JobsReport {
 
 export type ReportedLoad = { readonly [K in keyof Pick<Load, ReportedLoadName>]: number | null };
 
-export interface NodeReport extends ReportedLoad {
+/** What was measured of the link to a node. The rate is known once bytes have had to wait for the link. */
+export interface ReportedSpeed {
+  readonly rtt_ms?: number;
+  readonly link_bytes_per_s?: number;
+}
+
+export interface NodeReport extends ReportedLoad, ReportedSpeed {
   readonly id: string;
   readonly name: string;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
@@ -299,7 +305,7 @@ export interface StatusReport {
   readonly nearby: readonly { readonly name: string; readonly address: string }[];
 }
 
-export interface ExplainCandidate {
+export interface ExplainCandidate extends ReportedSpeed {
   readonly id: string;
   readonly name: string;
   /** Estimated time until the job is finished. The lowest score wins. */

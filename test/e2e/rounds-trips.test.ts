@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
 import { lacks } from '../fixtures/needs.ts';
+import { until } from '../fixtures/nodes.ts';
+import { soak } from '../fixtures/soak.ts';
 import { type Counted, VirtualLink } from '../fixtures/virtual-link.ts';
 
 const [FOLDERS, FILES_PER_FOLDER] = [6, 100];
@@ -73,7 +75,7 @@ const ROWS: readonly (readonly [work: string, trips: number, count: () => Promis
 
 describe.skipIf(lacks('make'))('round trips', () => {
   beforeAll(async () => {
-    link = await VirtualLink.start();
+    link = await VirtualLink.start({ upFlags: { there: ['--slots', '2'] } });
     root = newProject();
     await link.here.must(['run', '--on', 'there', '--', 'make'], { cwd: root });
   });
@@ -81,5 +83,19 @@ describe.skipIf(lacks('make'))('round trips', () => {
 
   it.each(ROWS)('%s waits for at most %d', async (_work, trips, count) => {
     expect(await link.fewest(trips, count)).toBeLessThanOrEqual(trips);
+  });
+
+  // The sizes of groups depend on measured times, so a busy machine changes them. `dispatch.test.ts` holds them exactly.
+  it.skipIf(!soak)('`map` of 40 × `true` on two slots waits for at most 12', async () => {
+    const words = ['map', '--on', 'there', '--', 'true', ':::', ...'x'.repeat(40)];
+    expect(await link.fewest(12, () => link.count(words, { cwd: root }))).toBeLessThanOrEqual(12);
+  });
+
+  it('are measured, and `status` and `explain` show how long one takes', async () => {
+    const json = async (...words: string[]) => JSON.parse(await link.here.must(['--json', ...words]));
+    const measured = expect.objectContaining({ name: 'there', rtt_ms: expect.any(Number) });
+    await until('the third pong', async () => JSON.stringify(await json('status')).includes('rtt_ms'));
+    expect((await json('status')).nodes).toContainEqual(measured);
+    expect((await json('explain', '--on', 'there', '--cwd', root, '--', 'true')).candidates).toEqual([measured]);
   });
 });

@@ -11,8 +11,8 @@ import { GroupSizes } from './group-sizes.ts';
 const LINE_MAX = 1024;
 /** Only a few groups wait for a slot, because later ones can be sized from more measurements. */
 const GROUPS_WAITING_MAX = 2;
-/** If no job gets further for so long, the whole width is used: the items are long, or wait for each other. */
-const TRIAL_MS = 1000;
+/** A job that runs or waits for so long shows that there is no use in keeping items for groups. */
+const LONG_MS = 1000;
 /** The commands of a group must fit into one line, also when each is quoted. */
 const GROUP_CHARS_MAX = 24_000;
 /** With these errors the daemon has not taken a job. */
@@ -43,9 +43,12 @@ interface Item extends GroupMember {
 }
 
 interface SentJob {
-  readonly isGroup: boolean;
+  /** A group whose last item has proved slow counts as a single job. */
+  isGroup: boolean;
   /** A job holds a slot while it is `starting` or `running`, and none while its changes come home. */
   stage: 'waiting' | 'starting' | 'running' | 'returning';
+  /** When the stage began. Absent while the daemon examines the job. */
+  sinceMs?: number;
 }
 
 /** The items of a group share one attempt and one tree, have no input, and can't go on in the background. */
@@ -68,8 +71,6 @@ export class Dispatch {
   #line: Item[] = [];
   #submitted = 0;
   #isStopped = false;
-  /** When a job last got further on its node, or the first was sent. */
-  #movedAtMs = 0;
   readonly #jobs = new Map<JobHandle, SentJob>();
 
   constructor(api: Pick<ApiClient, 'submit'>, plan: DispatchPlan) {
@@ -109,14 +110,24 @@ export class Dispatch {
   flush(): void {
     while (this.#jobs.size < this.#plan.width) {
       const count = this.#nextCount();
-      const groupsWaiting = this.#count(({ isGroup, stage }) => isGroup && stage === 'waiting');
-      if (count > 1 && groupsWaiting >= GROUPS_WAITING_MAX) return;
-      if (this.#jobs.size >= this.#sizes.trialJobsMax && performance.now() - this.#movedAtMs < TRIAL_MS) return;
+      if (this.#isQueueFull(count)) return;
       const [first, ...others] = this.#line.splice(0, count);
       if (first === undefined) return;
       if (others.length === 0) this.#sendAlone(first);
       else this.#sendGroup(first, others);
     }
+  }
+
+  /** Whether a job of so many items should wait here, where it can still become part of a better one. */
+  #isQueueFull(items: number): boolean {
+    if (items > 1) return this.#count(({ isGroup, stage }) => isGroup && stage === 'waiting') >= GROUPS_WAITING_MAX;
+    const jobs = [...this.#jobs.values()];
+    const waiting = jobs.filter(({ stage }) => stage === 'waiting');
+    if (!this.#sizes.hasEnoughJobs(jobs.length, waiting.length)) return false;
+    if (jobs.some(({ isGroup, stage }) => isGroup && stage !== 'waiting')) return true;
+    const isLong = ({ sinceMs = Number.POSITIVE_INFINITY }: SentJob): boolean => performance.now() - sinceMs > LONG_MS;
+    const areAllStuck = waiting.length === jobs.length && waiting.some(isLong);
+    return !areAllStuck && !jobs.some((job) => job.stage === 'running' && isLong(job));
   }
 
   #count(isMeant: (job: SentJob) => boolean): number {
@@ -141,21 +152,21 @@ export class Dispatch {
     endUnsent(item);
   }
 
-  #send(spec: JobSpec, io: Item['io'], onEnd: (run: RunReport) => void): JobHandle {
-    const sent: SentJob = { isGroup: spec.group !== undefined, stage: 'waiting' };
+  #send(sent: SentJob, spec: JobSpec, io: Item['io'], onEnd: (run: RunReport) => void): JobHandle {
     const onEvent: JobIo['onEvent'] = (event) => {
       io.onEvent?.(event);
-      if (event.kind !== 'state' || event.state === 'queued') return;
+      if (event.kind !== 'state') return;
+      sent.sinceMs ??= performance.now();
+      if (event.state === 'queued') return;
       const before = sent.stage;
       const hasRun = before === 'running' || before === 'returning';
       sent.stage = event.state === 'running' ? 'running' : hasRun ? 'returning' : 'starting';
-      this.#movedAtMs = performance.now();
+      if (sent.stage !== before) sent.sinceMs = performance.now();
       if (before !== 'waiting') return;
       this.#sizes.noteSlotsHeld(this.#count(({ stage }) => stage === 'starting' || stage === 'running'));
       this.#plan.onCapacity();
     };
     const job = this.#api.submit(spec, { ...io, stdin: null, onEvent });
-    if (this.#jobs.size === 0) this.#movedAtMs = performance.now();
     this.#jobs.set(job, sent);
     const ended = (run: RunReport): void => {
       this.#jobs.delete(job);
@@ -166,7 +177,7 @@ export class Dispatch {
   }
 
   #sendAlone(item: Item): void {
-    item.job = this.#send(item.spec, item.io, (run) => {
+    item.job = this.#send({ isGroup: false, stage: 'waiting' }, item.spec, item.io, (run) => {
       if (this.#plan.groups && fitsGroup(item.spec) && run.reason === 'exited')
         this.#sizes.noteItem(run.duration_ms, run.dispatch_ms);
       item.end(run);
@@ -175,7 +186,6 @@ export class Dispatch {
 
   #sendGroup(first: Item, others: readonly Item[]): void {
     const items = [first, ...others];
-    let isSlow = false;
     const follower = new GroupFollower(items, (back) => {
       if (follower.members.length === 0) this.#sizes.noteInVain();
       this.#takeBack(back, follower.members.length === 0);
@@ -184,15 +194,16 @@ export class Dispatch {
     const group = { commands, halts: this.#plan.halts, item_ms: Math.round(this.#sizes.usualMs) };
     const onGroupEvent: JobIo['onGroupEvent'] = (event) => {
       if (event.kind === 'begun' && event.is_slow) {
-        isSlow = true;
+        sent.isGroup = false;
         this.#sizes.noteSlow();
       }
       follower.io.onGroupEvent?.(event);
     };
-    const job = this.#send({ ...first.spec, group }, { ...follower.io, onGroupEvent }, (run) => {
+    const sent: SentJob = { isGroup: true, stage: 'waiting' };
+    const job = this.#send(sent, { ...first.spec, group }, { ...follower.io, onGroupEvent }, (run) => {
       const isNotTaken = run.reason === 'refused' && (run.job_id !== null || NOT_TAKEN.includes(run.error?.code ?? ''));
       if (isNotTaken && !follower.isKnown) return follower.io.onGroupEvent?.({ kind: 'begun', count: 0, sizes: [] });
-      if (run.reason === 'exited' && follower.members.length > 0 && !isSlow)
+      if (run.reason === 'exited' && follower.members.length > 0 && sent.isGroup)
         this.#sizes.noteItem(run.duration_ms / follower.members.length, run.dispatch_ms);
       follower.finish(run);
       this.#plan.onCapacity();

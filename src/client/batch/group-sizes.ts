@@ -4,7 +4,7 @@ import { GROUP_ITEMS_MAX, ITEM_MS_MAX } from '../../protocol/groups.ts';
 /** What a job costs beside its command even on the fastest link: daemons place it and scan the project's files. */
 const JOB_MS_MIN = 100;
 /** Items are short if they take at most so many times what a job costs. Longer ones gain little from a group. */
-const SHORT_JOBS = 2;
+const SHORT_JOBS = 4;
 /** A group is planned to work so many times as long as a job costs, but no longer than its results should wait. */
 const PLANNED_JOBS = 30;
 const PLANNED_MS_MAX = 5000;
@@ -30,11 +30,12 @@ export class GroupSizes {
   }
 
   /**
-   * Until the items have proved short or long, the number of single jobs that may be under way: one in each slot and
-   * one that waits for it. Jobs that have ended count, too, since each further one would cost as much as a group.
+   * Whether further items should wait for a later group instead of going alone now. Until the items have proved short
+   * or long, one job is tried in each slot and one behind it. Items that are almost short get only a short queue.
    */
-  get trialJobsMax(): number {
-    return this.#isOnTrial ? 2 * this.#slots - this.#latest.length : Number.POSITIVE_INFINITY;
+  hasEnoughJobs(underWay: number, waiting: number): boolean {
+    if (this.#isOnTrial) return underWay + this.#latest.length >= 2 * this.#slots;
+    return this.usualMs <= ITEM_MS_MAX && waiting >= 2 * this.#slots;
   }
 
   get #isOnTrial(): boolean {

@@ -12,6 +12,7 @@ import { Pending } from '../../platform/pending-requests.ts';
 import type { ExplainReport } from '../../protocol/control-socket.ts';
 import type { JobMessage, Reason } from '../../protocol/jobs.ts';
 import { clusterNotices, type PreparedJob } from '../../jobs/index.ts';
+import { speedFields } from '../node-views.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 
 /** How long a node may take to say whether it would run a job. */
@@ -146,7 +147,8 @@ function reportOf(submission: PreparedJob, placement: Placement, nodes: readonly
     would_run_on: chosen?.name ?? null,
     would_run_on_id: chosen?.id ?? null,
     route: placement.kind === 'candidates' ? placement.route : '',
-    candidates: placement.kind === 'candidates' ? placement.ordered.map((one) => candidateOf(one, one === chosen)) : [],
+    candidates:
+      placement.kind === 'candidates' ? placement.ordered.map((one) => candidateOf(one, one === chosen, nodes)) : [],
     expected: placement.kind === 'candidates' ? expectedOf(placement.expected) : null,
     rejected: placement.rejected.map(({ id, name, reasons }) => ({ id, name, reasons })),
     ...(placement.kind === 'impossible' ? { error: { code: placement.code, message: placement.message } } : {}),
@@ -158,7 +160,11 @@ function expectedOf({ hereS, source, memoryPeakBytes }: Expectation): ExplainRep
   return { seconds_here: hereS, source, ...memory };
 }
 
-function candidateOf(candidate: RankedCandidate, chosen: boolean): ExplainReport['candidates'][number] {
+function candidateOf(
+  candidate: RankedCandidate,
+  chosen: boolean,
+  nodes: readonly NodeView[],
+): ExplainReport['candidates'][number] {
   const { finishS, queueWaitS, runS, syncS, syncBytes, rttS, slowness, slownessSource, usableMemoryBytes } =
     candidate.score;
   return {
@@ -169,6 +175,7 @@ function candidateOf(candidate: RankedCandidate, chosen: boolean): ExplainReport
     slowness,
     slowness_source: slownessSource,
     sync_bytes: syncBytes,
+    ...speedFields(nodes.find(({ id }) => id === candidate.id) ?? {}),
     chosen,
     ...(usableMemoryBytes === null ? {} : { memory_room_bytes: usableMemoryBytes }),
   };

@@ -179,6 +179,15 @@ describe('the text of explain', () => {
     ],
   };
 
+  test('shows the speed of a link that adds to the score', () => {
+    const speed = { terms: { run: 1, sync: 3.3, rtt: 0.24 }, rtt_ms: 60.2, link_bytes_per_s: 2 ** 20 };
+    const view = explainView({ ...report, candidates: report.candidates.map((one) => ({ ...one, ...speed })) });
+    expect(view).toContain(
+      '240 ms on the network  (3.0 MiB of files to send)  (link: 60 ms there and back, 1.0 MiB/s)',
+    );
+    expect(view).toContain('(has the files)  (link: 60 ms there and back)');
+  });
+
   test('says once what keeps the command here', () => {
     const text = '.env is not tracked, and nobody has decided';
     const rejected = ['lap', 'tower'].map((name) => ({

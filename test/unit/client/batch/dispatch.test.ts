@@ -112,7 +112,7 @@ async function jobSizes(count: number, itemMs: number, dispatchMs: number, halt:
 describe('the jobs of a batch on two slots', () => {
   // The trial of the first items also ends with time, which a stall of the machine must not bring about.
   beforeEach(() => {
-    vi.useFakeTimers({ toFake: ['performance'] });
+    vi.useFakeTimers({ toFake: ['performance', 'setInterval', 'clearInterval'] });
     return () => void vi.useRealTimers();
   });
   const alone = (count: number): number[] => Array.from({ length: count }, () => 1);
@@ -121,11 +121,40 @@ describe('the jobs of a batch on two slots', () => {
     ['tiny items on a near link', 40, 5, 2, [...alone(4), 20, 16]],
     ['tiny items on a far link', 40, 5, 120, [...alone(4), 36]],
     ['compilations, in ever smaller groups', 100, 100, 2, [...alone(4), 24, 18, 14, 10, 8, 6, 4, 3, 3, 2, ...alone(4)]],
-    ['longer items on a near link', 20, 300, 2, alone(20)],
-    ['the same items on a far link', 20, 300, 120, [...alone(4), 4, 3, 3, 2, ...alone(4)]],
+    ['longer items on a near link', 20, 500, 2, alone(20)],
+    ['the same items on a far link', 20, 500, 120, [...alone(4), 4, 3, 3, 2, ...alone(4)]],
     ['long items on any link', 20, 1500, 2000, alone(20)],
   ])('%s', async (_, count, itemMs, dispatchMs, sizes) => {
     expect(await jobSizes(count, itemMs, dispatchMs)).toEqual(sizes);
+  });
+
+  it('fill the width only once an item has run long, and not while its files travel', async () => {
+    const api = new FakeBatchApi();
+    const batch = batchOf(api, 100, { width: 20 });
+    const done = batch.run();
+    const jobsAfter = async (state: 'syncing' | 'running'): Promise<number> => {
+      api.jobs[0]?.event({ kind: 'state', state, node: 'peer', detail: '' });
+      vi.advanceTimersByTime(2000);
+      await nextTurn();
+      return api.jobs.length;
+    };
+    while (api.jobs.length === 0) await nextTurn();
+    expect([await jobsAfter('syncing'), await jobsAfter('running')]).toEqual([4, 20]);
+    batch.stop(true);
+    await done;
+  });
+
+  it('are single items again when later ones prove long', async () => {
+    const { api, first, second, stop } = await twoGroups();
+    const before = api.jobs.length;
+    for (const group of [first, second]) {
+      group.event({ kind: 'begun', count: 1, sizes: [], is_slow: true });
+      runsOne(group);
+      group.end({ duration_ms: 5000 });
+    }
+    await nextTurn();
+    expect(api.jobs.slice(before).map(({ spec }) => spec.group)).toEqual([undefined, undefined]);
+    await stop();
   });
 
   it('are small on any link if the batch may halt', async () => {
