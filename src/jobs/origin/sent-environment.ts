@@ -20,6 +20,9 @@ import { namesInProject, VariableMentions } from './variable-mentions.ts';
 const TOP_NAMES_MS = 1000;
 /** For this long, commands that succeed and the items of a batch share one search of their project. */
 const SEARCH_SHARED_MS = 60_000;
+/** A search reads every source. So that of a large project is shared for this many times its duration. */
+const SEARCH_SHARED_DURATIONS = 1000;
+const SEARCH_SHARED_MS_MAX = 30 * SEARCH_SHARED_MS;
 const SEARCHES_MAX = 64;
 
 export interface EnvironmentPassingOptions extends ThisNode {
@@ -57,7 +60,7 @@ export function oddNamesLost(link: { readonly protocol?: number }, odd: AttemptS
 export class EnvironmentPassing {
   readonly #options: EnvironmentPassingOptions;
   readonly #recurring = new RepeatedNotices();
-  readonly #searches = new RecentMap<string, { readonly atMs: number; readonly found: Promise<string> }>(SEARCHES_MAX);
+  readonly #searches = new RecentMap<string, { untilMs: number; readonly found: Promise<string> }>(SEARCHES_MAX);
   #topNames: ReadonlySet<string> = new Set();
   #topNamesMs = Number.NEGATIVE_INFINITY;
   /** A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond. */
@@ -118,12 +121,19 @@ export class EnvironmentPassing {
   }
 
   /** @param asker searches for the same names are shared only if this is the same */
-  #search(root: string, names: readonly string[], asker: string): Promise<string> {
+  async #search(root: string, names: readonly string[], asker: string): Promise<string> {
     const key = [asker, root, ...names].join('\0');
     const known = this.#searches.get(key);
-    if (known !== undefined && nowMs() - known.atMs < SEARCH_SHARED_MS) return known.found;
-    const found = namesInProject(root, names, this.#options.login.env['PATH']);
-    this.#searches.set(key, { atMs: nowMs(), found });
+    const beganMs = nowMs();
+    if (known !== undefined && beganMs < known.untilMs) return known.found;
+    const search = {
+      untilMs: beganMs + SEARCH_SHARED_MS,
+      found: namesInProject(root, names, this.#options.login.env['PATH']),
+    };
+    this.#searches.set(key, search);
+    const found = await search.found;
+    const sharedMs = Math.min(SEARCH_SHARED_MS_MAX, SEARCH_SHARED_DURATIONS * (nowMs() - beganMs));
+    search.untilMs = Math.max(search.untilMs, beganMs + sharedMs);
     return found;
   }
 
