@@ -1,7 +1,7 @@
 import { renewIdentity, type LoadedIdentity } from './identity/identity.ts';
 import { loadRoster, saveRoster } from './identity/roster-file.ts';
 import { createGenesis, signGrant, signRevoke } from './identity/signatures.ts';
-import { MeshError, type NodeId, ownCommand } from '../util/index.ts';
+import { MeshError, namesOf, type NodeId, ownCommand } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
 import type { Address } from './transport/link-interface.ts';
 import type {
@@ -14,15 +14,16 @@ import type {
 } from '../protocol/control-socket.ts';
 import type { Facts } from '../protocol/facts.ts';
 import { lookupNode } from './rules/node-lookup.ts';
-import { evaluate } from './rules/trust/trust-set.ts';
-import type { Role } from '../protocol/trust.ts';
-import { requireAdmin, secondAdminAdvice, shortList } from './require-admin.ts';
-import { adminCount, type Mesh, type MeshOptions, termText } from './mesh.ts';
+import { adminsOf, evaluate, type TrustedNode } from './rules/trust/trust-set.ts';
+import type { Revoke, Role } from '../protocol/trust.ts';
+import { requireAdmin, secondAdminAdvice } from './require-admin.ts';
+import { type Mesh, type MeshOptions, termText } from './mesh.ts';
 import { sameNames } from './same-names.ts';
 import { Inviter, joinMesh, readToken } from './pairing.ts';
 import { formatHostPort, parsePeerAddress, type Config } from '../settings/config-schema.ts';
 import { requireDiskSpace } from '../settings/home-paths.ts';
 import type { ThisNode } from './this-node.ts';
+import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 const LINK_MS_MAX = 10_000;
 const LINK_POLL_MS = 20;
@@ -100,7 +101,7 @@ export class JoinAndLeave {
     const advice = secondAdminAdvice(leftWithoutAdmin(this.mesh, this.id));
     const single = `this node is the only admin of its mesh: without it nobody can invite or revoke. ${advice}`;
     const reported = admin ? 'the newcomer will be able to invite and revoke' : single;
-    const notices = admin || adminCount(this.mesh.trust) === 1 ? [reported] : [];
+    const notices = admin || adminsOf(this.mesh.trust).length === 1 ? [reported] : [];
     const term = termMs === undefined ? {} : { term_ms: termMs };
     return { token, expires_in_s: Math.round(expiresInMs / 1000), ...term, notices };
   }
@@ -133,19 +134,15 @@ export class JoinAndLeave {
         throw new MeshError('already_in_mesh', text);
       }
       if (jobsOpen > 0)
-        throw new MeshError(
-          'refused',
-          `${jobsOpen} jobs are under way here; nothing was changed. Wait for them, or end them`,
-        );
+        throw refused(`${jobsOpen} jobs are under way here; nothing was changed. Wait for them, or end them`);
       requireDiskSpace(this.#options.home);
-      const { name = this.#options.name } = params;
-      const joined = await joinMesh(old, this.#identity.identity, token, {
+      const { name = this.#options.name, submit_only: submitOnly } = params;
+      const joined = await joinMesh(old.transport, this.#identity.identity, token, {
         name,
-        submitOnly: params.submit_only,
+        submitOnly,
         addresses: given,
       });
       const statements = joined.statements.map(({ statement }) => statement);
-      const submitOnly = params.submit_only;
       saveRoster(this.#options.home.trust, token.mesh, statements, submitOnly);
       const { port } = old;
       await old.stop('joins a mesh');
@@ -167,24 +164,18 @@ export class JoinAndLeave {
       const old = this.mesh;
       const orphans = leftWithoutAdmin(old, this.id);
       if (orphans.length > 0 && !force) {
-        const text = `this node is the only admin of ${shortList(orphans)}: without it nobody can invite or revoke there; nothing was changed. ${secondAdminAdvice(orphans)}. \`${ownCommand(purge ? 'leave --purge --force' : 'leave --force')}\` leaves them without one`;
-        throw new MeshError('refused', text);
+        const text = `this node is the only admin of ${namesOf(orphans)}: without it nobody can invite or revoke there; nothing was changed. ${secondAdminAdvice(orphans)}. \`${ownCommand(purge ? 'leave --purge --force' : 'leave --force')}\` leaves them without one`;
+        throw refused(text);
       }
       if (!purge) requireDiskSpace(this.#options.home);
-      await waitForFirstLink(old);
+      // The others learn only over a link that this node leaves.
+      await holdsWithin(() => old.trust.members.size <= 1 || old.links.peers.length > 0, FIRST_LINK_MS_MAX);
       const notices = this.#leaveNotices(old);
       const already = old.trust.members.size === 1 ? ({ already: true } as const) : {};
       const { port } = old;
       if (old.trust.members.size > 1) {
         notices.push(...(await this.#options.settleDataLeftBehind(purge)));
-        const revoke = signRevoke(this.#identity.identity, {
-          kind: 'revoke',
-          mesh: old.id,
-          node: this.id,
-          by: this.id,
-          at: Date.now(),
-          kept: old.roster.keptGrants(this.id),
-        });
+        const revoke = this.#revocationOf(this.id);
         await old.sayGoodbye();
         old.roster.add(revoke);
       }
@@ -203,21 +194,15 @@ export class JoinAndLeave {
    * Takes all rights of another member, for good. What it runs here ends at once; other nodes learn of it once linked.
    * @param typed its name, or the beginning of its id @throws MeshError if that names no other node
    */
-  revoke(typed: string, nodes: Parameters<typeof lookupNode>[1]): RevokeReport {
+  revoke(typed: string, nodes: Nodes): RevokeReport {
     const { mesh } = this;
-    const found = lookupNode(typed, nodes);
-    if (!found.ok) throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
-    const { id: node, name } = found.value;
-    if (node === this.id) {
-      throw new MeshError(
-        'refused',
-        `that is this node: \`${ownCommand('leave')}\` takes it out of its mesh; nothing was changed`,
-      );
-    }
+    const { id: node, name } = nodeNamed(typed, nodes);
+    if (node === this.id)
+      throw refused(`that is this node: \`${ownCommand('leave')}\` takes it out of its mesh; nothing was changed`);
     requireAdmin(mesh, this.id, 'revoke');
-    const kept = mesh.roster.keptGrants(node);
-    const by = { mesh: mesh.id, by: this.id, at: Date.now() };
-    mesh.roster.add(signRevoke(this.#identity.identity, { kind: 'revoke', ...by, node, kept }));
+    const revoke = this.#revocationOf(node);
+    const { kept = [] } = revoke.statement;
+    mesh.roster.add(revoke);
     this.#options.audit.append({ event: 'trust', by: this.id, outcome: `revoked ${node}` });
     const letIn =
       kept.length === 1 ? 'the node that it had let in stays' : `the ${kept.length} nodes that it had let in stay`;
@@ -225,14 +210,12 @@ export class JoinAndLeave {
   }
 
   /** Makes a member an admin by a further grant, which has no end. @param typed as for `revoke` */
-  promote(typed: string, nodes: Parameters<typeof lookupNode>[1]): PromoteReport {
+  promote(typed: string, nodes: Nodes): PromoteReport {
     const { mesh } = this;
-    const found = lookupNode(typed, nodes);
-    if (!found.ok) throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
-    const { id: node, name } = found.value;
+    const { id: node, name } = nodeNamed(typed, nodes);
     requireAdmin(mesh, this.id, 'promote');
     const member = mesh.trust.members.get(node);
-    if (member === undefined) throw new MeshError('refused', `${name} is no member any more; nothing was changed`);
+    if (member === undefined) throw refused(`${name} is no member any more; nothing was changed`);
     if (member.roles.includes('admin')) return { node, name, changed: false, notices: [] };
     requireDiskSpace(this.#options.home);
     const roles: Role[] = [...member.roles, 'admin'];
@@ -251,9 +234,18 @@ export class JoinAndLeave {
   /** Links a member anew by these addresses. @throws MeshError `unknown_node`, `bad_argument`, `node_unreachable` */
   async reach(node: NodeId, peers: readonly string[]): Promise<{ readonly address: string }> {
     if (!this.mesh.trust.members.has(node)) throw new MeshError('unknown_node', `${node} is no member of this mesh`);
-    const reached = await this.mesh.reach(node, peers.map(readPeerOption));
+    const addresses = peers.map(readPeerOption);
+    // A user asks for this, so ssh addresses that refused the login lately are tried, too.
+    this.mesh.transport.forgetRefusedLogins();
+    const reached = await this.mesh.links.reach(node, addresses);
     if (!reached.ok) throw new MeshError('node_unreachable', reached.error.join('; '));
     return { address: formatHostPort(reached.value) };
+  }
+
+  #revocationOf(node: NodeId): VerifiedStatement<Revoke> {
+    const { id: mesh, roster } = this.mesh;
+    const kept = roster.machine.keptGrants(node);
+    return signRevoke(this.#identity.identity, { kind: 'revoke', mesh, node, by: this.id, at: Date.now(), kept });
   }
 
   #leaveNotices(old: Mesh): string[] {
@@ -297,16 +289,11 @@ export class JoinAndLeave {
 
   /** @throws MeshError `timeout`; the node is in the mesh nevertheless */
   async #waitForLink(inviter: NodeId): Promise<void> {
-    const deadlineMs = performance.now() + LINK_MS_MAX;
-    while (this.mesh.links.get(inviter) === null) {
-      if (performance.now() > deadlineMs) {
-        const text = `the grant is stored, but the inviter could not be linked yet: the daemon keeps trying (see \`${ownCommand('status')}\`)`;
-        throw new MeshError('timeout', text);
-      }
-      await pause(LINK_POLL_MS);
+    if (!(await holdsWithin(() => this.mesh.links.get(inviter) !== null, LINK_MS_MAX))) {
+      const text = `the grant is stored, but the inviter could not be linked yet: the daemon keeps trying (see \`${ownCommand('status')}\`)`;
+      throw new MeshError('timeout', text);
     }
-    const namesDeadlineMs = performance.now() + NAMES_MS_MAX;
-    while (this.mesh.member(inviter) === null && performance.now() < namesDeadlineMs) await pause(LINK_POLL_MS);
+    await holdsWithin(() => this.mesh.member(inviter) !== null, NAMES_MS_MAX);
   }
 
   #joinReport(inviter: NodeId, alreadyNotice: string | null, ownName = this.#options.name): JoinReport {
@@ -317,7 +304,7 @@ export class JoinAndLeave {
       .filter(({ node }) => node !== this.id)
       .map(({ node, roles: theirs }) => ({ node, name: mesh.nameOf(node), roles: theirs }));
     const { config, login } = this.#options;
-    const sameName = [...members.values()].filter(({ node }) => node === this.id || mesh.nameOf(node) === ownName);
+    const sameName = [...members.keys()].filter((node) => node === this.id || mesh.nameOf(node) === ownName);
     const accepted = roles.filter((role) => role !== 'run' || !mesh.submitOnly);
     const who = joinNotice({ roles: accepted, others, exec: config.exec, slots: config.slots, account: login.user });
     return {
@@ -328,7 +315,7 @@ export class JoinAndLeave {
       notices: [
         alreadyNotice ?? who,
         ...(endsMs === null ? [] : [termText(endsMs)]),
-        ...sameNames(sameName.map(({ node: id }) => ({ id, name: ownName }))),
+        ...sameNames(sameName.map((id) => ({ id, name: ownName }))),
       ],
     };
   }
@@ -336,49 +323,44 @@ export class JoinAndLeave {
   /** @throws MeshError `refused` if another change is under way */
   async #oneAtATime<T>(change: () => Promise<T>): Promise<T> {
     if (this.#busy)
-      throw new MeshError(
-        'refused',
-        'this node is joining or leaving a mesh right now; nothing was changed. Try again in a moment',
-      );
+      throw refused('this node is joining or leaving a mesh right now; nothing was changed. Try again in a moment');
     this.#busy = true;
-    try {
-      return await change();
-    } finally {
-      this.#busy = false;
-    }
+    return change().finally(() => (this.#busy = false));
   }
 }
 
-/** Waits up to FIRST_LINK_MS_MAX for a link, so that the others learn that this node leaves. */
-async function waitForFirstLink({ trust, links }: Mesh): Promise<void> {
-  const deadlineMs = performance.now() + FIRST_LINK_MS_MAX;
-  while (trust.members.size > 1 && links.peers.length === 0 && performance.now() < deadlineMs)
-    await pause(LINK_POLL_MS);
+const refused = (text: string): MeshError => new MeshError('refused', text);
+
+type Nodes = Parameters<typeof lookupNode>[1];
+
+function nodeNamed(typed: string, nodes: Nodes): Nodes[number] {
+  const found = lookupNode(typed, nodes);
+  if (!found.ok) throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
+  return found.value;
+}
+
+/** Waits until a condition holds. @returns false if it still does not after `msMax` */
+async function holdsWithin(holds: () => boolean, msMax: number): Promise<boolean> {
+  const deadlineMs = performance.now() + msMax;
+  while (!holds() && performance.now() < deadlineMs) await pause(LINK_POLL_MS);
+  return holds();
 }
 
 /** Names of the members that would have no admin without this node: all others if it is the only one, else none. */
 function leftWithoutAdmin(mesh: Mesh, self: NodeId): string[] {
-  const { members } = mesh.trust;
-  const others = [...members.values()].filter(({ node }) => node !== self);
-  if (members.get(self)?.roles.includes('admin') !== true || others.some(({ roles }) => roles.includes('admin')))
-    return [];
-  return others.map(({ node }) => mesh.nameOf(node));
+  const admins = adminsOf(mesh.trust);
+  if (admins.length !== 1 || admins[0] !== self) return [];
+  return [...mesh.trust.members.keys()].filter((node) => node !== self).map((node) => mesh.nameOf(node));
 }
 
 function readPeerOption(text: string): Address {
   const parsed = parsePeerAddress(text);
   if (parsed.ok && (parsed.value.port > 0 || parsed.value.ssh === true)) return parsed.value;
-  throw new MeshError(
-    'bad_argument',
-    `--peer ${parsed.ok ? 'needs a port above 0' : parsed.error}; nothing was changed`,
-  );
+  const what = parsed.ok ? 'needs a port above 0' : parsed.error;
+  throw new MeshError('bad_argument', `--peer ${what}; nothing was changed`);
 }
 
-export interface NoticeMember {
-  readonly node: NodeId;
-  readonly name: string;
-  readonly roles: readonly Role[];
-}
+type NoticeMember = Pick<TrustedNode, 'node' | 'roles'> & { readonly name: string };
 
 export interface JoinNoticeOptions {
   readonly roles: readonly Role[];

@@ -49,8 +49,7 @@ export class KnownAddresses {
   }
 
   addressesOf(id: NodeId): Address[] {
-    const known = this.#known.get(id);
-    return known === undefined ? [] : this.#ordered(known);
+    return this.#ordered(this.#known.get(id) ?? NOTHING);
   }
 
   /** Notes that a dial to that address succeeded, so it is kept and tried early. */
@@ -64,7 +63,7 @@ export class KnownAddresses {
   forget(id: NodeId, address: Address): void {
     const known = this.#known.get(id) ?? NOTHING;
     const candidates = known.candidates.filter((one) => !isSameAddress(one, address));
-    const lastGood = isSameAddress(address, known.lastGood ?? undefined) ? null : known.lastGood;
+    const lastGood = isSameAddress(address, known.lastGood) ? null : known.lastGood;
     this.#put(id, { ...known, candidates, lastGood });
   }
 
@@ -87,7 +86,7 @@ export class KnownAddresses {
     if (linkedFrom !== this.#ownAddresses()) return [];
     return addresses.filter((one) =>
       one.ssh === true || lastGood?.ssh === true
-        ? isSameAddress(one, lastGood ?? undefined)
+        ? isSameAddress(one, lastGood)
         : one.host === lastHost || one.host === lastGood?.host,
     );
   }
@@ -113,19 +112,21 @@ export class KnownAddresses {
 
 const plain = ({ host, port, ssh }: Address): Address => (ssh === true ? { host, port, ssh } : { host, port });
 
-function localIpv4Subnets(): LocalSubnet[] {
-  return Object.values(networkInterfaces()).flatMap((addresses) =>
-    (addresses ?? []).flatMap(({ address, cidr, family }) =>
-      family === 'IPv4' && cidr !== null ? [{ address, prefixBits: Number(cidr.split('/')[1] ?? 32) }] : [],
-    ),
+/** The addresses of all interfaces of this machine, each with whether its interface is virtual. */
+const localAddresses = () =>
+  Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
+    addresses.map((one) => ({ ...one, isVirtual: VIRTUAL_INTERFACE.test(name) })),
   );
-}
+
+const localIpv4Subnets = (): LocalSubnet[] =>
+  localAddresses().flatMap(({ address, cidr, family }) =>
+    family === 'IPv4' && cidr !== null ? { address, prefixBits: Number(cidr.split('/')[1] ?? 32) } : [],
+  );
 
 /** Containers and tunnels come and go without a change of network, and so do temporary IPv6 addresses. */
 function physicalAddresses(): string {
-  const physical = Object.entries(networkInterfaces()).filter(([name]) => !VIRTUAL_INTERFACE.test(name));
-  const all = physical.flatMap(([, addresses]) => addresses ?? []);
-  return all.flatMap(({ address, family }) => (family === 'IPv4' ? [address] : [])).join();
+  const physical = localAddresses().filter(({ isVirtual, family }) => !isVirtual && family === 'IPv4');
+  return physical.map(({ address }) => address).join();
 }
 
 const ANY_HOSTS = new Set(['0.0.0.0', '::', '*', '']);
@@ -134,24 +135,17 @@ const VIRTUAL_INTERFACE = /^(docker|br-|veth|virbr|cni|flannel|podman|lxc|vmnet|
 
 export const isAnyHost = (host: string): boolean => ANY_HOSTS.has(host);
 
-export function isOwnHost(host: string): boolean {
-  if (host.startsWith('127.') || host === '::1') return true;
-  return Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === host) === true);
-}
+export const isOwnHost = (host: string): boolean =>
+  host.startsWith('127.') || host === '::1' || localAddresses().some(({ address }) => address === host);
 
 /** Lists the likeliest first. `0.0.0.0` and `::` stand for all interfaces or, without a network, for loopback. */
 export function advertisedAddresses(listenHost: string, port: number): Address[] {
   if (!isAnyHost(listenHost)) return [{ host: listenHost, port }];
-  const found: { readonly host: string; readonly rank: number }[] = [];
-  for (const [name, addresses] of Object.entries(networkInterfaces())) {
-    for (const one of addresses ?? []) {
-      // Link-local IPv6 needs a zone that only this machine knows.
-      if (one.internal || one.address.startsWith('fe80:')) continue;
-      if (one.family === 'IPv6' && listenHost === '0.0.0.0') continue;
-      const rank = (VIRTUAL_INTERFACE.test(name) ? 2 : 0) + (one.family === 'IPv6' ? 1 : 0);
-      found.push({ host: one.address, rank });
-    }
-  }
-  const hosts = found.sort((a, b) => a.rank - b.rank).map(({ host }) => host);
+  const hosts = localAddresses()
+    // Link-local IPv6 needs a zone that only this machine knows.
+    .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
+    .filter(({ family }) => family === 'IPv4' || listenHost !== '0.0.0.0')
+    .sort((a, b) => Number(a.isVirtual) - Number(b.isVirtual) || a.family.localeCompare(b.family))
+    .map(({ address }) => address);
   return (hosts.length > 0 ? hosts : ['127.0.0.1']).slice(0, ADDRESSES_MAX).map((host) => ({ host, port }));
 }

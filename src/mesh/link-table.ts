@@ -33,11 +33,7 @@ export interface LinkTableOptions {
   readonly self: NodeId;
   readonly random: Random;
   readonly log: Logger;
-  readonly dial: (
-    address: Address,
-    expected: NodeId | null,
-    signal: AbortSignal,
-  ) => Promise<Result<PeerLink, DialFailure>>;
+  readonly dial: (to: Address, expected: NodeId | null, signal: AbortSignal) => Promise<Result<PeerLink, DialFailure>>;
   readonly onUp: (peer: Peer) => void;
   readonly onDown: (peer: Peer, reason: string) => void;
   readonly onControl: (peer: Peer, json: string) => void;
@@ -66,7 +62,7 @@ export class LinkTable {
   /** `--peer` addresses, each with the node that answered there: from then on that node is dialled by its id. */
   readonly #static = new Map<string, { readonly address: Address; readonly owner: NodeId | null }>();
   readonly #stop = new AbortController();
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
   #lastNumber = 0;
 
   constructor(options: LinkTableOptions) {
@@ -109,18 +105,17 @@ export class LinkTable {
   /** Stops dialling the node. A `--peer` address at which it answered is dialled again: another member may be there. */
   unwant(id: NodeId): void {
     this.#schedule.unwant(id);
-    for (const [key, { address, owner }] of this.#static) {
-      if (owner !== id) continue;
-      this.#static.set(key, { address, owner: null });
-      this.#schedule.want(key, [address], nowMs());
-    }
+    for (const [key, { address, owner }] of this.#static) if (owner === id) this.#dialStatic(key, address);
     this.#setDialTimer();
   }
 
   /** Dials an address from `--peer` until any member answers there. */
   wantStatic(address: Address): void {
     const key = targetOf(address);
-    if (this.#static.has(key)) return;
+    if (!this.#static.has(key)) this.#dialStatic(key, address);
+  }
+
+  #dialStatic(key: string, address: Address): void {
     this.#static.set(key, { address, owner: null });
     this.#schedule.want(key, [address], nowMs());
     this.#setDialTimer();
@@ -157,13 +152,8 @@ export class LinkTable {
     if (link.peer === this.#options.self) return link.close('this is the same node');
     const existing = this.#links.get(link.peer);
     if (existing !== undefined) {
-      const old = { peerInstance: existing.link.peerIncarnation, dialledByUs: existing.link.dialledByUs };
-      const fresh = { peerInstance: link.peerIncarnation, dialledByUs: link.dialledByUs };
-      const quietMs = nowMs() - existing.heardAtMs;
-      if (chooseLink(this.#options.self, link.peer, old, quietMs, fresh) === 'existing') {
-        link.close('another link of the same nodes stays');
-        return;
-      }
+      const choice = chooseLink(this.#options.self, link.peer, existing.link, nowMs() - existing.heardAtMs, link);
+      if (choice === 'existing') return link.close('another link of the same nodes stays');
       this.#drop(existing, 'replaced by another link of the same node');
     }
     this.#register(link);
@@ -186,19 +176,15 @@ export class LinkTable {
 
   stop(reason: string): void {
     this.#stop.abort();
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    clearTimeout(this.#timer);
     this.closeAll(reason);
   }
 
   #register(link: PeerLink): void {
-    const { peer: id } = link;
-    this.#lastNumber += 1;
-    const number = this.#lastNumber;
-    const mux = new StreamMux(
-      (header, payload) => link.sendBulk(header, payload),
-      link.dialledByUs ? 'first' : 'second',
-    );
-    const { protocol, ownPaths, peerIncarnation: instance, remoteAddress } = link;
+    const { peer: id, protocol, ownPaths, peerIncarnation: instance, remoteAddress } = link;
+    const number = ++this.#lastNumber;
+    const side = link.dialledByUs ? 'first' : 'second';
+    const mux = new StreamMux((header, payload) => link.sendBulk(header, payload), side);
     const send = (message: object): boolean => link.sendControl(JSON.stringify(messageFor(protocol, message)));
     const heardAtMs = (): number => link.heardAtMs;
     const remote = parseHostPort(remoteAddress);
@@ -238,16 +224,13 @@ export class LinkTable {
   }
 
   #setDialTimer(): void {
-    if (this.#stop.signal.aborted) return;
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    clearTimeout(this.#timer);
     const next = this.#schedule.nextDeadlineMs();
-    if (next === null) return;
+    if (next === null || this.#stop.signal.aborted) return;
     this.#timer = setTimeout(() => this.#dialDue(), Math.max(0, Math.ceil(next - nowMs())));
   }
 
   #dialDue(): void {
-    this.#timer = null;
     for (const { key, addresses } of this.#schedule.takeDue(nowMs())) {
       const expected = this.#static.has(key) ? null : (key as NodeId);
       if (expected !== null && this.#links.has(expected)) this.#schedule.linked(key);
@@ -304,10 +287,8 @@ export class LinkTable {
       this.#stop.signal.removeEventListener('abort', stop);
     }
     if (linked !== null) return ok(linked);
-    if (!this.#stop.signal.aborted) {
-      this.#schedule.failed(key, nowMs());
-      this.#setDialTimer();
-    }
+    this.#schedule.failed(key, nowMs());
+    this.#setDialTimer();
     return err(failures);
   }
 

@@ -1,14 +1,13 @@
 import { DAY_MS, type Logger, type MeshId, messageOf, type NodeId, ownCommand, type Random } from '../util/index.ts';
 import type { LoadedIdentity } from './identity/identity.ts';
-import { type Genuine, isSigned, nodeIdOf } from './identity/signatures.ts';
+import { isSigned, nodeIdOf } from './identity/signatures.ts';
 import { WebSocketTransport } from './transport/peer-transport.ts';
 import type { Member, MembershipEffect, MembershipInput } from './rules/membership/membership-types.ts';
 import { Membership } from './rules/membership/membership.ts';
-import type { TrustSet } from './rules/trust/trust-set.ts';
+import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
 import type { DiscoveryState, PeerHint } from './discovery/discovery-interface.ts';
 import type { Discovery } from './discovery/discovery.ts';
-import type { Identity } from './identity/identity-interface.ts';
-import type { Address, Listening, PairContext } from './transport/link-interface.ts';
+import type { Address, PairContext } from './transport/link-interface.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { QueryMessage } from '../protocol/job-query.ts';
 import type { JobMessage } from '../protocol/jobs.ts';
@@ -16,7 +15,7 @@ import { parsePeerMessage } from '../protocol/peer-messages.ts';
 import { mismatchText, UNRELEASED_TEXT } from '../protocol/version.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
-import { advertisedAddresses, isAnyHost } from './known-addresses.ts';
+import { advertisedAddresses } from './known-addresses.ts';
 import { LinkTable, type Peer } from './link-table.ts';
 import { NearbyMachines } from './nearby.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
@@ -26,6 +25,7 @@ import { formatHostPort } from '../settings/config-schema.ts';
 import { nowMs, type MachineLoop } from '../platform/machine-loop.ts';
 import type { Home } from '../settings/home-paths.ts';
 import { within } from '../platform/pause.ts';
+import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 const REFUSALS_SHOWN_MAX = 8;
 /** After a start, both ends dial at once: the first links mostly take less than a second. */
@@ -58,7 +58,7 @@ export interface MeshOptions {
   readonly random: Random;
   readonly identity: LoadedIdentity;
   readonly meshId: MeshId;
-  readonly statements: readonly Genuine[];
+  readonly statements: readonly VerifiedStatement[];
   /** The user's decision when this node joined: it takes no jobs of others, whatever its grant says. */
   readonly submitOnly: boolean;
   readonly name: string;
@@ -87,21 +87,20 @@ export class Mesh {
   readonly id: MeshId;
   readonly links: LinkTable;
   readonly roster: TrustService;
+  readonly transport: WebSocketTransport;
   readonly nearby = new NearbyMachines();
   readonly watch = new PeerDiagnostics();
   /** Members that were up when this node started, or joined, should be linked by then. */
   readonly settledAtMs = nowMs() + FIRST_LINKS_MS;
   readonly #options: MeshOptions;
-  readonly #transport: WebSocketTransport;
   readonly #membership: Membership;
-  readonly #incarnation: number;
   readonly #postMember: (input: MembershipInput) => void;
   readonly #removeMembership: () => void;
   readonly #addresses: AddressSaver;
   readonly #refusals = new Map<NodeId, string>();
   readonly #mismatches = new Map<NodeId, Mismatch>();
   readonly #refusedSinceMs = new Map<NodeId, number>();
-  #listening: Listening | null = null;
+  #port: number;
   #discoveryState: DiscoveryState = { kind: 'off' };
   #onLeft: () => void = () => undefined;
   #facts: Facts | null = null;
@@ -112,7 +111,8 @@ export class Mesh {
     const self = identity.identity.nodeId;
     this.#options = options;
     this.id = options.meshId;
-    this.#incarnation = nextIncarnation(home.state, log);
+    this.#port = options.listen.port;
+    const incarnation = nextIncarnation(home.state, log);
     this.roster = new TrustService({
       ...options,
       self,
@@ -121,15 +121,14 @@ export class Mesh {
       send: (peer, message) => this.links.get(peer)?.send(message),
       onChanged: (trust, removed) => this.#trustChanged(trust, removed),
     });
-    this.#membership = new Membership({ self, mesh: options.meshId, incarnation: this.#incarnation, random });
-    this.#transport = new WebSocketTransport({
-      keyPem: identity.keyPem,
-      certPem: identity.certPem,
+    this.#membership = new Membership({ self, mesh: options.meshId, incarnation, random });
+    this.transport = new WebSocketTransport({
+      ...identity,
       nodeId: self,
       nodeIdOf,
       authorize: (peer) =>
         this.trust.members.has(peer) ? 'trusted' : this.trust.revoked.has(peer) ? 'revoked' : 'unknown',
-      hello: () => ({ mesh: this.id, incarnation: this.#incarnation, name: options.name, ownPaths: this.ownPaths }),
+      hello: () => ({ mesh: this.id, incarnation, name: options.name, ownPaths: this.ownPaths }),
       sshKey: home.sshKey,
       log,
     });
@@ -140,7 +139,7 @@ export class Mesh {
       self,
       random,
       log,
-      dial: (address, expectedPeer, signal) => this.#transport.dial({ ...address, expectedPeer, signal }),
+      dial: (address, expectedPeer, signal) => this.transport.dial({ ...address, expectedPeer, signal }),
       onUp: (peer) => this.#linkUp(peer),
       onDown: (peer, reason) => this.#linkDown(peer, reason),
       onMismatch: (peer, text) => this.#noteMismatch(peer, { text, instance: null }),
@@ -163,7 +162,7 @@ export class Mesh {
   static async start(options: MeshOptions, facts: Facts, load: Load): Promise<Mesh> {
     const mesh = new Mesh(options);
     try {
-      mesh.#listening = await mesh.#transport.listen({
+      const listening = await mesh.transport.listen({
         ...options.listen,
         onLink: (link) => mesh.links.accept(link),
         onPair: options.onPair,
@@ -172,6 +171,7 @@ export class Mesh {
           mesh.#noteMismatch(peer, { text: mismatchText(fault.theirs), instance: null });
         },
       });
+      mesh.#port = listening.port;
       mesh.#begin(facts, load);
       return mesh;
     } catch (error) {
@@ -181,7 +181,7 @@ export class Mesh {
   }
 
   get trust(): TrustSet {
-    return this.roster.trust;
+    return this.roster.machine.trust;
   }
 
   get ownPaths(): boolean {
@@ -193,7 +193,7 @@ export class Mesh {
   }
 
   get port(): number {
-    return this.#listening?.port ?? this.#options.listen.port;
+    return this.#port;
   }
 
   get addresses(): Address[] {
@@ -266,9 +266,7 @@ export class Mesh {
   /** If the addresses of this machine have changed, tells the members and dials those that are not linked. */
   checkAddresses(): void {
     if (this.#facts === null || this.addresses.map(formatHostPort).join() === this.#announced) return;
-    this.factsChanged(this.#facts);
-    this.links.hurry();
-    this.#options.discovery?.refresh();
+    this.#networkChanged();
   }
 
   loadSampled(load: Load): void {
@@ -278,19 +276,13 @@ export class Mesh {
   /** Called when this machine has slept: sockets may be dead, and the network may be another one. */
   woke(gapMs: number): void {
     this.#postMember({ kind: 'woke', gapMs });
+    this.#networkChanged();
+  }
+
+  #networkChanged(): void {
+    if (this.#facts !== null) this.factsChanged(this.#facts);
     this.links.hurry();
     this.#options.discovery?.refresh();
-    if (this.#facts !== null) this.factsChanged(this.#facts);
-  }
-
-  pair(...args: Parameters<WebSocketTransport['pair']>): ReturnType<WebSocketTransport['pair']> {
-    return this.#transport.pair(...args);
-  }
-
-  /** Makes a new link to a node because a user asks for it. Tries ssh addresses, too, that refused the login lately. */
-  reach(...args: Parameters<LinkTable['reach']>): ReturnType<LinkTable['reach']> {
-    this.#transport.forgetRefusedLogins();
-    return this.links.reach(...args);
   }
 
   /** Tells the linked peers that this node leaves the mesh. Waits for that LEAVE_MS_MAX at most. */
@@ -305,11 +297,11 @@ export class Mesh {
     this.links.stop(reason);
     this.roster.stop();
     this.#removeMembership();
-    await Promise.all([this.#transport.close(reason), this.#options.discovery?.stop()]);
+    await Promise.all([this.transport.close(reason), this.#options.discovery?.stop()]);
   }
 
   #begin(facts: Facts, load: Load): void {
-    const { home, log, peers, discovery, listen } = this.#options;
+    const { home, log, peers, discovery, listen, identity, name, productVersion } = this.#options;
     this.#postMember({ kind: 'trust_changed', trusted: new Set(this.trust.members.keys()) });
     this.factsChanged(facts);
     // Before the first link, so that the first heartbeat on it tells the load and the peer can send jobs at once.
@@ -318,15 +310,8 @@ export class Mesh {
       if (this.trust.members.has(id)) this.links.want(id, addresses);
     }
     for (const peer of peers) this.links.wantStatic(peer);
-    if (discovery === null) return;
-    discovery.start(
-      {
-        nodeId: this.#options.identity.identity.nodeId,
-        name: this.#options.name,
-        port: this.port,
-        productVersion: this.#options.productVersion,
-        onlyHost: isAnyHost(listen.host) ? null : listen.host,
-      },
+    discovery?.start(
+      { nodeId: identity.identity.nodeId, name, port: this.port, productVersion, onlyHost: listen.host },
       {
         onHint: (hint) => this.#onHint(hint),
         onGone: (id) => this.nearby.forget(id),
@@ -367,7 +352,7 @@ export class Mesh {
     if (this.#mismatches.get(peer.id)?.instance !== peer.instance) this.#mismatches.delete(peer.id);
     this.#refusedSinceMs.delete(peer.id);
     this.nearby.forget(peer.id);
-    this.roster.linkUp(peer.id);
+    this.roster.post({ kind: 'link_up', peer: peer.id });
     this.watch.linkUp(peer.id);
     this.#postMember({ kind: 'link_up', peer: peer.id, link: peer.number, instance: peer.instance });
     this.#options.onPeerUp(peer.id);
@@ -380,7 +365,7 @@ export class Mesh {
       this.#noteMismatch(peer.id, { text: UNRELEASED_TEXT, instance: peer.instance });
     }
     if (reason === 'restart') this.#refusedSinceMs.set(peer.id, nowMs() + RESTART_MS_MAX);
-    this.roster.linkDown(peer.id);
+    this.roster.post({ kind: 'link_down', peer: peer.id });
     this.watch.linkDown(peer.id, reason);
     this.#postMember({ kind: 'link_down', peer: peer.id, link: peer.number });
     this.#options.onPeerDown(peer.id, peer.heardAtMs());
@@ -391,8 +376,7 @@ export class Mesh {
     const parsed = parsePeerMessage(json);
     if (!parsed.ok) {
       this.#options.log.warn('malformed message', { peer: peer.id, what: parsed.error });
-      this.links.close(peer.id, `${VIOLATION}: ${parsed.error}`);
-      return;
+      return this.links.close(peer.id, `${VIOLATION}: ${parsed.error}`);
     }
     const { family, message } = parsed.value;
     switch (family) {
@@ -404,7 +388,7 @@ export class Mesh {
         }
         return;
       case 'trust':
-        return this.roster.receive(peer.id, message);
+        return this.roster.post({ kind: 'message', peer: peer.id, message });
       case 'job':
         return this.#options.onJob(peer.id, message);
       case 'query':
@@ -421,7 +405,7 @@ export class Mesh {
     for (const node of removed) {
       this.links.unwant(node);
       this.links.close(node, 'no longer trusted');
-      this.#transport.closePeer(node, 'no longer trusted');
+      this.transport.closePeer(node, 'no longer trusted');
     }
     if (removed.length > 0) this.#options.onRevoked();
     for (const known of [this.#refusedSinceMs, this.#mismatches]) {
@@ -433,31 +417,28 @@ export class Mesh {
   #carryOutMembership(effect: MembershipEffect): void {
     switch (effect.kind) {
       case 'send':
-        this.links.get(effect.to)?.send(withClock(effect.msg));
-        return;
+        return void this.links.get(effect.to)?.send(withClock(effect.msg));
       case 'broadcast':
         for (const peer of this.links.peers) peer.send(withClock(effect.msg));
         return;
       case 'sign': {
-        const sig = signText(this.#options.identity.identity, effect.text);
+        const sig = Buffer.from(this.#options.identity.identity.sign(Buffer.from(effect.text))).toString('base64');
         return this.#postMember({ kind: 'signed', token: effect.token, sig });
       }
       case 'verify': {
-        const genuine = isSignedBy(this.trust, effect.id, effect.text, effect.sig);
+        // A node that is no member has no key here, so nothing counts as signed by it.
+        const spki = Buffer.from(this.trust.members.get(effect.id)?.spki ?? '', 'base64');
+        const genuine = isSigned(spki, Buffer.from(effect.text), Buffer.from(effect.sig, 'base64'));
         return this.#postMember({ kind: 'verified', token: effect.token, ok: genuine });
       }
       case 'persist_incarnation':
         return this.#persistIncarnation(effect.incarnation);
-      case 'changed':
-        if (effect.cause === 'record')
-          this.links.learn(effect.peer, this.#membership.member(effect.peer)?.addresses ?? []);
-        this.#options.log.info('member', {
-          peer: effect.peer,
-          was: effect.was,
-          state: effect.state,
-          cause: effect.cause,
-        });
+      case 'changed': {
+        const { peer, was, state, cause } = effect;
+        if (cause === 'record') this.links.learn(peer, this.member(peer)?.addresses ?? []);
+        this.#options.log.info('member', { peer, was, state, cause });
         return this.#options.onChanged();
+      }
       case 'dial_wanted':
         return this.links.want(effect.peer, effect.addresses);
       case 'dial_unwanted':
@@ -479,21 +460,6 @@ export class Mesh {
     }
   }
 }
-
-/** base64 of this node's signature over the UTF-8 of `text`: the answer to membership's `sign` effect. */
-export function signText(identity: Identity, text: string): string {
-  return Buffer.from(identity.sign(Buffer.from(text, 'utf8'))).toString('base64');
-}
-
-/** Whether a member signed `text`, by the key that the trust set holds of it: the answer to `verify`. */
-export function isSignedBy(trust: TrustSet, id: NodeId, text: string, sig: string): boolean {
-  const spki = trust.members.get(id)?.spki;
-  if (spki === undefined) return false;
-  return isSigned(Buffer.from(spki, 'base64'), Buffer.from(text, 'utf8'), Buffer.from(sig, 'base64'));
-}
-
-export const adminCount = ({ members }: TrustSet): number =>
-  [...members.values()].filter(({ roles }) => roles.includes('admin')).length;
 
 /** When to warn that a membership ends. Long grants are renewed earlier, unless no admin is there to do so. */
 const TERM_SHORT_MS = 3 * DAY_MS;
@@ -522,23 +488,13 @@ export const termText = (endsWallMs: number): string =>
   `this node is a member until ${new Date(endsWallMs).toISOString().slice(0, 10)}; admins that it is linked with renew that by themselves`;
 
 /** Tells people of refused peers, of discovery that does not work, and of a mesh without an admin. */
-export function meshNotices(
-  trust: TrustSet,
-  refusals: ReadonlyMap<NodeId, string>,
-  discovery: DiscoveryState,
-): string[] {
-  const notices = [...refusals].map(
-    ([peer, what]) => `the node ${peer.slice(0, 8)} of this mesh was refused: it ${what}`,
-  );
-  if (discovery.kind === 'failed') {
-    notices.push(
-      `mDNS does not work here (${discovery.message}); nodes are found by --peer and known addresses instead`,
-    );
-  }
-  if (adminCount(trust) === 0) {
-    notices.push(
-      `this mesh has no admin any more: nobody can invite or revoke. \`${ownCommand('leave')}\` makes this node a mesh of its own, which can`,
-    );
+export function meshNotices(trust: TrustSet, refusals: ReadonlyMap<NodeId, string>, mdns: DiscoveryState): string[] {
+  const notices = [...refusals].map(([id, what]) => `the node ${id.slice(0, 8)} of this mesh was refused: it ${what}`);
+  if (mdns.kind === 'failed')
+    notices.push(`mDNS does not work here (${mdns.message}); nodes are found by --peer and known addresses instead`);
+  if (adminsOf(trust).length === 0) {
+    const remedy = `\`${ownCommand('leave')}\` makes this node a mesh of its own, which can`;
+    notices.push(`this mesh has no admin any more: nobody can invite or revoke. ${remedy}`);
   }
   return notices;
 }

@@ -17,30 +17,24 @@ export class NearbyMachines {
   readonly #seen = new RecentMap<string, Seen>(NEARBY_MAX);
 
   add(hint: PeerHint, nowMs: number): void {
-    const address = formatHostPort(hint);
-    const key = hint.claimedId ?? address;
+    const hinted = formatHostPort(hint);
+    const key = hint.claimedId ?? hinted;
     // The first hint of a machine has the address that its packet came from, so later addresses do not replace it.
-    const known = this.#seen.get(key);
-    this.#seen.delete(key);
+    const address = this.#seen.get(key)?.address ?? hinted;
     // A machine that left a mesh announces itself at the same address with another key.
-    this.#forgetAt(known?.address ?? address);
+    for (const [other, seen] of this.#seen) if (seen.address === address) this.#seen.delete(other);
     const name = hint.claimedName ?? hint.claimedId?.slice(0, 8) ?? hint.host;
-    this.#seen.set(key, { name, address: known?.address ?? address, atMs: nowMs });
+    this.#seen.set(key, { name, address, atMs: nowMs });
   }
 
   forget(id: string): void {
     this.#seen.delete(id);
   }
 
-  #forgetAt(address: string): void {
-    for (const [key, one] of this.#seen) if (one.address === address) this.#seen.delete(key);
-  }
-
   /** Machines that were announced lately. @param taken addresses of members, which may have joined with another key */
   list(nowMs: number, taken: ReadonlySet<string> = new Set()): { readonly name: string; readonly address: string }[] {
-    const fresh = [...this.#seen.values()].filter(
-      ({ address, atMs }) => nowMs - atMs <= NEARBY_MS && !taken.has(address),
-    );
-    return fresh.map(({ name, address }) => ({ name, address }));
+    return [...this.#seen.values()]
+      .filter(({ address, atMs }) => nowMs - atMs <= NEARBY_MS && !taken.has(address))
+      .map(({ name, address }) => ({ name, address }));
   }
 }

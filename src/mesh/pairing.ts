@@ -1,9 +1,8 @@
 import { makeInviteSecret, checkPairProof, makePairProof } from './identity/pair-proof.ts';
-import { type Genuine, signGrant, verifySet } from './identity/signatures.ts';
-import { type Logger, MeshError, type NodeId, ownCommand } from '../util/index.ts';
+import { type Identity, signGrant, verifySet } from './identity/signatures.ts';
+import { type Logger, MeshError, ownCommand } from '../util/index.ts';
 import { InviteTable, type Redemption } from './rules/trust/invites.ts';
-import { evaluate } from './rules/trust/trust-set.ts';
-import type { Identity } from './identity/identity-interface.ts';
+import { adminsOf, evaluate } from './rules/trust/trust-set.ts';
 import type { Address, DialFailure, PairContext } from './transport/link-interface.ts';
 import {
   decodeToken,
@@ -23,10 +22,9 @@ import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
+import type { VerifiedStatement } from './rules/trust/authority.ts';
 
-const PAIR_TIMEOUT_MS = 10_000;
 const PLAIN_ROLES: readonly Role[] = ['submit', 'run'];
-const ADMIN_ROLES: readonly Role[] = ['submit', 'run', 'admin'];
 
 /** The inviting side: makes tokens, checks the proofs of joiners, and signs their grants. */
 export class Inviter {
@@ -44,18 +42,13 @@ export class Inviter {
   /** The newcomer's grant lasts `termMs`, or for ever. @throws MeshError `not_permitted`, `limit`, `bad_argument` */
   invite(ttlMs: number, admin: boolean, termMs?: number): { readonly token: string; readonly expiresInMs: number } {
     const mesh = this.#mesh();
-    requireAdmin(mesh, this.#identity.nodeId, 'invite');
+    const inviter = this.#identity.nodeId;
+    requireAdmin(mesh, inviter, 'invite');
     const { id, secret } = makeInviteSecret();
-    const roles = admin ? ADMIN_ROLES : PLAIN_ROLES;
+    const roles = admin ? ROLES : PLAIN_ROLES;
     const created = this.#invites.create({ id, secret, roles, ttlMs, termMs }, nowMs());
     if (!created.ok) throw new MeshError(created.error.code, created.error.message);
-    const token = encodeToken({
-      mesh: mesh.id,
-      inviter: this.#identity.nodeId,
-      invite: id,
-      secret,
-      addresses: mesh.addresses,
-    });
+    const token = encodeToken({ mesh: mesh.id, inviter, invite: id, secret, addresses: mesh.addresses });
     return { token, expiresInMs: created.value.expiresInMs };
   }
 
@@ -64,10 +57,8 @@ export class Inviter {
     const head = pairHeadSchema.safeParse(raw);
     if (!head.success) return refusal('bad_token', 'this is not a pairing request');
     if (head.data.protocol !== context.protocol) {
-      return refusal(
-        'protocol_mismatch',
-        `the inviting node speaks protocol ${protocolsText(PROTOCOLS)}, the joining one ${head.data.protocol}: install the newest meshwork on both machines`,
-      );
+      const speak = `the inviting node speaks protocol ${protocolsText(PROTOCOLS)}, the joining one ${head.data.protocol}`;
+      return refusal('protocol_mismatch', `${speak}: install the newest meshwork on both machines`);
     }
     const request = pairRequestSchema.safeParse(raw);
     if (!request.success || request.data.node !== context.peer)
@@ -78,12 +69,8 @@ export class Inviter {
   /** Grants the joiner its roles if it proves the secret of a valid invitation, and its key was not revoked. */
   #redeem(request: PairRequest, context: PairContext): PairReply {
     const mesh = this.#mesh();
-    const proof = {
-      exporter: context.exporter,
-      inviter: this.#identity.nodeId,
-      joiner: context.peer,
-      invite: request.invite,
-    };
+    const inviter = this.#identity.nodeId;
+    const proof = { exporter: context.exporter, inviter, joiner: context.peer, invite: request.invite };
     const proofOk = checkPairProof(this.#invites.secretOf(request.invite), proof, request.mac);
     const redeemed = this.#invites.redeem(request.invite, context.peer, proofOk, nowMs());
     if (!redeemed.ok) {
@@ -92,29 +79,26 @@ export class Inviter {
       return code === 'bad_argument' ? refusal('internal', message) : refusal(code, message);
     }
     if (mesh.trust.revoked.has(context.peer)) {
-      return refusal(
-        'not_permitted',
-        'this key was revoked in the mesh for good: run `meshwork leave` on the joining machine, which makes a new one',
-      );
+      const remedy = 'run `meshwork leave` on the joining machine, which makes a new one';
+      return refusal('not_permitted', `this key was revoked in the mesh for good: ${remedy}`);
     }
-    if (mesh.trust.members.get(this.#identity.nodeId)?.roles.includes('admin') !== true) {
+    if (!adminsOf(mesh.trust).includes(inviter))
       return refusal('not_permitted', 'the inviting node is no admin of its mesh any more');
-    }
     if (redeemed.value.grant === null) {
       const grant = this.#makeGrant(mesh, request, context, redeemed.value);
       // The grant contains the joiner's words. If it were malformed, no node could read the roster any more.
       if (!statementSchema.safeParse(grant.statement).success) {
-        return refusal(
-          'not_permitted',
-          'the invitation offers none of the roles asked for, or this key is not Ed25519',
-        );
+        const why = 'the invitation offers none of the roles asked for, or this key is not Ed25519';
+        return refusal('not_permitted', why);
       }
       this.#invites.granted(request.invite, grant.statement);
       mesh.roster.add(grant);
       this.#log.info('a node joined', { peer: context.peer, name: request.name, address: context.remoteAddress });
     }
-    const statements = mesh.roster.statementsFor([this.#identity.nodeId, context.peer]);
-    return { t: 'pair.granted', statements, peers: this.#addressesOfOthers(mesh, context.peer) };
+    const statements = mesh.roster.machine.statementsFor([inviter, context.peer]);
+    const others = mesh.members.filter(({ id, state }) => id !== context.peer && id !== inviter && state === 'alive');
+    const peers = others.flatMap(({ addresses }) => addresses.map(({ host, port }) => ({ host, port })));
+    return { t: 'pair.granted', statements, peers: peers.slice(0, PAIR_PEERS_MAX) };
   }
 
   #makeGrant(mesh: Mesh, request: PairRequest, context: PairContext, { roles: offered, termMs }: Redemption) {
@@ -131,21 +115,12 @@ export class Inviter {
       ...(termMs === undefined ? {} : { expires: at + termMs }),
     });
   }
-
-  #addressesOfOthers(mesh: Mesh, joiner: NodeId): { host: string; port: number }[] {
-    const others = mesh.members.filter(
-      ({ id, state }) => id !== joiner && id !== this.#identity.nodeId && state === 'alive',
-    );
-    return others
-      .flatMap(({ addresses }) => addresses.map(({ host, port }) => ({ host, port })))
-      .slice(0, PAIR_PEERS_MAX);
-  }
 }
 
 const refusal = (code: Extract<PairReply, { t: 'pair.refused' }>['code'], message: string): PairReply => ({
   t: 'pair.refused',
   code,
-  message: `${message.slice(0, 490)}`,
+  message: message.slice(0, 490),
 });
 
 export function readToken(text: string): InviteToken {
@@ -155,7 +130,7 @@ export function readToken(text: string): InviteToken {
 }
 
 export interface Joined {
-  readonly statements: readonly Genuine[];
+  readonly statements: readonly VerifiedStatement[];
   readonly roles: readonly Role[];
   readonly peers: readonly Address[];
   /** Where the inviter answered. */
@@ -164,7 +139,7 @@ export interface Joined {
 
 /** The joining side: tries the inviter's addresses in turn, proves the secret and checks the reply. Stores nothing. */
 export async function joinMesh(
-  mesh: Pick<Mesh, 'pair'>,
+  transport: Pick<Mesh['transport'], 'pair'>,
   identity: Identity,
   token: InviteToken,
   options: { readonly name: string; readonly submitOnly: boolean; readonly addresses: readonly Address[] },
@@ -172,11 +147,11 @@ export async function joinMesh(
   const addresses = [...options.addresses, ...token.addresses];
   const failures: string[] = [];
   const wants: readonly Role[] = options.submitOnly ? ['submit', 'admin'] : ROLES;
+  const proof = { inviter: token.inviter, joiner: identity.nodeId, invite: token.invite };
   for (const address of addresses) {
-    const answered = await mesh.pair({
+    const answered = await transport.pair({
       ...address,
       expectedPeer: token.inviter,
-      timeoutMs: PAIR_TIMEOUT_MS,
       makeRequest: (context): PairRequest => ({
         t: 'pair.request',
         protocol: context.protocol ?? PROTOCOLS.newest,
@@ -184,55 +159,37 @@ export async function joinMesh(
         node: identity.nodeId,
         name: options.name,
         wants: [...wants],
-        mac: makePairProof(token.secret, {
-          exporter: context.exporter,
-          inviter: token.inviter,
-          joiner: identity.nodeId,
-          invite: token.invite,
-        }),
+        mac: makePairProof(token.secret, { ...proof, exporter: context.exporter }),
       }),
     });
-    if (answered.ok) return checkReply(answered.value, identity, token, { address, wants });
+    if (answered.ok) return { ...checkReply(answered.value, identity, token, wants), address };
     if (answered.error.kind === 'revoked') {
       const remedy = `Run \`${ownCommand('leave')}\`, which makes a new one, and join with the same token`;
-      throw new MeshError(
-        'not_permitted',
-        `the key of this node was revoked in that mesh; nothing was changed. ${remedy}`,
-      );
+      const text = `the key of this node was revoked in that mesh; nothing was changed. ${remedy}`;
+      throw new MeshError('not_permitted', text);
     }
     failures.push(withAddress(answered.error, formatHostPort(address)));
   }
   const tried = failures.length > 0 ? failures.join('; ') : 'the token names no address';
-  throw new MeshError(
-    'node_unreachable',
-    `the inviting node could not be reached (${tried}); nothing was changed. Is it up, and is its port open? Another address can be given with --peer HOST:PORT`,
-  );
+  const remedy = 'Is it up, and is its port open? Another address can be given with --peer HOST:PORT';
+  const text = `the inviting node could not be reached (${tried}); nothing was changed. ${remedy}`;
+  throw new MeshError('node_unreachable', text);
 }
 
 const withAddress = ({ message }: DialFailure, at: string): string =>
   message.includes(at) ? message : `${at}: ${message}`;
 
 /** Checks that the grant makes this node a member, and gives it no role that it did not ask for. */
-function checkReply(
-  raw: unknown,
-  identity: Identity,
-  token: InviteToken,
-  { address, wants }: Pick<Joined, 'address'> & { readonly wants: readonly Role[] },
-): Joined {
+function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: readonly Role[]): Omit<Joined, 'address'> {
   const reply = pairReplySchema.safeParse(raw);
   if (!reply.success) throw new MeshError('bad_token', 'the inviting node answered with nonsense; nothing was changed');
-  if (reply.data.t === 'pair.refused') {
-    const { code, message } = reply.data;
-    throw new MeshError(code, message);
-  }
+  if (reply.data.t === 'pair.refused') throw new MeshError(reply.data.code, reply.data.message);
   const statements = verifySet(reply.data.statements);
   const trust = evaluate(statements, token.mesh, Date.now());
-  const own = trust.members.get(identity.nodeId);
+  const own = trust.members.get(self.nodeId);
   if (own === undefined || !trust.members.has(token.inviter)) {
-    throw new MeshError(
-      'bad_token',
-      'what the inviting node sent does not make this node a member of the mesh that the token names; nothing was changed',
-    );
+    const text = 'what the inviting node sent does not make this node a member of the mesh that the token names';
+    throw new MeshError('bad_token', `${text}; nothing was changed`);
   }
   const unasked = own.roles.filter((role) => !wants.includes(role));
   if (unasked.length > 0) {
@@ -240,5 +197,5 @@ function checkReply(
     const text = `the inviting node grants more than this node asked for (${unasked.join(', ')}): nothing was changed`;
     throw new MeshError('refused', `${text}. ${remedy}`);
   }
-  return { statements, roles: own.roles, peers: reply.data.peers, address };
+  return { statements, roles: own.roles, peers: reply.data.peers };
 }

@@ -18,9 +18,7 @@ type Heartbeat = MemberMessageOf<'member.heartbeat'>;
 export const withClock = (message: MemberMessage): MemberMessage =>
   message.t === 'member.heartbeat' ? { ...message, clock_ms: Date.now() } : message;
 
-/**
- * Remembers what `doctor` reports of each peer: the results of dials, its clock, an overload, and whether it stopped.
- */
+/** Remembers what `doctor` reports of each peer: the results of dials, its clock, an overload, whether it stopped. */
 export class PeerDiagnostics {
   readonly #dials = new RecentMap<string, RecentMap<string, DialAnswer>>(PEERS_MAX);
   readonly #clocks = new RecentMap<NodeId, readonly number[]>(PEERS_MAX);
@@ -29,8 +27,7 @@ export class PeerDiagnostics {
 
   /** @param target the peer's id, or `targetOf` an address from `--peer` @param failure null: it answered */
   dialled(target: string, address: Address, failure: DialFailure | null): void {
-    const answers = this.#dials.get(target) ?? new RecentMap<string, DialAnswer>(ADDRESSES_MAX);
-    this.#dials.set(target, answers);
+    const answers = this.#dials.use(target, () => new RecentMap(ADDRESSES_MAX));
     const at = formatHostPort(address);
     const { kind, message } = failure ?? { kind: 'linked', message: `${at} answered` };
     answers.set(at, { address: at, kind, message });

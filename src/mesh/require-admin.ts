@@ -1,7 +1,5 @@
-import { MeshError, type NodeId, ownCommand } from '../util/index.ts';
-import type { TrustSet } from './rules/trust/trust-set.ts';
-
-const NAMES_SHOWN_MAX = 8;
+import { MeshError, namesOf, type NodeId, ownCommand } from '../util/index.ts';
+import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
 
 /** What the checks below need of a mesh. `nameOf` gives the name that a node has now. */
 export interface NamedMembers {
@@ -11,10 +9,9 @@ export interface NamedMembers {
 
 /** @throws MeshError `not_permitted` unless `self` is an admin @param action completes its text "only an admin can …" */
 export function requireAdmin(mesh: NamedMembers, self: NodeId, action: string): void {
-  const { members } = mesh.trust;
-  if (members.get(self)?.roles.includes('admin') === true) return;
-  const admins = [...members.values()].filter(({ roles }) => roles.includes('admin'));
-  const names = shortList(admins.map(({ node }) => mesh.nameOf(node)));
+  const admins = adminsOf(mesh.trust);
+  if (admins.includes(self)) return;
+  const names = namesOf(admins.map((node) => mesh.nameOf(node)));
   const who =
     names === ''
       ? `, and none is left in this mesh: \`${ownCommand('leave')}\` makes this node the admin of a new one`
@@ -26,9 +23,4 @@ export function requireAdmin(mesh: NamedMembers, self: NodeId, action: string): 
 export function secondAdminAdvice([member]: readonly string[]): string {
   if (member === undefined) return `\`${ownCommand('invite --admin')}\` lets another one in`;
   return `\`${ownCommand(`promote ${member}`)}\` makes ${member} an admin, too`;
-}
-
-export function shortList(names: readonly string[]): string {
-  const more = names.length - NAMES_SHOWN_MAX;
-  return `${names.slice(0, NAMES_SHOWN_MAX).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }

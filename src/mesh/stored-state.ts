@@ -72,7 +72,7 @@ export class AddressSaver {
   readonly #path: string;
   readonly #byNode: () => ReadonlyMap<NodeId, readonly Address[]>;
   readonly #log: Logger;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
   #hasSavedOne = false;
 
   constructor(path: string, byNode: () => ReadonlyMap<NodeId, readonly Address[]>, log: Logger) {
@@ -87,12 +87,12 @@ export class AddressSaver {
   }
 
   flush(): void {
-    if (this.#timer !== null) this.#save();
+    if (this.#timer !== undefined) this.#save();
   }
 
   #save(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
     const known = [...this.#byNode()].filter(([, addresses]) => addresses.length > 0);
     this.#hasSavedOne = known.length > 0;
     saveAddresses(this.#path, new Map(known), this.#log);

@@ -1,11 +1,12 @@
 import type { LoadedIdentity } from './identity/identity.ts';
 import { saveRoster } from './identity/roster-file.ts';
-import { type Genuine, signGrant, verifyItems } from './identity/signatures.ts';
+import { signGrant, verifyItems } from './identity/signatures.ts';
 import { type Logger, type MeshId, messageOf, type NodeId, pick, type Random } from '../util/index.ts';
 import { TrustMachine, type TrustEffect, type TrustInput } from './rules/trust/trust-machine.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 import type { Statement, TrustMessage } from '../protocol/trust.ts';
 import { type MachineLoop, nowMs, type Machine } from '../platform/machine-loop.ts';
+import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 /** Time between two comparisons with a random peer, which find what gossip has lost. */
 const SYNC_MS = 30_000;
@@ -17,7 +18,7 @@ export interface TrustServiceOptions {
   readonly self: NodeId;
   readonly identity: Pick<LoadedIdentity, 'identity'>;
   readonly meshId: MeshId;
-  readonly statements: readonly Genuine[];
+  readonly statements: readonly VerifiedStatement[];
   readonly rosterPath: string;
   readonly submitOnly: boolean;
   readonly linkedPeers: () => readonly NodeId[];
@@ -28,52 +29,28 @@ export interface TrustServiceOptions {
 
 /** Carries out the trust machine's effects: signatures are checked, the roster is written, statements are passed on. */
 export class TrustService {
+  /** For questions only. Inputs go to `post`, which carries out their effects. */
+  readonly machine: Omit<TrustMachine, 'step'>;
+  readonly post: (input: TrustInput) => void;
   readonly #options: TrustServiceOptions;
-  readonly #machine: TrustMachine;
-  readonly #post: (input: TrustInput) => void;
   readonly #remove: () => void;
   readonly #timer: NodeJS.Timeout;
 
   constructor(options: TrustServiceOptions) {
     this.#options = options;
-    this.#machine = new TrustMachine(options.self, options.meshId, options.statements, Date.now());
-    const { post, remove } = options.loop.add<TrustInput, TrustEffect>(
-      onMonotonicClock(this.#machine),
-      { kind: 'tick' },
-      (effect) => this.#carryOut(effect),
+    const machine = new TrustMachine(options.self, options.meshId, options.statements, Date.now());
+    const { post, remove } = options.loop.add(onMonotonicClock(machine), { kind: 'tick' }, (effect) =>
+      this.#carryOut(effect),
     );
-    this.#post = post;
+    this.machine = machine;
+    this.post = post;
     this.#remove = remove;
     this.#timer = setInterval(() => this.#sync(), SYNC_MS);
   }
 
-  get trust(): TrustSet {
-    return this.#machine.trust;
-  }
-
-  linkUp(peer: NodeId): void {
-    this.#post({ kind: 'link_up', peer });
-  }
-
-  linkDown(peer: NodeId): void {
-    this.#post({ kind: 'link_down', peer });
-  }
-
-  receive(peer: NodeId, message: TrustMessage): void {
-    this.#post({ kind: 'message', peer, message });
-  }
-
   /** Counts, stores and passes on a statement that this node signed, before this returns. */
-  add(entry: Genuine): void {
-    this.#post({ kind: 'add', entry });
-  }
-
-  statementsFor(nodes: readonly NodeId[]): Statement[] {
-    return this.#machine.statementsFor(nodes);
-  }
-
-  keptGrants(node: NodeId): string[] {
-    return this.#machine.keptGrants(node);
+  add(entry: VerifiedStatement): void {
+    this.post({ kind: 'add', entry });
   }
 
   stop(): void {
@@ -88,11 +65,11 @@ export class TrustService {
       case 'verify': {
         const genuine = verifyItems(effect.items);
         const forged = effect.items.length - genuine.length;
-        return this.#post({ kind: 'verified', peer: effect.peer, genuine, forged });
+        return this.post({ kind: 'verified', peer: effect.peer, genuine, forged });
       }
       case 'persist':
         this.#save(effect.statements);
-        return this.#post({ kind: 'persisted' });
+        return this.post({ kind: 'persisted' });
       case 'changed':
         return this.#options.onChanged(effect.trust, effect.removed);
       case 'misbehaved':
@@ -113,12 +90,12 @@ export class TrustService {
   /** As an admin, renews linked peers' grants after half of their time. Compares statements with a random peer. */
   #sync(): void {
     const { identity, log, linkedPeers } = this.#options;
-    for (const grant of this.#machine.renewalsDue(linkedPeers(), Date.now())) {
+    for (const grant of this.machine.renewalsDue(linkedPeers(), Date.now())) {
       log.info('a grant is renewed', { peer: grant.node });
       this.add(signGrant(identity.identity, grant));
     }
     const peer = pick(this.#options.random, this.#options.linkedPeers());
-    if (peer !== undefined) this.#post({ kind: 'sync', peer });
+    if (peer !== undefined) this.post({ kind: 'sync', peer });
   }
 }
 

@@ -15,6 +15,7 @@ import {
   ok,
   parseSize,
   type Result,
+  splitAtEquals,
 } from '../util/index.ts';
 import { patternFaults } from './rules/command-pattern.ts';
 import { DEFAULT_PATIENCE, timingsOf, type Timings } from '../protocol/timings.ts';
@@ -34,7 +35,12 @@ export interface SettingNote {
   readonly accepts: string;
   readonly fromText: (text: string) => unknown;
 }
-const notes = z.registry<SettingNote>();
+const notes = new Map<z.ZodType, SettingNote>();
+
+function noted<Schema extends z.ZodType>(schema: Schema, note: SettingNote): Schema {
+  notes.set(schema, note);
+  return schema;
+}
 
 const asText = (text: string): unknown => text;
 /** Keeps a text that is no number as it is, so that the schema refuses it. */
@@ -46,7 +52,7 @@ const asFlag = (text: string): unknown => {
   if (['true', '1', 'yes', 'on'].includes(text.toLowerCase())) return true;
   return ['false', '0', 'no', 'off'].includes(text.toLowerCase()) ? false : text;
 };
-const asList = (text: string): unknown =>
+const asList = (text: string): string[] =>
   text
     .split(',')
     .map((item) => item.trim())
@@ -54,10 +60,9 @@ const asList = (text: string): unknown =>
 /** Reads `KEY=VALUE,KEY=VALUE`. An entry without `=` gets an empty value. */
 const asTable = (text: string): unknown =>
   Object.fromEntries(
-    text
-      .split(',')
-      .filter((item) => item.trim() !== '')
-      .map((item) => [item.split('=')[0]?.trim() ?? '', item.split('=').slice(1).join('=').trim()]),
+    asList(text)
+      .map(splitAtEquals)
+      .map(([key, value = '']) => [key.trim(), value.trim()]),
   );
 
 /** Units that people may write in a setting. The description of a setting begins with the unit that it is stored in. */
@@ -92,47 +97,24 @@ function numberNote(kind: string, min: number, max: number, what: string): Setti
 
 /** The schema of a whole number. If `what` begins with a key of UNITS, a text such as `"10min"` is accepted, too. */
 const whole = (min: number, max: number, preset: number, what: string) =>
-  z
-    .int()
-    .min(min)
-    .max(max)
-    .default(preset)
-    .register(notes, numberNote('a whole number', min, max, what));
-
+  noted(z.int().min(min).max(max).default(preset), numberNote('a whole number', min, max, what));
 const decimal = (min: number, max: number, preset: number, what: string) =>
-  z
-    .number()
-    .min(min)
-    .max(max)
-    .default(preset)
-    .register(notes, numberNote('a number', min, max, what));
+  noted(z.number().min(min).max(max).default(preset), numberNote('a number', min, max, what));
+const flag = (preset: boolean) => noted(z.boolean().default(preset), { accepts: 'true or false', fromText: asFlag });
+/** A text that is empty unless it is set. */
+const optionalText = (schema: z.ZodString, accepts: string) => noted(schema.default(''), { accepts, fromText: asText });
 
-function list(item: z.ZodType<string, string>, max: number, preset: readonly string[], what: string) {
-  const accepts = `a list of at most ${max} ${what}`;
-  return z
-    .array(item)
-    .max(max)
-    .default([...preset])
-    .register(notes, { accepts, fromText: asList });
-}
+const list = <T>(item: z.ZodType<T, string>, max: number, what: string, preset: T[] = []) =>
+  noted(z.array(item).max(max).default(preset), { accepts: `a list of at most ${max} ${what}`, fromText: asList });
 
 function choice<const T extends readonly [string, ...string[]]>(values: T, preset: T[number]) {
   const accepts = `one of ${values.map((value) => `"${value}"`).join(', ')}`;
   const schema = z.enum(values);
-  return schema
-    .default(schema.parse(preset) as NoInfer<z.output<typeof schema>>)
-    .register(notes, { accepts, fromText: asText });
+  return noted(schema.default(schema.parse(preset) as NoInfer<z.output<typeof schema>>), { accepts, fromText: asText });
 }
 
-function absolutePathOrEmpty(what: string) {
-  return z
-    .string()
-    .max(4096)
-    .refine((text) => text === '' || (text.startsWith('/') && !text.includes('\0')))
-    .default('')
-    .register(notes, { accepts: `"" or ${what}, an absolute path`, fromText: asText });
-}
-
+const isAbsolutePath = (text: string): boolean => text.startsWith('/') && !text.includes('\0');
+const pathText = z.string().max(4096);
 const addressSchema = (parse: typeof parseHostPort) =>
   z.string().transform((text, context): DialAddress => {
     const parsed = parse(text);
@@ -146,51 +128,36 @@ const pattern = z
   .superRefine((text, context) => {
     for (const message of patternFaults([text])) context.addIssue({ code: 'custom', message });
   });
-const patterns = (what: string) => list(pattern, CONFIG_LIST_MAX, [], what);
+const patterns = (what: string) => list(pattern, CONFIG_LIST_MAX, what);
 /** The default is also the maximum: other waits, such as for a cancelled job or a daemon that stops, count on it. */
 const STOP_GRACE_S_MAX = DEFAULT_PATIENCE.stopGraceMs / MS_PER_SECOND;
 const LAUNCHER_WORDS_MAX = 64;
 const launcherWord = z.string().regex(/^\P{Cc}{1,1024}$/u);
 const ROLES = ['submit', 'run', 'admin'];
+const roleOrNode = z.string().refine((text) => ROLES.includes(text) || isNodeId(text));
+const variablePattern = z.string().regex(/^(\*|[A-Za-z_][A-Za-z0-9_]*\*?)$/);
+const labels = z.record(z.string().regex(LABEL_KEY), z.string().max(128));
 
 const topLevel = {
-  name: z
-    .string()
-    .refine((text) => text === '' || isNodeName(text))
-    .default('')
-    .register(notes, {
-      accepts: `"" (the host name) or 1 to ${NODE_NAME_CHARS_MAX} of A-Z, a-z, 0-9, ".", "_" and "-"`,
-      fromText: asText,
-    }),
-  listen: addressSchema(parseHostPort).prefault(`0.0.0.0:${DEFAULT_PORT}`).register(notes, {
+  name: optionalText(
+    z.string().refine((text) => text === '' || isNodeName(text)),
+    `"" (the host name) or 1 to ${NODE_NAME_CHARS_MAX} of A-Z, a-z, 0-9, ".", "_" and "-"`,
+  ),
+  listen: noted(addressSchema(parseHostPort).prefault(`0.0.0.0:${DEFAULT_PORT}`), {
     accepts: 'HOST:PORT or [IPV6]:PORT with a port from 0 to 65535 (0 = any free one)',
     fromText: asText,
   }),
-  peers: z
-    .array(addressSchema(parsePeerAddress))
-    .max(PEERS_MAX)
-    .default([])
-    .register(notes, {
-      accepts: `a list of at most ${PEERS_MAX} HOST:PORT or ssh://[USER@]HOST[:PORT]`,
-      fromText: asList,
-    }),
-  mdns: z.boolean().default(true).register(notes, { accepts: 'true or false', fromText: asFlag }),
-  notify: z.boolean().default(false).register(notes, { accepts: 'true or false', fromText: asFlag }),
-  slots: z
-    .union([z.literal('auto'), z.int().min(0).max(SLOTS_MAX)])
-    .default('auto')
-    .register(notes, {
-      accepts: `"auto" (the cores, rounded up) or a whole number from 0 to ${SLOTS_MAX} (commands at once)`,
-      fromText: (text) => (text === 'auto' ? text : asNumber(text)),
-    }),
-  labels: z
-    .record(z.string().regex(LABEL_KEY), z.string().max(128))
-    .refine((labels) => Object.keys(labels).length <= LABELS_MAX)
-    .default({})
-    .register(notes, {
-      accepts: `a table of at most ${LABELS_MAX} KEY = "VALUE", keys of A-Z, a-z, 0-9, ".", "_", "/" and "-", values up to 128 characters`,
-      fromText: asTable,
-    }),
+  peers: list(addressSchema(parsePeerAddress), PEERS_MAX, 'HOST:PORT or ssh://[USER@]HOST[:PORT]'),
+  mdns: flag(true),
+  notify: flag(false),
+  slots: noted(z.union([z.literal('auto'), z.int().min(0).max(SLOTS_MAX)]).default('auto'), {
+    accepts: `"auto" (the cores, rounded up) or a whole number from 0 to ${SLOTS_MAX} (commands at once)`,
+    fromText: asNumber,
+  }),
+  labels: noted(labels.refine((all) => Object.keys(all).length <= LABELS_MAX).default({}), {
+    accepts: `a table of at most ${LABELS_MAX} KEY = "VALUE", keys of A-Z, a-z, 0-9, ".", "_", "/" and "-", values up to 128 characters`,
+    fromText: asTable,
+  }),
 };
 
 const sections = {
@@ -203,40 +170,28 @@ const sections = {
     mode: choice(['shell', 'commands', 'off'], 'shell'),
     allow: patterns('words that a command may begin with'),
     deny: patterns('words that no command may begin with'),
-    accept: z
-      .union([
-        z.enum(['members', 'none']),
-        z.array(z.string().refine((text) => ROLES.includes(text) || isNodeId(text))).max(CONFIG_LIST_MAX),
-      ])
-      .default('members')
-      .register(notes, {
-        accepts: `"members", "none", or a list of roles (${ROLES.join(', ')}) and whole node ids`,
-        fromText: (text) => (text === 'members' || text === 'none' ? text : asList(text)),
-      }),
-    user: z
-      .string()
-      .max(256)
-      .default('')
-      .register(notes, { accepts: '"" (the user of the daemon) or the name of an account', fromText: asText }),
-    cwd_root: absolutePathOrEmpty('the folder that commands must run in or below'),
-    env_allow: list(
-      z.string().regex(/^(\*|[A-Za-z_][A-Za-z0-9_]*\*?)$/),
-      CONFIG_LIST_MAX,
-      ['*'],
-      'names of variables, each possibly with a * at its end',
+    accept: noted(z.union([z.enum(['members', 'none']), z.array(roleOrNode).max(CONFIG_LIST_MAX)]).default('members'), {
+      accepts: `"members", "none", or a list of roles (${ROLES.join(', ')}) and whole node ids`,
+      fromText: (text) => (text === 'members' || text === 'none' ? text : asList(text)),
+    }),
+    user: optionalText(z.string().max(256), '"" (the user of the daemon) or the name of an account'),
+    cwd_root: optionalText(
+      pathText.refine((text) => text === '' || isAbsolutePath(text)),
+      '"" or the folder that commands must run in or below, an absolute path',
     ),
+    env_allow: list(variablePattern, CONFIG_LIST_MAX, 'names of variables, each possibly with a * at its end', ['*']),
     timeout_max_s: whole(0, SECONDS_MAX, 0, 'seconds, 0 = no limit'),
     output_max_bytes: whole(0, 1024 * GIB, 0, 'bytes of stdout and of stderr, 0 = no limit'),
     stop_grace_s: decimal(0, STOP_GRACE_S_MAX, STOP_GRACE_S_MAX, 'seconds'),
     contain: choice(['auto', 'off'], 'auto'),
-    launcher: z
-      .union([z.enum(['', 'slurm']), z.array(launcherWord).min(1).max(LAUNCHER_WORDS_MAX)])
-      .default('')
-      .register(notes, {
+    launcher: noted(
+      z.union([z.enum(['', 'slurm']), z.array(launcherWord).min(1).max(LAUNCHER_WORDS_MAX)]).default(''),
+      {
         accepts: '"" (commands run on this machine), "slurm", or a list of a program and its options, such as ["qrsh"]',
         fromText: (text) => (text.includes(',') ? asList(text) : text),
-      }),
-    launcher_options: list(launcherWord, LAUNCHER_WORDS_MAX, [], 'words for the launcher, such as "--partition=short"'),
+      },
+    ),
+    launcher_options: list(launcherWord, LAUNCHER_WORDS_MAX, 'words for the launcher, such as "--partition=short"'),
   },
   classes: {
     bound: patterns('words that a command begins with'),
@@ -245,15 +200,7 @@ const sections = {
     light: patterns('words that a command begins with'),
   },
   mcp: {
-    roots: list(
-      z
-        .string()
-        .max(4096)
-        .refine((text) => text.startsWith('/') && !text.includes('\0')),
-      PEERS_MAX,
-      [],
-      'absolute paths of folders',
-    ),
+    roots: list(pathText.refine(isAbsolutePath), PEERS_MAX, 'absolute paths of folders'),
     timeout_s: whole(1, SECONDS_MAX, 3600, 'seconds of execution'),
     wait_s: whole(0, SECONDS_MAX, 0, 'seconds, 0 = 110 for Claude Code, 45 for other clients'),
   },
@@ -278,9 +225,9 @@ const sections = {
     shelf_bytes_max: whole(MIB, 1024 * GIB, 2 * GIB, 'bytes on the shelf of one project'),
   },
   share: {
-    on_battery: z.boolean().default(false).register(notes, { accepts: 'true or false', fromText: asFlag }),
-    yield_to_owner: z.boolean().default(true).register(notes, { accepts: 'true or false', fromText: asFlag }),
-    keep_awake: z.boolean().default(true).register(notes, { accepts: 'true or false', fromText: asFlag }),
+    on_battery: flag(false),
+    yield_to_owner: flag(true),
+    keep_awake: flag(true),
   },
   upgrade: { accept: choice(['auto', 'admins', 'none'], 'auto') },
   log: {

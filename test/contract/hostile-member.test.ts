@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { signGrant, signRevoke } from '../../src/mesh/identity/signatures.ts';
 import type { MeshId } from '../../src/util/ids.ts';
 import { recordBytes } from '../../src/mesh/rules/membership/record.ts';
-import type { Identity } from '../../src/mesh/identity/identity-interface.ts';
+import type { Identity } from '../../src/mesh/identity/signatures.ts';
 import type { MemberRecord, RecordItem } from '../../src/protocol/membership.ts';
 import { decodeToken } from '../../src/protocol/pairing.ts';
 import { STREAM_CREDIT_BYTES_MAX } from '../../src/protocol/stream-mux.ts';

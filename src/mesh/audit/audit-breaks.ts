@@ -23,17 +23,13 @@ export interface Fault {
   readonly what: string;
 }
 
-export interface Places {
-  withHash(hash: string): Place | null;
-  at(index: number): Place | null;
-}
-
 /** Distinguishes missing lines from inserted or moved ones, which break the chain twice but are reported once. */
-export function explainBreaks(breaks: readonly Break[], places: Places): Fault[] {
+export function explainBreaks(breaks: readonly Break[], lines: readonly { at: Place; hash: string }[]): Fault[] {
+  const indexes = new Map(lines.map(({ at, hash }) => [hash, at.index]));
   const explained: Fault[] = [];
   /** Indexes of lines that a fault names, and of their neighbours. A break at one of them needs no fault of its own. */
   const known = new Set<number>();
-  const originOf = new Map(breaks.map(({ at, prev }) => [at.index, places.withHash(prev)?.index]));
+  const originOf = new Map(breaks.map(({ at, prev }) => [at.index, indexes.get(prev)]));
   for (const { at, isBeforeSound } of breaks) {
     const { index } = at;
     const origin = originOf.get(index);
@@ -52,7 +48,7 @@ export function explainBreaks(breaks: readonly Break[], places: Places): Fault[]
       explained.push(intruder(at, true));
     } else if (!known.has(index - 1)) {
       // This line was written right after the line at `origin`, so whatever stands between them was inserted.
-      explained.push(intruder(places.at(origin + 1) ?? at, false));
+      explained.push(intruder(lines[origin + 1]?.at ?? at, false));
     }
   }
   return explained;

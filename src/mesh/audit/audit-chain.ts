@@ -2,8 +2,7 @@
 import { createHash } from 'node:crypto';
 import { fstatSync } from 'node:fs';
 import { closeSegments, LINE_BYTES_MAX, linesOf, openSegments, type Segment } from './audit-segments.ts';
-import { type Break, explainBreaks, type Fault, type Place, type Places } from './audit-breaks.ts';
-import { type Gap, gapIn, type GapEntry } from './audit-gap.ts';
+import { type Break, explainBreaks, type Fault, type Place } from './audit-breaks.ts';
 
 /** The value of `prev` in the first line of the log. */
 export const NO_HASH = '0'.repeat(64);
@@ -12,6 +11,7 @@ const SUM_CHARS = 16;
 const LINE_END = new RegExp(`("sum":"([0-9a-f]{${SUM_CHARS}})",)?"prev":"([0-9a-f]{64})"}\n?$`);
 const LINE_END_BYTES = 128;
 const PREV = /"prev":"[0-9a-f]{64}"/;
+const GAP = /^\{"at":"([^"]+)","event":"gap","entries":([0-9]+),"since":"([^"]+)"/;
 const NAMED_MAX = 20;
 const CHANGED = { kind: 'changed', what: 'was changed after it was written' } as const;
 const BEGINS_LATE = 'is the first one here, but others were written before it: they are missing';
@@ -31,6 +31,16 @@ export function chainedLine(body: { readonly at: string }, prev: string): Buffer
   return Buffer.from(`${start}"sum":"${sumOf(start + end)}",${end}`, 'utf8');
 }
 
+/** Entries that could not be written, for example because the disk was full. Nobody removed them. */
+export interface Gap {
+  readonly entries: number;
+  /** When the first of them should have been written. */
+  readonly since: string;
+}
+
+/** The entry that stands where others are missing, with its keys in the order that GAP reads. */
+export const gapEntry = (at: string, { entries, since }: Gap) => ({ at, event: 'gap', entries, since });
+
 export interface AuditFault {
   readonly segment: string;
   readonly line: number;
@@ -38,7 +48,6 @@ export interface AuditFault {
   readonly found: string;
 }
 
-/** Entries that were never written, because the log could not be written then. Nobody removed them. */
 export interface AuditGap extends Gap {
   readonly segment: string;
   /** The number of the line that reports the gap. The missing entries would stand before it. */
@@ -73,9 +82,7 @@ export function checkAudit(path: string, { newestOnly = false, written = null }:
   try {
     const filled = all.filter(({ fd }) => fstatSync(fd).size > 0);
     const read = newestOnly ? filled.slice(-1) : filled;
-    const walk = new ChainWalk(all.length === 1, written);
-    for (const segment of read) walk.read(segment);
-    return { segments: all.length, ...walk.finish(read) };
+    return { segments: all.length, ...checkChain(read, all.length === 1, written) };
   } finally {
     closeSegments(all);
   }
@@ -88,100 +95,76 @@ interface Line {
   readonly text: string;
   /** `unproven`: without a `sum`. `unread`: without an end. */
   readonly state: 'sound' | 'unproven' | 'changed' | 'unread';
-  readonly gap: GapEntry | null;
+  readonly gap?: AuditGap | undefined;
 }
 
-/** Goes through the lines from the oldest to the newest, and collects what does not fit. */
-class ChainWalk {
-  readonly #beginsHere: boolean;
-  readonly #written: string | null;
-  readonly #faults: Fault[] = [];
-  readonly #breaks: Break[] = [];
-  readonly #cut: string[] = [];
-  readonly #gaps: AuditGap[] = [];
-  #last: Line | null = null;
-  #stateBefore: Line['state'] | null = null;
-  #hasWritten = false;
-
-  /** @param beginsHere no segment has fallen away, so the first line must be the first ever */
-  constructor(beginsHere: boolean, written: string | null) {
-    this.#beginsHere = beginsHere;
-    this.#written = written;
+function* parsedLines(segments: readonly Segment[]): Generator<Line> {
+  let index = 0;
+  for (const segment of segments) {
+    let line = 0;
+    for (const bytes of linesOf(segment))
+      yield parseLine({ segment: segment.name, line: ++line, index: index++ }, bytes);
   }
+}
 
-  read(segment: Segment): void {
-    let number = 0;
-    for (const bytes of linesOf(segment)) {
-      number += 1;
-      const at = { segment: segment.name, line: number, index: (this.#last?.at.index ?? -1) + 1 };
-      const line = parseLine(at, bytes);
-      this.#hasWritten ||= line.hash === this.#written;
-      this.#compare(this.#last, line);
-      if (line.gap !== null) {
-        const { entries, since, at: until } = line.gap;
-        this.#gaps.push({ segment: segment.name, line: number, entries, since, until });
-      }
-      this.#stateBefore = this.#last?.state ?? null;
-      this.#last = line;
-    }
-  }
-
-  finish(segments: readonly Segment[]): Omit<AuditCheck, 'segments'> {
-    const last = this.#last;
-    const endsCut = last?.state === 'unread' && isCutOff(last.text);
-    if (endsCut) this.#noteCut(last);
-    // If the line before has a `sum`, this line was written with one, too.
-    else if (last?.state === 'unread' || (last?.state === 'unproven' && this.#stateBefore === 'sound')) {
-      this.#noteFault({ at: last.at, ...CHANGED });
-    }
-    if (this.#breaks.length > 0)
-      for (const fault of explainBreaks(this.#breaks, placesIn(segments))) this.#noteFault(fault);
-    if (last !== null && this.#written !== null && !this.#hasWritten && this.#faults.length === 0) {
-      this.#noteFault({ at: last.at, kind: 'missing', what: ENDS_EARLY });
-    }
-    const faults = this.#faults.toSorted((a, b) => a.at.index - b.at.index).slice(0, NAMED_MAX);
-    const beyond = ({ length }: readonly unknown[]): number => Math.max(0, length - NAMED_MAX);
-    return {
-      lines: last === null ? 0 : last.at.index + 1,
-      faults: faults.map(({ at, kind, what }) => ({
-        segment: at.segment,
-        line: at.line,
-        kind,
-        found: `${placeText(at)} ${what}`,
-      })),
-      cut: this.#cut.slice(0, NAMED_MAX),
-      gaps: this.#gaps.slice(0, NAMED_MAX),
-      more: { faults: beyond(this.#faults), cut: beyond(this.#cut), gaps: beyond(this.#gaps) },
-      endsCut,
-      last: last?.hash ?? NO_HASH,
-    };
-  }
-
-  #compare(before: Line | null, line: Line): void {
+/**
+ * Goes through the lines from the oldest to the newest, and collects what does not fit.
+ * @param beginsHere no segment has fallen away, so the first line must be the first ever
+ */
+function checkChain(
+  segments: readonly Segment[],
+  beginsHere: boolean,
+  written: string | null,
+): Omit<AuditCheck, 'segments'> {
+  const faults: Fault[] = [];
+  const breaks: Break[] = [];
+  const cut: string[] = [];
+  const gaps: AuditGap[] = [];
+  let before: Line | undefined;
+  let last: Line | undefined;
+  let hasWritten = written === null;
+  for (const line of parsedLines(segments)) {
+    [before, last] = [last, line];
+    const { at, prev, state } = line;
+    hasWritten ||= line.hash === written;
+    if (line.gap !== undefined) gaps.push(line.gap);
     if (before?.state === 'unread') {
       // A daemon that starts after a crash continues the chain behind half a line.
-      if (line.prev === before.hash) this.#noteCut(before);
-      else this.#noteFault({ at: before.at, ...CHANGED });
+      if (prev === before.hash) cut.push(placeText(before.at));
+      else faults.push({ at: before.at, ...CHANGED });
     }
-    const { at, prev } = line;
-    if (line.state === 'changed') return this.#noteFault({ at, ...CHANGED });
-    if (prev === null) return;
-    if (before === null) {
-      if (this.#beginsHere && prev !== NO_HASH) this.#noteFault({ at, kind: 'missing', what: BEGINS_LATE });
-      return;
-    }
-    const isComparable = before.state === 'sound' || before.state === 'unproven';
-    if (!isComparable || prev === before.hash) return;
-    this.#breaks.push({ at, prev, isBeforeSound: before.state === 'sound' });
+    if (state === 'changed') faults.push({ at, ...CHANGED });
+    if (state === 'changed' || prev === null) continue;
+    if (before === undefined && beginsHere && prev !== NO_HASH) faults.push({ at, kind: 'missing', what: BEGINS_LATE });
+    if ((before?.state === 'sound' || before?.state === 'unproven') && prev !== before.hash)
+      breaks.push({ at, prev, isBeforeSound: before.state === 'sound' });
   }
-
-  #noteCut({ at }: Line): void {
-    this.#cut.push(placeText(at));
+  const endsCut = last?.state === 'unread' && isCutOff(last.text);
+  if (last !== undefined) {
+    // If the line before has a `sum`, this line was written with one, too.
+    const lostItsEnd = last.state === 'unread' || (last.state === 'unproven' && before?.state === 'sound');
+    if (endsCut) cut.push(placeText(last.at));
+    else if (lostItsEnd) faults.push({ at: last.at, ...CHANGED });
+    // Only a damaged log is read a second time.
+    if (breaks.length > 0) for (const fault of explainBreaks(breaks, [...parsedLines(segments)])) faults.push(fault);
+    if (!hasWritten && faults.length === 0) faults.push({ at: last.at, kind: 'missing', what: ENDS_EARLY });
   }
-
-  #noteFault(fault: Fault): void {
-    this.#faults.push(fault);
-  }
+  const named = faults.toSorted((a, b) => a.at.index - b.at.index).slice(0, NAMED_MAX);
+  const beyond = ({ length }: readonly unknown[]): number => Math.max(0, length - NAMED_MAX);
+  return {
+    lines: (last?.at.index ?? -1) + 1,
+    faults: named.map(({ at, kind, what }) => ({
+      segment: at.segment,
+      line: at.line,
+      kind,
+      found: `${placeText(at)} ${what}`,
+    })),
+    cut: cut.slice(0, NAMED_MAX),
+    gaps: gaps.slice(0, NAMED_MAX),
+    more: { faults: beyond(faults), cut: beyond(cut), gaps: beyond(gaps) },
+    endsCut,
+    last: last?.hash ?? NO_HASH,
+  };
 }
 
 function parseLine(at: Place, bytes: Buffer): Line {
@@ -190,12 +173,15 @@ function parseLine(at: Place, bytes: Buffer): Line {
   const whole = text.endsWith('\n') ? bytes : Buffer.concat([bytes, Buffer.from('\n')]);
   const hash = hashOf(whole);
   const [end, sumPart = '', sum, prev] = LINE_END.exec(text.slice(-LINE_END_BYTES)) ?? [];
-  if (end === undefined || prev === undefined) return { at, hash, prev: null, text, state: 'unread', gap: null };
-  if (sum === undefined) return { at, hash, prev, text: '', state: 'unproven', gap: null };
+  if (end === undefined || prev === undefined) return { at, hash, prev: null, text, state: 'unread' };
+  if (sum === undefined) return { at, hash, prev, text: '', state: 'unproven' };
   const start = text.length - end.length;
   const rest = Buffer.concat([whole.subarray(0, start), whole.subarray(start + sumPart.length)]);
-  if (sumOf(rest) !== sum) return { at, hash, prev, text: '', state: 'changed', gap: null };
-  return { at, hash, prev, text: '', state: 'sound', gap: gapIn(text) };
+  if (sumOf(rest) !== sum) return { at, hash, prev, text: '', state: 'changed' };
+  const [, until, entries, since = ''] = GAP.exec(text) ?? [];
+  const gap =
+    until === undefined ? undefined : { segment: at.segment, line: at.line, entries: Number(entries), since, until };
+  return { at, hash, prev, text: '', state: 'sound', gap };
 }
 
 /** Half a line, as a crash, a full disk or a power failure leaves it. */
@@ -203,19 +189,3 @@ const isCutOff = (text: string): boolean =>
   text.length <= LINE_BYTES_MAX && !text.trimEnd().endsWith('}') && !PREV.test(text);
 
 const placeText = ({ segment, line }: Place): string => `${segment}, line ${line}`;
-
-/** Finds lines by their hashes and their numbers. Reads the log once more, which only a damaged one needs. */
-function placesIn(read: readonly Segment[]): Places {
-  const places: Place[] = [];
-  const byHash = new Map<string, Place>();
-  for (const segment of read) {
-    let line = 0;
-    for (const bytes of linesOf(segment)) {
-      line += 1;
-      const place = { segment: segment.name, line, index: places.length };
-      places.push(place);
-      byHash.set(hashOf(bytes), place);
-    }
-  }
-  return { withHash: (hash) => byHash.get(hash) ?? null, at: (index) => places[index] ?? null };
-}

@@ -1,7 +1,6 @@
 import { countOf, type Logger, messageOf, type NodeId, ownCommand, RecentMap, TokenBucket } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
-import { chainedLine, checkAudit, hashOf } from './audit-chain.ts';
-import { type Gap, gapEntry } from './audit-gap.ts';
+import { chainedLine, checkAudit, type Gap, gapEntry, hashOf } from './audit-chain.ts';
 import { requireFile } from './audit-segments.ts';
 import { RotatingFile } from '../../platform/storage/rotating-file.ts';
 
@@ -25,10 +24,7 @@ export interface AuditEntry {
   readonly unsaid?: number;
 }
 
-export interface AuditLog {
-  append(entry: AuditEntry): void;
-  close(): void;
-}
+export type AuditLog = Pick<ChainedLog, 'append' | 'close'>;
 
 export interface AuditLogOptions {
   readonly bytesMax: number;
@@ -42,7 +38,7 @@ export function openAuditLog(path: string, options: AuditLogOptions, log: Logger
 }
 
 /** A full disk must not stop the node. So entries that can't be written are counted, and the next line reports them. */
-export class ChainedLog implements AuditLog {
+export class ChainedLog {
   /** A notice about what was wrong with the newest segment when it was opened; null if nothing was. */
   readonly notice: string | null;
   readonly #path: string;
@@ -134,16 +130,11 @@ export const REFUSALS_BURST_MAX = 100;
 export const REFUSALS_PER_S = 1;
 export const REFUSING_ORIGINS_MAX = 1024;
 
-interface Origin {
-  readonly lines: TokenBucket;
-  unsaid: number;
-}
-
 /** Writes refused requests at a limited rate, so that they can't push the record of what did run out of the log. */
 export class AuditedRefusals {
   readonly #audit: AuditLog;
   readonly #nowMs: () => number;
-  readonly #origins = new RecentMap<NodeId, Origin>(REFUSING_ORIGINS_MAX);
+  readonly #origins = new RecentMap<NodeId, { readonly lines: TokenBucket; unsaid: number }>(REFUSING_ORIGINS_MAX);
 
   constructor(audit: AuditLog, nowMs: () => number) {
     this.#audit = audit;
@@ -152,15 +143,13 @@ export class AuditedRefusals {
 
   append(from: NodeId, entry: AuditEntry): void {
     const nowMs = this.#nowMs();
-    const fresh = (): Origin => ({ lines: new TokenBucket(REFUSALS_PER_S, REFUSALS_BURST_MAX, nowMs), unsaid: 0 });
-    const origin = this.#origins.get(from) ?? fresh();
-    this.#origins.set(from, origin);
-    if (!origin.lines.take(nowMs)) {
-      origin.unsaid += 1;
-      return;
-    }
+    const origin = this.#origins.use(from, () => ({
+      lines: new TokenBucket(REFUSALS_PER_S, REFUSALS_BURST_MAX, nowMs),
+      unsaid: 0,
+    }));
     const { unsaid } = origin;
-    origin.unsaid = 0;
-    this.#audit.append(unsaid === 0 ? entry : { ...entry, unsaid });
+    const isWritten = origin.lines.take(nowMs);
+    origin.unsaid = isWritten ? 0 : unsaid + 1;
+    if (isWritten) this.#audit.append(unsaid === 0 ? entry : { ...entry, unsaid });
   }
 }

@@ -1,9 +1,10 @@
 // Opens and reads the files ("segments") of the audit log, which the daemon may rotate meanwhile.
-import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readdirSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { KIB, MeshError, MIB, NEWLINE, ownCommand } from '../../util/index.ts';
-import { fileFault } from '../../platform/file-fault.ts';
 import { ifThere } from '../../platform/if-there.ts';
+import { explainingFaults } from '../../platform/file-fault.ts';
+import { readAt } from '../../platform/file-bytes.ts';
 
 const READ_BYTES = 64 * KIB;
 /** Longer than any line of the log. Of a longer one only the beginning is read, which is no valid line. */
@@ -38,21 +39,12 @@ export function openSegments(path: string): readonly Segment[] {
 /** @returns null if it does not exist */
 function openForReading(path: string): number | null {
   requireFile(path);
-  try {
-    return ifThere(() => openSync(path, constants.O_RDONLY), MISSING);
-  } catch (error) {
-    throw fileFault(error, path) ?? error;
-  }
+  return explainingFaults(path, () => ifThere(() => openSync(path, 'r'), MISSING));
 }
 
 /** @throws MeshError `io` for a folder or a FIFO, which would block readers. It may be missing, or /dev/null */
 export function requireFile(path: string): void {
-  let stats;
-  try {
-    stats = ifThere(() => statSync(path), MISSING);
-  } catch (error) {
-    throw fileFault(error, path) ?? error;
-  }
+  const stats = explainingFaults(path, () => ifThere(() => statSync(path), MISSING));
   if (stats === null || stats.isFile() || stats.isCharacterDevice()) return;
   const kind = stats.isDirectory() ? 'a folder' : stats.isFIFO() ? 'a FIFO' : 'no file';
   const remedy = 'Move it away; the next start of the daemon begins a new log';
@@ -78,11 +70,10 @@ export function* linesOf({ fd }: Segment): Generator<Buffer> {
   /** True while skipping the rest of a line that was too long, whose beginning was already returned. */
   let isPassing = false;
   for (let at = 0; ;) {
-    const chunk = Buffer.allocUnsafe(READ_BYTES);
-    const size = readSync(fd, chunk, 0, READ_BYTES, at);
-    if (size === 0) break;
-    at += size;
-    rest = rest.length === 0 ? chunk.subarray(0, size) : Buffer.concat([rest, chunk.subarray(0, size)]);
+    const chunk = readAt(fd, at, READ_BYTES);
+    if (chunk.length === 0) break;
+    at += chunk.length;
+    rest = Buffer.concat([rest, chunk]);
     let start = 0;
     for (let end = rest.indexOf(NEWLINE); end >= 0; end = rest.indexOf(NEWLINE, start)) {
       if (!isPassing) yield rest.subarray(start, end + 1);

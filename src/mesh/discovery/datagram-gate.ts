@@ -13,11 +13,10 @@ const SOURCES_MAX = 256;
 
 const HEADER_BYTES = 12;
 const RESPONSE_BIT = 0x80;
+/** Where the header counts the records of each of the four sections. */
+const COUNTS_AT = [4, 6, 8, 10];
 
-export type Verdict =
-  | { readonly kind: 'query' | 'response' }
-  | { readonly kind: 'irrelevant' }
-  | { readonly kind: 'excess' };
+type Verdict = { readonly kind: 'query' | 'response' | 'irrelevant' | 'excess' };
 
 /** Filters and rate-limits mDNS packets. The library would need most of a minute for 20,000 forged names. */
 export class DatagramGate {
@@ -41,15 +40,11 @@ export class DatagramGate {
     // Responses about this node are its own packets, which multicast returns to the sender.
     const isRelevant = isResponse ? isOurType && !isAboutUs : isOurType || isAboutUs || text.includes(LISTING_LABEL);
     if (!isRelevant) return { kind: 'irrelevant' };
-    if (datagram.byteLength > DATAGRAM_BYTES_MAX || recordCount(datagram) > RECORDS_MAX) return { kind: 'excess' };
-    if (!this.#bucketOf(source, nowMs).take(nowMs) || !this.#all.take(nowMs)) return { kind: 'excess' };
+    const records = COUNTS_AT.reduce((sum, offset) => sum + datagram.readUInt16BE(offset), 0);
+    if (datagram.byteLength > DATAGRAM_BYTES_MAX || records > RECORDS_MAX) return { kind: 'excess' };
+    const ofSource = this.#sources.use(source, () => new TokenBucket(SOURCE_PER_SECOND_MAX, SOURCE_BURST_MAX, nowMs));
+    if (!ofSource.take(nowMs) || !this.#all.take(nowMs)) return { kind: 'excess' };
     return { kind: isResponse ? 'response' : 'query' };
-  }
-
-  #bucketOf(source: string, nowMs: number): TokenBucket {
-    const bucket = this.#sources.get(source) ?? new TokenBucket(SOURCE_PER_SECOND_MAX, SOURCE_BURST_MAX, nowMs);
-    this.#sources.set(source, bucket);
-    return bucket;
   }
 }
 
@@ -59,9 +54,3 @@ const label = (text: string): string => `${String.fromCharCode(text.length)}${te
 const TYPE_LABEL = label('_meshwork');
 /** From `_services._dns-sd._udp`, with which tools list all service types of a network (RFC 6763 §9). */
 const LISTING_LABEL = label('_dns-sd');
-
-function recordCount(datagram: Buffer): number {
-  let count = 0;
-  for (const offset of [4, 6, 8, 10]) count += datagram.readUInt16BE(offset);
-  return count;
-}

@@ -1,33 +1,25 @@
 import { Worker } from 'node:worker_threads';
-import type { Readable } from 'node:stream';
-import { assert, HOUR_MS, type Logger, messageOf, MS_PER_SECOND, unreachable } from '../../util/index.ts';
+import { assert, HOUR_MS, type Logger, messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { Announcement, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
 import { fromThreadSchema, MESSAGE_CHARS_MAX, type ToThread } from './worker-messages.ts';
 import { within } from '../../platform/pause.ts';
+import { isAnyHost } from '../known-addresses.ts';
 
-export interface DiscoveryTiming {
-  readonly pingMs: number;
-  readonly startMsMax: number;
-  readonly firstRestartMs: number;
-  /** How long `stop` waits for goodbye packets to be sent. */
-  readonly stopMsMax: number;
-}
-
-const TIMING: DiscoveryTiming = {
+const TIMING = {
   pingMs: 5 * MS_PER_SECOND,
   startMsMax: 30 * MS_PER_SECOND,
   firstRestartMs: 1 * MS_PER_SECOND,
+  /** How long `stop` waits for goodbye packets to be sent. */
   stopMsMax: 1500,
 };
 const UNANSWERED_PINGS_MAX = 2;
 /** Enough for the library and its memory of a busy network. If it needs more, the thread ends, not the daemon. */
 const RESOURCE_LIMITS = { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 8 };
-const ALL_ADDRESSES = new Set(['0.0.0.0', '::', '*']);
 
 export interface DiscoveryOptions {
   readonly workerUrl: URL;
   readonly log: Logger;
-  readonly timing?: Partial<DiscoveryTiming>;
+  readonly timing?: typeof TIMING;
 }
 
 /**
@@ -38,27 +30,26 @@ export interface DiscoveryOptions {
 export class Discovery {
   readonly #workerUrl: URL;
   readonly #log: Logger;
-  readonly #timing: DiscoveryTiming;
+  readonly #timing: typeof TIMING;
   readonly #restarts: RestartBudget;
   #started: { readonly settings: Announcement; readonly handlers: DiscoveryHandlers } | null = null;
   #thread: Worker | null = null;
   #isStopped = false;
   #stateText = '';
   #unanswered = 0;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
 
   constructor(options: DiscoveryOptions) {
     this.#workerUrl = options.workerUrl;
     this.#log = options.log;
-    this.#timing = { ...TIMING, ...options.timing };
+    this.#timing = options.timing ?? TIMING;
     this.#restarts = new RestartBudget(this.#timing.firstRestartMs);
   }
 
   start(announcement: Announcement, handlers: DiscoveryHandlers): void {
     assert(this.#started === null, 'discovery is started once');
-    const { nodeId, name, port, productVersion, onlyHost } = announcement;
-    const literal = onlyHost === null || ALL_ADDRESSES.has(onlyHost) ? null : onlyHost;
-    this.#started = { settings: { nodeId, name, port, productVersion, onlyHost: literal }, handlers };
+    const onlyHost = isAnyHost(announcement.onlyHost ?? '') ? null : announcement.onlyHost;
+    this.#started = { settings: { ...announcement, onlyHost }, handlers };
     this.#setState({ kind: 'starting' });
     this.#startThread();
   }
@@ -71,7 +62,7 @@ export class Discovery {
   async stop(): Promise<void> {
     if (this.#isStopped) return;
     this.#isStopped = true;
-    this.#clearTimer();
+    clearTimeout(this.#timer);
     const thread = this.#thread;
     if (thread !== null) {
       this.#post({ t: 'stop' });
@@ -102,20 +93,19 @@ export class Discovery {
         execArgv: [],
       });
     } catch (error) {
-      this.#restartAfter(messageOf(error));
-      return;
+      return this.#restartAfter(messageOf(error));
     }
     this.#thread = thread;
     this.#unanswered = 0;
-    thread.once('online', () => {
-      if (thread === this.#thread) this.#watch(thread);
-    });
+    thread.once('online', () => thread === this.#thread && this.#watch(thread));
     thread.on('message', (message: unknown) => this.#onMessage(thread, message));
     thread.on('messageerror', (error) => this.#onThreadLost(thread, messageOf(error)));
     thread.on('error', (error) => this.#onThreadLost(thread, messageOf(error)));
     thread.on('exit', (code) => this.#onThreadLost(thread, `its thread ended with code ${code}`));
-    this.#logOutput(thread.stdout);
-    this.#logOutput(thread.stderr);
+    for (const output of [thread.stdout, thread.stderr]) {
+      output.on('data', (text) => this.#log.debug('mdns: output', { text: String(text).slice(0, MESSAGE_CHARS_MAX) }));
+      output.on('error', (error) => this.#log.debug('mdns: output', { error: error.message }));
+    }
     thread.unref();
     this.#setTimer(this.#timing.startMsMax, () => this.#onThreadLost(thread, 'its thread did not start in time'));
   }
@@ -138,29 +128,19 @@ export class Discovery {
     const message = parsed.data;
     switch (message.t) {
       case 'pong':
-        break;
+        return;
       case 'running':
-        this.#setState({ kind: 'running' });
-        break;
+        return this.#setState({ kind: 'running' });
       case 'failed':
-        this.#setState({ kind: 'failed', message: message.message });
-        break;
+        return this.#setState({ kind: 'failed', message: message.message });
       case 'notice':
-        this.#log.warn(`mdns: ${message.text}`);
-        break;
-      case 'hint':
-        this.#started.handlers.onHint({
-          host: message.host,
-          port: message.port,
-          claimedId: message.claimed_id,
-          claimedName: message.claimed_name ?? null,
-        });
-        break;
+        return this.#log.warn(`mdns: ${message.text}`);
+      case 'hint': {
+        const { host, port, claimed_id: claimedId, claimed_name: claimedName = null } = message;
+        return this.#started.handlers.onHint({ host, port, claimedId, claimedName });
+      }
       case 'gone':
-        this.#started.handlers.onGone(message.claimed_id);
-        break;
-      default:
-        unreachable(message);
+        return this.#started.handlers.onGone(message.claimed_id);
     }
   }
 
@@ -180,14 +160,8 @@ export class Discovery {
   }
 
   #setTimer(delayMs: number, then: () => void): void {
-    this.#clearTimer();
-    this.#timer = setTimeout(then, delayMs);
-    this.#timer.unref();
-  }
-
-  #clearTimer(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(then, delayMs).unref();
   }
 
   #setState(state: DiscoveryState): void {
@@ -197,12 +171,6 @@ export class Discovery {
     if (state.kind === 'failed') this.#log.warn('mdns: discovery is failing', { reason: state.message });
     else this.#log.info(`mdns: ${state.kind}`);
     this.#started?.handlers.onState(state);
-  }
-
-  #logOutput(output: Readable): void {
-    output.setEncoding('utf8');
-    output.on('data', (text: string) => this.#log.debug('mdns: output', { text: text.slice(0, MESSAGE_CHARS_MAX) }));
-    output.on('error', (error: Error) => this.#log.debug('mdns: output', { error: error.message }));
   }
 }
 

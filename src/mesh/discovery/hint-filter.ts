@@ -59,7 +59,8 @@ export class HintFilter {
     const claimedName = typeof name === 'string' && isNodeName(name) ? name : null;
     const claims = [claimedName, ...hosts].join(' ');
     const before = this.#known.get(key);
-    if (before === undefined && this.#countRememberedFrom(source) >= KNOWN_PER_SOURCE_MAX) return [];
+    const ofSource = [...this.#known.values()].filter((known) => known.source === source);
+    if (before === undefined && ofSource.length >= KNOWN_PER_SOURCE_MAX) return [];
     const isNews = before?.claims !== claims || nowMs - before.forwardedMs >= REPEAT_MS;
     const forwards = isNews && this.#rate.take(nowMs);
     if (before === undefined && !forwards) return [];
@@ -73,24 +74,11 @@ export class HintFilter {
     for (const key of keys) this.#known.delete(key);
     return keys.length > 0;
   }
-
-  #countRememberedFrom(source: string): number {
-    let count = 0;
-    for (const known of this.#known.values()) if (known.source === source) count += 1;
-    return count;
-  }
 }
 
 /** False for multicast, loopback and unspecified addresses, and for IPv6 link-local ones, which need a scope. */
 function isDialable(host: string): boolean {
-  switch (isIP(host)) {
-    case 4: {
-      const first = Number(host.split('.')[0]);
-      return first !== 0 && first !== 127 && first < 224;
-    }
-    case 6:
-      return /^[23fF]/.test(host) && !/^f[ef]/i.test(host);
-    default:
-      return false;
-  }
+  if (isIP(host) === 6) return /^[23fF]/.test(host) && !/^f[ef]/i.test(host);
+  const first = Number(host.split('.')[0]);
+  return isIP(host) === 4 && first !== 0 && first !== 127 && first < 224;
 }

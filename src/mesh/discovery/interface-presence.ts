@@ -22,10 +22,7 @@ const UNHEARD_QUERIES_MAX = 3;
 const SETTLE_MS = 5 * MS_PER_SECOND;
 const GOODBYE_MS_MAX = 500;
 
-export type PresenceState =
-  | { readonly kind: 'opening' | 'up' }
-  /** `isDead`: the socket is closed, and a new one is needed. */
-  | { readonly kind: 'failed'; readonly message: string; readonly isDead: boolean };
+type PresenceState = { readonly kind: 'opening' | 'up' } | { readonly kind: 'failed'; readonly message: string };
 
 export interface PresenceOptions {
   readonly link: LinkInterface;
@@ -93,9 +90,7 @@ export class InterfacePresence {
     const inner = innerMdnsOf(this.#bonjour);
     // Emitted twice if the port is taken, whatever callback the library has. Unhandled, it would end the thread.
     inner.on('error', (error: unknown) => this.#fail(error));
-    inner.on('warning', (error: unknown) => {
-      this.#warning = messageOf(error);
-    });
+    inner.on('warning', (error: unknown) => (this.#warning = messageOf(error)));
     inner.on('response', ({ answers = [] }: DnsPacket) => {
       const goodbyes = answers.filter(({ type, ttl, name }) => type === 'PTR' && ttl === 0 && name === SERVICE_NAME);
       if (goodbyes.length > 0) options.onGoodbye(goodbyes.map(({ data }) => String(data).split('.')[0] ?? ''));
@@ -111,20 +106,12 @@ export class InterfacePresence {
     inner.once('ready', () => this.#announceAndSearch());
   }
 
-  get link(): LinkInterface {
-    return this.#options.link;
-  }
-
   state(): PresenceState {
-    const name = this.link.name;
-    if (this.#fatal !== null) return { kind: 'failed', message: `${name}: ${this.#fatal}`, isDead: true };
-    if (this.#sendError !== null) {
-      return { kind: 'failed', message: `${name}: cannot send multicast (${this.#sendError})`, isDead: false };
-    }
-    if (this.#isSettled && (!this.#hasHeard || this.#unheardQueries > UNHEARD_QUERIES_MAX)) {
-      const detail = this.#warning === null ? '' : ` (${this.#warning})`;
-      return { kind: 'failed', message: `${name}: multicast seems to be blocked${detail}`, isDead: false };
-    }
+    const failed = (why: string): PresenceState => ({ kind: 'failed', message: `${this.#options.link.name}: ${why}` });
+    if (this.#fatal !== null) return failed(this.#fatal);
+    if (this.#sendError !== null) return failed(`cannot send multicast (${this.#sendError})`);
+    if (this.#isSettled && (!this.#hasHeard || this.#unheardQueries > UNHEARD_QUERIES_MAX))
+      return failed(`multicast seems to be blocked${this.#warning === null ? '' : ` (${this.#warning})`}`);
     return { kind: this.#hasHeard ? 'up' : 'opening' };
   }
 
@@ -191,28 +178,18 @@ export class InterfacePresence {
 
   /** Whether the library may get a packet. Also notes that multicast works, and which queries others have sent. */
   #admits(datagram: Buffer, source: string): boolean {
-    const { gate, isElsewhere } = this.#options;
+    const { gate, isElsewhere, link } = this.#options;
     if (this.#isClosed || isElsewhere(source)) return false;
     this.#unheardQueries = 0;
     if (!this.#hasHeard) {
       this.#hasHeard = true;
       this.#options.onChange();
     }
-    const verdict = gate.check(datagram, source, performance.now());
-    switch (verdict.kind) {
-      case 'irrelevant':
-        return false;
-      case 'excess':
-        this.#options.onExcess();
-        return false;
-      case 'query':
-        if (!this.link.addresses.includes(source) && datagram.readUInt16BE(KNOWN_ANSWERS_AT) === 0) {
-          this.#foreignQueryMs = performance.now();
-        }
-        return true;
-      case 'response':
-        return true;
-    }
+    const { kind } = gate.check(datagram, source, performance.now());
+    if (kind === 'excess') this.#options.onExcess();
+    if (kind === 'query' && !link.addresses.includes(source) && datagram.readUInt16BE(KNOWN_ANSWERS_AT) === 0)
+      this.#foreignQueryMs = performance.now();
+    return kind === 'query' || kind === 'response';
   }
 
   #announceAndSearch(): void {
@@ -265,13 +242,8 @@ export class InterfacePresence {
     const source = service.referer?.address;
     const id: unknown = service.txt?.id;
     if (source === undefined || id !== service.name) return;
-    this.#options.onSighting({
-      id,
-      name: service.txt?.name,
-      port: service.port,
-      source,
-      addresses: service.addresses ?? [],
-    });
+    const { port, addresses = [] } = service;
+    this.#options.onSighting({ id, name: service.txt?.name, port, source, addresses });
   }
 
   /** Removes addresses of other interfaces, and the claim that the service type is gone: other nodes still offer it. */
@@ -283,8 +255,8 @@ export class InterfacePresence {
     };
     return {
       ...packet,
-      ...(packet.answers === undefined ? {} : { answers: packet.answers.filter(isOurs) }),
-      ...(packet.additionals === undefined ? {} : { additionals: packet.additionals.filter(isOurs) }),
+      answers: packet.answers?.filter(isOurs) ?? [],
+      additionals: packet.additionals?.filter(isOurs) ?? [],
     };
   }
 
@@ -317,10 +289,6 @@ function forgetServices(browser: Browser): void {
 function innerMdnsOf(bonjour: Bonjour): InnerMdns {
   const server: unknown = Reflect.get(bonjour, 'server');
   const mdns: unknown = typeof server === 'object' && server !== null ? Reflect.get(server, 'mdns') : null;
-  assert(isInnerMdns(mdns), 'this version of bonjour-service has another inside');
-  return mdns;
-}
-
-function isInnerMdns(value: unknown): value is InnerMdns {
-  return value instanceof EventEmitter && 'send' in value && typeof value.send === 'function';
+  assert(mdns instanceof EventEmitter && 'send' in mdns, 'this version of bonjour-service has another inside');
+  return mdns as InnerMdns;
 }

@@ -20,23 +20,15 @@ type Interfaces = Readonly<Record<string, NetworkInterfaceInfo[] | undefined>>;
 
 /** Interfaces with an IPv4 address that may reach other machines. Those of containers and VPNs come last. */
 export function listInterfaces(all: Interfaces = networkInterfaces()): LinkInterface[] {
-  const found: LinkInterface[] = [];
-  for (const [name, infos] of Object.entries(all)) {
-    const usable = (infos ?? []).filter((info) => !info.internal);
-    const ipv4 = usable.filter((info) => info.family === 'IPv4');
-    const first = ipv4[0];
-    if (first !== undefined) found.push(toLink(name, first, ipv4, usable));
-  }
+  const found = Object.entries(all).flatMap(([name, infos = []]) => toLink(name, infos) ?? []);
   const rank = (link: LinkInterface): number => (VIRTUAL.test(link.name) ? 1 : 0);
   return found.sort((a, b) => rank(a) - rank(b)).slice(0, INTERFACES_MAX);
 }
 
-function toLink(
-  name: string,
-  firstIpv4: NetworkInterfaceInfo,
-  ipv4: readonly NetworkInterfaceInfo[],
-  usable: readonly NetworkInterfaceInfo[],
-): LinkInterface {
+function toLink(name: string, infos: readonly NetworkInterfaceInfo[]): LinkInterface | null {
+  const usable = infos.filter((info) => !info.internal);
+  const ipv4 = usable.filter((info) => info.family === 'IPv4');
+  if (ipv4[0] === undefined) return null;
   const subnets = new BlockList();
   for (const { cidr } of ipv4) {
     const [network, prefix] = (cidr ?? '').split('/');
@@ -44,7 +36,7 @@ function toLink(
   }
   return {
     name,
-    address: firstIpv4.address,
+    address: ipv4[0].address,
     addresses: usable.map((info) => info.address),
     // The scope of IPv6 addresses is the interface's index, which changes when a device is removed and comes back.
     key: [name, ...usable.map((info) => `${info.cidr} ${info.mac} ${info.scopeid ?? 0}`)].join('|'),
@@ -52,6 +44,4 @@ function toLink(
   };
 }
 
-export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || host.startsWith('127.');
-}
+export const isLoopback = (host: string): boolean => host === 'localhost' || host === '::1' || host.startsWith('127.');

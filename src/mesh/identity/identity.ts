@@ -21,11 +21,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { DAY_MS, MeshError, messageOf, type NodeId, systemCodeOf } from '../../util/index.ts';
+import { DAY_MS, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { flushPath } from '../../platform/replace-file.ts';
-import type { Identity } from './identity-interface.ts';
-import { nodeIdOf } from './signatures.ts';
+import { type Identity, nodeIdOf } from './signatures.ts';
 
 const IDENTITY_DIR_MODE = 0o700;
 const PRIVATE_AND_DURABLE = { mode: 0o600, flush: true };
@@ -47,11 +46,8 @@ export interface LoadedIdentity {
  * a new node. @throws MeshError `identity_corrupt`, also if others may read the key; `home_not_writable`
  */
 export async function loadOrCreateIdentity(directory: string, nowWallMs: number): Promise<LoadedIdentity> {
-  if (isEmptyOrMissing(directory)) {
-    const made = await createIdentity(directory, nowWallMs);
-    if (made !== null) return made;
-  }
-  return loadIdentity(directory);
+  const made = isEmptyOrMissing(directory) ? await createIdentity(directory, nowWallMs) : null;
+  return made ?? loadIdentity(directory);
 }
 
 /**
@@ -89,7 +85,7 @@ function isEmptyOrMissing(directory: string): boolean {
 async function createIdentity(directory: string, nowWallMs: number): Promise<LoadedIdentity | null> {
   const keys = generateKeyPairSync('ed25519');
   const identity = identityOf(keys.privateKey, keys.publicKey);
-  const certPem = await selfSignedCertificate(identity.nodeId, keys, nowWallMs);
+  const certPem = await selfSignedCertificate(identity, nowWallMs);
   const keyPem = keys.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
   const temporary = `${directory}.tmp-${randomBytes(6).toString('hex')}`;
   let written = false;
@@ -120,12 +116,8 @@ function loadIdentity(directory: string): LoadedIdentity {
   const keyPem = readPem(keyPath);
   const certPem = readPem(certPath);
   if ((statSync(keyPath).mode & 0o077) !== 0) {
-    throw corrupt(
-      keyPath,
-      'is readable by other users, who may have copied the key',
-      undefined,
-      `if nobody else can have read it, run: chmod 600 '${keyPath}'`,
-    );
+    const remedy = `if nobody else can have read it, run: chmod 600 '${keyPath}'`;
+    throw corrupt(keyPath, 'is readable by other users, who may have copied the key', undefined, remedy);
   }
   const privateKey = readOrCorrupt(keyPath, 'is not a private key', () => createPrivateKey(keyPem));
   if (privateKey.asymmetricKeyType !== 'ed25519') throw corrupt(keyPath, 'is not an Ed25519 key');
@@ -149,10 +141,8 @@ function readPem(path: string): string {
     return readFileSync(path, 'utf8');
   } catch (error) {
     if (error instanceof MeshError) throw error;
-    const missing = systemCodeOf(error) === 'ENOENT';
-    throw (
-      fileFault(error, path) ?? corrupt(path, missing ? 'is missing' : `cannot be read (${messageOf(error)})`, error)
-    );
+    const what = systemCodeOf(error) === 'ENOENT' ? 'is missing' : `cannot be read (${messageOf(error)})`;
+    throw fileFault(error, path) ?? corrupt(path, what, error);
   }
 }
 
@@ -164,11 +154,11 @@ function readOrCorrupt<T>(path: string, what: string, read: () => T): T {
   }
 }
 
-function corrupt(path: string, what: string, cause?: unknown, remedy?: string): MeshError {
-  const how =
-    remedy ??
-    'restore it from a backup, or, to start as a new node that must be invited again, move the identity folder away';
-  return new MeshError('identity_corrupt', `${path} ${what}. Nothing was changed. To go on, ${how}`, cause);
+const RESTORE =
+  'restore it from a backup, or, to start as a new node that must be invited again, move the identity folder away';
+
+function corrupt(path: string, what: string, cause?: unknown, remedy = RESTORE): MeshError {
+  return new MeshError('identity_corrupt', `${path} ${what}. Nothing was changed. To go on, ${remedy}`, cause);
 }
 
 function notWritable(path: string, cause: unknown): MeshError {
@@ -184,34 +174,27 @@ const VALID_YEARS = 20;
  * Returns PEM. The X.509 library is loaded only here, since that takes 190 ms. It would sign through WebCrypto, whose
  * Ed25519 prints a warning in early releases of Node.js 20, so `sign` of `node:crypto` takes its place.
  */
-async function selfSignedCertificate(
-  nodeId: NodeId,
-  keys: { readonly privateKey: KeyObject; readonly publicKey: KeyObject },
-  nowWallMs: number,
-): Promise<string> {
+async function selfSignedCertificate(identity: Identity, nowWallMs: number): Promise<string> {
   await import('reflect-metadata');
   const { X509CertificateGenerator, BasicConstraintsExtension } = await import('@peculiar/x509');
-  const signer = {
-    subtle: {
-      sign: (_algorithm: unknown, _key: unknown, bytes: ArrayBuffer): Promise<Uint8Array> =>
-        Promise.resolve(sign(null, Buffer.from(bytes), keys.privateKey)),
-    },
+  const subtle = {
+    sign: async (_algorithm: unknown, _key: unknown, bytes: ArrayBuffer) => identity.sign(Buffer.from(bytes)),
   };
   const algorithm = { name: 'Ed25519' };
   const certificate = await X509CertificateGenerator.create(
     {
       serialNumber: `01${randomBytes(15).toString('hex')}`,
-      subject: `CN=${nodeId}`,
-      issuer: `CN=${nodeId}`,
+      subject: `CN=${identity.nodeId}`,
+      issuer: `CN=${identity.nodeId}`,
       // One day earlier, for peers whose clocks are behind.
       notBefore: new Date(nowWallMs - DAY_MS),
       notAfter: new Date(nowWallMs + VALID_YEARS * 365.25 * DAY_MS),
-      publicKey: keys.publicKey.export({ type: 'spki', format: 'der' }),
+      publicKey: Buffer.from(identity.spki),
       signingKey: { algorithm } as unknown as webcrypto.CryptoKey,
       signingAlgorithm: algorithm,
       extensions: [new BasicConstraintsExtension(false, undefined, true)],
     },
-    signer as unknown as webcrypto.Crypto,
+    { subtle } as unknown as webcrypto.Crypto,
   );
   return `${certificate.toString('pem')}\n`;
 }

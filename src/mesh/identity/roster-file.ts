@@ -3,7 +3,8 @@ import { z } from 'zod';
 import { MeshError, type MeshId, messageOf, MIB } from '../../util/index.ts';
 import { meshIdSchema, statementSchema, STATEMENTS_MAX, type Statement } from '../../protocol/trust.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
-import { type Genuine, verifySet } from './signatures.ts';
+import { verifySet } from './signatures.ts';
+import type { VerifiedStatement } from '../rules/trust/authority.ts';
 
 /** The largest set of statements takes about 5 MiB. */
 const ROSTER_BYTES_MAX = 16 * MIB;
@@ -17,7 +18,7 @@ const rosterSchema = z.strictObject({
 
 export interface Roster {
   readonly meshId: MeshId;
-  readonly statements: readonly Genuine[];
+  readonly statements: readonly VerifiedStatement[];
   /** True after a join with `--submit-only`. Null if not, or in a file of the first release: then the grant decides. */
   readonly submitOnly: boolean | null;
 }
@@ -29,13 +30,10 @@ export function loadRoster(path: string): Roster | null {
   const roster = read.value;
   if (roster === null) return null;
   const statements = verifySet(roster.statements);
-  if (statements.length !== roster.statements.length) {
-    const wrong = roster.statements.length - statements.length;
-    throw corrupt(path, `holds ${wrong} statements that are not signed as they say`);
-  }
-  if (!statements.some(({ hash }) => hash === roster.mesh_id)) {
+  const wrong = roster.statements.length - statements.length;
+  if (wrong > 0) throw corrupt(path, `holds ${wrong} statements that are not signed as they say`);
+  if (!statements.some(({ hash }) => hash === roster.mesh_id))
     throw corrupt(path, 'lacks the first statement of its mesh');
-  }
   return { meshId: roster.mesh_id, statements, submitOnly: roster.submit_only ?? null };
 }
 

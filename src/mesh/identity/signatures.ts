@@ -1,7 +1,6 @@
 // Signs and verifies the statements (grants and revocations) on which trust in a mesh rests.
-import { createHash, createPublicKey, verify, type KeyObject } from 'node:crypto';
+import { createHash, createPublicKey, verify } from 'node:crypto';
 import { assert, base32, isMeshId, type MeshId, type NodeId } from '../../util/index.ts';
-import type { Identity } from './identity-interface.ts';
 import {
   hashedText,
   ROLES,
@@ -13,6 +12,16 @@ import {
   type UnsignedGrant,
   type UnsignedRevoke,
 } from '../../protocol/trust.ts';
+import type { VerifiedStatement } from '../rules/trust/authority.ts';
+import type { VerifyItem } from '../rules/trust/trust-machine.ts';
+
+/** This node's key. The private half never leaves identity.ts. */
+export interface Identity {
+  readonly nodeId: NodeId;
+  readonly spki: Uint8Array;
+  /** Returns the raw Ed25519 signature of 64 bytes (RFC 8032). */
+  sign(bytes: Uint8Array): Uint8Array;
+}
 
 const SIGNATURE_BYTES = 64;
 /** RFC 8410 §4: `SEQUENCE { SEQUENCE { OID 1.3.101.112 } BIT STRING (33) }`, followed by the 32 bytes of the key. */
@@ -26,21 +35,9 @@ export const nodeIdOf = (spki: Uint8Array): NodeId => base32(sha256(spki)) as No
 
 /** @returns false for a wrong signature, and for a key that is malformed or not Ed25519 */
 export function isSigned(spki: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
-  if (signature.byteLength !== SIGNATURE_BYTES) return false;
-  const key = ed25519Key(spki);
-  return key !== null && verify(null, bytes, key, signature);
-}
-
-function ed25519Key(spki: Uint8Array): KeyObject | null {
-  if (spki.byteLength !== ED25519_SPKI_BYTES) return null;
-  if (ED25519_SPKI_PREFIX.compare(spki, 0, ED25519_SPKI_PREFIX.length) !== 0) return null;
-  return createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
-}
-
-/** A statement whose signature was checked, with its hash. The trust rules accept statements only in this form. */
-export interface Genuine<S extends Statement = Statement> {
-  readonly statement: S;
-  readonly hash: StatementHash;
+  if (signature.byteLength !== SIGNATURE_BYTES || spki.byteLength !== ED25519_SPKI_BYTES) return false;
+  if (ED25519_SPKI_PREFIX.compare(spki, 0, ED25519_SPKI_PREFIX.length) !== 0) return false;
+  return verify(null, bytes, createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' }), signature);
 }
 
 const ascii = (text: string): Uint8Array => Buffer.from(text, 'latin1');
@@ -49,24 +46,20 @@ const hashOf = (statement: Statement): StatementHash => base32(sha256(ascii(hash
 
 type Signer = Pick<Identity, 'sign'>;
 
-export function signGrant(signer: Signer, grant: UnsignedGrant): Genuine<Grant> {
-  const statement = { ...grant, sig: signature(signer, signedText(grant)) };
+export const signGrant = (signer: Signer, grant: UnsignedGrant): VerifiedStatement<Grant> => signed(signer, grant);
+export const signRevoke = (signer: Signer, revoke: UnsignedRevoke): VerifiedStatement<Revoke> => signed(signer, revoke);
+
+function signed<S extends UnsignedGrant | UnsignedRevoke>(signer: Signer, unsigned: S) {
+  const statement = { ...unsigned, sig: Buffer.from(signer.sign(ascii(signedText(unsigned)))).toString('base64') };
   return { statement, hash: hashOf(statement) };
 }
-
-export function signRevoke(signer: Signer, revoke: UnsignedRevoke): Genuine<Revoke> {
-  const statement = { ...revoke, sig: signature(signer, signedText(revoke)) };
-  return { statement, hash: hashOf(statement) };
-}
-
-const signature = (signer: Signer, text: string): string => Buffer.from(signer.sign(ascii(text))).toString('base64');
 
 /** Makes a mesh of one: this node grants itself all roles. The hash of that statement is the mesh's id. */
 export function createGenesis(
   identity: Identity,
   name: string,
   nowWallMs: number,
-): { readonly meshId: MeshId; readonly genesis: Genuine<Grant> } {
+): { readonly meshId: MeshId; readonly genesis: VerifiedStatement<Grant> } {
   const genesis = signGrant(identity, {
     kind: 'grant',
     mesh: '',
@@ -85,16 +78,13 @@ export function createGenesis(
  * Returns the genuine statements: those signed with a key whose hash is the signer's id. A grant must also contain the
  * key of the node that it names. Each check takes about 0.15 ms of processor time.
  */
-export function verifyItems(
-  items: readonly { readonly statement: Statement; readonly signerSpki: string }[],
-): Genuine[] {
-  const genuine: Genuine[] = [];
+export function verifyItems(items: readonly VerifyItem[]): VerifiedStatement[] {
+  const genuine: VerifiedStatement[] = [];
   for (const { statement, signerSpki } of items) {
     const spki = Buffer.from(signerSpki, 'base64');
     if (nodeIdOf(spki) !== statement.by) continue;
     if (statement.kind === 'grant' && !namesItsKey(statement)) continue;
-    const signed = Buffer.from(statement.sig, 'base64');
-    if (!isSigned(spki, ascii(signedText(statement)), signed)) continue;
+    if (!isSigned(spki, ascii(signedText(statement)), Buffer.from(statement.sig, 'base64'))) continue;
     genuine.push({ statement, hash: hashOf(statement) });
   }
   return genuine;
@@ -103,7 +93,7 @@ export function verifyItems(
 const namesItsKey = (grant: Grant): boolean => nodeIdOf(Buffer.from(grant.spki, 'base64')) === grant.node;
 
 /** Checks a complete set of statements, in which grants name the keys of all signers. @returns the genuine ones */
-export function verifySet(statements: readonly Statement[]): Genuine[] {
+export function verifySet(statements: readonly Statement[]): VerifiedStatement[] {
   const keys = new Map<string, string>();
   for (const statement of statements) {
     if (statement.kind === 'grant' && namesItsKey(statement)) keys.set(statement.node, statement.spki);

@@ -3,6 +3,7 @@ import {
   err,
   type ErrorCode,
   ID_CHARS_SHOWN,
+  namesOf,
   NODE_ID_PREFIX_CHARS_MIN,
   type NodeId,
   ok,
@@ -47,10 +48,8 @@ export function lookupNode<T extends Named>(typed: string, nodes: readonly T[]):
     const message = `${shown} means more than one node: ${namesWithIds(matches)}; give more of the id`;
     return err({ code: 'ambiguous_node', message });
   }
-  return err({
-    code: 'unknown_node',
-    message: `there is no node ${shown}${hintFor(typed, nodes)}; nodes: ${namesWithIds(nodes)}`,
-  });
+  const message = `there is no node ${shown}${hintFor(typed, nodes)}; nodes: ${namesWithIds(nodes)}`;
+  return err({ code: 'unknown_node', message });
 }
 
 /** Suggests what `typed` may have meant: all nodes, a similar name, or the start of an id. '' if nothing fits. */
@@ -66,7 +65,6 @@ function hintFor(typed: string, nodes: readonly Named[]): string {
 }
 
 function namesWithIds(nodes: readonly Named[]): string {
-  const shown = nodes.slice(0, NAMES_SHOWN_MAX).map((node) => `${node.name} (${node.id.slice(0, ID_CHARS_SHOWN)})`);
-  const more = nodes.length - shown.length;
-  return `${shown.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+  const names = nodes.map((node) => `${node.name} (${node.id.slice(0, ID_CHARS_SHOWN)})`);
+  return namesOf(names, names.length, NAMES_SHOWN_MAX);
 }

@@ -1,16 +1,12 @@
 // Formats and normalises IP addresses.
-import { isIP, isIPv6 } from 'node:net';
+import { isIP } from 'node:net';
+import { formatHostPort } from '../../settings/config-schema.ts';
 
 /** `::ffff:10.0.0.1`, an IPv4 peer on a dual-stack socket (RFC 4291 §2.5.5.2), becomes `10.0.0.1`. */
-export function normaliseHost(host: string): string {
-  const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(host)?.[1];
-  return mapped ?? host;
-}
+export const normaliseHost = (host: string): string => host.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/i, '');
 
 /** `10.0.0.1:47470`, `[fe80::1]:47470`. */
-export function formatAddress(host: string, port: number): string {
-  return isIPv6(host) || host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
-}
+export const formatAddress = (host: string, port: number): string => formatHostPort({ host, port });
 
 /** Limits count the /64 of an IPv6 address as one, since one machine may own it; link-local addresses count singly. */
 export function addressGroup(host: string): string {

@@ -69,7 +69,7 @@ export class AdmissionGate {
     if (entry === null || !entry.failures.has(nowMs)) return null;
     if (!makeSpace(entry.pending, PENDING_PER_ADDRESS_MAX, nowMs)) return null;
     if (!makeSpace(this.#pending, PENDING_MAX, nowMs)) return null;
-    return countPending(entry, [entry.pending, this.#pending], nowMs, evict);
+    return countPending(entry, [entry.pending, this.#pending], { sinceMs: nowMs, evict });
   }
 
   /** For a connection that `admit` refused and that then knocked. @returns null if refused again */
@@ -77,19 +77,15 @@ export class AdmissionGate {
     const entry = this.#entry(addressGroup(host), nowMs);
     if (entry === null || !makeSpace(entry.memberPending, MEMBER_PENDING_PER_ADDRESS_MAX, nowMs)) return null;
     if (!makeSpace(this.#memberPending, MEMBER_PENDING_MAX, nowMs) || !entry.members.take(nowMs)) return null;
-    return countPending(entry, [entry.memberPending, this.#memberPending], nowMs, evict);
+    return countPending(entry, [entry.memberPending, this.#memberPending], { sinceMs: nowMs, evict });
   }
 
   /** Null if there are too many addresses. The entry moves to the end, as the one used last. */
   #entry(group: string, nowMs: number): AddressEntry | null {
     const known = this.#addresses.get(group);
-    if (known !== undefined) {
-      this.#addresses.delete(group);
-      this.#addresses.set(group, known);
-      return known;
-    }
+    this.#addresses.delete(group);
     if (this.#addresses.size >= ADDRESSES_MAX && !this.#forgetAddress(nowMs)) return null;
-    const entry: AddressEntry = {
+    const entry: AddressEntry = known ?? {
       failures: new TokenBucket(FAILURES_PER_ADDRESS_PER_S, FAILURES_PER_ADDRESS_BURST, nowMs),
       pending: new Set(),
       members: new TokenBucket(MEMBERS_PER_ADDRESS_PER_S, MEMBERS_PER_ADDRESS_BURST, nowMs),
@@ -116,20 +112,13 @@ export class AdmissionGate {
 /** Number of addresses that are looked at to find one to remove. It limits the work for each new connection. */
 const FORGET_CHECKS_MAX = 64;
 
-function countPending(
-  entry: AddressEntry,
-  counts: readonly [Set<Pending>, Set<Pending>],
-  nowMs: number,
-  evict: () => void,
-): Ticket {
-  const [ofAddress, ofAll] = counts;
-  const end = (): boolean => ofAddress.delete(pending) && ofAll.delete(pending);
+function countPending(entry: AddressEntry, sets: readonly Set<Pending>[], connection: Omit<Pending, 'fail'>): Ticket {
+  const end = (): boolean => sets.every((set) => set.delete(pending));
   const fail = (atMs: number): void => {
     if (end()) entry.failures.charge(atMs);
   };
-  const pending: Pending = { sinceMs: nowMs, evict, fail };
-  ofAddress.add(pending);
-  ofAll.add(pending);
+  const pending = { ...connection, fail };
+  for (const set of sets) set.add(pending);
   return { failed: fail, trusted: () => void end() };
 }
 
@@ -145,7 +134,7 @@ function makeSpace(pending: ReadonlySet<Pending>, max: number, nowMs: number): b
 
 interface PeerEntry {
   readonly sockets: TokenBucket;
-  pending: number;
+  readonly pending: Set<object>;
   links: number;
 }
 
@@ -156,13 +145,10 @@ export class PeerBounds {
   /** Counts a socket until the returned function is called: when it is in a link or closed. Null: over the limit. */
   admitSocket(peer: NodeId, nowMs: number): (() => void) | null {
     const entry = this.#entry(peer, nowMs);
-    if (entry === null || entry.pending >= PEER_PENDING_MAX || !entry.sockets.take(nowMs)) return null;
-    entry.pending++;
-    let counted = true;
-    return () => {
-      if (counted) entry.pending--;
-      counted = false;
-    };
+    if (entry === null || entry.pending.size >= PEER_PENDING_MAX || !entry.sockets.take(nowMs)) return null;
+    const release = (): void => void entry.pending.delete(release);
+    entry.pending.add(release);
+    return release;
   }
 
   canLink(peer: NodeId): boolean {
@@ -185,14 +171,15 @@ export class PeerBounds {
     if (known !== undefined) return known;
     if (this.#peers.size >= PEERS_MAX) this.#forgetIdle(nowMs);
     if (this.#peers.size >= PEERS_MAX) return null;
-    const entry = { sockets: new TokenBucket(PEER_SOCKETS_PER_S, PEER_SOCKETS_BURST, nowMs), pending: 0, links: 0 };
+    const sockets = new TokenBucket(PEER_SOCKETS_PER_S, PEER_SOCKETS_BURST, nowMs);
+    const entry: PeerEntry = { sockets, pending: new Set(), links: 0 };
     this.#peers.set(peer, entry);
     return entry;
   }
 
   #forgetIdle(nowMs: number): void {
     for (const [peer, entry] of this.#peers) {
-      if (entry.pending === 0 && entry.links === 0 && entry.sockets.isFull(nowMs)) this.#peers.delete(peer);
+      if (entry.pending.size === 0 && entry.links === 0 && entry.sockets.isFull(nowMs)) this.#peers.delete(peer);
     }
   }
 }

@@ -30,6 +30,9 @@ export function onDue({ due }: Dial, tell: (failure: DialFailure) => void): () =
 export const remoteOf = (dial: Dial, { remoteAddress = '', remotePort = 0 }: TLSSocket): string =>
   dial.ssh === true ? dial.at : formatAddress(normaliseHost(remoteAddress), remotePort);
 
+/** What a step of a dial has made, or why the dial has failed. */
+export type Dialled<T> = Result<T, DialFailure>;
+
 export interface SecureConnection {
   readonly socket: TLSSocket;
   readonly key: PeerKey;
@@ -39,9 +42,10 @@ export interface SecureConnection {
 export type KeyCheck = (key: PeerKey) => DialFailure | null;
 
 /** The rule for links: the key must be trusted, not our own, and the expected one if there is one. */
-export function keyCheckForLink({ local, at }: Dial, expectedPeer: NodeId | null): KeyCheck {
+export function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
+  const { local, at } = dial;
   return (key) => {
-    if (expectedPeer !== null && key.peer !== expectedPeer) return wrongKey(expectedPeer, key.peer, at);
+    if (expectedPeer !== null && key.peer !== expectedPeer) return keyCheckForKey(dial, expectedPeer)(key);
     if (key.peer === local.nodeId) return { kind: 'other', message: `${at} is this node itself` };
     const trust = local.authorize(key.peer, key.spki);
     if (trust === 'trusted') return null;
@@ -51,11 +55,8 @@ export function keyCheckForLink({ local, at }: Dial, expectedPeer: NodeId | null
 
 /** The rule for pairings and for a link's second socket: exactly this key. */
 export function keyCheckForKey({ at }: Dial, expected: NodeId): KeyCheck {
-  return (key) => (key.peer === expected ? null : wrongKey(expected, key.peer, at));
-}
-
-function wrongKey(expected: NodeId, found: NodeId, at: string): DialFailure {
-  return { kind: 'wrong_key', message: `${at} has the key of ${found}, not of ${expected}` };
+  return ({ peer }) =>
+    peer === expected ? null : { kind: 'wrong_key', message: `${at} has the key of ${peer}, not of ${expected}` };
 }
 
 /** Pause before the next attempt if a connection was cut during TLS, since the other node may be flooded. */
@@ -65,11 +66,7 @@ const RETRY_SPREAD_MS = 200;
 const SSH_HANDSHAKE_MS = 15_000;
 
 /** Connects by TLS and checks the key. If a flooded node cuts TLS off, connects again until the dial is `due`. */
-export async function connectSecure(
-  dial: Dial,
-  knock: string,
-  checkKey: KeyCheck,
-): Promise<Result<SecureConnection, DialFailure>> {
+export async function connectSecure(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dialled<SecureConnection>> {
   for (;;) {
     const outcome = await tryConnect(dial, knock, checkKey);
     if (outcome !== 'cut') return outcome;
@@ -82,18 +79,14 @@ export async function connectSecure(
 }
 
 /** `cut`: the connection was closed during TLS, and another attempt may succeed. */
-async function tryConnect(
-  dial: Dial,
-  knock: string,
-  checkKey: KeyCheck,
-): Promise<Result<SecureConnection, DialFailure> | 'cut'> {
+function tryConnect(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dialled<SecureConnection> | 'cut'> {
   const { local, host, port, at } = dial;
   const handshakeMs = dial.ssh === true ? SSH_HANDSHAKE_MS : HANDSHAKE_MS;
   return new Promise((resolve) => {
-    const pipe = dial.ssh === true ? openSshPipe(dial, at, local.sshKey, (failure) => fail(failure)) : null;
+    const pipe = dial.ssh === true ? openSshPipe(dial, local.sshKey, (failure) => fail(failure)) : null;
     const way = pipe === null ? { host, port } : { socket: pipe.stream };
     const socket = connect({ ...tlsOptionsOf(local), ...way, servername: knock });
-    const settle = (outcome: Result<SecureConnection, DialFailure> | 'cut'): void => {
+    const settle = (outcome: Dialled<SecureConnection> | 'cut'): void => {
       clearTimeout(timer);
       forget();
       if (outcome === 'cut' || !outcome.ok) socket.destroy();
@@ -136,24 +129,17 @@ export function failureOfError(error: unknown, at: string): DialFailure {
   return { kind: 'other', message: `the connection to ${at} failed: ${messageOf(error)}` };
 }
 
-export function failureOfStatus(
-  { statusCode: status = 0, statusMessage }: Pick<IncomingMessage, 'statusCode' | 'statusMessage'>,
-  at: string,
-): DialFailure {
-  if (statusMessage === REVOKED_TEXT) {
-    return { kind: 'revoked', message: `the node at ${at} says that this node was revoked` };
-  }
-  if (status === 401 || status === 403) {
-    const message = `the node at ${at} does not trust this node: it is in another mesh, or revoked`;
-    return { kind: 'untrusted', message };
-  }
-  if (status === 429 || status === 503)
-    return { kind: 'other', message: `the node at ${at} takes no more connections now` };
+export function failureOfStatus({ statusCode: status = 0, statusMessage }: IncomingMessage, at: string): DialFailure {
+  const node = `the node at ${at}`;
+  if (statusMessage === REVOKED_TEXT) return { kind: 'revoked', message: `${node} says that this node was revoked` };
+  if (status === 401 || status === 403)
+    return { kind: 'untrusted', message: `${node} does not trust this node: it is in another mesh, or revoked` };
+  if (status === 429 || status === 503) return { kind: 'other', message: `${node} takes no more connections now` };
   return { kind: 'other', message: `${at} is no meshwork node of this version (HTTP status ${status})` };
 }
 
 export function failureOfHello(
-  fault: HelloFault | { readonly code: 'refused'; readonly refusal: HelloRefusal },
+  fault: HelloFault | { code: 'refused'; refusal: HelloRefusal },
   at: string,
 ): DialFailure {
   const code = fault.code === 'refused' ? fault.refusal.code : fault.code;

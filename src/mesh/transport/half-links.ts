@@ -27,15 +27,10 @@ export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefu
   readonly refusals: RefusalLog;
 }
 
-interface HalfLink {
-  readonly link: PeerSocketLink;
-  readonly settle: () => void;
-}
-
 /** Builds links on the listening side: a control socket with hellos, then a bulk socket with its key and link id. */
 export class HalfLinks {
   readonly #options: HalfLinksOptions;
-  readonly #half = new Map<string, HalfLink>();
+  readonly #half = new Map<string, { readonly link: PeerSocketLink; readonly settle: () => void }>();
   readonly #greeting = new Set<WebSocket>();
 
   constructor(options: HalfLinksOptions) {
@@ -49,36 +44,31 @@ export class HalfLinks {
   /** Exchanges hellos on the first socket of a link, which then waits for `takeBulk`. A wrong hello closes it. */
   takeControl(socket: WebSocket, key: PeerKey, inbound: InboundConnection, theirs: ProtocolRange): void {
     const protocol = commonProtocol(theirs);
-    this.#greeting.add(socket);
+    const noteBadHello = (detail: string): void =>
+      this.#options.refusals.note('bad_hello', { peer: key.peer, address: inbound.remoteAddress, detail });
+    const refuse = (fault: HelloFault): void => this.#refuse(socket, key, inbound, fault);
     const timer = setTimeout(() => {
-      this.#options.refusals.note('bad_hello', { peer: key.peer, address: inbound.remoteAddress, detail: 'too late' });
+      noteBadHello('too late');
       closeSocket(socket, CLOSE_TOO_LATE, 'the link was not up in time');
     }, LINK_UP_MS);
-    const stopGreeting = (): void => void this.#greeting.delete(socket);
     socket.once('close', () => {
       clearTimeout(timer);
-      stopGreeting();
+      this.#greeting.delete(socket);
     });
     socket.on('error', (error) => {
       if (!this.#greeting.has(socket)) return;
-      this.#options.refusals.note('bad_hello', {
-        peer: key.peer,
-        address: inbound.remoteAddress,
-        detail: error.message,
-      });
+      noteBadHello(error.message);
       socket.terminate();
     });
-    if (protocol === null) {
-      stopGreeting();
-      return this.#refuse(socket, key, inbound, { code: 'protocol_mismatch', theirs });
-    }
+    if (protocol === null) return refuse({ code: 'protocol_mismatch', theirs });
+    this.#greeting.add(socket);
     // Everything happens within the message event, so that no message behind the hello is lost.
     socket.once('message', (data, isBinary) => {
-      stopGreeting();
+      this.#greeting.delete(socket);
       if (socket.readyState !== socket.OPEN) return;
-      if (isBinary) return this.#refuse(socket, key, inbound, { code: 'bad_hello', detail: 'binary' });
+      if (isBinary) return refuse({ code: 'bad_hello', detail: 'binary' });
       const hello = readHello(bytesOf(data).toString('utf8'), this.#options.local.hello().mesh, protocol);
-      if (!hello.ok) return this.#refuse(socket, key, inbound, hello.error);
+      if (!hello.ok) return refuse(hello.error);
       this.#makeHalf(socket, key, inbound, hello.value, () => clearTimeout(timer));
     });
   }
@@ -108,17 +98,9 @@ export class HalfLinks {
       return closeSocket(socket, CLOSE_OVERFLOW, 'this peer holds too many links');
     }
     let isUp = false;
-    const link = new PeerSocketLink(socket, {
-      key,
-      hello,
-      dialledByUs: false,
-      remoteAddress: inbound.remoteAddress,
-      linkState,
-      onClosed: () => {
-        if (isUp) bounds.linkDown(key.peer);
-        else this.#half.delete(id);
-      },
-    });
+    const onClosed = (): void => (isUp ? bounds.linkDown(key.peer) : void this.#half.delete(id));
+    const { remoteAddress } = inbound;
+    const link = new PeerSocketLink(socket, { key, hello, dialledByUs: false, remoteAddress, linkState, onClosed });
     const settle = (): void => {
       isUp = true;
       stopTimer();
@@ -134,20 +116,16 @@ export class HalfLinks {
     socket.send(JSON.stringify(refusal));
     closeSocket(socket, CLOSE_HELLO_REFUSED, fault.code);
     const { refusals, onRefused } = this.#options;
-    refusals.note(fault.code, {
-      peer: key.peer,
-      address: inbound.remoteAddress,
-      ...(fault.code === 'bad_hello' ? { detail: fault.detail } : {}),
-      ...(fault.code === 'protocol_mismatch' ? { theirs: protocolsText(fault.theirs) } : {}),
-      ...(fault.code === 'wrong_mesh' ? { theirs: fault.theirs } : {}),
-    });
+    const from = { peer: key.peer, address: inbound.remoteAddress };
+    if (fault.code === 'bad_hello') refusals.note(fault.code, { ...from, detail: fault.detail });
+    else if (fault.code === 'wrong_mesh') refusals.note(fault.code, { ...from, theirs: fault.theirs });
+    else refusals.note(fault.code, { ...from, theirs: protocolsText(fault.theirs) });
     onRefused?.({ peer: key.peer, remoteAddress: inbound.remoteAddress, fault: publicFault(fault) });
   }
 }
 
-function publicFault(fault: HelloFault): PeerRefusal['fault'] {
-  return fault.code === 'protocol_mismatch' ? { kind: fault.code, theirs: fault.theirs } : { kind: fault.code };
-}
+const publicFault = (fault: HelloFault): PeerRefusal['fault'] =>
+  fault.code === 'protocol_mismatch' ? { kind: fault.code, theirs: fault.theirs } : { kind: fault.code };
 
 /** Contains the peer, so that a bulk socket can only join a control socket with the same key. */
 const halfLinkKey = (peer: NodeId, linkId: string): string => `${peer}/${linkId}`;

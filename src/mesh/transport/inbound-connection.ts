@@ -2,32 +2,24 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Ticket } from './admission-gate.ts';
 import { formatAddress, normaliseHost } from './address-text.ts';
-import type { PeerKey } from './tls-peer.ts';
-import { HANDSHAKE_MS } from './tls-peer.ts';
+import { HANDSHAKE_MS, type PeerKey } from './tls-peer.ts';
 import { LINGER_MS } from './web-socket.ts';
 import { deadline } from '../../platform/pause.ts';
 
-/** What TLS has proved about an incoming connection. `none`: nothing yet, or there is no usable certificate. */
-export type InboundKey =
-  | { readonly kind: 'none' }
-  | { readonly kind: 'stranger'; readonly key: PeerKey }
-  /** `release` frees the connection's place among the peer's sockets that are not in a link yet. */
-  | { readonly kind: 'trusted'; readonly key: PeerKey; readonly release: () => void };
-
 /** An accepted TCP connection until it belongs to a link. If it is no WebSocket after HANDSHAKE_MS, it is closed. */
 export class InboundConnection {
-  readonly host: string;
   readonly remoteAddress: string;
-  key: InboundKey = { kind: 'none' };
-  readonly raw: Socket;
+  /** The key that TLS has proved, trusted or not. Null before that, and without a usable certificate. */
+  key: PeerKey | null = null;
+  readonly #raw: Socket;
+  #release: (() => void) | null = null;
   readonly #ticket: Ticket;
   #timer: NodeJS.Timeout;
   #isLinked = false;
 
   constructor(raw: Socket, ticket: Ticket, onTimeout: () => void) {
-    this.raw = raw;
-    this.host = normaliseHost(raw.remoteAddress ?? '');
-    this.remoteAddress = formatAddress(this.host, raw.remotePort ?? 0);
+    this.#raw = raw;
+    this.remoteAddress = formatAddress(normaliseHost(raw.remoteAddress ?? ''), raw.remotePort ?? 0);
     this.#ticket = ticket;
     this.#timer = deadline(() => {
       onTimeout();
@@ -36,17 +28,16 @@ export class InboundConnection {
     raw.once('close', () => {
       clearTimeout(this.#timer);
       ticket.failed(performance.now());
-      this.#release();
+      this.#release?.();
     });
   }
 
-  get peer(): PeerKey | null {
-    return this.key.kind === 'none' ? null : this.key.key;
-  }
-
-  /** Call this when the key is trusted. From then on the limits of that peer apply. */
-  trust(key: PeerKey, release: () => void): void {
-    this.key = { kind: 'trusted', key, release };
+  /**
+   * Call this when the key is trusted. From then on the limits of that peer apply.
+   * @param release frees the connection's place among the peer's sockets that are not in a link yet
+   */
+  trust(release: (() => void) | null): void {
+    this.#release = release;
     this.#ticket.trusted();
   }
 
@@ -58,21 +49,17 @@ export class InboundConnection {
   /** Call this when the connection is part of a link. From then on only the link closes it, and `drop` does nothing. */
   join(): void {
     this.#isLinked = true;
-    this.#release();
+    this.#release?.();
   }
 
   drop(): void {
-    if (!this.#isLinked) this.raw.destroy();
-  }
-
-  #release(): void {
-    if (this.key.kind === 'trusted') this.key.release();
+    if (!this.#isLinked) this.#raw.destroy();
   }
 
   /** Replies with a plain HTTP status and an empty body, then closes the connection. */
   refuse(socket: Duplex, status: number, statusText: string): void {
     socket.end(`HTTP/1.1 ${status} ${statusText}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.raw.destroy(), LINGER_MS);
+    this.#timer = setTimeout(() => this.#raw.destroy(), LINGER_MS);
   }
 }

@@ -23,11 +23,8 @@ export class KnockWaiters {
 
   /** Tells `onDone` whether the first bytes, which stay unread, are a knock. If too many wait, the oldest is closed. */
   listen(raw: Socket, knock: string, onDone: (knocked: boolean) => void): void {
-    if (this.#waiting.size >= KNOCKS_MAX) {
-      const [oldest] = this.#waiting;
-      oldest?.resetAndDestroy();
-      if (oldest !== undefined) this.#waiting.delete(oldest);
-    }
+    const [oldest] = this.#waiting;
+    if (oldest !== undefined && this.#waiting.size >= KNOCKS_MAX) this.#waiting.delete(oldest.resetAndDestroy());
     this.#waiting.add(raw);
     const timer = setTimeout(() => raw.resetAndDestroy(), KNOCK_MS);
     const leave = (): void => {

@@ -1,11 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { type RawData, WebSocket } from 'ws';
-import { base32, err, ok, type Result } from '../../util/index.ts';
-import type { DialFailure, PeerLink } from './link-interface.ts';
+import { WebSocket } from 'ws';
+import { base32, err, type NodeId, ok } from '../../util/index.ts';
+import type { PeerLink } from './link-interface.ts';
 import {
   BULK_SUBPROTOCOL,
   CONTROL_SUBPROTOCOL,
-  type Hello,
   LINK_ID_HEADER,
   LINK_PATH,
   type PAIR_SUBPROTOCOL,
@@ -22,13 +21,14 @@ import {
 import {
   connectSecure,
   type Dial,
+  type Dialled,
   failureOfError,
   failureOfHello,
   failureOfProtocol,
   failureOfStatus,
+  type KeyCheck,
   keyCheckForKey,
   keyCheckForLink,
-  type KeyCheck,
   onDue,
   remoteOf,
   type SecureConnection,
@@ -38,24 +38,20 @@ import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
 import { helloOf } from './tls-peer.ts';
 import { bytesOf, CLOSE_HELLO_REFUSED, CLOSE_TOO_LATE, closeSocket, closeText, SOCKET_OPTIONS } from './web-socket.ts';
 
-type Connecting = Promise<Result<SecureConnection, DialFailure>>;
+type Connecting = Promise<Dialled<SecureConnection>>;
 
 /** Makes a link to a peer: control socket, hellos in both directions, bulk socket. */
-export async function dialLink(
-  dial: Dial,
-  expectedPeer: PeerLink['peer'] | null,
-  linkState: LinkState,
-): Promise<Result<PeerLink, DialFailure>> {
+export async function dialLink(dial: Dial, expected: NodeId | null, linkState: LinkState): Promise<Dialled<PeerLink>> {
   const knock = knockOf(dial.local.hello().mesh);
   const connect = (checkKey: KeyCheck): Connecting => connectSecure(dial, knock, checkKey);
-  const checkKey = keyCheckForLink(dial, expectedPeer);
+  const checkKey = keyCheckForLink(dial, expected);
   if (dial.ssh !== true) {
     const first = await connect(checkKey);
     return first.ok ? linkOver(dial, linkState, first.value, (peer) => connect(keyCheckForKey(dial, peer))) : first;
   }
   // Both connect at once: ssh is slow, and a peer does not wait long for the second socket once it has the first.
   const [first, second] = await Promise.all([connect(checkKey), connect(checkKey)]);
-  const end = <T extends Result<unknown, DialFailure>>(failure: T): T => {
+  const end = <T extends Dialled<unknown>>(failure: T): T => {
     for (const one of [first, second]) if (one.ok) one.value.socket.destroy();
     return failure;
   };
@@ -73,7 +69,7 @@ async function linkOver(
   linkState: LinkState,
   first: SecureConnection,
   connectSecond: (peer: PeerLink['peer']) => Connecting,
-): Promise<Result<PeerLink, DialFailure>> {
+): Promise<Dialled<PeerLink>> {
   const control = await openSocket(dial, first, CONTROL_SUBPROTOCOL);
   if (!control.ok) return control;
   const linkId = base32(randomBytes(16));
@@ -82,8 +78,8 @@ async function linkOver(
   const link = half.value;
   const second = await connectSecond(link.peer);
   // The peer may send at once, so the socket must join the link within the open event.
-  const join = (bulk: WebSocket): void => link.joinBulk(bulk);
-  const bulk = second.ok ? await openSocket(dial, second.value, BULK_SUBPROTOCOL, linkId, join) : second;
+  const onOpen = (bulk: WebSocket): void => link.joinBulk(bulk);
+  const bulk = second.ok ? await openSocket(dial, second.value, BULK_SUBPROTOCOL, { linkId, onOpen }) : second;
   if (!bulk.ok) {
     link.close(bulk.error.message);
     return bulk;
@@ -97,22 +93,18 @@ export interface OpenedSocket {
   readonly protocol: number;
 }
 
-/** Upgrades a connection whose key was checked. `linkId` is for bulk sockets; `onOpen` comes before any message. */
+/** Upgrades a connection whose key was checked. `bulk` is for a link's second socket: `onOpen` comes before any message. */
 export async function openSocket(
   dial: Dial,
   connection: SecureConnection,
   subprotocol: typeof CONTROL_SUBPROTOCOL | typeof BULK_SUBPROTOCOL | typeof PAIR_SUBPROTOCOL,
-  linkId: string | null = null,
-  onOpen?: (socket: WebSocket) => void,
-): Promise<Result<OpenedSocket, DialFailure>> {
+  bulk?: { readonly linkId: string; readonly onOpen: (socket: WebSocket) => void },
+): Promise<Dialled<OpenedSocket>> {
   return new Promise((resolve) => {
     // The URL's host is only a header, since the connection exists already.
     const socket = new WebSocket(`wss://meshwork${LINK_PATH}`, subprotocol, {
       ...SOCKET_OPTIONS,
-      headers: {
-        [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS),
-        ...(linkId === null ? {} : { [LINK_ID_HEADER]: linkId }),
-      },
+      headers: { [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS), ...(bulk && { [LINK_ID_HEADER]: bulk.linkId }) },
       createConnection: () => connection.socket,
       followRedirects: false,
       // TLS encrypts already, and `ws` need not apply a mask of zeros. Masks are about proxies (RFC 6455 §5.3).
@@ -120,7 +112,7 @@ export async function openSocket(
     });
     let theirs: ProtocolRange = protocolsOf(undefined);
     let settled = false;
-    const settle = (outcome: Result<OpenedSocket, DialFailure>): void => {
+    const settle = (outcome: Dialled<OpenedSocket>): void => {
       if (settled) return;
       settled = true;
       forget();
@@ -136,14 +128,12 @@ export async function openSocket(
       response.resume();
       settle(err(failureOfStatus(response, dial.at)));
     });
-    socket.once('upgrade', (response) => {
-      theirs = protocolsOf(response.headers[PROTOCOLS_HEADER]);
-    });
+    socket.once('upgrade', (response) => (theirs = protocolsOf(response.headers[PROTOCOLS_HEADER])));
     socket.once('open', () => {
       if (settled) return;
       const protocol = commonProtocol(theirs);
       if (protocol === null) return settle(err(failureOfProtocol(theirs, dial.at)));
-      onOpen?.(socket);
+      bulk?.onOpen(socket);
       settle(ok({ socket, protocol }));
     });
     const forget = onDue(dial, (failure) => settle(err(failure)));
@@ -157,13 +147,13 @@ async function exchangeHello(
   connection: SecureConnection,
   linkId: string,
   linkState: LinkState,
-): Promise<Result<PeerSocketLink, DialFailure>> {
+): Promise<Dialled<PeerSocketLink>> {
   const { local, at } = dial;
   const { mesh } = local.hello();
   // Read now, since a closed connection has no address.
   const remoteAddress = remoteOf(dial, connection.socket);
   return new Promise((resolve) => {
-    const settle = (outcome: Result<PeerSocketLink, DialFailure>, code: number): void => {
+    const settle = (outcome: Dialled<PeerSocketLink>, code: number): void => {
       forget();
       control.off('close', onClose);
       if (!outcome.ok) closeSocket(control, code, outcome.error.message);
@@ -174,31 +164,17 @@ async function exchangeHello(
     };
     control.once('close', onClose);
     control.once('message', (data, isBinary) => {
-      const hello = readAnswer(data, isBinary, { mesh, link_id: linkId, protocol });
-      if (!hello.ok) return settle(err(failureOfHello(hello.error, at)), CLOSE_HELLO_REFUSED);
+      const refuse = (fault: Parameters<typeof failureOfHello>[0]): void =>
+        settle(err(failureOfHello(fault, at)), CLOSE_HELLO_REFUSED);
+      if (isBinary) return refuse({ code: 'bad_hello', detail: 'binary' });
+      const hello = readHelloAnswer(bytesOf(data).toString('utf8'), mesh, protocol);
+      if (!hello.ok) return refuse(hello.error);
+      if (hello.value.link_id !== linkId) return refuse({ code: 'bad_hello', detail: 'another link id' });
       // Made within the message event, because more messages may follow in the same packet.
-      const link = new PeerSocketLink(control, {
-        key: connection.key,
-        hello: hello.value,
-        dialledByUs: true,
-        remoteAddress,
-        linkState,
-      });
-      settle(ok(link), 0);
+      const facts = { key: connection.key, hello: hello.value, dialledByUs: true, remoteAddress, linkState };
+      settle(ok(new PeerSocketLink(control, facts)), 0);
     });
     const forget = onDue(dial, (failure) => settle(err(failure), CLOSE_TOO_LATE));
     control.send(JSON.stringify(helloOf(local, linkId, protocol)));
   });
-}
-
-function readAnswer(
-  data: RawData,
-  isBinary: boolean,
-  expected: Pick<Hello, 'mesh' | 'link_id' | 'protocol'>,
-): ReturnType<typeof readHelloAnswer> {
-  if (isBinary) return err({ code: 'bad_hello', detail: 'binary' });
-  const answer = readHelloAnswer(bytesOf(data).toString('utf8'), expected.mesh, expected.protocol);
-  return answer.ok && answer.value.link_id !== expected.link_id
-    ? err({ code: 'bad_hello', detail: 'another link id' })
-    : answer;
 }

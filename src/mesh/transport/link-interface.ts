@@ -46,15 +46,14 @@ export type Address = DialAddress;
 
 /** Why a dial failed. `refused`: nobody listens there, so a peer whose link just closed is suspect at once. */
 export type DialFailure =
-  | { readonly kind: 'refused' | 'unreachable' | 'timeout'; readonly message: string }
+  | { readonly kind: 'refused' | 'unreachable' | 'timeout' | 'other'; readonly message: string }
   /** The peer has another key than expected, or one of the two sides does not trust the other's key. */
   | { readonly kind: 'untrusted' | 'wrong_key'; readonly message: string }
   /** The peer knows that this node's key was revoked in the mesh. Peers of the first release say `untrusted`. */
   | { readonly kind: 'revoked'; readonly message: string }
   | { readonly kind: 'protocol_mismatch'; readonly message: string; readonly theirs: ProtocolRange }
   /** ssh did not let this node's user in. To try often would get the user locked out. */
-  | { readonly kind: 'refused_login'; readonly message: string }
-  | { readonly kind: 'other'; readonly message: string };
+  | { readonly kind: 'refused_login'; readonly message: string };
 
 export interface HelloFacts {
   readonly mesh: MeshId;
@@ -86,7 +85,7 @@ export interface PeerRefusal {
 }
 
 export interface ListenOptions {
-  readonly host: string | null;
+  readonly host: string;
   readonly port: number;
   readonly onLink: (link: PeerLink) => void;
   /** Answers a pairing request. `request` is JSON of at most 4 KiB, not checked further. */
@@ -95,31 +94,21 @@ export interface ListenOptions {
 }
 
 export interface Listening {
-  readonly host: string;
   readonly port: number;
   /** Stops listening, and drops connections that are no links yet. Links stay open. */
   close(): Promise<void>;
 }
 
-/** The part of an AbortSignal that a transport needs. */
-export interface CancelSignal {
-  readonly aborted: boolean;
-  addEventListener(type: 'abort', listener: () => void, options?: { readonly once?: boolean }): void;
-  removeEventListener(type: 'abort', listener: () => void): void;
-}
-
 export interface DialOptions extends Address {
   /** The id that belongs to the key found there; null accepts any trusted key. */
   readonly expectedPeer: NodeId | null;
-  readonly signal?: CancelSignal;
+  readonly signal?: AbortSignal;
   /** Limit for the whole dial, both sockets with TLS and hello: by default 6 s. Through ssh it is always 20 s. */
   readonly timeoutMs?: number;
 }
 
-export interface PairOptions extends Address {
+export interface PairOptions extends DialOptions {
   /** The inviter's id from the token. It is checked before the request is made. */
   readonly expectedPeer: NodeId;
   readonly makeRequest: (context: PairContext) => unknown;
-  readonly signal?: CancelSignal;
-  readonly timeoutMs?: number;
 }

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { createServer as createHttpServer, type IncomingMessage, STATUS_CODES } from 'node:http';
 import { type AddressInfo, createServer as createNetServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -28,6 +29,8 @@ import { SOCKET_OPTIONS } from './web-socket.ts';
 
 const UPGRADE_HEADER_BYTES_MAX = 8 * KIB;
 
+const SERVER_OPTIONS = { ...SOCKET_OPTIONS, noServer: true, clientTracking: false };
+
 export interface LinkListenerOptions extends HalfLinksOptions, Pick<ListenOptions, 'onPair'> {
   readonly gate: AdmissionGate;
 }
@@ -40,13 +43,8 @@ export class LinkListener {
   readonly #tls;
   // Limits the size of headers, not their number (`maxHeadersCount`): Node.js would drop further ones unchecked.
   readonly #http = createHttpServer({ maxHeaderSize: UPGRADE_HEADER_BYTES_MAX });
-  readonly #links = new WebSocketServer({ ...SOCKET_OPTIONS, noServer: true, clientTracking: false });
-  readonly #pairs = new WebSocketServer({
-    ...SOCKET_OPTIONS,
-    maxPayload: PAIR_REQUEST_BYTES_MAX,
-    noServer: true,
-    clientTracking: false,
-  });
+  readonly #links = new WebSocketServer(SERVER_OPTIONS);
+  readonly #pairs = new WebSocketServer({ ...SERVER_OPTIONS, maxPayload: PAIR_REQUEST_BYTES_MAX });
   readonly #inbound = new Map<string, InboundConnection>();
   readonly #knocks = new KnockWaiters();
   readonly #secured = new WeakMap<Duplex, InboundConnection>();
@@ -54,11 +52,7 @@ export class LinkListener {
   constructor(options: LinkListenerOptions) {
     this.#options = options;
     this.#half = new HalfLinks(options);
-    this.#tls = createTlsServer({
-      ...tlsOptionsOf(options.local),
-      requestCert: true,
-      handshakeTimeout: HANDSHAKE_MS,
-    });
+    this.#tls = createTlsServer({ ...tlsOptionsOf(options.local), requestCert: true, handshakeTimeout: HANDSHAKE_MS });
     this.#tls.on('secureConnection', (socket) => this.#onSecured(socket));
     this.#tls.on('tlsClientError', (error, socket) => {
       this.#logRefusal('tls_failed', this.#inbound.get(endpointsOf(socket)), { detail: messageOf(error) });
@@ -71,7 +65,7 @@ export class LinkListener {
     this.#http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head));
     this.#http.on('request', (request, response) => {
       const isLinkPath = request.url === LINK_PATH;
-      this.#logRefusal(isLinkPath ? 'not_websocket' : 'path', this.#secured.get(request.socket), {});
+      this.#logRefusal(isLinkPath ? 'not_websocket' : 'path', this.#secured.get(request.socket));
       response.writeHead(isLinkPath ? 426 : 404, { Connection: 'close', 'Content-Length': 0 });
       response.end(() => request.socket.destroySoon());
     });
@@ -83,31 +77,16 @@ export class LinkListener {
     });
   }
 
-  /** @param host null for all addresses @throws MeshError `port_in_use` or `io` */
-  async listen(host: string | null, port: number): Promise<Listening> {
+  /** @throws MeshError `port_in_use` or `io` */
+  async listen(host: string, port: number): Promise<Listening> {
     try {
-      await this.#bind(host ?? '::', port);
+      await once(this.#tcpServer.listen({ host, port }), 'listening');
     } catch (error) {
-      const noIpv6 = ['EAFNOSUPPORT', 'EADDRNOTAVAIL', 'EINVAL'].includes(systemCodeOf(error));
-      if (host !== null || !noIpv6) throw bindError(error, host, port);
-      await this.#bind('0.0.0.0', port).catch((second: unknown) => {
-        throw bindError(second, host, port);
-      });
+      throw bindError(error, formatAddress(host, port));
     }
-    const bound = this.#tcpServer.address() as AddressInfo;
-    return { host: bound.address, port: bound.port, close: () => this.#close() };
-  }
-
-  async #bind(host: string, port: number): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      this.#tcpServer.once('error', reject);
-      this.#tcpServer.listen({ host, port }, () => {
-        this.#tcpServer.off('error', reject);
-        // An error such as EMFILE on accept costs only that connection.
-        this.#tcpServer.on('error', (error) => this.#logRefusal('flood', undefined, { detail: messageOf(error) }));
-        resolve();
-      });
-    });
+    // An error such as EMFILE on accept costs only that connection.
+    this.#tcpServer.on('error', (error) => this.#logRefusal('flood', undefined, { detail: messageOf(error) }));
+    return { port: (this.#tcpServer.address() as AddressInfo).port, close: () => this.#close() };
   }
 
   /** Frees the port. Links that are up stay. */
@@ -142,7 +121,7 @@ export class LinkListener {
   }
 
   #handshake(raw: Socket, ticket: Ticket): void {
-    const inbound = new InboundConnection(raw, ticket, () => this.#logRefusal('handshake_timeout', inbound, {}));
+    const inbound = new InboundConnection(raw, ticket, () => this.#logRefusal('handshake_timeout', inbound));
     const endpoints = endpointsOf(raw);
     this.#inbound.set(endpoints, inbound);
     raw.once('close', () => this.#inbound.delete(endpoints));
@@ -153,22 +132,17 @@ export class LinkListener {
   #onSecured(socket: TLSSocket): void {
     socket.on('error', () => socket.destroy());
     const inbound = this.#inbound.get(endpointsOf(socket));
-    if (inbound === undefined) {
-      socket.destroy();
-      return;
-    }
+    if (inbound === undefined) return void socket.destroy();
     const { local, bounds } = this.#options;
     const key = peerKeyOf(socket, local.nodeIdOf);
+    inbound.key = key;
     if (key !== null && key.peer !== local.nodeId && local.authorize(key.peer, key.spki) === 'trusted') {
       const release = bounds.admitSocket(key.peer, performance.now());
-      inbound.trust(key, release ?? (() => undefined));
+      inbound.trust(release);
       if (release === null) {
-        this.#logRefusal('peer_limit', inbound, {});
-        socket.destroy();
-        return;
+        this.#logRefusal('peer_limit', inbound);
+        return void socket.destroy();
       }
-    } else if (key !== null) {
-      inbound.key = { kind: 'stranger', key };
     }
     this.#secured.set(socket, inbound);
     this.#http.emit('connection', socket);
@@ -176,19 +150,16 @@ export class LinkListener {
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const inbound = this.#secured.get(socket);
-    if (inbound === undefined) {
-      socket.destroy();
-      return;
-    }
-    const checked = checkUpgrade(request, inbound.peer, this.#options.local);
+    if (inbound === undefined) return void socket.destroy();
+    const checked = checkUpgrade(request, inbound.key, this.#options.local);
     if (!checked.ok) {
       const { status, kind } = checked.error;
-      this.#logRefusal(kind, inbound, {});
+      this.#logRefusal(kind, inbound);
       return inbound.refuse(socket, status, kind === 'revoked' ? REVOKED_TEXT : (STATUS_CODES[status] ?? ''));
     }
     const upgrade = checked.value;
     if (upgrade.kind === 'bulk' && !this.#half.has(upgrade.key.peer, upgrade.linkId)) {
-      this.#logRefusal('unmatched_bulk', inbound, {});
+      this.#logRefusal('unmatched_bulk', inbound);
       return inbound.refuse(socket, 409, 'Conflict');
     }
     const server = upgrade.kind === 'pair' ? this.#pairs : this.#links;
@@ -198,76 +169,49 @@ export class LinkListener {
   #onUpgraded(socket: WebSocket, upgrade: Upgrade, inbound: InboundConnection, request: IncomingMessage): void {
     inbound.upgraded();
     const protocols = protocolsOf(request.headers[PROTOCOLS_HEADER]);
-    switch (upgrade.kind) {
-      case 'control':
-        this.#half.takeControl(socket, upgrade.key, inbound, protocols);
-        return;
-      case 'bulk':
-        this.#half.takeBulk(socket, upgrade.key, inbound, upgrade.linkId);
-        return;
-      case 'pair':
-        servePairing(socket, {
-          onPair: this.#options.onPair,
-          context: {
-            peer: upgrade.key.peer,
-            peerSpki: upgrade.key.spki,
-            exporter: exporterOf(request.socket as TLSSocket),
-            remoteAddress: inbound.remoteAddress,
-            protocol: commonProtocol(protocols),
-          },
-          onFault: (detail) => this.#logRefusal('bad_pairing', inbound, { detail }),
-        });
-    }
+    const { key } = upgrade;
+    if (upgrade.kind === 'control') return this.#half.takeControl(socket, key, inbound, protocols);
+    if (upgrade.kind === 'bulk') return this.#half.takeBulk(socket, key, inbound, upgrade.linkId);
+    const context = {
+      peer: key.peer,
+      peerSpki: key.spki,
+      exporter: exporterOf(request.socket as TLSSocket),
+      remoteAddress: inbound.remoteAddress,
+      protocol: commonProtocol(protocols),
+    };
+    const onFault = (detail: string): void => this.#logRefusal('bad_pairing', inbound, { detail });
+    servePairing(socket, { onPair: this.#options.onPair, context, onFault });
   }
 
-  #logRefusal(kind: RefusalKind, inbound: InboundConnection | undefined, fields: LogFields): void {
-    const from = inbound === undefined ? {} : { address: inbound.remoteAddress, peer: inbound.peer?.peer };
+  #logRefusal(kind: RefusalKind, inbound: InboundConnection | undefined, fields: LogFields = {}): void {
+    const from = inbound === undefined ? {} : { address: inbound.remoteAddress, peer: inbound.key?.peer };
     this.#options.refusals.note(kind, { ...from, ...fields });
   }
 }
 
 /** Identifies a connection by either its TCP or its TLS socket. */
-function endpointsOf(socket: Socket): string {
-  return `${socket.remoteAddress}|${socket.remotePort}|${socket.localAddress}`;
-}
+const endpointsOf = (socket: Socket): string => `${socket.remoteAddress}|${socket.remotePort}|${socket.localAddress}`;
 
-function bindError(error: unknown, host: string | null, port: number): MeshError {
-  const at = host === null ? `port ${port}` : formatAddress(host, port);
-  if (systemCodeOf(error) === 'EADDRINUSE') {
-    const message =
-      `${at} is in use by another program, so no peer could connect. ` +
-      'Choose another with --listen HOST:PORT, or stop what listens there';
-    return new MeshError('port_in_use', message, error);
-  }
-  return new MeshError(
-    'io',
-    `cannot listen at ${at}: ${messageOf(error)}. Choose another with --listen HOST:PORT`,
-    error,
-  );
+function bindError(error: unknown, at: string): MeshError {
+  const remedy = 'Choose another with --listen HOST:PORT';
+  if (systemCodeOf(error) !== 'EADDRINUSE')
+    return new MeshError('io', `cannot listen at ${at}: ${messageOf(error)}. ${remedy}`, error);
+  const text = `${at} is in use by another program, so no peer could connect. ${remedy}, or stop what listens there`;
+  return new MeshError('port_in_use', text, error);
 }
 
 type Upgrade =
-  | { readonly kind: 'control'; readonly key: PeerKey }
-  | { readonly kind: 'bulk'; readonly key: PeerKey; readonly linkId: string }
-  | { readonly kind: 'pair'; readonly key: PeerKey };
+  | { readonly kind: 'control' | 'pair'; readonly key: PeerKey }
+  | { readonly kind: 'bulk'; readonly key: PeerKey; readonly linkId: string };
+type Checked = Result<Upgrade, { readonly status: number; readonly kind: RefusalKind }>;
 
-interface UpgradeRefusal {
-  readonly status: 400 | 401 | 403 | 404 | 409 | 426 | 429;
-  readonly kind: RefusalKind;
-}
-
-const refuse = (status: UpgradeRefusal['status'], kind: RefusalKind): Result<never, UpgradeRefusal> =>
-  err({ status, kind });
+const refuse = (status: number, kind: RefusalKind): Checked => err({ status, kind });
 
 /**
  * Checks an upgrade by its headers and the key that TLS proved. An `Origin` header means a browser, and no web page may
  * connect. The reply must tell a stranger nothing about the mesh.
  */
-function checkUpgrade(
-  request: IncomingMessage,
-  key: PeerKey | null,
-  local: LocalPeer,
-): Result<Upgrade, UpgradeRefusal> {
+function checkUpgrade(request: IncomingMessage, key: PeerKey | null, local: LocalPeer): Checked {
   const { headers } = request;
   if (request.url !== LINK_PATH) return refuse(404, 'path');
   if (headers.origin !== undefined || headers['sec-websocket-origin'] !== undefined) return refuse(403, 'origin');

@@ -1,8 +1,8 @@
 import type { WebSocket } from 'ws';
-import { assert, err, messageOf, ok, parseJson, type Result } from '../../util/index.ts';
-import type { DialFailure, PairContext, PairOptions } from './link-interface.ts';
+import { assert, err, messageOf, ok, parseJson } from '../../util/index.ts';
+import type { PairContext, PairOptions } from './link-interface.ts';
 import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../protocol/hello.ts';
-import { connectSecure, type Dial, keyCheckForKey, onDue, remoteOf } from './dial.ts';
+import { connectSecure, type Dial, type Dialled, keyCheckForKey, onDue, remoteOf } from './dial.ts';
 import { openSocket } from './link-dialler.ts';
 import { exporterOf, HANDSHAKE_MS } from './tls-peer.ts';
 import {
@@ -19,7 +19,7 @@ import { deadline } from '../../platform/pause.ts';
 export const PAIR_MS = 10_000;
 
 /** The joining side of a pairing: checks the inviter's key, sends one request and gets one reply. */
-export async function pairWith(dial: Dial, options: PairOptions): Promise<Result<unknown, DialFailure>> {
+export async function pairWith(dial: Dial, options: PairOptions): Promise<Dialled<unknown>> {
   const connection = await connectSecure(dial, '', keyCheckForKey(dial, options.expectedPeer));
   if (!connection.ok) return connection;
   const { socket, key } = connection.value;
@@ -28,26 +28,24 @@ export async function pairWith(dial: Dial, options: PairOptions): Promise<Result
   const exporter = exporterOf(socket);
   const opened = await openSocket(dial, connection.value, PAIR_SUBPROTOCOL);
   if (!opened.ok) return opened;
-  const { protocol } = opened.value;
-  const request = JSON.stringify(
-    options.makeRequest({ peer: key.peer, peerSpki: key.spki, exporter, remoteAddress, protocol }),
-  );
+  const context = { peer: key.peer, peerSpki: key.spki, exporter, remoteAddress, protocol: opened.value.protocol };
+  const request = JSON.stringify(options.makeRequest(context));
   assert(Buffer.byteLength(request) <= PAIR_REQUEST_BYTES_MAX, 'a pairing request over its bound');
   return requestOnce(dial, opened.value.socket, request);
 }
 
-async function requestOnce(dial: Dial, socket: WebSocket, request: string): Promise<Result<unknown, DialFailure>> {
+async function requestOnce(dial: Dial, socket: WebSocket, request: string): Promise<Dialled<unknown>> {
   return new Promise((resolve) => {
-    const settle = (outcome: Result<unknown, DialFailure>): void => {
+    const settle = (outcome: Dialled<unknown>): void => {
       forget();
       closeSocket(socket, 1000, '');
       resolve(outcome);
     };
     const fail = (message: string): void => settle(err({ kind: 'other', message: `${dial.at} ${message}` }));
     socket.once('message', (data, isBinary) => {
-      const reply = isBinary ? undefined : readJson(bytesOf(data));
+      const reply = isBinary ? undefined : parseJson(bytesOf(data).toString());
       if (reply === undefined) fail('sent a reply that is not JSON');
-      else settle(ok(reply.json));
+      else settle(ok(reply));
     });
     socket.once('close', (code, reason) => fail(`closed the connection: ${closeText(code, reason)}`));
     const forget = onDue(dial, (failure) => settle(err(failure)));
@@ -83,16 +81,11 @@ export function servePairing(socket: WebSocket, serving: PairServing): void {
   socket.once('close', () => clearTimeout(timer));
   socket.on('message', (data, isBinary) => {
     if (socket.readyState !== socket.OPEN) return;
-    const request = asked || isBinary ? undefined : readJson(bytesOf(data));
+    const request = asked || isBinary ? undefined : parseJson(bytesOf(data).toString());
     if (request === undefined) return close(CLOSE_VIOLATION, 'not one pairing request in JSON');
     asked = true;
     clearTimeout(timer);
     timer = deadline(expire, PAIR_MS);
-    answer(request.json).catch((error: unknown) => close(CLOSE_INTERNAL, 'pairing failed', messageOf(error)));
+    answer(request).catch((error: unknown) => close(CLOSE_INTERNAL, 'pairing failed', messageOf(error)));
   });
-}
-
-function readJson(bytes: Uint8Array): { readonly json: unknown } | undefined {
-  const json = parseJson(Buffer.from(bytes).toString('utf8'));
-  return json === undefined ? undefined : { json };
 }

@@ -1,18 +1,8 @@
 import { err, type Logger, type NodeId, RecentMap, type Result } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
-import type {
-  Address,
-  CancelSignal,
-  DialFailure,
-  DialOptions,
-  Listening,
-  ListenOptions,
-  PairOptions,
-  PeerLink,
-} from './link-interface.ts';
+import type { DialFailure, DialOptions, Listening, ListenOptions, PairOptions, PeerLink } from './link-interface.ts';
 import { AdmissionGate, PeerBounds } from './admission-gate.ts';
 import { LINK_PING_MS, LINK_SILENCE_MS } from '../../protocol/timings.ts';
-import { formatAddress } from './address-text.ts';
 import type { Dial } from './dial.ts';
 import { dialLink } from './link-dialler.ts';
 import { LinkListener } from './link-listener.ts';
@@ -21,6 +11,7 @@ import type { KeepaliveTimes, LinkState } from './peer-socket-link.ts';
 import { RefusalLog } from './refusal-log.ts';
 import type { LocalPeer } from './tls-peer.ts';
 import { deadline } from '../../platform/pause.ts';
+import { formatHostPort } from '../../settings/config-schema.ts';
 
 export interface PeerTransportOptions extends LocalPeer {
   readonly log: Logger;
@@ -63,15 +54,7 @@ export class WebSocketTransport {
       bounds: this.#bounds,
       refusals: this.#refusals,
     });
-    const inner = await listener.listen(options.host, options.port);
-    const listening: Listening = {
-      host: inner.host,
-      port: inner.port,
-      close: async () => {
-        this.#listenings.delete(listening);
-        await inner.close();
-      },
-    };
+    const listening = await listener.listen(options.host, options.port);
     this.#listenings.add(listening);
     return listening;
   }
@@ -106,31 +89,27 @@ export class WebSocketTransport {
 
   async close(reason: string): Promise<void> {
     this.#closing.abort();
-    await Promise.all([...this.#listenings].map(async (listening) => listening.close()));
+    await Promise.all([...this.#listenings].map((listening) => listening.close()));
     for (const link of this.#linkState.links) link.close(reason);
     this.#refusals.flush();
   }
 
   /** Runs a dial until its time is up, the caller cancels it, or the transport closes. */
-  async #withDeadline<T>(
-    { host, port, ssh, signal, timeoutMs }: DialOptions | PairOptions,
-    usualMs: number,
-    run: (dial: Dial) => Promise<T>,
-  ): Promise<T> {
-    const address: Address = ssh === true ? { host, port, ssh } : { host, port };
-    const at = ssh === true ? formatSshUrl(address) : formatAddress(host, port);
+  async #withDeadline<T>(options: DialOptions, usualMs: number, run: (dial: Dial) => Promise<T>): Promise<T> {
+    const { ssh, signal, timeoutMs } = options;
+    const at = formatHostPort(options);
     const due = new AbortController();
     const end = (failure: DialFailure): void => due.abort(failure);
     const callOff = (): void => end({ kind: 'other', message: 'the dial was called off' });
     const ms = ssh === true ? SSH_DIAL_MS : (timeoutMs ?? usualMs);
     const timer = deadline(() => end({ kind: 'timeout', message: `${at} did not answer within ${ms / 1000} s` }), ms);
-    const sources: CancelSignal[] = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
+    const sources = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
     for (const source of sources) {
       if (source.aborted) callOff();
       source.addEventListener('abort', callOff, { once: true });
     }
     try {
-      return await run({ ...address, local: this.#local, at, due: due.signal });
+      return await run({ ...options, local: this.#local, at, due: due.signal });
     } finally {
       clearTimeout(timer);
       for (const source of sources) source.removeEventListener('abort', callOff);

@@ -23,14 +23,9 @@ export type RefusalKind =
   | 'wrong_mesh'
   | 'bad_pairing';
 
-interface KindState {
-  loggedAtMs: number;
-  suppressed: number;
-}
-
 /** Logs refused connections, one line for each kind and interval, so that a flood can't fill the disk. */
 export class RefusalLog {
-  readonly #kinds = new Map<RefusalKind, KindState>();
+  readonly #kinds = new Map<RefusalKind, { readonly loggedAtMs: number; suppressed: number }>();
   readonly #log: Logger;
   readonly #nowMs: () => number;
 

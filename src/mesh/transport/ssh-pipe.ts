@@ -1,7 +1,15 @@
 import { spawn } from 'node:child_process';
 import { Duplex } from 'node:stream';
 import { escapeControls, messageOf, systemCodeOf } from '../../util/index.ts';
-import { destinationWords, keyWords, REMOTE_LINK, sshFaultOf, SSH_FAILED, UNATTENDED } from '../../platform/ssh.ts';
+import {
+  destinationWords,
+  formatSshUrl,
+  keyWords,
+  REMOTE_LINK,
+  SSH_FAILED,
+  sshFaultOf,
+  UNATTENDED,
+} from '../../platform/ssh.ts';
 import type { Address, DialFailure } from './link-interface.ts';
 import { LINGER_MS } from './web-socket.ts';
 
@@ -19,19 +27,13 @@ export interface SshPipe {
  * Starts ssh, which asks for nothing. It neither uses nor makes a shared connection (ControlMaster), because links must
  * outlive the user's sessions. @param key offered besides the user's own @param onEnd gets why the process has ended
  */
-export function openSshPipe(
-  address: Address,
-  at: string,
-  key: string | undefined,
-  onEnd: (failure: DialFailure) => void,
-): SshPipe {
+export function openSshPipe(to: Address, key: string | undefined, onEnd: (failure: DialFailure) => void): SshPipe {
+  const at = formatSshUrl(to);
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_')));
-  const words = [...UNATTENDED, ...keyWords(key), ...destinationWords(address), REMOTE_LINK];
+  const words = [...UNATTENDED, ...keyWords(key), ...destinationWords(to), REMOTE_LINK];
   const child = spawn('ssh', words, { env, cwd: '/', stdio: ['pipe', 'pipe', 'pipe'] });
   let said = '';
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    said = `${said}${text}`.slice(-SAID_CHARS_MAX);
-  });
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (said = `${said}${text}`.slice(-SAID_CHARS_MAX)));
   const stream = Duplex.from({ readable: child.stdout, writable: child.stdin });
   child.once('error', (error) => onEnd(notStarted(error, at)));
   child.once('close', (code) => onEnd(failureOf(code, said, at)));

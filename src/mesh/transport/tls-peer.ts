@@ -63,10 +63,9 @@ export function peerKeyOf(socket: TLSSocket, nodeIdOf: LocalPeer['nodeIdOf']): P
 function publicKeyOf(socket: TLSSocket): KeyObject | null {
   try {
     return socket.getPeerX509Certificate()?.publicKey ?? null;
-  } catch (error) {
+  } catch {
     // Nothing that a stranger sends may end the process, so a malformed certificate counts as none.
-    if (error instanceof Error) return null;
-    throw error;
+    return null;
   }
 }
 

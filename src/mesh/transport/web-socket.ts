@@ -39,34 +39,23 @@ const STANDARD_CLOSES: Readonly<Record<number, string>> = {
 };
 
 /** The reason in a close frame, or what its code means if it gives none. Control characters are replaced. */
-export function closeText(code: number, reason: Uint8Array): string {
-  const text = Buffer.from(reason)
-    .toString('utf8')
-    .replaceAll(/[\p{Cc}\p{Cf}\p{Co}\p{Cs}\u2028\u2029]/gu, '?');
+export function closeText(code: number, reason: Buffer): string {
+  const text = reason.toString().replaceAll(/[\p{Cc}\p{Cf}\p{Co}\p{Cs}\u2028\u2029]/gu, '?');
   return text === '' ? (STANDARD_CLOSES[code] ?? `closed with code ${code}`) : text;
 }
 
 /** Closes a socket, and cuts the connection if the other side does not answer in time. */
 export function closeSocket(socket: WebSocket, code: number, reason: string): void {
   if (socket.readyState === socket.CLOSED) return;
-  if (socket.readyState === socket.CONNECTING) {
-    socket.terminate();
-    return;
-  }
-  socket.close(code, cutReason(reason));
+  if (socket.readyState === socket.CONNECTING) return socket.terminate();
+  // With `stream`, the decoder leaves out an incomplete last character.
+  socket.close(
+    code,
+    new TextDecoder().decode(Buffer.from(reason).subarray(0, CLOSE_REASON_BYTES_MAX), { stream: true }),
+  );
   const cut = setTimeout(() => socket.terminate(), LINGER_MS);
   socket.once('close', () => clearTimeout(cut));
 }
 
-function cutReason(reason: string): string {
-  const bytes = Buffer.from(reason);
-  if (bytes.byteLength <= CLOSE_REASON_BYTES_MAX) return reason;
-  // With `stream`, the decoder leaves out an incomplete last character.
-  return new TextDecoder().decode(bytes.subarray(0, CLOSE_REASON_BYTES_MAX), { stream: true });
-}
-
-/** One Buffer, which is what `ws` gives us with its default `binaryType`. */
-export function bytesOf(data: RawData): Buffer {
-  if (Buffer.isBuffer(data)) return data;
-  return Array.isArray(data) ? Buffer.concat(data) : Buffer.from(data);
-}
+/** With its default `binaryType`, `ws` gives each message as one Buffer. */
+export const bytesOf = (data: RawData): Buffer => data as Buffer;

@@ -13,11 +13,13 @@ export interface Dial {
   readonly addresses: readonly DialAddress[];
 }
 
-type Target = { readonly addresses: readonly DialAddress[]; readonly failures: number } & (
-  | { readonly state: 'waiting'; readonly atMs: number }
-  | { readonly state: 'dialling' }
-  | { readonly state: 'linked' }
-);
+interface Target {
+  addresses: readonly DialAddress[];
+  failures: number;
+  state: 'waiting' | 'dialling' | 'linked';
+  /** When a target that waits is due. */
+  atMs: number;
+}
 
 /**
  * Decides whom to dial and when. After a failure it waits a random time, which grows up to 30 s.
@@ -40,14 +42,10 @@ export class DialSchedule {
   want(key: string, addresses: readonly DialAddress[], nowMs: number): boolean {
     const target = this.#targets.get(key);
     if (target === undefined && this.#targets.size >= DIAL_TARGETS_MAX) return false;
-    if (target === undefined) {
+    // The failures belong to the old addresses, so new ones are tried at once.
+    if (target === undefined || (target.state === 'waiting' && !sameAddresses(target.addresses, addresses)))
       this.#targets.set(key, { addresses, failures: 0, state: 'waiting', atMs: nowMs });
-    } else if (target.state === 'waiting' && !sameAddresses(target.addresses, addresses)) {
-      // The failures belong to the old addresses, so the new ones are tried at once.
-      this.#targets.set(key, { addresses, failures: 0, state: 'waiting', atMs: nowMs });
-    } else {
-      this.#targets.set(key, { ...target, addresses });
-    }
+    else target.addresses = addresses;
     return true;
   }
 
@@ -57,22 +55,21 @@ export class DialSchedule {
 
   linked(key: string): void {
     const target = this.#targets.get(key);
-    if (target !== undefined) this.#targets.set(key, { addresses: target.addresses, failures: 0, state: 'linked' });
+    if (target !== undefined) this.#targets.set(key, { ...target, failures: 0, state: 'linked' });
   }
 
   /** The link closed. The peer is dialled at once: a refused connection shows that its process is gone. */
   unlinked(key: string, nowMs: number): void {
     const target = this.#targets.get(key);
-    if (target === undefined || target.state !== 'linked') return;
-    this.#targets.set(key, { addresses: target.addresses, failures: 0, state: 'waiting', atMs: nowMs });
+    if (target?.state === 'linked') this.#targets.set(key, { ...target, state: 'waiting', atMs: nowMs });
   }
 
   failed(key: string, nowMs: number): void {
     const target = this.#targets.get(key);
-    if (target === undefined || target.state !== 'dialling') return;
+    if (target?.state !== 'dialling') return;
     const failures = target.failures + 1;
     const atMs = nowMs + dialBackoffMs(failures, this.#random.next());
-    this.#targets.set(key, { addresses: target.addresses, failures, state: 'waiting', atMs });
+    this.#targets.set(key, { ...target, failures, state: 'waiting', atMs });
   }
 
   /** Ends the back-off of all targets, as when the network changed or this machine woke, or of the `only` target. */
@@ -85,30 +82,22 @@ export class DialSchedule {
 
   /** Returns the dials that are due, the longest overdue first. They count as under way from now on. */
   takeDue(nowMs: number): Dial[] {
-    let underWay = 0;
-    const due: { readonly key: string; readonly atMs: number; readonly target: Target }[] = [];
-    for (const [key, target] of this.#targets) {
-      if (target.state === 'dialling') underWay += 1;
-      if (target.state !== 'waiting' || target.atMs > nowMs || target.addresses.length === 0) continue;
-      due.push({ key, atMs: target.atMs, target });
-    }
-    const taken = due.sort((a, b) => a.atMs - b.atMs).slice(0, Math.max(0, DIALS_UNDER_WAY_MAX - underWay));
-    for (const { key, target } of taken) {
-      this.#targets.set(key, { addresses: target.addresses, failures: target.failures, state: 'dialling' });
-    }
-    return taken.map(({ key, target }) => ({ key, addresses: target.addresses }));
+    const due = this.#nextInLine().filter(([, { atMs }]) => atMs <= nowMs);
+    for (const [, target] of due) target.state = 'dialling';
+    return due.map(([key, { addresses }]) => ({ key, addresses }));
   }
 
   /** When `takeDue` will next return a dial; null if none is waiting or if the maximum is under way. */
   nextDeadlineMs(): number | null {
-    let next: number | null = null;
-    let underWay = 0;
-    for (const target of this.#targets.values()) {
-      if (target.state === 'dialling') underWay += 1;
-      if (target.state !== 'waiting' || target.addresses.length === 0) continue;
-      next = next === null ? target.atMs : Math.min(next, target.atMs);
-    }
-    return underWay >= DIALS_UNDER_WAY_MAX ? null : next;
+    return this.#nextInLine()[0]?.[1].atMs ?? null;
+  }
+
+  /** The targets that wait, the earliest first, and only as many as may be dialled besides those under way. */
+  #nextInLine(): [string, Target][] {
+    const all = [...this.#targets];
+    const underWay = all.filter(([, { state }]) => state === 'dialling').length;
+    const waiting = all.filter(([, { state, addresses }]) => state === 'waiting' && addresses.length > 0);
+    return waiting.sort(([, a], [, b]) => a.atMs - b.atMs).slice(0, Math.max(0, DIALS_UNDER_WAY_MAX - underWay));
   }
 }
 
@@ -118,11 +107,10 @@ export function dialBackoffMs(failures: number, jitter: number): number {
   return Math.round(step * (0.5 + jitter / 2));
 }
 
-function sameAddresses(a: readonly DialAddress[], b: readonly DialAddress[]): boolean {
-  return a.length === b.length && a.every((one, i) => isSameAddress(one, b[i]));
-}
+const sameAddresses = (a: readonly DialAddress[], b: readonly DialAddress[]): boolean =>
+  a.length === b.length && a.every((one, i) => isSameAddress(one, b[i]));
 
-export const isSameAddress = (one: DialAddress, other: DialAddress | undefined): boolean =>
+export const isSameAddress = (one: DialAddress, other: DialAddress | null | undefined): boolean =>
   one.host === other?.host && one.port === other.port && one.ssh === other.ssh;
 
 /** A link that was silent for longer gives way to a new one. Longer than the interval of heartbeats. */
@@ -130,7 +118,7 @@ const LINK_QUIET_MS = 3 * MS_PER_SECOND;
 
 interface LinkFacts {
   /** The incarnation with which the peer's process started, from its hello. Equal on all links to one process. */
-  readonly peerInstance: number;
+  readonly peerIncarnation: number;
   readonly dialledByUs: boolean;
 }
 
@@ -149,9 +137,8 @@ export function chooseLink(
   existingQuietMs: number,
   incoming: LinkFacts,
 ): 'existing' | 'incoming' {
-  if (incoming.peerInstance !== existing.peerInstance) {
-    return incoming.peerInstance > existing.peerInstance ? 'incoming' : 'existing';
-  }
+  const newerBy = incoming.peerIncarnation - existing.peerIncarnation;
+  if (newerBy !== 0) return newerBy > 0 ? 'incoming' : 'existing';
   if (existingQuietMs > LINK_QUIET_MS || incoming.dialledByUs === existing.dialledByUs) return 'incoming';
   return incoming.dialledByUs === self < peer ? 'incoming' : 'existing';
 }
@@ -170,10 +157,8 @@ export interface LocalSubnet {
 
 /** Puts the most reliable source first and ssh last, as it is slower. Of too many addresses, leaves out direct ones. */
 export function orderAddresses(candidates: readonly AddressCandidate[], local: readonly LocalSubnet[]): DialAddress[] {
-  const ranked = candidates.map((candidate) => ({ candidate, rank: rankOf(candidate, local) }));
   const ordered = new Map<string, DialAddress>();
-  for (const { candidate } of ranked.sort((a, b) => a.rank - b.rank)) {
-    const { source: _, ...address } = candidate;
+  for (const { source: _, ...address } of candidates.toSorted((a, b) => rankOf(a, local) - rankOf(b, local))) {
     const key = `${address.host} ${address.port} ${address.ssh}`;
     if (ordered.size < ADDRESSES_MAX && !ordered.has(key)) ordered.set(key, address);
   }
@@ -190,15 +175,12 @@ function rankOf(candidate: AddressCandidate, local: readonly LocalSubnet[]): num
 
 /** Whether an IPv4 address is in the subnet. False for IPv6 addresses, which therefore stay in the given order. */
 function inSubnet(host: string, subnet: LocalSubnet): boolean {
-  const [a, b] = [ipv4Number(host), ipv4Number(subnet.address)];
-  if (a === null || b === null) return false;
   const size = 2 ** (32 - subnet.prefixBits);
-  return Math.floor(a / size) === Math.floor(b / size);
+  return Math.floor(ipv4Number(host) / size) === Math.floor(ipv4Number(subnet.address) / size);
 }
 
-function ipv4Number(host: string): number | null {
-  const match = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/.exec(host);
-  if (match === null) return null;
-  const parts = match.slice(1).map(Number);
-  return parts.every((part) => part <= 255) ? parts.reduce((sum, part) => sum * 256 + part, 0) : null;
+/** NaN, which equals no number, if the host is no IPv4 address. */
+function ipv4Number(host: string): number {
+  const parts = /^\d{1,3}(\.\d{1,3}){3}$/.test(host) ? host.split('.').map(Number) : [Number.NaN];
+  return parts.every((part) => part <= 255) ? parts.reduce((sum, part) => sum * 256 + part, 0) : Number.NaN;
 }

@@ -21,35 +21,12 @@ export const CATCH_UP_MS = 2 * MS_PER_SECOND;
 /** After sleep, nobody is accused until another node's digest has come, or until this time is over. */
 export const WAKE_SYNC_MS_MAX = 10 * MS_PER_SECOND;
 
-/** How long a member stays suspect before it is declared dead. */
-export interface SuspicionLimits {
-  readonly minMs: number;
-  readonly maxMs: number;
-  /** Accusations by other nodes that shorten the time from `maxMs` to `minMs`; 0 if they don't count. */
-  readonly confirmationsWanted: number;
+interface MemberStatus {
+  readonly state: MemberState;
+  readonly sinceMs: number;
+  /** Of a suspect: when another node declared it dead. Taken over, so that all nodes forget it together. */
+  readonly deadSinceMs?: number;
 }
-
-/** In a full mesh every node has its own link to each member, so accusations by others add nothing. */
-export const FULL_MESH_SUSPICION: SuspicionLimits = {
-  minMs: SUSPICION_MS,
-  maxMs: SUSPICION_MS,
-  confirmationsWanted: 0,
-};
-
-/** Accusers shorten it unless `confirmationsWanted` is 0 (logarithmically: Lifeguard, Dadgar et al. 2017, §IV-B). */
-export function remainingSuspicionMs(elapsedMs: number, confirmations: number, limits: SuspicionLimits): number {
-  const { minMs, maxMs, confirmationsWanted } = limits;
-  const share =
-    confirmationsWanted <= 0 ? 1 : Math.min(1, Math.log(confirmations + 1) / Math.log(confirmationsWanted + 1));
-  return Math.floor(maxMs - share * (maxMs - minMs)) - elapsedMs;
-}
-
-type MemberStatus =
-  | { readonly state: 'alive'; readonly sinceMs: number }
-  /** `deadSinceMs`: when another node declared it dead. Taken over, so that all nodes forget it together. */
-  | { readonly state: 'suspect'; readonly sinceMs: number; readonly deadSinceMs: number | null }
-  | { readonly state: 'dead'; readonly sinceMs: number }
-  | { readonly state: 'left'; readonly sinceMs: number };
 
 interface MemberView {
   readonly signed: SignedRecord;
@@ -135,7 +112,7 @@ export class MemberTable {
   refused(id: NodeId, nowMs: number): void {
     const view = this.#views.get(id);
     if (view === undefined || view.status.state !== 'alive' || this.#contacts.linked(id)) return;
-    this.#setStatus(id, view, { state: 'suspect', sinceMs: nowMs, deadSinceMs: null }, 'refused');
+    this.#setStatus(id, view, { state: 'suspect', sinceMs: nowMs }, 'refused');
   }
 
   /** Reports that a link was made or lost. After a loss the member is dialled again, unless it left. */
@@ -167,7 +144,7 @@ export class MemberTable {
       if (this.#nextChangeMs(id, view, accusing) > nowMs) continue;
       const { status } = view;
       if (status.state === 'alive') {
-        this.#setStatus(id, view, { state: 'suspect', sinceMs: nowMs, deadSinceMs: null }, 'silence');
+        this.#setStatus(id, view, { state: 'suspect', sinceMs: nowMs }, 'silence');
       } else if (status.state === 'suspect') {
         this.#setStatus(id, view, { state: 'dead', sinceMs: status.deadSinceMs ?? nowMs }, 'unrefuted');
         // The link is open but carries nothing. Closing it makes both sides dial, which shows whether the peer is back.
@@ -192,7 +169,8 @@ export class MemberTable {
     if (!accusing) return Number.POSITIVE_INFINITY;
     const quietMs = Math.max(view.learnedMs, this.#contacts.get(id)?.heardMs ?? view.learnedMs, this.#quietFloorMs);
     if (status.state === 'alive') return quietMs + MEMBER_SILENCE_MS;
-    return Math.max(status.sinceMs, quietMs) + remainingSuspicionMs(0, 0, FULL_MESH_SUSPICION);
+    // Every node has its own link to each member, so accusations by others do not shorten the time.
+    return Math.max(status.sinceMs, quietMs) + SUSPICION_MS;
   }
 
   #setStatus(id: NodeId, view: MemberView, status: MemberStatus, cause: ChangeCause): void {
@@ -222,21 +200,11 @@ export class MemberTable {
   }
 
   #memberOf(id: NodeId, view: MemberView): Member {
-    const { record } = view.signed;
-    const contact = this.#contacts.get(id);
-    return {
-      id,
-      state: view.status.state,
-      reachable: this.#contacts.linked(id),
-      facts: record.facts,
-      addresses: record.addresses,
-      load: contact?.load ?? null,
-      loadAtMs: contact?.loadAtMs ?? null,
-      heardAtMs: Math.max(view.learnedMs, contact?.heardMs ?? view.learnedMs),
-      incarnation: record.incarnation,
-      version: record.version,
-      sinceMs: view.status.sinceMs,
-    };
+    const { facts, addresses, incarnation, version } = view.signed.record;
+    const { state, sinceMs } = view.status;
+    const { load = null, loadAtMs = null, heardMs = view.learnedMs } = this.#contacts.get(id) ?? {};
+    const heard = { reachable: this.#contacts.linked(id), heardAtMs: Math.max(view.learnedMs, heardMs) };
+    return { id, state, sinceMs, facts, addresses, incarnation, version, load, loadAtMs, ...heard };
   }
 }
 
@@ -250,17 +218,11 @@ function sameSpell(view: MemberView, incarnation: number): boolean {
   return view.status.state === 'alive' || view.signed.record.incarnation === incarnation;
 }
 
-function isTombstone(state: MemberState): boolean {
-  return state === 'dead' || state === 'left';
-}
+const isTombstone = (state: MemberState): boolean => state === 'dead' || state === 'left';
 
 /** The status for a new state, which begins now. Only `left` began earlier, as long ago as the claim says. */
-function statusFor(
-  state: MemberState,
-  claim: { readonly state: MemberState; readonly age_ms: number },
-  nowMs: number,
-): MemberStatus {
-  const ageMs = isTombstone(claim.state) ? claim.age_ms : 0;
-  if (state !== 'suspect') return { state, sinceMs: state === 'left' ? nowMs - ageMs : nowMs };
-  return { state, sinceMs: nowMs, deadSinceMs: claim.state === 'dead' ? nowMs - ageMs : null };
+function statusFor(state: MemberState, claim: Pick<DigestEntry, 'state' | 'age_ms'>, nowMs: number): MemberStatus {
+  const claimedMs = nowMs - (isTombstone(claim.state) ? claim.age_ms : 0);
+  if (state === 'suspect' && claim.state === 'dead') return { state, sinceMs: nowMs, deadSinceMs: claimedMs };
+  return { state, sinceMs: state === 'left' ? claimedMs : nowMs };
 }

@@ -14,8 +14,7 @@ export interface MembershipOptions {
 export type MembershipInput =
   /** `link` numbers the link, so that the late end of a replaced one is recognised and ignored. */
   | { readonly kind: 'link_up'; readonly peer: NodeId; readonly link: number; readonly instance: number }
-  /** `redialRefused`: the peer was redialled at once and refused. A refusal may also follow as `dial_refused`. */
-  | { readonly kind: 'link_down'; readonly peer: NodeId; readonly link: number; readonly redialRefused?: boolean }
+  | { readonly kind: 'link_down'; readonly peer: NodeId; readonly link: number }
   | { readonly kind: 'dial_refused'; readonly peer: NodeId }
   | { readonly kind: 'message'; readonly from: NodeId; readonly msg: MemberMessage }
   /** New facts or addresses of this node. It announces itself after the first of these. */
@@ -50,23 +49,11 @@ export type MembershipEffect =
   /** Sign the UTF-8 of `text` with this node's key; answer `signed` with base64. */
   | { readonly kind: 'sign'; readonly token: number; readonly text: string }
   /** Check `sig` over the UTF-8 of `text` against the key of `id`; answer `verified`. */
-  | {
-      readonly kind: 'verify';
-      readonly token: number;
-      readonly id: NodeId;
-      readonly text: string;
-      readonly sig: string;
-    }
+  | Readonly<{ kind: 'verify'; token: number; id: NodeId; text: string; sig: string }>
   /** Store durably, then answer `persisted`. */
   | { readonly kind: 'persist_incarnation'; readonly incarnation: number }
   /** A row of `members()` changed; null stands for no row. A change of load alone is not reported. */
-  | {
-      readonly kind: 'changed';
-      readonly peer: NodeId;
-      readonly was: MemberState | null;
-      readonly state: MemberState | null;
-      readonly cause: ChangeCause;
-    }
+  | Readonly<{ kind: 'changed'; peer: NodeId; was: MemberState | null; state: MemberState | null; cause: ChangeCause }>
   /** Keep dialling until a link is made or `dial_unwanted` comes. A later one replaces the addresses. */
   | { readonly kind: 'dial_wanted'; readonly peer: NodeId; readonly addresses: readonly MemberAddress[] }
   | { readonly kind: 'dial_unwanted'; readonly peer: NodeId }

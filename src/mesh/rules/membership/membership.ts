@@ -24,6 +24,10 @@ const ASK_MIN_MS = MS_PER_SECOND;
 const PUSH_MIN_MS = 500;
 /** Shortest time between two refutations: each costs a durable write and a signature. */
 const REFUTE_MIN_MS = MS_PER_SECOND;
+/** Records waiting for their signatures to be checked. What exceeds this comes again with the next digests. */
+const VERIFICATIONS_MAX = 256;
+/** Limit for one peer, so that its rubbish can't keep out the records of others. */
+export const VERIFICATIONS_PER_PEER_MAX = 64;
 
 /** A time in which no member is accused, because this process was frozen or the machine slept. */
 type Hold = { readonly kind: 'none' } | { readonly kind: 'catching_up' | 'syncing'; readonly untilMs: number };
@@ -44,9 +48,11 @@ export class Membership {
   readonly #self: SelfRecord;
   readonly #contacts = new Contacts();
   readonly #table: MemberTable;
-  readonly #verifications = new PendingVerifications();
+  /** Records that wait for their signatures to be checked, by the token of that effect. */
+  readonly #verifying = new Map<number, { readonly item: RecordItem; readonly from: NodeId }>();
+  #lastToken = 0;
   #trusted: ReadonlySet<NodeId> = new Set();
-  #effects: MembershipEffect[] = [];
+  readonly #effects: MembershipEffect[] = [];
   #nowMs = Number.NEGATIVE_INFINITY;
   #armedMs: number | null = null;
   #hold: Hold = { kind: 'none' };
@@ -72,9 +78,7 @@ export class Membership {
     this.#handle(input);
     this.#passTime();
     this.#armedMs = this.nextDeadlineMs();
-    const effects = this.#effects;
-    this.#effects = [];
-    return effects;
+    return this.#effects.splice(0);
   }
 
   nextDeadlineMs(): number | null {
@@ -103,9 +107,11 @@ export class Membership {
       case 'link_up':
         return this.#linkUp(input.peer, input.link, input.instance);
       case 'link_down':
-        return this.#linkDown(input.peer, input.link, input.redialRefused ?? false);
+        if (this.#contacts.linkDown(input.peer, input.link)) this.#table.linkChanged(input.peer, 'unlinked');
+        return;
       case 'dial_refused':
-        return this.#dialRefused(input.peer);
+        if (this.#hold.kind === 'none') this.#table.refused(input.peer, this.#nowMs);
+        return;
       case 'message':
         return this.#onMessage(input.from, input.msg);
       case 'local_changed':
@@ -143,16 +149,6 @@ export class Membership {
     const heartbeat = this.#nextHeartbeat();
     if (heartbeat !== null) this.#send(peer, heartbeat);
     this.#table.linkChanged(peer, 'linked');
-  }
-
-  #linkDown(peer: NodeId, link: number, redialRefused: boolean): void {
-    if (!this.#contacts.linkDown(peer, link)) return;
-    this.#table.linkChanged(peer, 'unlinked');
-    if (redialRefused) this.#dialRefused(peer);
-  }
-
-  #dialRefused(peer: NodeId): void {
-    if (this.#hold.kind === 'none') this.#table.refused(peer, this.#nowMs);
   }
 
   /** Forgets nodes that are no longer trusted, and closes their links. A new one makes this node exchange digests. */
@@ -250,7 +246,7 @@ export class Membership {
     const known = this.#table.versionedState(from);
     if (known === null || isNewer(msg, known) || msg.incarnation < known.incarnation) {
       // The peer's newest record is missing here, or the peer does not know the records of its own earlier run.
-      if (this.#contacts.mayAsk(from, ASK_MIN_MS, this.#nowMs)) this.#send(from, this.#digestMessage(true));
+      if (this.#contacts.may('ask', from, ASK_MIN_MS, this.#nowMs)) this.#send(from, this.#digestMessage(true));
       return;
     }
     const { incarnation, state } = known;
@@ -275,7 +271,7 @@ export class Membership {
     const own = this.#self.announced;
     const known = theirs.get(this.#options.self);
     if (own !== null && (known === undefined || isNewer(own.record, known))) items.unshift(selfItem(own));
-    if (items.length === 0 || !this.#contacts.mayPush(to, PUSH_MIN_MS, this.#nowMs)) return;
+    if (items.length === 0 || !this.#contacts.may('push', to, PUSH_MIN_MS, this.#nowMs)) return;
     for (const page of pageRecords(items)) this.#send(to, { t: 'member.records', items: page });
   }
 
@@ -297,14 +293,21 @@ export class Membership {
   }
 
   #askToVerify(item: RecordItem, from: NodeId): void {
-    const effect = this.#verifications.add(item, from);
-    if (effect !== null) this.#emit(effect);
+    const open = [...this.#verifying.values()];
+    const isOpen = open.some((other) => other.item.sig === item.sig && other.item.record.id === item.record.id);
+    const ofPeer = open.filter((other) => other.from === from).length;
+    if (isOpen || open.length >= VERIFICATIONS_MAX || ofPeer >= VERIFICATIONS_PER_PEER_MAX || !recordFits(item.record))
+      return;
+    const token = ++this.#lastToken;
+    this.#verifying.set(token, { item, from });
+    this.#emit({ kind: 'verify', token, id: item.record.id, text: recordBytes(item.record), sig: item.sig });
   }
 
   /** Merges a genuine record. One of this node itself only raises the node's incarnation above the record's. */
   #recordVerified(token: number, ok: boolean): void {
-    const pending = this.#verifications.take(token);
-    if (pending === null || !ok) return;
+    const pending = this.#verifying.get(token);
+    this.#verifying.delete(token);
+    if (pending === undefined || !ok) return;
     const { item, from } = pending;
     if (item.record.id === this.#options.self) return this.#emit(...this.#self.raiseAbove(item.record.incarnation));
     if (this.#trusted.has(item.record.id)) this.#table.adopt(item, from === item.record.id, this.#nowMs);
@@ -355,19 +358,10 @@ export class Membership {
   #selfRow(): Member | null {
     const own = this.#self.announced;
     if (own === null) return null;
-    return {
-      id: own.record.id,
-      state: stateOf(own),
-      reachable: true,
-      facts: own.record.facts,
-      addresses: own.record.addresses,
-      load: this.#load?.load ?? null,
-      loadAtMs: this.#load?.atMs ?? null,
-      heardAtMs: this.#nowMs,
-      incarnation: own.record.incarnation,
-      version: own.record.version,
-      sinceMs: this.#announcedAtMs,
-    };
+    const { id, facts, addresses, incarnation, version } = own.record;
+    const { load = null, atMs: loadAtMs = null } = this.#load ?? {};
+    const times = { loadAtMs, heardAtMs: this.#nowMs, sinceMs: this.#announcedAtMs };
+    return { id, state: stateOf(own), reachable: true, facts, addresses, incarnation, version, load, ...times };
   }
 
   #send(to: NodeId, msg: MemberMessage): void {
@@ -379,13 +373,8 @@ export class Membership {
   }
 }
 
-function stateOf(own: SignedRecord): 'alive' | 'left' {
-  return own.record.state_claim === 'left' ? 'left' : 'alive';
-}
-
-function selfItem(own: SignedRecord): RecordItem {
-  return { ...own, state: stateOf(own), age_ms: 0 };
-}
+const stateOf = (own: SignedRecord): 'alive' | 'left' => (own.record.state_claim === 'left' ? 'left' : 'alive');
+const selfItem = (own: SignedRecord): RecordItem => ({ ...own, state: stateOf(own), age_ms: 0 });
 
 const LOAD_CHANGE_PERCENT = 5;
 
@@ -400,51 +389,7 @@ export function loadChangedMuch(was: Load | null, is: Load): boolean {
 
 /** Whether one value of the load changed much. Bytes don't count: a percentage or a count changes with them. */
 function differsMuch(kind: (typeof LOAD_FIELDS)[keyof Load]['kind'], was: number, is: number): boolean {
-  switch (kind) {
-    case 'count':
-    case 'flag':
-      return was !== is;
-    case 'percent':
-      return Math.abs(was - is) > LOAD_CHANGE_PERCENT;
-    case 'average':
-      return Math.abs(was - is) > Math.max(was, 1) * (LOAD_CHANGE_PERCENT / 100);
-    case 'bytes':
-    case 'text':
-      return false;
-  }
-}
-
-/** Records waiting for their signatures to be checked. What exceeds this comes again with the next digests. */
-const VERIFICATIONS_MAX = 256;
-/** Limit for one peer, so that its rubbish can't keep out the records of others. */
-export const VERIFICATIONS_PER_PEER_MAX = 64;
-
-export interface PendingRecord {
-  readonly item: RecordItem;
-  readonly from: NodeId;
-}
-
-export class PendingVerifications {
-  readonly #pending = new Map<number, PendingRecord>();
-  #nextToken = 1;
-
-  /** Has a record's signature checked. @returns null if that is under way already, or a limit is reached */
-  add(item: RecordItem, from: NodeId): MembershipEffect | null {
-    if (this.#pending.size >= VERIFICATIONS_MAX || !recordFits(item.record)) return null;
-    let ofPeer = 0;
-    for (const other of this.#pending.values()) {
-      if (other.item.sig === item.sig && other.item.record.id === item.record.id) return null;
-      if (other.from === from) ofPeer += 1;
-    }
-    if (ofPeer >= VERIFICATIONS_PER_PEER_MAX) return null;
-    const token = this.#nextToken++;
-    this.#pending.set(token, { item, from });
-    return { kind: 'verify', token, id: item.record.id, text: recordBytes(item.record), sig: item.sig };
-  }
-
-  take(token: number): PendingRecord | null {
-    const pending = this.#pending.get(token) ?? null;
-    this.#pending.delete(token);
-    return pending;
-  }
+  if (kind === 'percent') return Math.abs(was - is) > LOAD_CHANGE_PERCENT;
+  if (kind === 'average') return Math.abs(was - is) > Math.max(was, 1) * (LOAD_CHANGE_PERCENT / 100);
+  return (kind === 'count' || kind === 'flag') && was !== is;
 }

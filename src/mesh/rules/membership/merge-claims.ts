@@ -37,7 +37,7 @@ export interface Merged {
 export function mergeClaim(view: VersionedState | null, claim: Claim, firstHand: boolean): Merged | null {
   if (claim.record === null) return mergeHearsay(view, claim, firstHand);
   if (view === null || claim.incarnation > view.incarnation) {
-    return { state: stateOfRecord(claim, firstHand), takesRecord: true };
+    return { state: claim.record === 'left' ? 'left' : hearsayState(claim.state, firstHand), takesRecord: true };
   }
   if (claim.incarnation < view.incarnation) return null;
   const takesRecord = claim.version > view.version && (view.state !== 'left' || claim.record === 'left');
@@ -54,10 +54,6 @@ function mergeHearsay(view: VersionedState | null, claim: Claim, firstHand: bool
   return state === view.state ? null : { state, takesRecord: false };
 }
 
-function stateOfRecord(claim: Claim, firstHand: boolean): MemberState {
-  return claim.record === 'left' ? 'left' : hearsayState(claim.state, firstHand);
-}
-
 /** The state to which another node's claim can lead here (rules 3 and 5). */
 function hearsayState(claimed: MemberState, firstHand: boolean): MemberState {
   return !firstHand && (claimed === 'suspect' || claimed === 'dead') ? 'suspect' : 'alive';
@@ -65,6 +61,4 @@ function hearsayState(claimed: MemberState, firstHand: boolean): MemberState {
 
 const RANK: Readonly<Record<MemberState, number>> = { alive: 0, suspect: 1, dead: 2, left: 3 };
 
-function higher(a: MemberState, b: MemberState): MemberState {
-  return RANK[b] > RANK[a] ? b : a;
-}
+const higher = (a: MemberState, b: MemberState): MemberState => (RANK[b] > RANK[a] ? b : a);

@@ -6,6 +6,8 @@ import {
   RECORDS_PER_MESSAGE_MAX,
   TOMBSTONE_MS,
 } from '../../../protocol/membership.ts';
+import { bytesOfText } from '../../../util/index.ts';
+import { pagesOf } from '../pages.ts';
 
 export interface SignedRecord {
   readonly record: MemberRecord;
@@ -27,25 +29,15 @@ function sortedJson(value: unknown): string {
   return `{${fields.map(([key, field]) => `${JSON.stringify(key)}:${sortedJson(field)}`).join(',')}}`;
 }
 
-/** The length of `text` in UTF-8, without encoding it: pure rules have no TextEncoder. */
-export function utf8Bytes(text: string): number {
-  let bytes = 0;
-  for (const char of text) {
-    const code = char.codePointAt(0) ?? 0;
-    bytes += code < 0x80 ? 1 : code < 0x800 ? 2 : code < 0x10000 ? 3 : 4;
-  }
-  return bytes;
-}
+/** The length of `text` in UTF-8. Pure rules have no TextEncoder. */
+export const utf8Bytes = (text: string): number => bytesOfText(text).length;
 
 /** Whether a record is small enough to be passed on. Its own node must not announce a larger one; others ignore it. */
 export function recordFits(record: MemberRecord): boolean {
   return utf8Bytes(recordBytes(record)) <= RECORD_BYTES_MAX;
 }
 
-interface Stamp {
-  readonly incarnation: number;
-  readonly version: number;
-}
+type Stamp = Pick<MemberRecord, 'incarnation' | 'version'>;
 
 export function isNewer(a: Stamp, b: Stamp): boolean {
   return a.incarnation > b.incarnation || (a.incarnation === b.incarnation && a.version > b.version);
@@ -67,21 +59,5 @@ const ENVELOPE_BYTES = 256;
 
 /** Splits records into messages within the limits of size and count. Drops what exceeds `RECORD_PAGES_MAX` messages. */
 export function pageRecords(items: readonly RecordItem[]): RecordItem[][] {
-  const pages: RecordItem[][] = [];
-  let page: RecordItem[] = [];
-  let pageBytes = ENVELOPE_BYTES;
-  for (const item of items) {
-    const bytes = utf8Bytes(JSON.stringify(item)) + 1;
-    const full = page.length >= RECORDS_PER_MESSAGE_MAX || pageBytes + bytes > MEMBER_MESSAGE_BYTES_MAX;
-    if (full && page.length > 0) {
-      pages.push(page);
-      if (pages.length >= RECORD_PAGES_MAX) return pages;
-      page = [];
-      pageBytes = ENVELOPE_BYTES;
-    }
-    page.push(item);
-    pageBytes += bytes;
-  }
-  if (page.length > 0) pages.push(page);
-  return pages;
+  return pagesOf(items, RECORDS_PER_MESSAGE_MAX, MEMBER_MESSAGE_BYTES_MAX - ENVELOPE_BYTES).slice(0, RECORD_PAGES_MAX);
 }

@@ -22,12 +22,12 @@ export class SelfRecord {
   #incarnation: number;
   #version = 0;
   #claim: 'here' | 'left' = 'here';
-  #wanted: { readonly facts: Facts; readonly addresses: readonly MemberAddress[] } | null = null;
-  #signing: { readonly token: number; readonly record: MemberRecord } | null = null;
+  #wanted: Pick<MemberRecord, 'facts' | 'addresses'> | null = null;
+  /** The record that is being signed. Its version is the token of that effect. */
+  #signing: MemberRecord | null = null;
   #changedSinceSigning = false;
   #persisting: number | null = null;
   #announced: SignedRecord | null = null;
-  #nextToken = 1;
 
   constructor(mesh: MeshId, id: NodeId, incarnation: number) {
     this.#mesh = mesh;
@@ -44,28 +44,24 @@ export class SelfRecord {
     return this.#announced;
   }
 
-  get leaving(): boolean {
-    return this.#claim === 'left';
-  }
-
   /** Announces new facts or addresses. @throws MeshError `limit`, with nothing changed, if they are too large */
   change(facts: Facts, addresses: readonly MemberAddress[]): MembershipEffect[] {
-    const before = this.#wanted;
-    this.#wanted = { facts, addresses };
-    if (!recordFits(this.#buildRecord(this.#wanted))) {
-      this.#wanted = before;
+    const wanted = { facts, addresses: [...addresses] };
+    if (!recordFits(this.#buildRecord(wanted))) {
+      const remedy = 'give it fewer or shorter labels';
       throw new MeshError(
         'limit',
-        `this node's facts exceed ${RECORD_BYTES_MAX} bytes and were not announced: give it fewer or shorter labels`,
+        `this node's facts exceed ${RECORD_BYTES_MAX} bytes and were not announced: ${remedy}`,
       );
     }
+    this.#wanted = wanted;
     return this.#sign();
   }
 
   /** Asks to store an incarnation above the given one. `persisted` then announces it. */
   raiseAbove(incarnation: number): MembershipEffect[] {
     const next = Math.max(incarnation, this.#incarnation) + 1;
-    if (next > INCARNATION_MAX || this.leaving) return [];
+    if (next > INCARNATION_MAX || this.#claim === 'left') return [];
     if (this.#persisting !== null && this.#persisting >= next) return [];
     this.#persisting = next;
     return [{ kind: 'persist_incarnation', incarnation: next }];
@@ -83,7 +79,7 @@ export class SelfRecord {
   }
 
   leave(): MembershipEffect[] {
-    if (this.leaving) return [];
+    if (this.#claim === 'left') return [];
     this.#claim = 'left';
     // This node was never announced, so nobody needs to be told.
     if (this.#wanted === null) return [{ kind: 'left_announced' }];
@@ -92,8 +88,8 @@ export class SelfRecord {
 
   /** @returns the record to announce now, or null if the signature is no longer wanted */
   signed(token: number, sig: string): { readonly record: SignedRecord | null; readonly effects: MembershipEffect[] } {
-    if (this.#signing === null || token !== this.#signing.token) return { record: null, effects: [] };
-    const { record } = this.#signing;
+    const record = this.#signing;
+    if (record?.version !== token) return { record: null, effects: [] };
     this.#signing = null;
     const effects = this.#changedSinceSigning ? this.#sign() : [];
     this.#announced = { record, sig };
@@ -102,26 +98,15 @@ export class SelfRecord {
 
   #sign(): MembershipEffect[] {
     if (this.#wanted === null) return [];
-    if (this.#signing !== null) {
-      this.#changedSinceSigning = true;
-      return [];
-    }
-    this.#changedSinceSigning = false;
+    this.#changedSinceSigning = this.#signing !== null;
+    if (this.#changedSinceSigning) return [];
     this.#version += 1;
-    const record = this.#buildRecord(this.#wanted);
-    this.#signing = { token: this.#nextToken++, record };
-    return [{ kind: 'sign', token: this.#signing.token, text: recordBytes(record) }];
+    this.#signing = this.#buildRecord(this.#wanted);
+    return [{ kind: 'sign', token: this.#version, text: recordBytes(this.#signing) }];
   }
 
-  #buildRecord(wanted: { readonly facts: Facts; readonly addresses: readonly MemberAddress[] }): MemberRecord {
-    return {
-      mesh: this.#mesh,
-      id: this.#id,
-      incarnation: this.#incarnation,
-      version: this.#version,
-      state_claim: this.#claim,
-      addresses: [...wanted.addresses],
-      facts: wanted.facts,
-    };
+  #buildRecord({ addresses, facts }: Pick<MemberRecord, 'facts' | 'addresses'>): MemberRecord {
+    const stamp = { incarnation: this.#incarnation, version: this.#version };
+    return { mesh: this.#mesh, id: this.#id, ...stamp, state_claim: this.#claim, addresses, facts };
   }
 }

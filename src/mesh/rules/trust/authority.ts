@@ -63,8 +63,11 @@ export function evaluateStatements(statements: readonly VerifiedStatement[], mes
     const level = frontier.toSorted(compareRank);
     for (const authority of level) authorities.set(authority.node, authority);
     for (const authority of level) {
-      for (const revoke of revocationsThatCount(authority, revokesBy, revokers.get(authority.node), authorities)) {
-        const { node } = revoke.statement;
+      const revoker = revokers.get(authority.node);
+      for (const [node, revoke] of revokesBy.get(authority.node) ?? []) {
+        // Rules 4 and 3: a revocation of itself is in force already, and a revoked authority can't strike back.
+        if (node === authority.node || (revoker !== undefined && outranksOrIs(authorities.get(node), revoker)))
+          continue;
         append(inForce, node, revoke);
         const best = revokers.get(node);
         if (best === undefined || compareRank(authority, best) < 0) revokers.set(node, authority);
@@ -78,18 +81,8 @@ export function evaluateStatements(statements: readonly VerifiedStatement[], mes
 const compareRank = (a: Authority, b: Authority): number =>
   a.depth - b.depth || (a.node < b.node ? -1 : a.node > b.node ? 1 : 0);
 
-/** The revocations of others by an authority. It can't revoke its own `revoker`, nor anyone who outranks that one. */
-function revocationsThatCount(
-  authority: Authority,
-  revokesBy: Rulings['revokesBy'],
-  revoker: Authority | undefined,
-  authorities: ReadonlyMap<NodeId, Authority>,
-): VerifiedStatement<Revoke>[] {
-  return [...(revokesBy.get(authority.node)?.values() ?? [])].filter(
-    ({ statement: { node } }) =>
-      node !== authority.node && (revoker === undefined || !outranksOrIs(node, revoker, authorities)),
-  );
-}
+const outranksOrIs = (one: Authority | undefined, other: Authority): boolean =>
+  one !== undefined && compareRank(one, other) <= 0;
 
 /** Nodes one grant further from the genesis. If several grants make one an admin, the smallest hash is its `via`. */
 function nextAuthorities(
@@ -108,11 +101,6 @@ function nextAuthorities(
     }
   }
   return [...next.values()];
-}
-
-function outranksOrIs(node: NodeId, revoker: Authority, authorities: ReadonlyMap<NodeId, Authority>): boolean {
-  const target = authorities.get(node);
-  return target !== undefined && compareRank(target, revoker) <= 0;
 }
 
 /** Whether a revocation of the signer omits the grant in `kept`. A `leave` counts only if nobody else revoked it. */
@@ -162,7 +150,7 @@ function addToTables(
   revokesBy.set(statement.by, revokes);
 }
 
-function append<T>(lists: Map<NodeId, T[]>, key: NodeId, value: T): void {
+export function append<T>(lists: Map<NodeId, T[]>, key: NodeId, value: T): void {
   const list = lists.get(key);
   if (list === undefined) lists.set(key, [value]);
   else list.push(value);

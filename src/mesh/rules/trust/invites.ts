@@ -2,7 +2,6 @@ import { err, formatDuration, type InviteId, type NodeId, ok, type Result } from
 import type { Grant, Role } from '../../../protocol/trust.ts';
 import { INVITE_TTL_MS_MAX } from '../../../protocol/limits.ts';
 
-export const INVITE_TTL_MS_DEFAULT = 10 * 60_000;
 const INVITE_TTL_MS_MIN = 1000;
 export const INVITES_OPEN_MAX = 64;
 /** Wrong proofs that void an invitation. The next proof is refused even if it is right. */
@@ -38,12 +37,9 @@ type InviteState =
   | { readonly kind: 'bound'; readonly node: NodeId; readonly grant: Grant | null }
   | { readonly kind: 'exhausted' };
 
-interface Invite {
-  readonly secret: Uint8Array;
-  readonly roles: readonly Role[];
-  readonly termMs: number | undefined;
+interface Invite extends NewInvite {
   readonly expiresAtMs: number;
-  readonly state: InviteState;
+  state: InviteState;
 }
 
 /**
@@ -60,35 +56,25 @@ interface Invite {
 export class InviteTable {
   readonly #invites = new Map<InviteId, Invite>();
 
-  create(
-    { id, secret, roles, ttlMs, termMs }: NewInvite,
-    nowMs: number,
-  ): Result<{ expiresInMs: number }, InviteRefusal> {
+  create(invite: NewInvite, nowMs: number): Result<{ expiresInMs: number }, InviteRefusal> {
+    const { id, ttlMs } = invite;
     if (!(ttlMs >= INVITE_TTL_MS_MIN && ttlMs <= INVITE_TTL_MS_MAX)) {
       const range = `${formatDuration(INVITE_TTL_MS_MIN)} to ${formatDuration(INVITE_TTL_MS_MAX)}`;
       return refuse('bad_argument', `an invitation may last ${range}, not ${formatDuration(ttlMs)}; none was made`);
     }
     if (this.openCount(nowMs) >= INVITES_OPEN_MAX) {
-      return refuse(
-        'limit',
-        `${INVITES_OPEN_MAX} invitations are open; none was made. Wait until some are used or end`,
-      );
+      const remedy = 'Wait until some are used or end';
+      return refuse('limit', `${INVITES_OPEN_MAX} invitations are open; none was made. ${remedy}`);
     }
-    this.#invites.set(id, {
-      secret,
-      roles,
-      termMs,
-      expiresAtMs: nowMs + ttlMs,
-      state: { kind: 'open', triesLeft: INVITE_TRIES_MAX },
-    });
-    this.#limitClosedInvites(nowMs);
+    const state = { kind: 'open', triesLeft: INVITE_TRIES_MAX } as const;
+    this.#invites.set(id, { ...invite, expiresAtMs: nowMs + ttlMs, state });
+    const closed = [...this.#invites.values()].filter((one) => !isOpen(one, nowMs));
+    for (const old of closed.slice(0, -INVITES_CLOSED_MAX)) this.#invites.delete(old.id);
     return ok({ expiresInMs: ttlMs });
   }
 
   openCount(nowMs: number): number {
-    let count = 0;
-    for (const invite of this.#invites.values()) if (isOpen(invite, nowMs)) count += 1;
-    return count;
+    return [...this.#invites.values()].filter((invite) => isOpen(invite, nowMs)).length;
   }
 
   secretOf(id: InviteId): Uint8Array | null {
@@ -101,13 +87,13 @@ export class InviteTable {
     if (invite === undefined) return refuse('bad_token', UNKNOWN);
     const { state } = invite;
     if (!proofOk) {
-      if (state.kind === 'open') this.#setState(id, invite, afterWrongProof(state.triesLeft));
+      if (state.kind === 'open') invite.state = afterWrongProof(state.triesLeft);
       return refuse('bad_token', UNKNOWN);
     }
     switch (state.kind) {
       case 'open':
         if (nowMs >= invite.expiresAtMs) return refuse('token_expired', EXPIRED);
-        this.#setState(id, invite, { kind: 'bound', node, grant: null });
+        invite.state = { kind: 'bound', node, grant: null };
         return ok({ roles: invite.roles, termMs: invite.termMs, grant: null });
       case 'bound':
         if (state.node !== node) return refuse('token_used', USED);
@@ -120,26 +106,7 @@ export class InviteTable {
   /** Remembers the grant made for a redemption, in case the node asks again because the reply was lost. */
   granted(id: InviteId, grant: Grant): void {
     const invite = this.#invites.get(id);
-    if (invite?.state.kind !== 'bound' || invite.state.node !== grant.node) return;
-    this.#setState(id, invite, { kind: 'bound', node: grant.node, grant });
-  }
-
-  clear(): void {
-    this.#invites.clear();
-  }
-
-  #setState(id: InviteId, invite: Invite, state: InviteState): void {
-    this.#invites.set(id, { ...invite, state });
-  }
-
-  #limitClosedInvites(nowMs: number): void {
-    let closed = this.#invites.size - this.openCount(nowMs);
-    for (const [id, invite] of this.#invites) {
-      if (closed <= INVITES_CLOSED_MAX) return;
-      if (isOpen(invite, nowMs)) continue;
-      this.#invites.delete(id);
-      closed -= 1;
-    }
+    if (invite?.state.kind === 'bound' && invite.state.node === grant.node) invite.state = { ...invite.state, grant };
   }
 }
 

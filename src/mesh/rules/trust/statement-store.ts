@@ -78,16 +78,19 @@ export class StatementStore {
     const outlived = this.all.filter(({ statement }) => this.isOutlived(statement, nowWallMs));
     if (outlived.length === 0) return;
     for (const { hash } of outlived) this.#remove(hash);
-    this.#rulings = evaluateStatements(this.all, this.meshId);
-    this.#relevant = this.#rulings === null ? [] : relevantStatements(this.#rulings);
+    [this.#rulings, this.#relevant] = this.#judge(this.all);
+  }
+
+  #judge(statements: readonly VerifiedStatement[]): [Rulings | null, VerifiedStatement[]] {
+    const rulings = evaluateStatements(statements, this.meshId);
+    return [rulings, rulings === null ? [] : relevantStatements(rulings)];
   }
 
   /** Stores the statements that count. They are evaluated together: one may make the signer of another an authority. */
   offer(candidates: readonly VerifiedStatement[]): OfferResult {
     const fresh = candidates.filter(({ hash }) => !this.#entries.has(hash));
     if (fresh.length === 0) return { stored: [], irrelevant: 0, refused: 0 };
-    const tentative = evaluateStatements([...this.#entries.values(), ...fresh], this.meshId);
-    const relevant = tentative === null ? [] : relevantStatements(tentative);
+    const [tentative, relevant] = this.#judge([...this.all, ...fresh]);
     const wanted = new Set(relevant.map(({ hash }) => hash));
     const stored: VerifiedStatement[] = [];
     let refused = 0;
@@ -100,9 +103,7 @@ export class StatementStore {
     }
     if (stored.length > 0) {
       // If all candidates were stored, the rulings that were computed for them are still right.
-      const isComplete = irrelevant + refused === 0;
-      this.#rulings = isComplete ? tentative : evaluateStatements([...this.#entries.values()], this.meshId);
-      this.#relevant = isComplete || this.#rulings === null ? relevant : relevantStatements(this.#rulings);
+      [this.#rulings, this.#relevant] = irrelevant + refused === 0 ? [tentative, relevant] : this.#judge(this.all);
     }
     return { stored, irrelevant, refused };
   }
@@ -134,15 +135,12 @@ export class StatementStore {
   }
 
   #remove(hash: StatementHash): void {
-    const entry = this.#entries.get(hash);
-    if (entry === undefined) return;
+    const statement = this.#entries.get(hash)?.statement;
+    if (statement === undefined) return;
     this.#entries.delete(hash);
-    this.#signatures.delete(entry.statement.sig);
-    const { statement } = entry;
-    if (statement.kind === 'revoke') {
-      this.#kept -= keptGrantCount(statement);
-      return;
-    }
+    this.#signatures.delete(statement.sig);
+    this.#kept -= keptGrantCount(statement);
+    if (statement.kind === 'revoke') return;
     this.#grants -= 1;
     this.#grantsByIssuer.set(statement.by, (this.#grantsByIssuer.get(statement.by) ?? 1) - 1);
   }

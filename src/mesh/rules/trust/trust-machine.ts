@@ -1,4 +1,4 @@
-import { KIB, type MeshId, type NodeId, unreachable } from '../../../util/index.ts';
+import { KIB, type MeshId, MS_PER_SECOND, type NodeId, TokenBucket, unreachable } from '../../../util/index.ts';
 import type {
   Statement,
   StatementHash,
@@ -10,9 +10,12 @@ import type {
 import { type VerifiedStatement, chainsOf } from './authority.ts';
 import { renewalsDue } from './renewal.ts';
 import { StatementStore } from './statement-store.ts';
-import { evaluate, keptGrants, trustSetOf, type TrustSet } from './trust-set.ts';
+import { keptGrants, trustSetOf, type TrustSet } from './trust-set.ts';
+import { bytesInList, pagesOf } from '../pages.ts';
 
 export const PAGE_BYTES_MAX = 256 * KIB;
+/** What is left of that for statements. The largest one (KEPT_MAX hashes) takes less than a quarter of it. */
+const STATEMENTS_BYTES_MAX = PAGE_BYTES_MAX - KIB;
 export const PAGE_STATEMENTS_MAX = 512;
 export const DIGEST_HASH_CHARS = 16;
 /** Signatures of one peer that may wait to be checked. Statements beyond that are dropped and come again later. */
@@ -34,12 +37,7 @@ export type TrustInput =
   | { readonly kind: 'link_down'; readonly peer: NodeId }
   | { readonly kind: 'message'; readonly peer: NodeId; readonly message: TrustMessage }
   /** Answers `verify` with the genuine statements, in the order given, and the number of forged ones. */
-  | {
-      readonly kind: 'verified';
-      readonly peer: NodeId;
-      readonly genuine: readonly VerifiedStatement[];
-      readonly forged: number;
-    }
+  | Readonly<{ kind: 'verified'; peer: NodeId; genuine: readonly VerifiedStatement[]; forged: number }>
   | { readonly kind: 'add'; readonly entry: VerifiedStatement }
   | { readonly kind: 'sync'; readonly peer: NodeId }
   /** Answers `persist`, even if writing failed: a revocation must spread although a disk is full. */
@@ -65,8 +63,7 @@ export interface TrustClock {
 
 interface Peer {
   verifying: number;
-  digestTokens: number;
-  digestAtMs: number;
+  readonly digests: TokenBucket;
 }
 
 /**
@@ -84,7 +81,6 @@ export class TrustMachine {
   readonly #peers = new Map<NodeId, Peer>();
   #trust: TrustSet;
   #persisting = false;
-  #unsaved = 0;
   /** Statements to send to peers after the write under way, and after the next one. */
   #unsentSaving: { entry: VerifiedStatement; from: NodeId | null }[] = [];
   #unsentNext: { entry: VerifiedStatement; from: NodeId | null }[] = [];
@@ -144,11 +140,14 @@ export class TrustMachine {
     const rulings = this.#store.rulings;
     if (rulings === null) return [];
     const chain = chainsOf(rulings, nodes);
-    const budget = new PageBudget();
     const chosen = new Set<StatementHash>();
+    let bytesLeft = STATEMENTS_BYTES_MAX;
     for (const needed of [true, false]) {
       for (const { statement, hash } of this.#store.relevant) {
-        if (chain.has(hash) === needed && budget.reserveFor(statement)) chosen.add(hash);
+        if (chain.has(hash) !== needed || chosen.size >= PAGE_STATEMENTS_MAX || bytesInList(statement) > bytesLeft)
+          continue;
+        bytesLeft -= bytesInList(statement);
+        chosen.add(hash);
       }
     }
     return this.#store.relevant.filter(({ hash }) => chosen.has(hash)).map(({ statement }) => statement);
@@ -156,7 +155,8 @@ export class TrustMachine {
 
   #linkUp(peer: NodeId, clock: TrustClock): TrustEffect[] {
     if (this.#peers.size >= PEERS_MAX && !this.#peers.has(peer)) return [];
-    this.#peers.set(peer, { verifying: 0, digestTokens: DIGEST_BURST_MAX, digestAtMs: clock.nowMs });
+    const digests = new TokenBucket(MS_PER_SECOND / DIGEST_INTERVAL_MS, DIGEST_BURST_MAX, clock.nowMs);
+    this.#peers.set(peer, { verifying: 0, digests });
     return [this.#digest(peer, false)];
   }
 
@@ -164,27 +164,15 @@ export class TrustMachine {
     const peer = this.#peers.get(from);
     if (peer === undefined) return [];
     if (message.mesh !== this.#store.meshId) return [misbehaved(from, `sent statements of mesh ${message.mesh}`)];
-    switch (message.t) {
-      case 'trust.digest':
-        return this.#onDigest(from, peer, message, clock);
-      case 'trust.statements':
-        return this.#onStatements(from, peer, message, clock);
-      default:
-        return unreachable(message);
-    }
+    if (message.t === 'trust.digest') return this.#onDigest(from, peer, message, clock);
+    return this.#onStatements(from, peer, message, clock);
   }
 
   #onDigest(from: NodeId, peer: Peer, message: TrustDigest, { nowMs }: TrustClock): TrustEffect[] {
-    const refill = Math.floor((nowMs - peer.digestAtMs) / DIGEST_INTERVAL_MS);
-    if (refill > 0) {
-      peer.digestTokens = Math.min(DIGEST_BURST_MAX, peer.digestTokens + refill);
-      peer.digestAtMs += refill * DIGEST_INTERVAL_MS;
-    }
-    if (peer.digestTokens < 1) return [misbehaved(from, 'sent too many digests')];
-    peer.digestTokens -= 1;
+    if (!peer.digests.take(nowMs)) return [misbehaved(from, 'sent too many digests')];
     const theirs = new Set(message.have);
     const lacking = this.#store.relevant.filter(({ hash }) => !theirs.has(hash.slice(0, DIGEST_HASH_CHARS)));
-    const effects: TrustEffect[] = this.#pagesOf(lacking).map((page) => ({ kind: 'send', peer: from, message: page }));
+    const effects = this.#send(from, lacking);
     if (message.exchange) {
       for (const { hash } of this.#store.all) theirs.delete(hash.slice(0, DIGEST_HASH_CHARS));
       if (theirs.size > 0) effects.push(this.#digest(from, false));
@@ -224,7 +212,6 @@ export class TrustMachine {
     const effects: TrustEffect[] = [];
     if (stored.length > 0) {
       for (const entry of stored) this.#unsentNext.push({ entry, from });
-      this.#unsaved += stored.length;
       this.#store.removeOutlived(clock.wallMs);
       effects.push(...this.#reevaluate(clock), ...this.#persist());
     }
@@ -237,24 +224,20 @@ export class TrustMachine {
 
   /** Saves all statements if there are new ones. While one write is under way, `#persisted` starts the next. */
   #persist(): TrustEffect[] {
-    if (this.#persisting || this.#unsaved === 0) return [];
+    if (this.#persisting || this.#unsentNext.length === 0) return [];
     this.#persisting = true;
-    this.#unsaved = 0;
-    this.#unsentSaving = this.#unsentNext;
-    this.#unsentNext = [];
+    this.#unsentSaving = this.#unsentNext.splice(0);
     return [{ kind: 'persist', statements: this.#store.all.map(({ statement }) => statement) }];
   }
 
   /** Sends the saved statements to all peers but the one from which they came. */
   #persisted(): TrustEffect[] {
-    const saved = this.#unsentSaving;
+    const saved = this.#unsentSaving.splice(0);
     this.#persisting = false;
-    this.#unsentSaving = [];
-    const effects: TrustEffect[] = [];
-    for (const peer of this.#peers.keys()) {
+    const effects = [...this.#peers.keys()].flatMap((peer) => {
       const news = saved.filter(({ from }) => from !== peer).map(({ entry }) => entry);
-      for (const message of this.#pagesOf(news)) effects.push({ kind: 'send', peer, message });
-    }
+      return this.#send(peer, news);
+    });
     return [...effects, ...this.#persist()];
   }
 
@@ -269,7 +252,7 @@ export class TrustMachine {
 
   #trustSetAt(wallMs: number): TrustSet {
     const { rulings, meshId } = this.#store;
-    return rulings === null ? evaluate([], meshId, wallMs) : trustSetOf(rulings, meshId, wallMs);
+    return trustSetOf(rulings, meshId, wallMs);
   }
 
   /** `exchange`: the peer is to answer with its own digest if this one lists statements that the peer lacks. */
@@ -278,38 +261,11 @@ export class TrustMachine {
     return { kind: 'send', peer, message: { t: 'trust.digest', mesh: this.#store.meshId, have, exchange } };
   }
 
-  #pagesOf(entries: readonly VerifiedStatement[]): TrustStatements[] {
-    const pages: TrustStatements[] = [];
-    let budget = new PageBudget();
-    let statements: Statement[] = [];
-    const close = (): void => {
-      if (statements.length > 0) pages.push({ t: 'trust.statements', mesh: this.#store.meshId, statements });
-      statements = [];
-      budget = new PageBudget();
-    };
-    for (const { statement } of entries) {
-      if (!budget.reserveFor(statement)) {
-        close();
-        budget.reserveFor(statement);
-      }
-      statements.push(statement);
-    }
-    close();
-    return pages;
-  }
-}
-
-/** The space left in one message. The largest statement (KEPT_MAX hashes) takes less than a quarter of it. */
-class PageBudget {
-  #bytes = PAGE_BYTES_MAX - KIB;
-  #statements = PAGE_STATEMENTS_MAX;
-
-  reserveFor(statement: Statement): boolean {
-    const bytes = JSON.stringify(statement).length + 1;
-    if (bytes > this.#bytes || this.#statements < 1) return false;
-    this.#bytes -= bytes;
-    this.#statements -= 1;
-    return true;
+  #send(peer: NodeId, entries: readonly VerifiedStatement[]): TrustEffect[] {
+    const mesh = this.#store.meshId;
+    const all = entries.map(({ statement }) => statement);
+    const pages = pagesOf(all, PAGE_STATEMENTS_MAX, STATEMENTS_BYTES_MAX);
+    return pages.map((statements) => ({ kind: 'send', peer, message: { t: 'trust.statements', mesh, statements } }));
   }
 }
 

@@ -1,6 +1,6 @@
 import { DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
-import type { Grant, Role, StatementHash } from '../../../protocol/trust.ts';
-import { namedNodes, evaluateStatements, type Rulings, type VerifiedStatement } from './authority.ts';
+import { type Grant, type Role, ROLES, type StatementHash } from '../../../protocol/trust.ts';
+import { append, evaluateStatements, namedNodes, type Rulings, type VerifiedStatement } from './authority.ts';
 
 /** How long a grant still counts after its end, because the signer's clock and ours may differ. */
 export const EXPIRY_TOLERANCE_MS = DAY_MS;
@@ -28,48 +28,37 @@ export interface TrustSet {
 
 /** Derives the trust set. Nodes with the same statements get the same set, in whatever order the statements came. */
 export function evaluate(statements: readonly VerifiedStatement[], meshId: MeshId, nowWallMs: number): TrustSet {
-  const rulings = evaluateStatements(statements, meshId);
-  if (rulings === null) return { meshId, members: new Map(), revoked: new Set(), nextExpiryWallMs: null };
-  return trustSetOf(rulings, meshId, nowWallMs);
+  return trustSetOf(evaluateStatements(statements, meshId), meshId, nowWallMs);
 }
 
 /** Like `evaluate`, if the statements were evaluated before. */
-export function trustSetOf(rulings: Rulings, meshId: MeshId, nowWallMs: number): TrustSet {
-  const valid = validGrants(rulings, nowWallMs);
+export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: number): TrustSet {
   const members = new Map<NodeId, TrustedNode>();
-  let nextExpiryWallMs: number | null = null;
-  for (const [node, grants] of valid) {
-    if (rulings.inForce.has(node)) continue;
-    members.set(node, trustedNodeOf(node, grants));
-  }
-  for (const grants of valid.values()) {
-    for (const { statement } of grants) {
-      if (statement.expires === undefined) continue;
-      const endsMs = statement.expires + EXPIRY_TOLERANCE_MS;
-      if (nextExpiryWallMs === null || endsMs < nextExpiryWallMs) nextExpiryWallMs = endsMs;
-    }
-  }
+  if (rulings === null) return { meshId, members, revoked: new Set(), nextExpiryWallMs: null };
+  const valid = validGrants(rulings, nowWallMs);
+  for (const [node, grants] of valid) if (!rulings.inForce.has(node)) members.set(node, trustedNodeOf(node, grants));
+  const ends = [...valid.values()].flat().flatMap(({ statement }) => statement.expires ?? []);
+  const nextExpiryWallMs = ends.length === 0 ? null : Math.min(...ends) + EXPIRY_TOLERANCE_MS;
   const named = namedNodes(rulings);
   const revoked = new Set([...rulings.inForce.keys()].filter((node) => named.has(node)));
   return { meshId, members, revoked, nextExpiryWallMs };
 }
 
+export const adminsOf = ({ members }: TrustSet): NodeId[] =>
+  [...members.values()].filter(({ roles }) => roles.includes('admin')).map(({ node }) => node);
+
 /** Grants count only if their signer has a valid one (as in RFC 5280 §6), and of a revoked signer only those kept. */
 function validGrants(rulings: Rulings, nowWallMs: number): Map<NodeId, VerifiedStatement<Grant>[]> {
   const valid = new Map<NodeId, VerifiedStatement<Grant>[]>([[rulings.genesis.statement.node, [rulings.genesis]]]);
-  const admins = new Set<NodeId>();
-  const pending: NodeId[] = [rulings.genesis.statement.node];
-  for (let issuer = pending.pop(); issuer !== undefined; issuer = pending.pop()) {
-    if (admins.has(issuer)) continue;
-    admins.add(issuer);
+  const admins = new Set([rulings.genesis.statement.node]);
+  // The loop also visits the admins that it adds.
+  for (const issuer of admins) {
     for (const grant of rulings.grantsBy.get(issuer) ?? []) {
       const { node, roles, expires } = grant.statement;
       if (rulings.isVoid(grant)) continue;
       if (expires !== undefined && expires + EXPIRY_TOLERANCE_MS <= nowWallMs) continue;
-      const grants = valid.get(node);
-      if (grants === undefined) valid.set(node, [grant]);
-      else grants.push(grant);
-      if (roles.includes('admin')) pending.push(node);
+      append(valid, node, grant);
+      if (roles.includes('admin')) admins.add(node);
     }
   }
   return valid;
@@ -79,14 +68,9 @@ function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]
   const newest = grants.toSorted(
     (a, b) => b.statement.at - a.statement.at || (a.hash < b.hash ? -1 : a.hash > b.hash ? 1 : 0),
   );
-  const roles = (['submit', 'run', 'admin'] as const).filter((role) =>
-    grants.some(({ statement }) => statement.roles.includes(role)),
-  );
-  let expiresWallMs: number | null = 0;
-  for (const { statement } of grants) {
-    if (expiresWallMs === null || statement.expires === undefined) expiresWallMs = null;
-    else expiresWallMs = Math.max(expiresWallMs, statement.expires);
-  }
+  const roles = ROLES.filter((role) => grants.some(({ statement }) => statement.roles.includes(role)));
+  const lastEndMs = Math.max(0, ...grants.map(({ statement }) => statement.expires ?? Infinity));
+  const expiresWallMs = lastEndMs === Infinity ? null : lastEndMs;
   const name = newest.find(({ statement }) => statement.name !== undefined)?.statement.name ?? null;
   return { node, spki: newest[0]?.statement.spki ?? '', name, roles, expiresWallMs };
 }

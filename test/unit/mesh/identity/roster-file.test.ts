@@ -13,7 +13,7 @@ import {
 } from '../../../../src/mesh/identity/signatures.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { evaluate } from '../../../../src/mesh/rules/trust/trust-set.ts';
-import type { Identity } from '../../../../src/mesh/identity/identity-interface.ts';
+import type { Identity } from '../../../../src/mesh/identity/signatures.ts';
 import { statementSchema, type Statement } from '../../../../src/protocol/trust.ts';
 
 let home = '';

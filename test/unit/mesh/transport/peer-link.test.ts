@@ -1,3 +1,4 @@
+import { networkInterfaces } from 'node:os';
 import { createHash, randomBytes } from 'node:crypto';
 import { createServer, connect as connectTcp, type Socket } from 'node:net';
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -77,7 +78,8 @@ describe('a link', () => {
 
   test('is made over IPv4 where every interface is listened on, and shows the IPv4 address', async () => {
     const a = await startPeer(ids[0], cleanup);
-    const b = await startPeer(ids[1], cleanup, { host: null });
+    const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ family }) => family === 'IPv6'));
+    const b = await startPeer(ids[1], cleanup, { host: hasIpv6 ? '::' : '0.0.0.0' });
     trustEachOther(a, b);
     await dialOk(a, b);
     const theirs = await until('the link', () => b.links[0]);

@@ -116,13 +116,13 @@ test('dials under way and targets are bounded, and the longest due go first', ()
   expect(dials.want('m0', at(2), 0)).toBe(true);
 });
 
-const ours = { peerInstance: 1, dialledByUs: true };
-const theirs = { peerInstance: 1, dialledByUs: false };
+const ours = { peerIncarnation: 1, dialledByUs: true };
+const theirs = { peerIncarnation: 1, dialledByUs: false };
 
 test('a newer run of the peer wins over an older one, whoever dialled', () => {
-  expect(chooseLink(A, B, ours, 0, { ...theirs, peerInstance: 2 })).toBe('incoming');
-  expect(chooseLink(A, B, { ...ours, peerInstance: 2 }, 0, theirs)).toBe('existing');
-  expect(chooseLink(B, A, { ...ours, peerInstance: 2 }, 60_000, theirs)).toBe('existing');
+  expect(chooseLink(A, B, ours, 0, { ...theirs, peerIncarnation: 2 })).toBe('incoming');
+  expect(chooseLink(A, B, { ...ours, peerIncarnation: 2 }, 0, theirs)).toBe('existing');
+  expect(chooseLink(B, A, { ...ours, peerIncarnation: 2 }, 60_000, theirs)).toBe('existing');
 });
 
 test('of two links of the same runs the one that the smaller id dialled stays', () => {

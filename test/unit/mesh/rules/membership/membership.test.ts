@@ -44,7 +44,8 @@ describe('a peer that goes', () => {
     const { rig, link } = linkedRig();
     const newer = rig.link(B);
     expect(newer).not.toBe(link);
-    rig.step({ kind: 'link_down', peer: B, link, redialRefused: true });
+    rig.step({ kind: 'link_down', peer: B, link });
+    rig.step({ kind: 'dial_refused', peer: B });
     for (let i = 0; i < 10; i++) {
       rig.pass(2000);
       rig.beat(B);
@@ -55,7 +56,8 @@ describe('a peer that goes', () => {
 
   test('a restart of a dead one: its new record brings it back, the old one does not', () => {
     const { rig, link } = linkedRig();
-    rig.step({ kind: 'link_down', peer: B, link, redialRefused: true });
+    rig.step({ kind: 'link_down', peer: B, link });
+    rig.step({ kind: 'dial_refused', peer: B });
     rig.pass(4001);
     rig.link(C);
     rig.records(C, item(B, 1, { version: 7 }));
@@ -67,7 +69,8 @@ describe('a peer that goes', () => {
 
   test('forgotten after 24 h, and then no longer dialled', () => {
     const { rig, link } = linkedRig();
-    rig.step({ kind: 'link_down', peer: B, link, redialRefused: true });
+    rig.step({ kind: 'link_down', peer: B, link });
+    rig.step({ kind: 'dial_refused', peer: B });
     rig.pass(24 * 3600 * 1000 + 4001);
     expect(rig.state(B)).toBe('unknown');
     expect(rig.kinds('dial_unwanted')).toHaveLength(1);
@@ -363,7 +366,8 @@ describe('a process that did not run', () => {
 
   test('a freeze while a suspicion runs: it starts anew', () => {
     const { rig, link } = linkedRig();
-    rig.step({ kind: 'link_down', peer: B, link, redialRefused: true });
+    rig.step({ kind: 'link_down', peer: B, link });
+    rig.step({ kind: 'dial_refused', peer: B });
     rig.pass(1000);
     rig.nowMs += 20_000;
     rig.step({ kind: 'timer' });
@@ -377,7 +381,8 @@ describe('a process that did not run', () => {
   test('while it catches up a refused dial accuses nobody', () => {
     const { rig, link } = linkedRig();
     rig.nowMs += 10_000;
-    rig.step({ kind: 'link_down', peer: B, link, redialRefused: true });
+    rig.step({ kind: 'link_down', peer: B, link });
+    rig.step({ kind: 'dial_refused', peer: B });
     expect(rig.state(B)).toBe('alive');
     rig.pass(2001);
     rig.step({ kind: 'dial_refused', peer: B });
@@ -389,7 +394,8 @@ describe('a process that did not run', () => {
     rig.step({ kind: 'woke', gapMs: 3_600_000 });
     expect(rig.kinds('close_link')).toHaveLength(1);
     expect(rig.core.selfRecord()?.record.incarnation).toBe(2);
-    rig.step({ kind: 'link_down', peer: B, link, redialRefused: true });
+    rig.step({ kind: 'link_down', peer: B, link });
+    rig.step({ kind: 'dial_refused', peer: B });
     rig.pass(9999);
     expect(rig.state(B)).toBe('alive');
     rig.pass(5002);
@@ -443,7 +449,8 @@ describe('leaving', () => {
     rig.records(B, item(B, 1, { version: 2, state_claim: 'left' }));
     expect(rig.kinds('dial_unwanted')).toHaveLength(1);
     rig.take();
-    rig.step({ kind: 'link_down', peer: B, link, redialRefused: true });
+    rig.step({ kind: 'link_down', peer: B, link });
+    rig.step({ kind: 'dial_refused', peer: B });
     rig.pass(60_000);
     expect(rig.state(B)).toBe('left');
     expect(rig.kinds('dial_wanted')).toEqual([]);

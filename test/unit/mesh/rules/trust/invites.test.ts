@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { base32, type InviteId, type NodeId } from '../../../../../src/util/ids.ts';
 import {
   INVITE_TRIES_MAX,
-  INVITE_TTL_MS_DEFAULT,
   InviteTable,
   INVITES_CLOSED_MAX,
   INVITES_OPEN_MAX,
@@ -13,7 +12,7 @@ import type { Grant } from '../../../../../src/protocol/trust.ts';
 const inviteId = (n: number): InviteId => base32(new Uint8Array([n >>> 8, n, 0, 0, 0, 0, 0, 1])) as InviteId;
 const nodeId = (n: number): NodeId => base32(new Uint8Array(32).fill(n)) as NodeId;
 const SECRET = new Uint8Array(16).fill(9);
-const TTL_MS = INVITE_TTL_MS_DEFAULT;
+const TTL_MS = 10 * 60_000;
 
 function bookWith(count = 1, ttlMs = TTL_MS): InviteTable {
   const book = new InviteTable();
@@ -114,11 +113,5 @@ describe('the book of invitations', () => {
     expect(codeOf(book.redeem(inviteId(1), nodeId(2), true, 1))).toBe('bad_token');
     expect(codeOf(book.redeem(inviteId(INVITES_CLOSED_MAX), nodeId(2), true, 1))).toBe('token_used');
     expect(codeOf(book.redeem(inviteId(0), nodeId(2), true, 1))).toBe('ok');
-  });
-
-  it('can be cleared', () => {
-    const book = bookWith();
-    book.clear();
-    expect(codeOf(book.redeem(inviteId(0), nodeId(1), true, 1))).toBe('bad_token');
   });
 });
