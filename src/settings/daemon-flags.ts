@@ -10,6 +10,11 @@ const YOUNG_SPACE = '--max-semi-space-size=4';
 const OLD_SPACE = '--initial-old-space-size=48';
 /** Without this, V8 lets the heap grow to four times its live size: 60 MB after 2,000 jobs (measured). */
 const GROWTH = '--heap-growing-percent=60';
+/**
+ * V8 counts buffers as part of the heap until they are swept. If another thread does that later, passing output seems
+ * to fill the heap, and causes up to ten times as many full collections (measured).
+ */
+const SWEEPING = '--no-concurrent-array-buffer-sweeping';
 /** Without this, glibc keeps freed memory for each of a dozen threads: 10 to 20 MB after a large project (measured). */
 export const MALLOC_ARENAS = { name: 'MALLOC_ARENA_MAX', value: '2' } as const;
 
@@ -18,6 +23,7 @@ export const daemonArguments = (cliPath: string, home: Home, flags: readonly str
   YOUNG_SPACE,
   OLD_SPACE,
   GROWTH,
+  SWEEPING,
   cliPath,
   '--home',
   home.path,

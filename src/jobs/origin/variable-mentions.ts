@@ -6,20 +6,34 @@ const SEARCH_MS_MAX = 10_000;
 const FOUND_BYTES_MAX = 4 * MIB;
 /** So much of a chunk of output is searched again with the next one, since a name may lie across both. */
 const OVERLAP_BYTES = 256;
+/** Each name costs a pass over the bytes, so of more output than this only the beginning and the last chunks count. */
+const HEAD_BYTES_MAX = 16 * MIB;
+const TAIL_CHUNKS_MAX = 16;
 const DEPENDENCIES = ['node_modules', '.venv', 'venv'].map((folder) => `:(exclude,glob)**/${folder}/**`);
 
 /** Finds which of some variables the words of a command, its output or its project mention. */
 export class VariableMentions {
   readonly #unmentioned: Set<string>;
   #before = Buffer.alloc(0);
+  #readBytes = 0;
+  readonly #tail: Uint8Array[] = [];
 
   constructor(names: readonly string[]) {
     this.#unmentioned = new Set(names);
   }
 
-  readonly has = (name: string): boolean => !this.#unmentioned.has(name);
+  readonly has = (name: string): boolean => {
+    for (const bytes of this.#tail.splice(0)) this.#search(bytes);
+    return !this.#unmentioned.has(name);
+  };
 
   read(bytes: Uint8Array): void {
+    this.#readBytes += bytes.byteLength;
+    if (this.#readBytes <= HEAD_BYTES_MAX) this.#search(bytes);
+    else if (this.#tail.push(bytes) > TAIL_CHUNKS_MAX) this.#tail.shift();
+  }
+
+  #search(bytes: Uint8Array): void {
     if (this.#unmentioned.size === 0) return;
     const text = Buffer.concat([this.#before, bytes]);
     this.#before = text.subarray(-OVERLAP_BYTES);

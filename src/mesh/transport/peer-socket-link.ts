@@ -4,6 +4,7 @@ import { every } from '../../platform/intervals.ts';
 import { LinkMeter, type LinkSpeed, METERED_BYTES } from '../rules/link-meter.ts';
 import type { PeerLink, PeerLinkHandlers } from './link-interface.ts';
 import type { Hello } from '../../protocol/hello.ts';
+import { STREAM_HEADER_BYTES, STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/stream-frame.ts';
 import type { PeerKey } from './tls-peer.ts';
 import {
   bytesOf,
@@ -19,8 +20,8 @@ import {
 const CONTROL_QUEUED_BYTES_MAX = 4 * MIB;
 /** Credit normally keeps the bulk socket far below this. Only a peer that grants credit but does not read gets here. */
 const BULK_QUEUED_BYTES_MAX = 256 * MIB;
-/** The socket gets further frames only while less than this waits in it, since it keeps several copies of each. */
-const BULK_WRITTEN_BYTES_MAX = MIB;
+/** Frames are put together in one buffer of this size. A new buffer for each would keep the garbage collector busy. */
+const SEND_BUFFER_BYTES = 2 * (STREAM_HEADER_BYTES + STREAM_LARGE_CHUNK_BYTES_MAX);
 const UNATTACHED_MESSAGES_MAX = 1024;
 const UNATTACHED_BYTES_MAX = 8 * MIB;
 
@@ -67,8 +68,11 @@ export class PeerSocketLink implements PeerLink {
   readonly #control: WebSocket;
   #bulk: WebSocket | null = null;
   /** Frames that wait for the bulk socket, each in its parts. */
-  readonly #unsent: (readonly Uint8Array[])[] = [];
+  readonly #unsent: (readonly [header: Uint8Array, payload: Uint8Array])[] = [];
   #unsentBytes = 0;
+  readonly #sendBuffer = Buffer.allocUnsafe(SEND_BUFFER_BYTES);
+  /** So much of the send buffer belongs to the socket. All of it is free again once the last frame is written. */
+  #lentBytes = 0;
   readonly #meter = new LinkMeter();
   #sentBytes = 0;
   #meteredBytes = 0;
@@ -143,21 +147,31 @@ export class PeerSocketLink implements PeerLink {
   /** Drops the frame if the link has ended or lacks its bulk socket. */
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void {
     if (this.#endReason !== null || this.#bulk === null) return;
-    this.#unsent.push(payload === null ? [header] : [header, payload]);
+    this.#unsent.push([header, payload ?? new Uint8Array()]);
     this.#unsentBytes += header.byteLength + (payload?.byteLength ?? 0);
     if (this.#unsentBytes <= BULK_QUEUED_BYTES_MAX) return this.#writeBulk();
     this.#unsent.length = 0;
     this.#end(CLOSE_OVERFLOW, 'the peer grants credit but does not read');
   }
 
-  #writeBulk(bytesMax = BULK_WRITTEN_BYTES_MAX): void {
-    while (this.#bulk !== null && this.#bulk.bufferedAmount < bytesMax) {
-      const parts = this.#unsent.shift();
-      if (parts === undefined) return;
-      const frame = Buffer.concat(parts);
+  /** Hands frames to the socket while they fit into the send buffer, and all of them once the link has ended. */
+  #writeBulk(): void {
+    for (let [parts] = this.#unsent; parts !== undefined && this.#bulk !== null; [parts] = this.#unsent) {
+      const [header, payload] = parts;
+      const end = this.#lentBytes + header.byteLength + payload.byteLength;
+      const fits = end <= SEND_BUFFER_BYTES;
+      if (!fits && this.#lentBytes > 0 && this.#endReason === null) return;
+      const frame = fits ? this.#sendBuffer.subarray(this.#lentBytes, end) : Buffer.alloc(end - this.#lentBytes);
+      frame.set(header);
+      frame.set(payload, header.byteLength);
+      this.#unsent.shift();
       this.#unsentBytes -= frame.byteLength;
+      this.#lentBytes = end;
       // Also called if the frame could not be sent. The socket's own events report its end.
-      this.#bulk.send(frame, () => this.#writeBulk());
+      this.#bulk.send(frame, () => {
+        if (this.#lentBytes === end) this.#lentBytes = 0;
+        this.#writeBulk();
+      });
       this.#sentBytes += frame.byteLength;
       if (this.#sentBytes - this.#meteredBytes < METERED_BYTES) continue;
       this.#meteredBytes = this.#sentBytes;
@@ -247,7 +261,7 @@ export class PeerSocketLink implements PeerLink {
     if (this.#endReason !== null) return;
     this.#endReason = reason;
     this.#stopChecking();
-    this.#writeBulk(Number.POSITIVE_INFINITY);
+    this.#writeBulk();
     closeSocket(this.#control, code, reason);
     if (this.#bulk !== null) closeSocket(this.#bulk, code, reason);
     this.#facts.linkState.links.delete(this);
