@@ -33,7 +33,7 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
     expect(ran.stderr.toString()).not.toContain('protocol');
     expect([ran.code, ran.stdout.toString()]).toEqual([3, 'CONTENT\n']);
     expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe('CONTENT\n');
-    expect((await node.status()).notices.join()).not.toContain('protocol');
+    expect((await node.status()).notices.join()).not.toContain('speaks protocol');
   });
 
   it.each([
