@@ -1,0 +1,156 @@
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { copyPackage } from '../../src/cli/add/own-package.ts';
+import { barePath } from '../fixtures/bare-machine.ts';
+import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+
+/** Two ordinary users with a HOME each. npm has installed meshwork for `desk`, and `add` for `tower`. */
+const root = realpathSync(mkdtempSync(join(tmpdir(), 'mwu-')));
+const isRoot = process.getuid?.() === 0;
+/** The accounts `news` and `uucp`, which no other test uses: so their code caches are those of this one. */
+const IDS = { desk: 9, tower: 10 };
+type User = keyof typeof IDS;
+const UP = 'up --listen 127.0.0.1:0 --no-mdns --name';
+const NODE = '.local/share/meshwork';
+const COMMIT = 'git -c user.name=n -c user.email=e@e commit -qam';
+
+async function sh(user: User, line: string): Promise<{ code: number | null; text: string }> {
+  const home = join(root, user);
+  const env = { HOME: home, PATH: `${home}/.local/bin:${barePath}`, SHELL: '/bin/bash', TMPDIR: join(home, 'tmp') };
+  const as = isRoot ? ['setpriv', `--reuid=${IDS[user]}`, `--regid=${IDS[user]}`, '--clear-groups'] : [];
+  const [program = '', ...args] = [...as, 'sh', '-ec', line];
+  const { code, stdout, stderr } = await startProgram(program, args, { cwd: home, env }).done;
+  return { code, text: `${stderr.toString()}${stdout.toString()}` };
+}
+
+async function must(user: User, line: string): Promise<string> {
+  const { code, text } = await sh(user, line);
+  expect(code, text).toBe(0);
+  return text.trim();
+}
+
+/** All paths of a user, but for git's objects and the folders that every account gets sooner or later. */
+const disk = async (user: User): Promise<string[]> =>
+  (await must(user, 'find . -path ./app/.git/objects -prune -o -print'))
+    .split('\n')
+    .filter((path) => !/^\.\/(\.local\/share|\.codex)$/.test(path))
+    .toSorted();
+
+describe('meshwork uninstall', () => {
+  const before = new Map<User, string[]>();
+  const SETTINGS = '{ "model": "mine" }\n';
+  const gate = join(root, 'gate');
+  let [held, running] = ['', ''];
+
+  beforeAll(async () => {
+    execFileSync('chmod', ['755', root]);
+    for (const user of ['desk', 'tower'])
+      for (const folder of ['tmp', '.local/bin', '.local/lib'])
+        mkdirSync(join(root, user, folder), { recursive: true });
+    copyPackage(dirname(dirname(CLI)), join(root, 'desk/.local/lib/node_modules/meshwork'));
+    symlinkSync('../lib/node_modules/meshwork/dist/cli.js', join(root, 'desk/.local/bin/meshwork'));
+    writeTree(join(root, 'desk'), {
+      '.profile': `PATH=$HOME/.local/bin:${barePath}\n`,
+      '.bashrc': '# mine\neval "$(meshwork shims bash)"\n',
+      '.claude/settings.json': SETTINGS,
+      'app/file': 'one\n',
+    });
+    writeTree(join(root, 'tower'), { '.ssh/authorized_keys': 'ssh-ed25519 MINE\n' });
+    before.set('tower', await disk('tower'));
+    copyPackage(dirname(dirname(CLI)), join(root, 'tower/.local/lib/meshwork'));
+    writeTree(join(root, 'tower'), {
+      '.local/bin/meshwork': '#!/bin/sh\n# Made by `meshwork add`.\nexec node ~/.local/lib/meshwork/dist/cli.js "$@"\n',
+      '.ssh/authorized_keys': 'ssh-ed25519 MINE\nrestrict,command="~/.local/bin/meshwork link" ssh-ed25519 OURS\n',
+    });
+    if (isRoot)
+      for (const [user, id] of Object.entries(IDS)) execFileSync('chown', ['-hR', `${id}:${id}`, join(root, user)]);
+    await must('desk', `cd app; git init -q; git add .; ${COMMIT} first`);
+    before.set('desk', await disk('desk'));
+
+    const token = await must('desk', `meshwork ${UP} desk >/dev/null; meshwork invite 2>/dev/null`);
+    await must('tower', `chmod +x .local/bin/meshwork; meshwork ${UP} tower; meshwork join ${token}`);
+    await must('desk', 'meshwork setup claude --yes --status-line; meshwork setup codex --yes; meshwork shims bash');
+    const job = `echo two >> file; ${COMMIT} second; echo x > .envrc`;
+    const ran = await must('desk', `cd app; meshwork run --json --on tower -- '${job}' 2>/dev/null`);
+    held = (JSON.parse(ran) as { job_id: string }).job_id;
+    const waiting = `echo begun; until [ -e ${gate} ]; do sleep 0.1; done; echo three >> file`;
+    running = await must('desk', `cd app; meshwork run --background --on tower -- '${waiting}' 2>/dev/null`);
+    await until('it has begun', async () => (await sh('desk', `meshwork logs ${running}`)).text.includes('begun'));
+  });
+
+  afterAll(async () => {
+    for (const user of ['desk', 'tower'] as const)
+      if (existsSync(join(root, user, NODE))) await sh(user, 'meshwork down');
+    await until('every process is gone', () => processesAt(root).length === 0);
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  it('names all that goes and all that would be lost, and --yes alone gives up no work', async () => {
+    const shown = await must('desk', 'meshwork uninstall --dry-run');
+    for (const part of [
+      'on tower: the copies',
+      `the shelf of ${root}/desk/app`,
+      `refs/meshwork and notes in ${root}/desk/app/.git`,
+      '.codex/hooks.json',
+      `job ${running} (`,
+      `changes of job ${held} to ${root}/desk/app are held`,
+      'line 2 of ~/.bashrc',
+      'this is the only admin',
+    ])
+      expect(shown).toContain(part);
+    for (const user of ['desk', 'tower'] as const) {
+      const { code, text } = await sh(user, 'meshwork uninstall --yes');
+      expect([code, text]).toEqual([125, expect.stringMatching(/nothing was changed.*--force.*has not finished/s)]);
+    }
+  });
+
+  it('ends no job that has outlived its daemon, and keeps a result that its origin has yet to fetch', async () => {
+    const pid = Number(
+      await must('desk', "meshwork status --json | node -p 'JSON.parse(fs.readFileSync(0)).daemon_pid'"),
+    );
+    process.kill(pid, 'SIGKILL');
+    await until('it is gone', () => !processesAt(root).some((one) => one.pid === pid));
+    expect((await sh('desk', 'meshwork uninstall --yes')).text).toContain('has not finished');
+    writeTree(root, { gate: '' });
+    await must('tower', `meshwork wait ${running}`);
+    const { code, text } = await sh('tower', 'meshwork uninstall --yes');
+    expect([code, text]).toEqual([125, expect.stringContaining(`job ${running} has not fetched its result`)]);
+    expect(text).toMatch(/desk cannot be reached.*`meshwork workspaces rm` there/);
+    await must('desk', `meshwork ${UP} desk; meshwork wait ${running} || true`);
+    await until('the changes are home', async () => (await sh('desk', `meshwork apply ${running}`)).code === 0);
+    expect(readFileSync(join(root, 'desk/app/file'), 'utf8')).toBe('one\ntwo\nthree\n');
+  });
+
+  it('refuses without a terminal to ask at, and leaves a stopped node stopped', async () => {
+    await must('desk', `meshwork apply ${held}; rm app/.envrc; meshwork down`);
+    const { code, text } = await sh('desk', 'meshwork uninstall');
+    expect([code, text]).toEqual([125, expect.stringContaining('no terminal to ask at')]);
+    expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
+  });
+
+  it('leaves the disk as it was before, here and on the other node, and ends with the line for npm', async () => {
+    const line = `npm uninstall -g --prefix ${root}/desk/.local meshwork`;
+    for (const summary of ['Removed.', 'There was nothing to remove.']) {
+      const text = await must('desk', 'meshwork uninstall --yes');
+      expect(text.split('\n').slice(-3)).toEqual([summary, expect.any(String), line]);
+      expect(await disk('desk')).toEqual(before.get('desk'));
+      if (isRoot) expect(existsSync(`/tmp/meshwork-code-${IDS.desk}`)).toBe(false);
+    }
+    expect(readFileSync(join(root, 'desk/.claude/settings.json'), 'utf8')).toBe(SETTINGS);
+    expect(await must('desk', 'cd app; git fsck --no-dangling; git log --format=%s')).toBe('second\nfirst');
+    expect(await must('tower', `find ${NODE} -name file`)).toBe('');
+    expect(await must('tower', 'meshwork status --json')).not.toMatch(/"name": "desk",\s*"state": "alive"/);
+  });
+
+  it('ends jobs with --force, and removes what `add` has put there', async () => {
+    await must('tower', 'meshwork run --background -- sleep 98761');
+    expect(await must('tower', 'meshwork uninstall --yes --force')).toMatch(/Removed\.$/);
+    expect(await disk('tower')).toEqual(before.get('tower'));
+    expect(readFileSync(join(root, 'tower/.ssh/authorized_keys'), 'utf8')).toBe('ssh-ed25519 MINE\n');
+    await until('every process is gone', () => processesAt(root).length === 0);
+  });
+});
