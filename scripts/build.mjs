@@ -6,8 +6,8 @@ import { chmod, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** Where the two libraries that can't be a part of a bundle lie in dist/. package.json names them for the sources. */
-const imports = { '#node-pty': './terminals/lib/index.js', '#systeminformation': './systeminformation.cjs' };
+/** Where the two libraries that can't be a part of a bundle lie in dist/. See src/platform/libraries.ts. */
+const LIBRARIES = { 'node-pty': './terminals/lib/index.js', systeminformation: './systeminformation.cjs' };
 
 /** Bundles Zod without its texts in other languages. That takes 6 instead of 18 MiB in each daemon and thread. */
 const loadsLittle = {
@@ -69,8 +69,11 @@ const OPTIONS = {
   // The ES modules of a package are preferred, since esbuild can drop their unused code.
   mainFields: ['module', 'main'],
   target: 'node20.19',
-  external: Object.keys(imports),
-  define: { 'import.meta.url': '__filename', BUILD_COMMIT: JSON.stringify(await commit()) },
+  define: {
+    'import.meta.url': '__filename',
+    LIBRARY_FILES: JSON.stringify(LIBRARIES),
+    BUILD_COMMIT: JSON.stringify(await commit()),
+  },
   banner: { js: '"use strict";' },
   metafile: true,
   // Without comments and white space there is half as much to read. Names stay, and lines stay short, so that a stack
@@ -152,7 +155,7 @@ await build({
   outExtension: { '.js': '.cjs' },
   define,
 });
-await writeFile('dist/package.json', JSON.stringify({ type: 'commonjs', imports }));
+await writeFile('dist/package.json', JSON.stringify({ type: 'commonjs' }));
 const { codexFilter } = await exportsOf('src/agents/codex-filter.ts');
 const filter = codexFilter(await readFile('src/agents/codex-hook.sh', 'utf8'));
 await writeFile('dist/codex-hook', filter, { mode: 0o755 });

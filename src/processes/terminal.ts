@@ -6,6 +6,7 @@ import { type Logger, messageOf, systemCodeOf } from '../util/index.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';
+import { libraryPath } from '../platform/libraries.ts';
 import { isIdInUse } from '../platform/signals.ts';
 import { failed } from './program-search.ts';
 import { type Exit, type Spawned, startFailure } from './spawn.ts';
@@ -79,7 +80,7 @@ const withoutGpgTty = (env: RunnerRun['env']): RunnerRun['env'] =>
 
 function loadLibrary(log: Logger): Library | null {
   try {
-    return createRequire(import.meta.url)('#node-pty') as Library;
+    return createRequire(import.meta.url)(libraryPath('node-pty')) as Library;
   } catch (error) {
     log.warn('there are no pseudo-terminals', { error: messageOf(error) });
     return null;

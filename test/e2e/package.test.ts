@@ -1,6 +1,6 @@
 import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import {
@@ -15,8 +15,8 @@ import { npmSettings } from '../fixtures/npm-settings.ts';
 import { sized } from '../fixtures/soak.ts';
 
 /**
- * Two ways to install meshwork, each with its dependencies from the registry and nothing of the checkout: the file that
- * `npm pack` makes, and, under --soak, a git URL, whose last commit npm builds itself.
+ * Two ways to install meshwork, each with nothing of the checkout: the file that `npm pack` makes, which needs no
+ * network, and, under --soak, a git URL, whose last commit npm builds itself.
  */
 const INSTALL_MS_MAX = 400_000;
 const FLAGS = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
@@ -50,7 +50,15 @@ async function installPacked(): Promise<void> {
 
 async function installFromGit(): Promise<void> {
   await must('git', ['clone', '--quiet', '--depth=1', pathToFileURL(process.cwd()).href, clone]);
-  await must('npm', ['install', '--prefix', fromGit, '--allow-git=all', ...FLAGS, `git+${pathToFileURL(clone).href}`]);
+  await must('npm', [
+    'install',
+    '-g',
+    '--prefix',
+    fromGit,
+    '--allow-git=all',
+    ...FLAGS,
+    `git+${pathToFileURL(clone).href}`,
+  ]);
 }
 
 afterAll(async () => {
@@ -61,7 +69,7 @@ afterAll(async () => {
 describe.each(
   [
     { source: 'the packed file', install: installPacked, bin: join(packed, 'bin') },
-    { source: 'a git URL', install: installFromGit, bin: join(fromGit, 'node_modules/.bin') },
+    { source: 'a git URL', install: installFromGit, bin: join(fromGit, 'bin') },
   ].slice(0, sized(2, 1)),
 )('installed from $source', ({ install, bin }) => {
   const home = `${bin}-home`;
@@ -92,6 +100,11 @@ describe.each(
     mcp.child.stdin?.end();
     const [answer = ''] = (await mcp.done).stdout.toString().split('\n');
     expect(JSON.parse(answer)).toMatchObject({ id: 1, result: { serverInfo: { name: 'meshwork' } } });
+  });
+
+  it.runIf(install === installPacked)('also installs, runs and goes without a network or a cache', async () => {
+    const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
+    await must(resolve('scripts/try-package'), [`meshwork-${version}.tgz`, version]);
   });
 
   it.runIf(ARM_NODE !== undefined)('then runs on another processor, in qemu', async () => {

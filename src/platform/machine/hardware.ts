@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { UNREADABLE, whenThere } from '../if-there.ts';
+import { libraryPath } from '../libraries.ts';
 import { outputOf } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
 import { GPUS_MAX } from '../../protocol/facts.ts';
@@ -61,8 +61,7 @@ const ASKS_FOR_CARDS =
 
 /** `systeminformation` runs programs synchronously here, so it gets its own process instead of blocking the daemon. */
 async function graphicsCards({ env, timeoutMs = PROBE_TIMEOUT_MS }: HardwareOptions): Promise<readonly string[]> {
-  const library = createRequire(import.meta.url).resolve('#systeminformation');
-  const args = ['-e', ASKS_FOR_CARDS, library];
+  const args = ['-e', ASKS_FOR_CARDS, libraryPath('systeminformation')];
   const text = await outputOf({ file: process.execPath, args, env, timeoutMs });
   const cards = JSON.parse(text ?? '[]') as readonly { readonly vendor: string; readonly model: string }[];
   return cards

@@ -32,8 +32,10 @@ it('brings terminals for Macs and Linux of both architectures, and the library t
   }
   const printed = (script: string): string =>
     spawnSync(process.execPath, ['-e', script], { cwd: join(to, 'dist') }).stdout.toString();
-  expect(printed("require('#node-pty').spawn('tty').onData((text) => process.stdout.write(text))")).toMatch(/^\/dev\//);
-  expect(printed("require('#systeminformation').graphics().then((found) => console.log(found))")).toContain(
+  expect(printed("require('./terminals/lib').spawn('tty').onData((text) => process.stdout.write(text))")).toMatch(
+    /^\/dev\//,
+  );
+  expect(printed("require('./systeminformation.cjs').graphics().then((found) => console.log(found))")).toContain(
     'controllers',
   );
 });

@@ -1,6 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { createHash, randomBytes, type Hash } from 'node:crypto';
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -76,9 +76,8 @@ function bundle(source: string): string {
   const folder = folderOfRun('bundle-');
   const outfile = path.join(folder, 'program.mjs');
   const options = { bundle: true, format: 'esm', platform: 'node', logLevel: 'error' } as const;
-  buildSync({ ...options, entryPoints: [source], outfile, external: ['#node-pty'] });
+  buildSync({ ...options, entryPoints: [source], outfile });
   symlinkSync(path.resolve('node_modules'), path.join(folder, 'node_modules'));
-  copyFileSync('package.json', path.join(folder, 'package.json'));
   bundles.set(source, outfile);
   return outfile;
 }
