@@ -15,7 +15,7 @@ function fileFor(words: readonly string[]): string {
   if (command === 'hook') return FILES.hooks;
   if (command === 'map') return FILES.map;
   if (command === 'run' && words.includes('--split')) return FILES.rest;
-  return Object.values(QUICK).flat().includes(command) ? FILES.quick : FILES.rest;
+  return QUICK.includes(command) ? FILES.quick : FILES.rest;
 }
 
 const words = process.argv.slice(2);

@@ -1,14 +1,10 @@
 // This file is part of dist/cli.js, which Node.js compiles at each start, so it imports nothing.
 
 /**
- * These commands must start quickly. They are grouped as program.ts adds them. They must not use `import()` of our own
- * files, since their build leaves such files out. Only `map` and `run --split` do, which get builds with the shell's parser.
+ * These commands must start quickly. They must not use `import()` of our own files, since their build leaves such files
+ * out. Only `map` and `run --split` do, which get builds with the shell's parser.
  */
-export const QUICK = {
-  job: ['run', 'map', 'explain'],
-  keptJob: ['jobs', 'logs', 'wait', 'cancel'],
-  other: ['status', 'shims', '--version'],
-};
+export const QUICK = ['run', 'map', 'explain', 'jobs', 'logs', 'wait', 'cancel', 'status', 'shims', '--version'];
 
 /** Whether the words run the daemon in this process. */
 export const runsDaemon = (words: readonly string[]): boolean =>

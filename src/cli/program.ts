@@ -41,7 +41,8 @@ const INSIDE_CLUSTER_JOB =
 /** Parses the command line, runs the subcommand and prints the result. @param argv without node and the script */
 export async function runCli(argv: readonly string[], parts: CliParts): Promise<number> {
   let split: SplitCommand = { command: undefined, own: argv, words: [] };
-  const isJson = (): boolean => optionsOf(split.own).includes('--json');
+  // Words behind `--` are no options, even if they look so.
+  const isJson = (): boolean => split.own.find((word) => word === '--json' || word === '--') === '--json';
   const context = (): CliContext => {
     const { home } = program.opts<{ home?: string }>();
     const ours = resolveHome(home, process.env);
@@ -62,7 +63,8 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     .configureOutput({ writeOut: printText, writeErr: () => undefined })
     .configureHelp(HELP)
     .showSuggestionAfterError(true);
-  await addCommands(program, parts, firstWord(argv));
+  for (const add of [addStatusCommand, addShimsCommand, addJobCommands, addJobRecordCommands]) add(program);
+  if (!QUICK.includes(firstWord(argv))) (await import('./other-commands.ts')).addOtherCommands(program, parts);
   try {
     split = splitAtCommand(program, wordsAsTyped(argv));
     const version = split.words.length === 0 ? undefined : split.own.find((word) => /^(?:-v|--version)$/.test(word));
@@ -76,24 +78,6 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
   const misplaced = invocation.exitCode === 0 ? null : misplacedOption(split);
   if (misplaced !== null) printError(misplaced);
   return reportOutputFault() ?? invocation.exitCode;
-}
-
-/** Adds the commands. For a QUICK `name` only its group is added, since adding all takes milliseconds. */
-async function addCommands(program: CliCommand, parts: CliParts, name: string): Promise<void> {
-  if (QUICK.job.includes(name)) return addJobCommands(program);
-  if (QUICK.keptJob.includes(name)) return addJobRecordCommands(program);
-  addStatusCommand(program);
-  addShimsCommand(program);
-  if (QUICK.other.includes(name)) return;
-  addJobCommands(program);
-  addJobRecordCommands(program);
-  (await import('./other-commands.ts')).addOtherCommands(program, parts);
-}
-
-/** The words before `--`. Later words are no options, even if they look so. */
-function optionsOf(own: readonly string[]): readonly string[] {
-  const end = own.indexOf('--');
-  return end < 0 ? own : own.slice(0, end);
 }
 
 /** Reports why a command has failed. @returns the exit code */
@@ -181,7 +165,7 @@ function addJobCommands(program: CliCommand): void {
       'job=$(meshwork run --background -- ./train.sh) && meshwork logs -f $job',
     );
   addJobOptions(run, 'run').runs((context, options: JobOptions) =>
-    ringing({ ...context, notify: options.notify }, () => runCommand(context, context.words, options)),
+    ringing({ ...context, notify: options.notify }, () => runCommand({ ...context, options })),
   );
   const map = program
     .subcommand('map', 'run a command for each argument or line of stdin, which replaces {}; output stays in order')
@@ -202,7 +186,7 @@ function addJobCommands(program: CliCommand): void {
     );
   addJobOptions(map, 'map').runs((context, options: MapOptions) =>
     ringing({ ...context, notify: options.notify }, async () =>
-      (await import('./map/map-command.ts')).mapCommand(context.connect, context.words, options, context.json),
+      (await import('./map/map-command.ts')).mapCommand(context, options),
     ),
   );
   const explain = program

@@ -1,5 +1,5 @@
 // Finds the daemon of a MESHWORK_HOME, or starts one: as a detached process or through the system's service manager.
-import { spawn } from 'node:child_process';
+import { spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import {
@@ -52,12 +52,6 @@ const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 25;
 const START_REPORT_BYTES_MAX = 8192;
 
-/** The last line that a daemon writes to `daemon.start` if it cannot start. */
-interface StartFailure {
-  readonly code: ErrorCode;
-  readonly message: string;
-}
-
 /** Checks home (made if missing) and settings as a new daemon will, so `restart` ends no daemon without a successor. */
 export async function checkSettings(home: Home, flags: ConfigFlags): Promise<void> {
   const { loadConfig } = await import('../settings/load-config.ts');
@@ -90,7 +84,7 @@ export function nodeElsewhere(home: Home): string | null {
 export const daemonsOf = (home: Home): number[] =>
   system.ownCommandLines().flatMap(({ pid, line }) => (DAEMON_LINE.exec(line)?.[1] === home.path ? [pid] : []));
 
-export interface LaunchOptions {
+interface LaunchOptions {
   readonly waitMsMax?: number;
   readonly cliPath: string;
   readonly flags: readonly string[];
@@ -104,56 +98,45 @@ export async function ensureDaemon(
   client: 'cli' | 'mcp',
   options: LaunchOptions,
 ): Promise<{ readonly api: ApiClient; readonly started: boolean }> {
-  const running = await connectIfRunning(home, client);
+  const connect = (): Promise<ApiClient | null> =>
+    connectDaemon(home.controlSocket, client).catch(nullOn('daemon_not_running'));
+  const running = await connect();
   if (running !== null) return { api: running, started: false };
   ensureHome(home);
-  return launch(home, client, options);
-}
-
-function connectIfRunning(home: Home, client: 'cli' | 'mcp'): Promise<ApiClient | null> {
-  return connectDaemon(home.controlSocket, client).catch(nullOn('daemon_not_running'));
-}
-
-interface Starting {
-  /** Why it has ended; null while it may become ready. */
-  readonly failure: () => StartFailure | null;
-  readonly isOurs: (pid: number) => boolean;
-  /** Keeps the service manager, if it starts the daemon, from trying again. */
-  readonly giveUp: () => Promise<void>;
-}
-
-async function launch(
-  home: Home,
-  client: 'cli' | 'mcp',
-  options: LaunchOptions,
-): Promise<{ readonly api: ApiClient; readonly started: boolean }> {
   const starting = await start(home, options);
   const { waitMsMax = START_TIMEOUT_MS } = options;
   const deadlineMs = performance.now() + waitMsMax;
   while (performance.now() < deadlineMs) {
-    const api = await connectIfRunning(home, client);
+    const api = await connect();
     if (api !== null) return { api, started: starting.isOurs(api.daemon.pid) };
     const failure = starting.failure();
     if (failure !== null) {
       // Another process may have started the daemon at the same moment; then this one ended because of the lock.
-      const other = await connectIfRunning(home, client);
+      const other = await connect();
       if (other !== null) return { api: other, started: false };
       if (failure.code !== 'already_running') {
-        await starting.giveUp();
-        throw new MeshError(failure.code, failure.message);
+        await starting.giveUp?.();
+        throw failure;
       }
     }
     await pause(POLL_MS);
   }
-  throw new MeshError(
-    'daemon_start_failed',
-    `the daemon did not become ready within ${waitMsMax / 1000} s: \`${ownCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`,
-  );
+  const remedy = `\`${ownCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`;
+  throw new MeshError('daemon_start_failed', `the daemon did not become ready within ${waitMsMax / 1000} s: ${remedy}`);
+}
+
+/** A daemon that is being started. */
+interface Starting {
+  /** Why it has ended; null while it may become ready. */
+  readonly failure: () => MeshError | null;
+  readonly isOurs: (pid: number) => boolean;
+  /** Keeps the service manager, if it starts the daemon, from trying again. */
+  readonly giveUp?: () => Promise<void>;
 }
 
 export async function installedService(home: Home): Promise<SystemService | null> {
   // Imported only when needed, since most commands don't.
-  return existsSync(home.service) ? (await import('./system-service.ts')).SystemService.installed(home) : null;
+  return existsSync(home.service) ? new (await import('./system-service.ts')).SystemService(home) : null;
 }
 
 /** Starts the daemon by the installed service, which keeps new flags; detached if there is no usable service. */
@@ -166,16 +149,15 @@ async function start(home: Home, options: LaunchOptions): Promise<Starting> {
     env === undefined
       ? { cliPath, flags: mergedFlags(before.flags, flags), env: { ...before.env, ...settingsOfEnv(process.env) } }
       : { cliPath, flags, env };
-  if ((await service.whyUnusable()) !== null) return startDetached(home, now);
-  if (env === undefined && flags.length > 0)
-    service.requireOwnFile(`\`${ownCommand('service install --force')}\` replaces it`);
+  if ((await service.host.whyUnusable()) !== null) return startDetached(home, now);
+  if (env === undefined && flags.length > 0) service.requireOwnFile();
   rmSync(home.startReport, { force: true });
   await service.start(now);
   return {
     failure: () => (existsSync(home.startReport) ? readFailure(home.startReport, 'its service ended') : null),
     isOurs: () => true,
     giveUp: async () => {
-      await service.stop();
+      await service.host.stop();
       // The next start must not use the flags that failed.
       await service.renew(before);
     },
@@ -191,32 +173,25 @@ function startDetached(home: Home, options: LaunchOptions): Starting {
   // The daemon may be started from inside a job, but belongs to none.
   delete environment['MESHWORK_JOB_ID'];
   environment[MALLOC_ARENAS.name] ??= MALLOC_ARENAS.value;
-  const child = spawn(
-    process.execPath,
-    daemonArguments(options.cliPath, home, ['--detached-child', ...options.flags]),
-    { detached: true, stdio: ['ignore', 'ignore', report], cwd: '/', env: environment },
-  );
+  const words = daemonArguments(options.cliPath, home, ['--detached-child', ...options.flags]);
+  const stdio: StdioOptions = ['ignore', 'ignore', report];
+  const child = spawn(process.execPath, words, { detached: true, stdio, cwd: '/', env: environment });
   closeSync(report);
-  const ended: { text: string | null } = { text: null };
-  child.once('error', (error) => {
-    ended.text = messageOf(error);
-  });
-  child.once('exit', (code, signal) => {
-    ended.text = `exit ${code ?? signal}`;
-  });
+  let end: string | null = null;
+  child.once('error', (error) => (end = messageOf(error)));
+  child.once('exit', (code, signal) => (end = `exit ${code ?? signal}`));
   child.unref();
   return {
-    failure: () => (ended.text === null ? null : readFailure(home.startReport, ended.text)),
+    failure: () => (end === null ? null : readFailure(home.startReport, end)),
     isOurs: (pid) => pid === child.pid,
-    giveUp: () => Promise.resolve(),
   };
 }
 
 /** Reads why the daemon could not start from the last line of its report. @param exit how its process ended */
-function readFailure(reportPath: string, exit: string): StartFailure {
+function readFailure(reportPath: string, exit: string): MeshError {
   const text = readFileSync(reportPath, 'utf8').slice(-START_REPORT_BYTES_MAX).trim();
   const last = parseJson(text.split('\n').at(-1) ?? '');
   if (isTable(last) && 'code' in last && 'message' in last)
-    return { code: String(last['code']) as ErrorCode, message: String(last['message']) };
-  return { code: 'daemon_start_failed', message: `the daemon could not start (${exit}): ${text || 'it said nothing'}` };
+    return new MeshError(String(last['code']) as ErrorCode, String(last['message']));
+  return new MeshError('daemon_start_failed', `the daemon could not start (${exit}): ${text || 'it said nothing'}`);
 }

@@ -8,12 +8,12 @@ import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from '..
 import { Systemd } from '../platform/service/systemd.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
-import { pause } from '../platform/pause.ts';
 import { replaceFile, temporaryOf, writeTemporary } from '../platform/replace-file.ts';
 import { system } from '../platform/system/this-system.ts';
 import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
 import { type Home, isUsualHome } from '../settings/home-paths.ts';
 import { writeJsonFile } from '../platform/json-file.ts';
+import { pollFor } from '../platform/pause.ts';
 
 /** How long to wait until the service manager notices that the daemon has ended. Only then will it start another. */
 const SEEN_MS_MAX = 5000;
@@ -38,7 +38,7 @@ interface ServiceRecord {
 }
 
 /** How to start the daemon. Missing fields stay as they were. */
-export interface ServiceStart {
+interface ServiceStart {
   readonly cliPath: string;
   readonly flags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
@@ -48,9 +48,7 @@ export interface ServiceStart {
 const sumOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 const serviceNameOf = (home: Home): string =>
-  isUsualHome(home)
-    ? 'meshwork'
-    : `meshwork-${createHash('sha256').update(home.path).digest('hex').slice(0, HASH_CHARS)}`;
+  isUsualHome(home) ? 'meshwork' : `meshwork-${sumOf(home.path).slice(0, HASH_CHARS)}`;
 
 /** The PATH of a daemon that starts with the machine, made from that of a shell. */
 export function lastingSearchPath(path: string): string {
@@ -73,44 +71,28 @@ function readRecord(home: Home): ServiceRecord | null {
 
 /** Installs, starts and removes the systemd or launchd service of this node's daemon. */
 export class SystemService {
+  /** systemd or launchd, as far as it concerns this service. */
+  readonly host: ServiceHost;
+  readonly scope: ServiceScope;
   readonly #home: Home;
-  readonly #host: ServiceHost;
-  readonly #scope: ServiceScope;
   #record: ServiceRecord | null;
 
-  private constructor(home: Home, scope: ServiceScope, record: ServiceRecord | null) {
+  /** @param scope used if no service is installed yet @throws MeshError `io` if the record of one is damaged */
+  constructor(home: Home, scope: ServiceScope = 'user') {
+    const record = readRecord(home);
     const Host = system.serviceManager === 'launchd' ? Launchd : Systemd;
     this.#home = home;
-    this.#scope = record?.scope ?? scope;
+    this.scope = record?.scope ?? scope;
     this.#record = record;
-    this.#host = new Host(serviceNameOf(home), this.#scope, record?.file ?? null);
-  }
-
-  /** @param scope used if no service is installed yet */
-  static of(home: Home, scope: ServiceScope = 'user'): SystemService {
-    return new SystemService(home, scope, readRecord(home));
-  }
-
-  /** Null if no service is installed. @throws MeshError `io` if its record is damaged */
-  static installed(home: Home): SystemService | null {
-    const record = readRecord(home);
-    return record === null ? null : new SystemService(home, record.scope, record);
+    this.host = new Host(serviceNameOf(home), this.scope, record?.file ?? null);
   }
 
   get isInstalled(): boolean {
     return this.#record !== null;
   }
 
-  get manager(): string {
-    return this.#host.manager;
-  }
-
-  get scope(): ServiceScope {
-    return this.#scope;
-  }
-
   get file(): string {
-    return this.#host.file;
+    return this.host.file;
   }
 
   get flags(): readonly string[] {
@@ -128,9 +110,9 @@ export class SystemService {
   }
 
   /** @throws MeshError `refused`, with `remedy` as a sentence, if writing the file would lose somebody's changes */
-  requireOwnFile(remedy: string): void {
+  requireOwnFile(remedy = `\`${ownCommand('service install --force')}\` replaces it`): void {
     if (!this.isForeign) return;
-    const { editCommand } = this.#host;
+    const { editCommand } = this.host;
     const apart = editCommand === null ? '' : `; \`${editCommand}\` keeps changes apart from it`;
     const text = `${this.file} was changed by hand, or made by something else, so it stays as it is, and nothing was changed`;
     throw new MeshError('refused', `${text}. ${remedy}${apart}`);
@@ -148,31 +130,19 @@ export class SystemService {
     }
   }
 
-  whyUnusable(): Promise<string | null> {
-    return this.#host.whyUnusable();
-  }
-
-  state(): Promise<ServiceState> {
-    return this.#host.state();
-  }
-
-  startsAtBoot(): Promise<boolean> {
-    return this.#host.startsAtBoot();
-  }
-
-  requestStartAtBoot(): Promise<string | null> {
-    return this.#host.requestStartAtBoot();
+  async startsAt(): Promise<'boot' | 'login'> {
+    return (await this.host.startsAtBoot()) ? 'boot' : 'login';
   }
 
   /** Whether the file has exactly this content already. */
   isCurrent(start: ServiceStart): boolean {
-    return this.#fileText() === this.#host.textOf(this.#commandOf(this.#recordOf(start), start.cliPath));
+    return this.#fileText() === this.host.textOf(this.#commandOf(this.#recordOf(start), start.cliPath));
   }
 
   /** Writes the file and has the manager read it. @throws MeshError `refused`, `io` */
   async write(start: ServiceStart): Promise<void> {
     const record = this.#recordOf(start);
-    const text = this.#host.textOf(this.#commandOf(record, start.cliPath));
+    const text = this.host.textOf(this.#commandOf(record, start.cliPath));
     await this.#writeAndLoad(text, { ...record, sum: sumOf(text) });
   }
 
@@ -186,14 +156,10 @@ export class SystemService {
 
   /** Starts the daemon, once the manager has noticed the end of the last one. A file changed by hand stays as it is. */
   async start(start: ServiceStart): Promise<void> {
-    const deadlineMs = performance.now() + SEEN_MS_MAX;
-    for (;;) {
-      const { pid } = await this.#host.state();
-      if (pid === null || system.process(pid) !== null || performance.now() > deadlineMs) break;
-      await pause(RECHECK_MS);
-    }
+    const isUpToDate = ({ pid }: ServiceState): true | null => pid === null || system.process(pid) !== null || null;
+    await pollFor(() => this.host.state().then(isUpToDate), RECHECK_MS, SEEN_MS_MAX);
     await this.renew(start);
-    await this.#host.start();
+    await this.host.start();
   }
 
   /** Writes the file if it would change, unless somebody changed it by hand. */
@@ -201,13 +167,9 @@ export class SystemService {
     if (!this.isForeign && !this.isCurrent(start)) await this.write(start);
   }
 
-  stop(): Promise<void> {
-    return this.#host.stop();
-  }
-
   /** Call this only while the daemon does not run. */
   async remove(): Promise<void> {
-    await this.#host.remove();
+    await this.host.remove();
     rmSync(this.#home.service, { force: true });
     this.#record = null;
   }
@@ -225,7 +187,7 @@ export class SystemService {
     chmodSync(this.file, 0o644);
     this.#record = record;
     writeJsonFile(this.#home.service, record, { indent: 2 });
-    await this.#host.enable();
+    await this.host.enable();
   }
 
   #fileText(): string | null {
@@ -236,7 +198,7 @@ export class SystemService {
   #recordOf({ flags, env, path }: ServiceStart): ServiceRecord {
     const { MESHWORK_HOME: _home, MESHWORK_JOB_ID: _job, ...settings } = env ?? this.env;
     return {
-      scope: this.#scope,
+      scope: this.scope,
       file: this.file,
       sum: '',
       flags: flags ?? this.flags,
@@ -251,7 +213,7 @@ export class SystemService {
     const all = { PATH: lastingSearchPath(path), [MALLOC_ARENAS.name]: MALLOC_ARENAS.value, ...env };
     const odd = [...words, ...Object.values(all)].find((text) => CONTROL.test(text));
     if (odd !== undefined) {
-      const text = `${JSON.stringify(odd)} has a control character, which no file of ${this.manager} can hold`;
+      const text = `${JSON.stringify(odd)} has a control character, which no file of ${this.host.manager} can hold`;
       throw new MeshError('bad_argument', `${text}; nothing was installed`);
     }
     return { words, env: all, home: this.#home.path };

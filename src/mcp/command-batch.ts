@@ -164,12 +164,11 @@ class CommandBatch {
     const openOne = (name: string) => (++this.#streamFiles > STREAM_FILES_MAX ? null : openFile(name));
     this.#batch = new Batch<readonly [number, unknown], CommandOutput>(api, {
       items: commands.entries(),
-      commandOf: ([, command]) => (typeof command === 'string' ? command : ''),
+      commandOf: commands.length > 1 ? ([, command]) => (typeof command === 'string' ? command : '') : undefined,
       // The ports of a batch's jobs are not opened here, since another of its jobs may run here and need the same port.
       specOf: ([, command]) => ({ ...this.#specToSubmit(command), ...(commands.length > 1 ? { ports: 'back' } : {}) }),
       outputOf: () => (this.#latest = new CommandOutput(keptBytesMax, openOne)),
       cwd: template.cwd,
-      estimates: commands.length > 1,
       width: SUBMITTED_MAX,
       halt,
       onHalt: (failed) => {

@@ -90,8 +90,6 @@ function batchOf({ world, ledger }: Stage, items: Item[], width: number, halt: H
     halt,
     cwd: '/work',
     groups: true,
-    estimates: false,
-    commandOf: lineOf,
     outputOf: () => {
       const own: typeof owner = (owner = {});
       const to = (at: 0 | 1) => (bytes: Uint8Array) => own.item && ledger.onOutput(own.item, at, bytes);

@@ -43,7 +43,7 @@ async function shellCommand(context: CliContext, node: string | undefined, given
       : await withApi(context.connect, (api) => bestOtherNode(api, words, options));
   const recorded = given.record === false ? '' : '; it is recorded, and every node can read that (see --no-record)';
   if (node === undefined || process.stderr.isTTY) printError(`opening a shell on ${name}${recorded}`);
-  return runCommand(context, words, { ...options, on });
+  return runCommand({ ...context, words, options: { ...options, on } });
 }
 
 /** Makes a line that starts the user's kind of shell if the node has it, and else the account's shell there. */

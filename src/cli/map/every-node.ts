@@ -2,11 +2,11 @@ import { homedir } from 'node:os';
 import { escapeControls, MeshError, NEWLINE } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import type { RunReport } from '../../client/refusal.ts';
-import type { JobSpec, NodeReport, StatusReport } from '../../client/types.ts';
+import type { JobSpec, NodeReport, StatusReport, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
-import type { Job } from '../../client/batch/batch-job.ts';
+import type { Job, JobSource } from '../../client/batch/batch-job.ts';
 import { type Connect, withApi } from '../connect.ts';
-import { jobSpecOf, type JobOptions } from '../job-options.ts';
+import { jobSpecOf, type JobOptions, type JobCall, clash } from '../job-options.ts';
 import {
   JsonOutput,
   printDimError,
@@ -35,13 +35,11 @@ export async function meshIfAll(connect: Connect, { on, isShell }: JobOptions): 
 
 /** `run --on all`: runs the command on each node that takes jobs, at once. @returns the highest exit code */
 export async function runOnEveryNode(
-  connect: Connect,
+  { connect, words, options, json }: JobCall,
   status: StatusReport,
-  { words, options, json }: { readonly words: readonly string[]; readonly options: JobOptions; readonly json: boolean },
 ): Promise<number> {
   const other = (['tty', 'trace', 'background'] as const).find((name) => options[name] === true);
-  if (other !== undefined)
-    throw new MeshError('bad_argument', `--on all and --${other} exclude each other: name one node; nothing was run`);
+  if (other !== undefined) throw clash('--on all', `--${other}`, 'name one node');
   const open = namedOpenFiles(words);
   if (open.length > 0) throw openFilesRefusal(open, 'the jobs of `--on all`');
   const spec = jobSpecOf(words, options, false);
@@ -59,7 +57,7 @@ export async function runOnEveryNode(
       ...specOn(node, spec),
       ...(lacking.includes(node) ? { cwd: homedir(), in_home: true, sync: null } : {}),
     });
-    return new EveryNodeRun(api, { cwd: spec.cwd, specOf }, nodes, json).run();
+    return runOnEach(api, { items: nodes, cwd: spec.cwd, specOf }, json);
   });
   if (json) printJson({ notices, return_code: round.exitCode, runs: round.runs });
   else reportRound(round.runs, spec);
@@ -78,9 +76,8 @@ async function lackingFolder(api: ApiClient, spec: JobSpec, nodes: readonly Node
   const asked = nodes.map(async (node) => {
     if (!node.reachable) return [];
     const { rejected } = await api.call('explain', { spec: specOn(node, spec) });
-    return rejected.some(({ id, reasons }) => id === node.id && reasons.some(({ code }) => code === 'cwd_missing'))
-      ? [node]
-      : [];
+    const reasons = rejected.find(({ id }) => id === node.id)?.reasons ?? [];
+    return reasons.some(({ code }) => code === 'cwd_missing') ? [node] : [];
   });
   // A job reports any other fault itself, under the name of its node.
   return (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
@@ -101,6 +98,7 @@ function takersIn({ nodes, local_node: self }: StatusReport): { nodes: NodeRepor
   };
 }
 
+type NodesPlan = Pick<JobSource<NodeReport, HeldJob>, 'cwd' | 'specOf'> & { readonly items: readonly NodeReport[] };
 type NodeRun = { readonly node: string; readonly node_id: string } & RunReport;
 
 function reportRound(runs: readonly NodeRun[], { cwd, sync }: JobSpec): void {
@@ -117,72 +115,57 @@ function endOf(run: RunReport): string {
 }
 
 /** Runs one job on each node. The output of one node at a time is shown live, and that of the others waits. */
-class EveryNodeRun {
-  readonly #spool = new Spool();
-  readonly #reach = new ReachLine(printDimError);
-  readonly #batch: Batch<NodeReport, HeldJob>;
-  readonly #runs: NodeRun[] = [];
-  #signal: string | null = null;
+async function runOnEach(
+  api: ApiClient,
+  plan: NodesPlan,
+  json: boolean,
+): Promise<{ exitCode: number; runs: NodeRun[] }> {
+  const [spool, reach] = [new Spool(), new ReachLine(printDimError)];
+  const runs: NodeRun[] = [];
+  let endedBy: string | null = null;
+  // SIGPIPE stands for a reader that has gone, as in `run --on all … | head`.
+  const end = (signal: StopSignal | 'SIGPIPE'): void => {
+    endedBy ??= signal;
+    batch.stop(signal === 'SIGPIPE' ? true : signal);
+  };
+  const batch: Batch<NodeReport, HeldJob> = new Batch(api, {
+    ...plan,
+    outputOf: () => new HeldJob(spool, () => undefined, reach),
+    width: plan.items.length,
+    areAlone: true,
+    print: async (job) => {
+      const run = await (json ? withJsonOutput(job) : printOutput(job, () => end('SIGPIPE')));
+      if (endedBy === 'SIGPIPE') return;
+      const { name, id } = job.item;
+      if (!json) for (const notice of run.notices) printError(`${name}: ${notice}`);
+      if (!json && run.error !== undefined) printError(`${name}: ${run.error.message} [${run.error.code}]`);
+      runs.push({ node: name, node_id: id, ...run });
+    },
+  });
+  onSignal(end);
+  await batch.run().finally(() => spool.close());
+  return { exitCode: endedBy === null ? Math.max(...runs.map(exitCodeOf)) : signalExitCode(endedBy), runs };
+}
 
-  constructor(
-    api: ApiClient,
-    { cwd, specOf }: { readonly cwd: string; readonly specOf: (node: NodeReport) => JobSpec },
-    nodes: readonly NodeReport[],
-    json: boolean,
-  ) {
-    this.#batch = new Batch(api, {
-      items: nodes,
-      commandOf: () => '',
-      specOf,
-      outputOf: () => new HeldJob(this.#spool, () => undefined, this.#reach),
-      cwd,
-      estimates: false,
-      width: nodes.length,
-      areAlone: true,
-      halt: null,
-      onHalt: () => undefined,
-      print: (job) => (json ? this.#collect(job) : this.#print(job)),
-    });
-  }
+async function withJsonOutput({ output, ended }: Job<NodeReport, HeldJob>): Promise<RunReport> {
+  const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
+  await output.stdout.drain((bytes) => stdout.push(bytes));
+  await output.stderr.drain((bytes) => stderr.push(bytes));
+  return withOutput(await ended, stdout, stderr);
+}
 
-  async run(): Promise<{ readonly exitCode: number; readonly runs: readonly NodeRun[] }> {
-    onSignal((signal) => {
-      this.#signal ??= signal;
-      this.#batch.stop(signal);
-    });
-    await this.#batch.run().finally(() => this.#spool.close());
-    const exitCode = this.#signal === null ? Math.max(...this.#runs.map(exitCodeOf)) : signalExitCode(this.#signal);
-    return { exitCode, runs: this.#runs };
-  }
-
-  async #collect({ item, output, ended }: Job<NodeReport, HeldJob>): Promise<void> {
-    const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
-    await output.stdout.drain((bytes) => stdout.push(bytes));
-    await output.stderr.drain((bytes) => stderr.push(bytes));
-    this.#runs.push({ node: item.name, node_id: item.id, ...withOutput(await ended, stdout, stderr) });
-  }
-
-  async #print({ item, output, ended }: Job<NodeReport, HeldJob>): Promise<void> {
-    const inMidLine = new Set<OutStream>();
-    const writerTo = (stream: OutStream) => async (bytes: Uint8Array) => {
-      if (bytes.at(-1) === NEWLINE) inMidLine.delete(stream);
-      else inMidLine.add(stream);
-      await writeTo(stream, bytes.slice()).catch(() => this.#onReaderGone());
-    };
-    if (!printLine(`== ${escapeControls(item.name)} ==`)) this.#onReaderGone();
-    await output.stdout.drain(writerTo(process.stdout));
-    await output.stderr.drain(writerTo(process.stderr));
-    const run = await ended;
-    for (const stream of inMidLine) await writerTo(stream)(Uint8Array.of(NEWLINE));
-    if (this.#signal === 'SIGPIPE') return;
-    for (const notice of run.notices) printError(`${item.name}: ${notice}`);
-    if (run.error !== undefined) printError(`${item.name}: ${run.error.message} [${run.error.code}]`);
-    this.#runs.push({ node: item.name, node_id: item.id, ...run });
-  }
-
-  /** As in `run --on all … | head`. */
-  #onReaderGone(): void {
-    this.#signal ??= 'SIGPIPE';
-    this.#batch.stop(true);
-  }
+/** Prints a job's output under the name of its node, and ends the last line if the command has not. */
+async function printOutput({ item, output, ended }: Job<NodeReport, HeldJob>, onGone: () => void): Promise<RunReport> {
+  const inMidLine = new Set<OutStream>();
+  const writerTo = (stream: OutStream) => async (bytes: Uint8Array) => {
+    if (bytes.at(-1) === NEWLINE) inMidLine.delete(stream);
+    else inMidLine.add(stream);
+    await writeTo(stream, bytes.slice()).catch(onGone);
+  };
+  if (!printLine(`== ${escapeControls(item.name)} ==`)) onGone();
+  await output.stdout.drain(writerTo(process.stdout));
+  await output.stderr.drain(writerTo(process.stderr));
+  const run = await ended;
+  for (const stream of inMidLine) await writerTo(stream)(Uint8Array.of(NEWLINE));
+  return run;
 }

@@ -22,7 +22,7 @@ export interface JoblogEntry {
   readonly run: RunReport;
 }
 
-export interface JoblogOutcome {
+interface JoblogOutcome {
   readonly succeeded: boolean;
   readonly command: string;
 }
@@ -66,11 +66,8 @@ export function parseJoblog(text: string, path: string): { jobs: Map<number, Job
       const remedy = 'nothing was run: correct or remove that line';
       throw new MeshError('bad_argument', `--joblog ${path}, line ${index + 2}: not the line of a joblog; ${remedy}`);
     }
-    const command = fields
-      .slice(COLUMNS - 1)
-      .join('\t')
-      .replaceAll('\0', '\n');
-    jobs.set(seq, { succeeded: exitCode === 0 && signal === 0, command });
+    const words = fields.slice(COLUMNS - 1).join('\t');
+    jobs.set(seq, { succeeded: exitCode === 0 && signal === 0, command: words.replaceAll('\0', '\n') });
   }
   return { jobs, cut };
 }

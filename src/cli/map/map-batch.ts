@@ -4,6 +4,7 @@ import type { JobEvent, JobSpec, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
 import type { Halt } from '../../client/batch/halt.ts';
 import type { BatchApi, Job, JobOutput } from '../../client/batch/batch-job.ts';
+import type { OutputHandler } from '../../client/streams.ts';
 import { bytesOfArgument, wellFormed } from '../argument-bytes.ts';
 import { mapExitCode, signalExitCode } from '../run/exit-code.ts';
 import type { CommandTemplate } from './command-template.ts';
@@ -49,7 +50,6 @@ interface Argument {
 export class HeldJob implements JobOutput {
   readonly stdout: HeldOutput;
   readonly stderr: HeldOutput;
-
   readonly onEvent: (event: JobEvent) => void;
 
   /** @param announce gets the notices that must not wait for the job's end */
@@ -94,11 +94,10 @@ export class MapBatch {
     this.#spool = spool;
     this.#batch = new Batch<Argument, HeldJob>(api, {
       items: this.#arguments(),
-      commandOf: (item) => commandText(command.wordsFor(item)),
+      commandOf: width > 1 || bar !== null ? (item) => commandText(command.wordsFor(item)) : undefined,
       specOf: (item) => this.#specOf(item),
       outputOf: () => new HeldJob(spool, (notice) => this.#announce(notice), this.#reach),
       cwd,
-      estimates: width > 1 || bar !== null,
       width,
       // With groups, more items are under way than there are numbers for `{%}`.
       groups: plan.groups === true && !command.hasSlot,
@@ -154,10 +153,8 @@ export class MapBatch {
       if (earlier !== undefined && !slots.some((slot) => lineIn(slot) === earlier.command)) {
         const what = `job ${seq} was \`${earlier.command}\`, and would now be \`${lineIn(1)}\``;
         const state = this.#hasStarted ? 'no more jobs are started' : 'nothing was run';
-        throw new MeshError(
-          'bad_argument',
-          `the joblog is of another batch: ${what}; ${state}. Give the same command and arguments, or another --joblog`,
-        );
+        const remedy = 'Give the same command and arguments, or another --joblog';
+        throw new MeshError('bad_argument', `the joblog is of another batch: ${what}; ${state}. ${remedy}`);
       }
       if (earlier?.succeeded !== true) yield { seq, arg, slot: 1 };
     }
@@ -219,7 +216,7 @@ export class MapBatch {
   /** Prints output at once, as text. `#print` passes a job's output on only when it is the job's turn. */
   #textSink(arg: string): Sink {
     const { bar, tag } = this.#plan;
-    const writerTo = (stream: OutStream): Write => {
+    const writerTo = (stream: OutStream): OutputHandler => {
       const write = tag ? tagged(`${arg}\t`, stream) : (bytes: Uint8Array) => writeTo(stream, bytes);
       return (bytes) => {
         bar?.clear();
@@ -276,16 +273,14 @@ export class MapBatch {
   }
 }
 
-type Write = (bytes: Uint8Array) => void | Promise<void>;
-
 interface Sink {
-  readonly stdout: Write;
-  readonly stderr: Write;
+  readonly stdout: OutputHandler;
+  readonly stderr: OutputHandler;
   readonly end: (run: RunReport) => void;
 }
 
 /** Writes with `tag` at the start of every line, as GNU parallel's --tag. */
-function tagged(tag: string, stream: OutStream): Write {
+function tagged(tag: string, stream: OutStream): OutputHandler {
   const prefix = bytesOfArgument(tag);
   let atLineStart = true;
   return (bytes) => {

@@ -3,8 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GIB, HeadAndTail, KIB, MeshError, MIB, systemCodeOf } from '../../util/index.ts';
 import { writeWhole } from '../../platform/file-bytes.ts';
+import type { OutputHandler } from '../../client/streams.ts';
 
-export interface SpoolLimits {
+interface SpoolLimits {
   readonly memoryBytesMax: number;
   readonly fileBytesMax: number;
 }
@@ -14,7 +15,6 @@ const LIMITS: SpoolLimits = { memoryBytesMax: 16 * MIB, fileBytesMax: 2 * GIB };
 const OVERFLOW_FACTOR = 32;
 const BLOCK_BYTES = 64 * KIB;
 
-type Write = (bytes: Uint8Array) => void | Promise<void>;
 type Piece =
   | { readonly kind: 'memory'; readonly bytes: Uint8Array }
   | { readonly kind: 'block'; readonly block: number; readonly size: number };
@@ -26,6 +26,8 @@ type Piece =
 export class Spool {
   /** Whether the job that is printed next has not begun. Call `wake` when that becomes so. */
   mustOverflow: () => boolean = () => false;
+  /** Whether an output found no space, and none has become free since. */
+  full = false;
   readonly #limits: SpoolLimits;
   #memoryBytes = 0;
   #file: { readonly folder: string; readonly fd: number } | null = null;
@@ -33,7 +35,6 @@ export class Spool {
   readonly #freeBlocks: number[] = [];
   /** How many blocks the disk takes, once it has been full. */
   #blocksMax = Number.POSITIVE_INFINITY;
-  #full = false;
   #waiting: (() => void)[] = [];
   #onFull: () => void = () => undefined;
 
@@ -44,12 +45,7 @@ export class Spool {
   /** Calls `listener` when the spool is full, or at once if it is already. Replaces earlier listeners. */
   whenFull(listener: () => void): void {
     this.#onFull = listener;
-    if (this.#full) listener();
-  }
-
-  /** Whether an output found no space, and none has become free since. */
-  get full(): boolean {
-    return this.#full;
+    if (this.full) listener();
   }
 
   /** Keeps at most BLOCK_BYTES. @returns null if there is no space */
@@ -57,7 +53,7 @@ export class Spool {
     const { memoryBytesMax, fileBytesMax } = this.#limits;
     const piece = this.#inMemory(bytes, memoryBytesMax) ?? this.#inFile(bytes, fileBytesMax / BLOCK_BYTES);
     if (piece !== null) return piece;
-    this.#full = true;
+    this.full = true;
     this.#onFull();
     if (!this.mustOverflow()) return null;
     return this.#inFile(bytes, this.#blocksMax) ?? this.#inMemory(bytes, OVERFLOW_FACTOR * memoryBytesMax);
@@ -73,7 +69,7 @@ export class Spool {
   free(piece: Piece): void {
     if (piece.kind === 'memory') this.#memoryBytes -= piece.bytes.byteLength;
     else this.#freeBlocks.push(piece.block);
-    this.#full = false;
+    this.full = false;
     this.wake();
   }
 
@@ -131,7 +127,7 @@ export class HeldOutput {
   #buffer = new HeadAndTail(BLOCK_BYTES, 0);
   /** Set while a `push` waits for space. Later ones wait for that one, so that their order is kept. */
   #blocked: Promise<void> | null = null;
-  #write: Write | null = null;
+  #write: OutputHandler | null = null;
   #discarded = false;
 
   constructor(spool: Spool) {
@@ -141,13 +137,10 @@ export class HeldOutput {
   /** Takes output; bytes that are kept are copied. @returns a promise if the sender must wait */
   push(bytes: Uint8Array): void | Promise<void> {
     if (this.#discarded) return;
-    if (this.#blocked === null && this.#write !== null) return this.#write(bytes);
-    if (this.#blocked === null) {
-      const taken = this.#keep(bytes);
-      if (taken === bytes.byteLength) return;
-      return this.#keepOrWriteLater(bytes.slice(taken));
-    }
-    return this.#keepOrWriteLater(bytes.slice());
+    if (this.#blocked !== null) return this.#keepOrWriteLater(bytes.slice());
+    if (this.#write !== null) return this.#write(bytes);
+    const taken = this.#keep(bytes);
+    if (taken < bytes.byteLength) return this.#keepOrWriteLater(bytes.slice(taken));
   }
 
   #keepOrWriteLater(bytes: Uint8Array): Promise<void> {
@@ -195,17 +188,16 @@ export class HeldOutput {
   }
 
   /** Writes all that was kept, in order. Later output is written at once. */
-  drain(write: Write): Promise<void> {
+  drain(write: OutputHandler): Promise<void> {
     const flushed = this.#flush(write);
     this.#write = (bytes) => flushed.then(() => write(bytes));
     this.#spool.wake();
     return flushed;
   }
 
-  async #flush(write: Write): Promise<void> {
-    const pieces = this.#pieces;
+  async #flush(write: OutputHandler): Promise<void> {
     const last = this.#buffer.parts().head;
-    this.#pieces = [];
+    const pieces = this.#pieces.splice(0);
     this.#buffer = new HeadAndTail(BLOCK_BYTES, 0);
     for (const [index, piece] of pieces.entries()) {
       try {
@@ -222,8 +214,7 @@ export class HeldOutput {
   /** Drops what was kept, and all that comes later. */
   discard(): void {
     this.#discarded = true;
-    for (const piece of this.#pieces) this.#spool.free(piece);
-    this.#pieces = [];
+    for (const piece of this.#pieces.splice(0)) this.#spool.free(piece);
     this.#buffer = new HeadAndTail(BLOCK_BYTES, 0);
     this.#spool.wake();
   }

@@ -1,11 +1,12 @@
 // Stops the daemon and its service, and waits until its process has gone.
 import { MeshError, ownCommand } from '../../util/index.ts';
-import { pause } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { type Home, installedService, isRunning } from '../../client/daemon-control.ts';
+import { pollFor } from '../../platform/pause.ts';
 
 /** A daemon ends its jobs within 12 s, and then writes its state to a disk that may be slow. */
 const DOWN_TIMEOUT_MS = 60_000;
+const RECHECK_MS = 20;
 
 /** Ends the daemon, with `drain` once its jobs have finished, and waits for that. @returns how many jobs were ended */
 export async function bringDown(api: ApiClient, drain: boolean): Promise<number> {
@@ -23,20 +24,13 @@ export async function bringDown(api: ApiClient, drain: boolean): Promise<number>
 /** Stops the daemon's service, which would start it again at once. Says when it next does; null if there is none. */
 export async function stopService(home: Home): Promise<'boot' | 'login' | null> {
   const service = await installedService(home);
-  if (service === null) return null;
-  await service.stop();
-  return (await service.startsAtBoot()) ? 'boot' : 'login';
+  await service?.host.stop();
+  return service?.startsAt() ?? null;
 }
 
 /** Waits until the daemon's process has ended. @throws MeshError `timeout` */
 export async function processGone(pid: number): Promise<void> {
-  const deadlineMs = performance.now() + DOWN_TIMEOUT_MS;
-  while (isRunning(pid)) {
-    if (performance.now() > deadlineMs)
-      throw new MeshError(
-        'timeout',
-        `the daemon (pid ${pid}) is still going down: \`${ownCommand('doctor')}\` says what to do`,
-      );
-    await pause(20);
-  }
+  if (await pollFor(() => !isRunning(pid) || null, RECHECK_MS, DOWN_TIMEOUT_MS)) return;
+  const remedy = `\`${ownCommand('doctor')}\` says what to do`;
+  throw new MeshError('timeout', `the daemon (pid ${pid}) is still going down: ${remedy}`);
 }

@@ -1,4 +1,5 @@
 import { connect } from 'node:net';
+import { once } from 'node:events';
 import { MeshError, messageOf, ownCommand } from '../../util/index.ts';
 import { type CliContext, askDaemon } from '../connect.ts';
 import type { CliCommand } from '../command-context.ts';
@@ -35,11 +36,8 @@ async function linkCommand(context: CliContext): Promise<void> {
   const socket = connect({ host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port) });
   socket.write(first);
   process.stdin.pipe(socket).pipe(process.stdout);
-  await new Promise<void>((resolve, reject) => {
-    socket.once('close', resolve);
-    socket.once('error', (error) =>
-      reject(new MeshError('io', `the connection to this node's daemon at ${address} ended: ${messageOf(error)}`)),
-    );
+  await once(socket, 'close').catch((error: unknown) => {
+    throw new MeshError('io', `the connection to this node's daemon at ${address} ended: ${messageOf(error)}`);
   });
   process.stdin.destroy();
 }

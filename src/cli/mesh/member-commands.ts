@@ -46,7 +46,7 @@ async function renameCommand(context: CliContext, name: string): Promise<void> {
   }
   await checkSettings(home, { name });
   const service = await installedService(home);
-  if (service !== null) service.requireOwnFile(`\`${ownCommand('service install --force')}\` replaces it`);
+  service?.requireOwnFile();
   if (before !== null && before !== name) (await restartDaemon(context, { name })).api.close();
   else await service?.renew({ cliPath, flags: mergedFlags(service.flags, flagWords({ name })), env: service.env });
   keepName(home.config, name);

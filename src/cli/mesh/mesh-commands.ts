@@ -15,7 +15,7 @@ import { checkSettings, ensureDaemon, installedService, keepName, removeHome } f
 import { type CliContext, ifDown, withApi, withDaemon, askDaemon } from '../connect.ts';
 import { bringDown, stopService } from './daemon-end.ts';
 import { commandText } from '../map/map-arguments.ts';
-import { printAnswer, printError, printLine } from '../output.ts';
+import { printAnswer, printError, nameAndId, printReport } from '../output.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { restartDaemon } from './restart-command.ts';
 import { tokenOf } from './token-input.ts';
@@ -30,54 +30,37 @@ const TERM_DAYS_MAX = 3650;
 /** `up`: starts the daemon. If one runs already, it must have the flags that are given. */
 export async function upCommand(context: CliContext, options: UpOptions): Promise<void> {
   checkUpFlags(options);
-  const { api, started } = await ensureDaemon(context.home, 'cli', {
-    cliPath: context.cliPath,
-    flags: flagWords(options),
-  });
-  try {
-    if (!started) {
-      const differing = conflictingFlags(options, await api.call('settings', {}));
-      if (differing.length > 0) {
-        const text = `the daemon runs already (pid ${api.daemon.pid}) with ${differing.join(', ')}; nothing was changed`;
-        const remedy = `\`${ownCommand(`restart ${commandText(flagWords(options))}`)}\` gives it these flags, and jobs run on`;
-        throw new MeshError('already_running', `${text}: ${remedy}`);
-      }
-    }
-    const status = await api.call('status', {});
-    const self = status.nodes.find(({ id }) => id === status.local_node);
-    const what = started ? 'started' : 'already running';
-    const document = {
-      started,
-      daemon_pid: status.daemon_pid,
-      local_node: status.local_node,
-      mesh_id: status.mesh_id,
-      addresses: self?.addresses ?? [],
-      notices: status.notices,
-    };
-    printAnswer(context, document, [
-      `${what}: ${self?.name ?? '?'} (${status.local_node.slice(0, 8)}), pid ${status.daemon_pid}, ${self?.addresses.join(', ') ?? ''}`,
-      ...status.notices.map((notice) => `! ${notice}`),
-    ]);
-  } finally {
-    api.close();
-  }
+  const flags = flagWords(options);
+  const { api, started } = await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags });
+  const asked = started ? api.call('status', {}) : requireFlags(api, options).then(() => api.call('status', {}));
+  const { daemon_pid, local_node, mesh_id, nodes, notices } = await asked.finally(() => api.close());
+  const { name = '?', addresses = [] } = nodes.find(({ id }) => id === local_node) ?? {};
+  const what = started ? 'started' : 'already running';
+  printAnswer(context, { started, daemon_pid, local_node, mesh_id, addresses, notices }, [
+    `${what}: ${nameAndId(name, local_node)}, pid ${daemon_pid}, ${addresses.join(', ')}`,
+    ...notices.map((notice) => `! ${notice}`),
+  ]);
+}
+
+async function requireFlags(api: ApiClient, options: UpOptions): Promise<void> {
+  const differing = conflictingFlags(options, await api.call('settings', {}));
+  if (differing.length === 0) return;
+  const text = `the daemon runs already (pid ${api.daemon.pid}) with ${differing.join(', ')}; nothing was changed`;
+  const remedy = `\`${ownCommand(`restart ${commandText(flagWords(options))}`)}\` gives it these flags, and jobs run on`;
+  throw new MeshError('already_running', `${text}: ${remedy}`);
 }
 
 /** `down`: ends the daemon, with `drain` after its jobs. Its service starts it again only at the next boot or login. */
 export async function downCommand(context: CliContext, { drain = false }: { readonly drain?: boolean }): Promise<void> {
   const api = await context.connect().catch(ifDown);
-  if (api === null) {
-    const startsAgain = await stopService(context.home);
-    const lines = ['no daemon is running', ...againLines(startsAgain)];
-    return printAnswer(context, { stopped: false, jobs_ended: 0, starts_again: startsAgain }, lines);
-  }
-  if (drain) await nameEndlessJobs(api);
-  const jobsEnded = await bringDown(api, drain);
-  const { pid } = api.daemon;
+  if (api !== null && drain) await nameEndlessJobs(api);
+  const jobsEnded = api === null ? 0 : await bringDown(api, drain);
   const startsAgain = await stopService(context.home);
-  printAnswer(context, { stopped: true, jobs_ended: jobsEnded, starts_again: startsAgain }, [
-    `stopped (pid ${pid})${jobsEnded > 0 ? `, ${countOf(jobsEnded, 'job')} ended` : ''}`,
-    ...againLines(startsAgain),
+  const ended = jobsEnded > 0 ? `, ${countOf(jobsEnded, 'job')} ended` : '';
+  const again = `its service starts it again at the next ${startsAgain}: \`${ownCommand('service uninstall')}\` ends that`;
+  printAnswer(context, { stopped: api !== null, jobs_ended: jobsEnded, starts_again: startsAgain }, [
+    api === null ? 'no daemon is running' : `stopped (pid ${api.daemon.pid})${ended}`,
+    ...(startsAgain === null ? [] : [again]),
   ]);
 }
 
@@ -91,11 +74,6 @@ async function nameEndlessJobs(api: ApiClient): Promise<void> {
     if (slotless === true && (origin === self || executor === self))
       printError(`waits for \`${command}\`, which may not end by itself: \`${ownCommand(`cancel ${job}`)}\` ends it`);
 }
-
-const againLines = (when: 'boot' | 'login' | null): string[] =>
-  when === null
-    ? []
-    : [`its service starts it again at the next ${when}: \`${ownCommand('service uninstall')}\` ends that`];
 
 /** `invite`: prints just the token on stdout, and on stderr how to use it. `for` limits the membership. */
 export async function inviteCommand(
@@ -116,13 +94,10 @@ export async function inviteCommand(
     const text = `this node's daemon is of an earlier release, which knows no --for: run \`${ownCommand('restart')}\``;
     throw new MeshError('refused', `${text}. The token that it made is not shown, and ends by itself`);
   }
-  if (context.json) {
-    printAnswer(context, { token: invite.token, expires_in_s: invite.expires_in_s, notices: invite.notices }, []);
-  } else {
-    printLine(invite.token);
-    const hint = `on the other machine, within ${formatDuration(invite.expires_in_s * 1000)}: run \`meshwork join\` and paste it`;
-    for (const line of [hint, ...invite.notices]) process.stderr.write(`${line}\n`);
-  }
+  const { token, expires_in_s, notices } = invite;
+  printReport(context, { token, expires_in_s, notices }, () => token);
+  const hint = `on the other machine, within ${formatDuration(expires_in_s * 1000)}: run \`meshwork join\` and paste it`;
+  if (!context.json) for (const line of [hint, ...notices]) process.stderr.write(`${line}\n`);
 }
 
 /** Reads the value of `--for`. @returns milliseconds */
@@ -133,7 +108,7 @@ function termOf(text: string): number {
   throw new MeshError('bad_argument', `--for ${text}: ${range}; no token was made`);
 }
 
-export interface JoinOptions {
+interface JoinOptions {
   readonly name?: string;
   readonly peer?: readonly string[];
   readonly passingPeer?: string;
@@ -196,11 +171,8 @@ export async function leaveCommand(context: CliContext, options: LeaveOptions): 
     leftUnheard(context, options, error),
   );
   const wasAlone = 'already' in left;
-  const after = purge
-    ? await removeNode(context)
-    : wasAlone
-      ? 'it has a new key now'
-      : 'this node is a mesh of one again, with a new key';
+  const renewed = wasAlone ? 'it has a new key now' : 'this node is a mesh of one again, with a new key';
+  const after = purge ? await removeNode(context) : renewed;
   printAnswer(context, { ...left, purged: purge }, [...(wasAlone ? [] : ['left the mesh']), ...left.notices, after]);
 }
 
@@ -229,7 +201,7 @@ export async function removeNode(context: CliContext): Promise<string> {
   const { home } = context;
   if (await isDaemonRunning(context)) await bringDown(await context.connect(), false);
   const service = await installedService(home);
-  await service?.stop();
+  await service?.host.stop();
   await service?.remove();
   const stays = removeHome(home);
   return stays === null

@@ -1,8 +1,8 @@
 import { MeshError, ownCommand } from '../../util/index.ts';
-import { pause } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkSettings, ensureDaemon, installedService } from '../../client/daemon-control.ts';
 import type { ApiResults } from '../../client/types.ts';
+import { pollFor } from '../../platform/pause.ts';
 import { type CliContext, ifDown, withApi } from '../connect.ts';
 import { processGone } from './daemon-end.ts';
 import { printAnswer } from '../output.ts';
@@ -39,9 +39,9 @@ export async function restartDaemon(context: CliContext, options: UpOptions) {
   const service = await installedService(context.home);
   const answer = await withApi(context.connect, async (before) => {
     await checkSettings(context.home, daemonFlagsOf(options));
-    const isOfService = service !== null && (await service.state()).pid === before.daemon.pid;
+    const isOfService = service !== null && (await service.host.state()).pid === before.daemon.pid;
     if (flagWords(options).length > 0) {
-      if (isOfService) service.requireOwnFile(`\`${ownCommand('service install --force')}\` replaces it`);
+      if (isOfService) service.requireOwnFile();
       else if ((await before.call('settings', {})).detached === false) {
         const text =
           'the daemon runs in the foreground, so only the command that starts it can set its flags; nothing was changed';
@@ -70,15 +70,9 @@ async function startAgain(context: CliContext, { flags, env }: Released, options
 }
 
 /** Waits until a supervisor, such as systemd, has started the daemon. @throws MeshError after SUPERVISOR_MS_MAX */
-async function waitForSupervisor(context: CliContext) {
-  const deadlineMs = performance.now() + SUPERVISOR_MS_MAX;
-  for (;;) {
-    const api = await context.connect().catch(ifDown);
-    if (api !== null) return api;
-    if (performance.now() > deadlineMs) {
-      const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${ownCommand('up')}\``;
-      throw new MeshError('daemon_not_running', text);
-    }
-    await pause(RECHECK_MS);
-  }
+async function waitForSupervisor(context: CliContext): Promise<ApiClient> {
+  const api = await pollFor(() => context.connect().catch(ifDown), RECHECK_MS, SUPERVISOR_MS_MAX);
+  if (api !== null) return api;
+  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${ownCommand('up')}\``;
+  throw new MeshError('daemon_not_running', text);
 }

@@ -1,5 +1,5 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
-import { MeshError, messageOf, ownCommand } from '../../util/index.ts';
+import { MeshError, messageOf, ownCommand, countOf } from '../../util/index.ts';
 import { checkSettings, ensureDaemon, isUsualHome, settingsOfEnv } from '../../client/daemon-control.ts';
 import type { SystemService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';
@@ -8,6 +8,7 @@ import { printAnswer } from '../output.ts';
 import type { CliCommand } from '../command-context.ts';
 import { release, type Released } from './restart-command.ts';
 
+type StartedBy = 'its own' | 'detached' | 'elsewhere';
 type StartedWith = Pick<Released, 'flags' | 'env'>;
 
 interface InstallOptions {
@@ -39,14 +40,14 @@ export function addServiceCommand(program: CliCommand): void {
 /** This node's service. `isSystem` matters only if none is installed. Its module is loaded only when it is needed. */
 async function serviceOf(context: CliContext, isSystem = false): Promise<SystemService> {
   const { SystemService: Service } = await import('../../client/system-service.ts');
-  return Service.of(context.home, isSystem ? 'system' : 'user');
+  return new Service(context.home, isSystem ? 'system' : 'user');
 }
 
 /** `service install`: from then on the service runs the daemon. If that has to start anew for it, its jobs run on. */
 async function installCommand(context: CliContext, { system = false, force = false }: InstallOptions): Promise<void> {
   const service = await serviceOf(context, system);
   await requireInstallable(context, service, system);
-  if (!force) service.requireOwnFile(`\`${ownCommand('service install --force')}\` replaces it`);
+  if (!force) service.requireOwnFile();
   await checkSettings(context.home, {});
   service.requireDiskSpace();
   const running = await runningDaemon(context, service);
@@ -57,7 +58,7 @@ async function installCommand(context: CliContext, { system = false, force = fal
   const path = process.env['PATH'] ?? '';
   const wasInstalled = service.isInstalled;
   const isCurrent = wasInstalled && service.isCurrent({ cliPath: context.cliPath, path });
-  if (isCurrent && running === 'its own' && (await service.state()).enabled)
+  if (isCurrent && running === 'its own' && (await service.host.state()).enabled)
     return finishInstall(context, service, false, 'the service is installed already, and nothing had to change');
   const released = running === null ? null : await withApi(context.connect, release);
   const restore = wasInstalled ? service.asItIs() : null;
@@ -86,14 +87,12 @@ async function requireInstallable(context: CliContext, service: SystemService, i
   }
   if (service.scope === 'system' && process.getuid?.() !== 0) {
     const text = 'only root may install a service of the whole machine; nothing was changed';
-    throw new MeshError(
-      'refused',
-      `${text}. That node has a MESHWORK_HOME of its own: \`sudo ${itself} service install --system\``,
-    );
+    const remedy = `That node has a MESHWORK_HOME of its own: \`sudo ${itself} service install --system\``;
+    throw new MeshError('refused', `${text}. ${remedy}`);
   }
-  const trouble = await service.whyUnusable();
+  const trouble = await service.host.whyUnusable();
   if (trouble === null) return;
-  const text = `${service.manager} can't start this node here (${trouble.replace(/\.$/, '')}); nothing was changed`;
+  const text = `${service.host.manager} can't start this node here (${trouble.replace(/\.$/, '')}); nothing was changed`;
   const settings = await askDaemon(context.connect, 'settings', {}).catch(ifDown);
   const { lastingSearchPath } = await import('../../client/system-service.ts');
   const path = `PATH=${quote(lastingSearchPath(process.env['PATH'] ?? ''))}`;
@@ -104,12 +103,9 @@ async function requireInstallable(context: CliContext, service: SystemService, i
 }
 
 /** What started the daemon: this service, a command such as `up`, or what may start it again. Null if none runs. */
-function runningDaemon(
-  context: CliContext,
-  service: SystemService,
-): Promise<'its own' | 'detached' | 'elsewhere' | null> {
+function runningDaemon(context: CliContext, service: SystemService): Promise<StartedBy | null> {
   return withApi(context.connect, async (api) => {
-    if (service.isInstalled && (await service.state()).pid === api.daemon.pid) return 'its own';
+    if (service.isInstalled && (await service.host.state()).pid === api.daemon.pid) return 'its own';
     return (await api.call('settings', {})).detached === false ? 'elsewhere' : 'detached';
   }).catch(ifDown);
 }
@@ -122,7 +118,7 @@ async function undoInstall(
   restore: (() => Promise<void>) | null,
   error: unknown,
 ): Promise<unknown> {
-  await service.stop();
+  await service.host.stop();
   await (restore === null ? service.remove() : restore());
   if (released !== null) await startDaemon(context, released);
   const code = error instanceof MeshError ? error.code : 'io';
@@ -145,39 +141,30 @@ async function finishInstall(
   summary: string,
   released: Released | null = null,
 ): Promise<void> {
-  const refusal = await service.requestStartAtBoot();
-  const startsAt = await whenServiceStarts(service);
+  const refusal = await service.host.requestStartAtBoot();
+  const startsAt = await service.startsAt();
   const jobs = released?.jobs_running ?? 0;
   const { linkNotices } = await import('../../client/links-after-start.ts');
   const unlinked = await withApi(context.connect, linkNotices).catch((error: unknown) => [
     `the links could not be checked: ${messageOf(error)}`,
   ]);
-  const notices = [
-    ...unlinked,
-    ...(refusal === null
-      ? []
-      : [
-          `without lingering the daemon starts when you log in and ends when you log out, with its jobs: \`sudo loginctl enable-linger $USER\` lets it start at boot (${refusal})`,
-        ]),
-    ...(service.upgradeWarning === null ? [] : [service.upgradeWarning]),
-  ];
-  const { pid } = await service.state();
+  const noLingering = `without lingering the daemon starts when you log in and ends when you log out, with its jobs: \`sudo loginctl enable-linger $USER\` lets it start at boot (${refusal})`;
+  const notices = [...unlinked, refusal === null ? null : noLingering, service.upgradeWarning].filter(
+    (one) => one !== null,
+  );
+  const { pid } = await service.host.state();
+  const runs = pid === null ? '' : `, and runs it now (pid ${pid})`;
+  const jobsRunOn = jobs === 0 ? '' : `; ${countOf(jobs, 'job runs', 'jobs run')} on`;
   printAnswer(
     context,
     { changed: isChanged, ...serviceFacts(service), starts_at: startsAt, daemon_pid: pid, notices },
-    [
-      `${summary}: it starts the daemon at ${startsAt}${pid === null ? '' : `, and runs it now (pid ${pid})`}${jobs === 0 ? '' : `; ${jobs} ${jobs === 1 ? 'job runs' : 'jobs run'} on`}`,
-      ...notices.map((notice) => `! ${notice}`),
-    ],
+    [`${summary}: it starts the daemon at ${startsAt}${runs}${jobsRunOn}`, ...notices.map((notice) => `! ${notice}`)],
   );
 }
 
-const whenServiceStarts = async (service: SystemService): Promise<'boot' | 'login'> =>
-  (await service.startsAtBoot()) ? 'boot' : 'login';
-
 const serviceFacts = (service: SystemService) => ({
   installed: service.isInstalled,
-  manager: service.manager,
+  manager: service.host.manager,
   scope: service.scope,
   file: service.file,
 });
@@ -191,8 +178,8 @@ async function uninstallCommand(context: CliContext, { force: isForced = false }
   const { file } = service;
   const running = await runningDaemon(context, service);
   const released = running === 'its own' ? await withApi(context.connect, release) : null;
-  const lingers = service.scope === 'user' && service.manager === 'systemd' && (await service.startsAtBoot());
-  await service.stop();
+  const lingers = service.scope === 'user' && service.host.manager === 'systemd' && (await service.host.startsAtBoot());
+  await service.host.stop();
   await service.remove();
   const pid = released === null ? null : await startDaemon(context, released);
   const after =
@@ -209,8 +196,8 @@ async function uninstallCommand(context: CliContext, { force: isForced = false }
 
 async function statusCommand(context: CliContext): Promise<void> {
   const service = await serviceOf(context);
-  const { enabled, pid } = service.isInstalled ? await service.state() : { enabled: false, pid: null };
-  const startsAt = enabled ? await whenServiceStarts(service) : null;
+  const { enabled, pid } = service.isInstalled ? await service.host.state() : { enabled: false, pid: null };
+  const startsAt = enabled ? await service.startsAt() : null;
   const isKnown = service.isInstalled && !service.isForeign;
   const runsThis = isKnown ? service.isCurrent({ cliPath: context.cliPath }) : null;
   const document = {
@@ -222,22 +209,16 @@ async function statusCommand(context: CliContext): Promise<void> {
     changed_by_hand: service.isForeign,
     runs_this_program: runsThis,
   };
-  const isDefault = isUsualHome(context.home);
-  const lines = service.isInstalled
-    ? [
-        `installed: ${service.file}${service.isForeign ? ', changed by hand' : ''}`,
-        enabled
-          ? `enabled: starts the daemon at ${startsAt}`
-          : `not enabled: \`${ownCommand('service install')}\` has it start again`,
-        pid === null ? `not running: \`${ownCommand('up')}\` starts it` : `running: pid ${pid}`,
-        ...(runsThis === false
-          ? [
-              `! it starts another program than this one: \`${ownCommand(pid === null ? 'up' : 'restart')}\` changes that`,
-            ]
-          : []),
-      ]
-    : [
-        `not installed${isDefault ? '' : ` for ${context.home.path}`}: \`${ownCommand('service install')}\` has the daemon start with the machine`,
-      ];
-  printAnswer(context, document, lines);
+  const install = `\`${ownCommand('service install')}\``;
+  if (!service.isInstalled) {
+    const where = isUsualHome(context.home) ? '' : ` for ${context.home.path}`;
+    return printAnswer(context, document, [`not installed${where}: ${install} has the daemon start with the machine`]);
+  }
+  const renew = `\`${ownCommand(pid === null ? 'up' : 'restart')}\``;
+  printAnswer(context, document, [
+    `installed: ${service.file}${service.isForeign ? ', changed by hand' : ''}`,
+    enabled ? `enabled: starts the daemon at ${startsAt}` : `not enabled: ${install} has it start again`,
+    pid === null ? `not running: ${renew} starts it` : `running: pid ${pid}`,
+    ...(runsThis === false ? [`! it starts another program than this one: ${renew} changes that`] : []),
+  ]);
 }

@@ -11,12 +11,9 @@ export async function tokenOf(word: string | undefined, stdin: () => Readable & 
     const text = `no token was given; nothing was changed. Type \`${ownCommand('join')}\` at a terminal and paste the line that \`meshwork invite\` printed, or pipe it in`;
     throw new MeshError('bad_token', text);
   }
-  if (token.length > TOKEN_CHARS_MAX)
-    throw new MeshError(
-      'bad_token',
-      'the token is too long; nothing was changed. Copy again the line that `meshwork invite` printed',
-    );
-  return token;
+  if (token.length <= TOKEN_CHARS_MAX) return token;
+  const remedy = 'Copy again the line that `meshwork invite` printed';
+  throw new MeshError('bad_token', `the token is too long; nothing was changed. ${remedy}`);
 }
 
 /** Reads the token from stdin, asking for it at a terminal. Does not wait for the end of stdin, which may stay open. */

@@ -1,5 +1,5 @@
 // Checks the options of `meshwork up`, and compares them with the settings of a daemon that already runs.
-import { MeshError } from '../../util/index.ts';
+import { MeshError, splitAtEquals } from '../../util/index.ts';
 import { mergedFlags } from '../../client/daemon-control.ts';
 import type { SettingsReport } from '../../client/types.ts';
 
@@ -31,9 +31,9 @@ export function daemonFlagsOf(options: UpOptions) {
 
 function labelsOf(labels: readonly string[]): Record<string, string> {
   const entries = labels.map((label) => {
-    const equals = label.indexOf('=');
-    if (equals < 1) throw new MeshError('bad_argument', `--label ${label}: give KEY=VALUE; nothing was started`);
-    return [label.slice(0, equals), label.slice(equals + 1)] as const;
+    const [key, value] = splitAtEquals(label);
+    if (key !== '' && value !== undefined) return [key, value] as const;
+    throw new MeshError('bad_argument', `--label ${label}: give KEY=VALUE; nothing was started`);
   });
   return Object.fromEntries(entries);
 }
@@ -77,9 +77,7 @@ export function conflictingFlags(options: UpOptions, has: SettingsReport): strin
   if (options.mdns === false) compare('mdns', 'off', has.mdns ? 'on' : 'off');
   for (const peer of options.peer ?? [])
     if (!has.peers.includes(withPort(peer, has.peers))) compare('peer', peer, has.peers.join(' '));
-  for (const label of options.label ?? []) {
-    const [key = '', ...rest] = label.split('=');
-    compare(`label ${key}`, rest.join('='), has.labels[key] ?? '');
-  }
+  for (const [key, value] of (options.label ?? []).map(splitAtEquals))
+    compare(`label ${key}`, value ?? '', has.labels[key] ?? '');
   return differing;
 }

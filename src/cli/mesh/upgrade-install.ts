@@ -65,7 +65,8 @@ async function requireRestartable({ home, connect }: CliContext): Promise<void> 
   service?.requireOwnFile(byHand);
   service?.requireDiskSpace();
   await withApi(connect, async (api) => {
-    if ((await api.call('settings', {})).detached === true || (await service?.state())?.pid === api.daemon.pid) return;
+    if ((await api.call('settings', {})).detached === true || (await service?.host.state())?.pid === api.daemon.pid)
+      return;
     throw new MeshError('refused', `its daemon runs in the foreground, so meshwork cannot start another. ${byHand}`);
   });
 }

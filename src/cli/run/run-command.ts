@@ -16,7 +16,7 @@ import {
   whyInPlace,
   runWithoutJob,
 } from './auto-command.ts';
-import { withApi, type CliContext } from '../connect.ts';
+import { withApi } from '../connect.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash, badArgument } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
@@ -30,14 +30,13 @@ import { WaitLine } from '../progress-bar.ts';
 import { printTrace, traceOf, tracedInPlace } from './trace-view.ts';
 
 /** `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends the job. */
-export async function runCommand(context: CliContext, words: readonly string[], options: JobOptions): Promise<number> {
-  const { connect, json } = context;
-  const call: JobCall = { ...context, words, options };
+export async function runCommand(call: JobCall): Promise<number> {
+  const { connect, words, options, json } = call;
   try {
     checkCombination(options, json);
     if (options.nohup === true) process.on('SIGHUP', () => undefined);
     const mesh = await meshIfAll(connect, options);
-    if (mesh !== null) return await runOnEveryNode(connect, mesh, call);
+    if (mesh !== null) return await runOnEveryNode(call, mesh);
     const open = namedOpenFiles(words);
     if (open.length > 0) return await runWithOpenFiles(call, open);
     if (options.background === true) return await runInBackground(call);

@@ -40,13 +40,14 @@ export class Job<T, O extends JobOutput> {
   /** Resolves with the end of the job, after all of its output was taken. Never rejects. */
   readonly ended: Promise<RunReport>;
   output: O;
+  /** Whether its command runs or has run. Unlike `runningSinceMs`, this holds while its changes come home, too. */
+  hasBegun = false;
   readonly #api: BatchApi;
   readonly #dispatch: Dispatch;
   readonly #source: JobSource<T, O>;
   readonly #copies: Copy<O>[] = [];
   readonly #notices: string[] = [];
   #spec: JobSpec | null = null;
-  #hasBegun = false;
   #secondCopy: 'no' | 'allowed' | 'asked' = 'no';
   #end: (run: RunReport) => void = () => undefined;
 
@@ -56,9 +57,7 @@ export class Job<T, O extends JobOutput> {
     this.#source = source;
     this.item = item;
     this.estimateMs = estimateS === null ? null : estimateS * MS_PER_SECOND;
-    this.ended = new Promise((resolve) => {
-      this.#end = resolve;
-    });
+    this.ended = new Promise((resolve) => (this.#end = resolve));
     this.output = source.outputOf(item);
     try {
       const spec = source.specOf(item);
@@ -72,11 +71,6 @@ export class Job<T, O extends JobOutput> {
 
   get runningSinceMs(): number | null {
     return this.#copies[0]?.runningSinceMs ?? null;
-  }
-
-  /** Whether its command runs or has run. Unlike `runningSinceMs`, this holds while its changes come home, too. */
-  get hasBegun(): boolean {
-    return this.#hasBegun;
   }
 
   get isWaiting(): boolean {
@@ -132,7 +126,7 @@ export class Job<T, O extends JobOutput> {
       onStderr: output.onStderr,
       onEvent: (event) => {
         output.onEvent?.(event);
-        if (event.kind === 'state' && event.state !== 'syncing') this.#hasBegun = event.state === 'running';
+        if (event.kind === 'state' && event.state !== 'syncing') this.hasBegun = event.state === 'running';
         if (event.kind === 'accepted') seen.job = event.job;
         else if (event.state === 'running') {
           seen.node = event.node ?? seen.node;

@@ -15,18 +15,16 @@ const CHECK_MS = 250;
 
 export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
   readonly items: AsyncIterable<T> | Iterable<T>;
-  /** The item's command as one line, as the history knows it. */
-  readonly commandOf: (item: T) => string;
-  /** Whether to ask the history how long the commands take. That decides their order and the time left. */
-  readonly estimates: boolean;
+  /** The item's command as the history knows it. With it, earlier durations decide the order and the time left. */
+  readonly commandOf?: ((item: T) => string) | undefined;
   readonly width: number;
   /** Each job is treated like one of `run`: a light command then needs no slot. */
   readonly areAlone?: boolean;
   /** Short items may go in groups. They can't be left in the background then. */
   readonly groups?: boolean;
-  readonly halt: Halt | null;
+  readonly halt?: Halt | null;
   /** Called when `halt` is reached while jobs are running or left. */
-  readonly onHalt: (failed: number, finished: number) => void;
+  readonly onHalt?: (failed: number, finished: number) => void;
   /** Called for each job as it ends, in any order. If it throws, the batch ends. */
   readonly onEnd?: (job: Job<T, O>, run: RunReport) => void;
   /** Called for one job after the other in the order of the items. The job may still run: see `Job.ended`. */
@@ -76,7 +74,7 @@ export class Batch<T, O extends JobOutput> {
 
   constructor(api: BatchApi, plan: BatchPlan<T, O>) {
     this.#api = api;
-    const { width, groups = false, halt } = plan;
+    const { width, groups = false, halt = null } = plan;
     this.#dispatch = new Dispatch(api, { width, groups, halts: halt !== null, onCapacity: () => this.#startMore() });
     const batch = makeJobId(Date.now(), randomBytes(16));
     this.#plan = plan.areAlone === true ? plan : { ...plan, specOf: (item) => ({ batch, ...plan.specOf(item) }) };
@@ -157,7 +155,7 @@ export class Batch<T, O extends JobOutput> {
     while (this.#notLinedUp.length > 0) {
       const asked = this.#notLinedUp;
       this.#notLinedUp = [];
-      const commands = this.#plan.estimates ? asked.map(({ item }) => this.#plan.commandOf(item)) : [];
+      const commands = asked.flatMap(({ item }) => this.#plan.commandOf?.(item) ?? []);
       const seconds = await estimates(this.#api, this.#plan.cwd, commands);
       for (const [at, one] of asked.entries()) this.#lineup.add({ ...one, estimateS: seconds[at] ?? null });
       this.#startMore();
@@ -197,10 +195,10 @@ export class Batch<T, O extends JobOutput> {
     } catch (error) {
       this.#fail(error);
     }
-    const { halt } = this.#plan;
+    const { halt = null } = this.#plan;
     if (!this.#isStopped && halt !== null && haltReached(halt, this.#failed, this.#finished)) {
       const isOver = this.#readAll && this.unstarted === 0 && this.#running.size === 0;
-      if (!isOver) this.#plan.onHalt(this.#failed, this.#finished);
+      if (!isOver) this.#plan.onHalt?.(this.#failed, this.#finished);
       this.stop(halt.when === 'now');
       for (const waiting of this.#running) if (!waiting.hasBegun) waiting.cancel();
     }

@@ -1,5 +1,5 @@
 import { hasSucceeded } from '../../jobs/rules/run-object.ts';
-import { err, hasCode, ok, type Result } from '../../util/index.ts';
+import { err, ok, type Result, nullOn } from '../../util/index.ts';
 import type { BatchApi } from './batch-job.ts';
 
 /** When a batch gives up, as with GNU parallel's `--halt`: `now` ends the running jobs, `soon` lets them finish. */
@@ -29,11 +29,7 @@ export const haltReached = ({ failures, unit }: Halt, failed: number, finished: 
 
 /** Cancels a job. It is no error if the job has finished meanwhile. */
 export async function endJob(api: Pick<BatchApi, 'call'>, job: string): Promise<void> {
-  try {
-    await api.call('cancel', { job });
-  } catch (error) {
-    if (!hasCode(error, 'job_finished')) throw error;
-  }
+  await api.call('cancel', { job }).catch(nullOn('job_finished'));
 }
 
 /**

@@ -150,14 +150,10 @@ export class PartJobs {
     this.id = spec.batch ?? makeJobId(Date.now(), randomBytes(16));
     this.#batch = new Batch<Item, PartOutput>(api, {
       items: this.#items,
-      commandOf: () => '',
       specOf: (item) => item.spec,
       outputOf: (item) => item.output,
       cwd: spec.cwd,
-      estimates: false,
       width: JOBS_MAX,
-      halt: null,
-      onHalt: () => undefined,
       onEnd: ({ item }, run) => item.end(run),
       print: async ({ ended }) => void (await ended),
     });

@@ -11,11 +11,9 @@ import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 const batchOf = (api: FakeBatchApi, count: number, plan: Partial<BatchPlan<string, JobOutput>>) =>
   new Batch(api, {
     items: Array.from({ length: count }, (_, at) => String(at)),
-    commandOf: (line) => line,
     specOf: (line) => ({ ...PLAIN_JOB, stdin: false, command: { kind: 'line', line } }) as unknown as JobSpec,
     outputOf: () => ({ onStdout: () => undefined, onStderr: () => undefined }),
     cwd: '/',
-    estimates: false,
     width: 2,
     groups: true,
     halt: null,
