@@ -1,7 +1,6 @@
-import { isNodeName, MeshError, messageOf, MIB, NODE_NAME_CHARS_MAX } from '../../util/index.ts';
-import { formatSshUrl, parseSshDestination, type SshDestination } from '../../platform/ssh.ts';
+import { isNodeName, MeshError, messageOf, MIB, NODE_NAME_CHARS_MAX, countOf } from '../../util/index.ts';
+import { formatSshUrl, parseSshDestination } from '../../platform/ssh.ts';
 import type { JoinReport, StatusReport } from '../../client/types.ts';
-import { quote } from '../argument-bytes.ts';
 import { ifDown } from '../connect.ts';
 import {
   type Added,
@@ -12,8 +11,8 @@ import {
   ownNameIn,
   orStop,
   type Steps,
+  allowLinkKey,
 } from './install-steps.ts';
-import { allowLinkKey } from './link-key.ts';
 import { SURVEY_MS_MAX, surveyCommand, readSurvey, type MachineSurvey } from './machine-survey.ts';
 import type { RemoteNode } from './remote-node.ts';
 import { linksWithoutAgent, SshSession } from './ssh-session.ts';
@@ -42,21 +41,19 @@ export async function addMachine(
     stop.throwIfAborted();
     parts.say(`${host}: ${text}`);
   };
-  const adding: Adding = { ...parts, host, say, undo: [] };
   const ssh = await SshSession.open(to.value, options.sshOption ?? [], stop).catch(async (error: unknown) => {
-    throw await undoSteps(error, adding);
+    throw await undoSteps(error, { host, stop, undo: [] });
   });
+  const adding: Adding = { ...parts, ssh, to: to.value, host, options, before, say, undo: [] };
   try {
-    const { remote, ...added } = await takeSteps(ssh, to.value, options, { token, before }, adding).catch(
-      async (error: unknown) => {
-        ssh.carryOn();
-        if (adding.undo.length > 0) {
-          if (stop.aborted) parts.say(`${host}: undoing what was done there; a second signal ends this at once`);
-          await ssh.waitForScript();
-        }
-        throw await undoSteps(error, adding);
-      },
-    );
+    const { remote, ...added } = await takeSteps(token, adding).catch(async (error: unknown) => {
+      ssh.carryOn();
+      if (adding.undo.length > 0) {
+        if (stop.aborted) parts.say(`${host}: undoing what was done there; a second signal ends this at once`);
+        await ssh.waitForScript();
+      }
+      throw await undoSteps(error, adding);
+    });
     // From here on nothing is undone, so the earlier version is not needed any more.
     ssh.carryOn();
     await remote?.forgetOld();
@@ -67,22 +64,16 @@ export async function addMachine(
 }
 
 /** Makes the machine a node: surveys it, installs, starts, joins and links. A member is only updated. */
-async function takeSteps(
-  ssh: SshSession,
-  to: SshDestination,
-  options: AddOptions,
-  { token, before }: { readonly token: string; readonly before: StatusReport },
-  adding: Adding,
-): Promise<Steps> {
-  const { host, sshKey, stop } = adding;
-  const survey = await surveyMachine(ssh, before, adding);
-  if (survey.meshId === before.mesh_id) return updateMember(ssh, to, options, { survey, before }, adding);
+async function takeSteps(token: string, adding: Adding): Promise<Steps> {
+  const { to, host, options, before, sshKey, stop } = adding;
+  const survey = await surveyMachine(adding);
+  if (survey.meshId === before.mesh_id) return updateMember(survey, adding);
   requireFreeName(options.name, before, host);
-  const remote = await install(ssh, survey, adding);
-  const { id, name } = await startNode(remote, survey, before, options.name, adding);
-  const joined = await joinMesh(ssh, remote, { id, name, token, before }, adding);
+  const remote = await install(survey, adding);
+  const { id, name } = await startNode(remote, survey, adding);
+  const joined = await joinMesh(remote, { id, name, token }, adding);
   const sshUrl = formatSshUrl(to);
-  if (options.linkKey === true) await allowLinkKey(ssh, adding);
+  if (options.linkKey === true) await allowLinkKey(adding);
   const address = await orStop(stop, link(id, sshUrl, adding));
   const needsAgent = address === sshUrl && !(await orStop(stop, linksWithoutAgent(to, sshKey)));
   // In these notices, "here" means the other machine.
@@ -99,21 +90,19 @@ function requireFreeName(name: string | undefined, { nodes }: StatusReport, host
 }
 
 /** @throws MeshError if the machine can't be a node, or is in another mesh that has other nodes */
-async function surveyMachine(ssh: SshSession, before: StatusReport, { host, say }: Adding): Promise<MachineSurvey> {
-  const { stdout, timedOut } = await ssh.run(surveyCommand(quote), { msMax: SURVEY_MS_MAX });
+async function surveyMachine({ ssh, host, before, say }: Adding): Promise<MachineSurvey> {
+  const { stdout, timedOut } = await ssh.run(surveyCommand(), { msMax: SURVEY_MS_MAX });
   if (timedOut) {
     const text = `the login shell of ${host} gave no answer within ${SURVEY_MS_MAX / 1000} s; nothing was changed there. See where \`ssh ${host}\` hangs: a profile there, such as ~/.profile, may wait for something`;
     throw new MeshError('timeout', text);
   }
   const survey = readSurvey(stdout, host);
   if (survey.members > 1 && survey.meshId !== before.mesh_id) {
-    const others = survey.members - 1;
-    const text = `${host} is in another mesh, with ${others} other ${others === 1 ? 'node' : 'nodes'}; nothing was changed there. Run \`meshwork leave\` there first`;
+    const text = `${host} is in another mesh, with ${countOf(survey.members - 1, 'other node')}; nothing was changed there. Run \`meshwork leave\` there first`;
     throw new MeshError('already_in_mesh', text);
   }
-  say(
-    `${survey.platform} ${survey.arch}, Node.js ${survey.nodeVersion}, ${Math.floor(survey.freeBytes / MIB)} MiB free`,
-  );
+  const { platform, arch, nodeVersion, freeBytes } = survey;
+  say(`${platform} ${arch}, Node.js ${nodeVersion}, ${Math.floor(freeBytes / MIB)} MiB free`);
   return survey;
 }
 
@@ -121,9 +110,7 @@ async function surveyMachine(ssh: SshSession, before: StatusReport, { host, say 
 async function startNode(
   remote: RemoteNode,
   { hasHome }: MachineSurvey,
-  before: StatusReport,
-  name: string | undefined,
-  { host, say, undo }: Adding,
+  { host, options: { name }, before, say, undo }: Adding,
 ): Promise<{ readonly id: string; readonly name: string }> {
   const running = hasHome ? await remote.status().catch(ifDown) : null;
   if (running === null) {
@@ -144,10 +131,9 @@ async function startNode(
 
 /** Has the new node join this mesh. It reaches this node through the connection of ssh. */
 async function joinMesh(
-  ssh: SshSession,
   remote: RemoteNode,
-  { id, name, token, before }: Readonly<Record<'id' | 'name' | 'token', string>> & { readonly before: StatusReport },
-  { api, say, undo }: Adding,
+  { id, name, token }: Readonly<Record<'id' | 'name' | 'token', string>>,
+  { api, ssh, before, say, undo }: Adding,
 ): Promise<JoinReport> {
   const here = before.nodes.find((node) => node.id === before.local_node)?.addresses[0] ?? '';
   const port = await ssh.forward(here);
@@ -169,17 +155,15 @@ async function joinMesh(
 }
 
 /** Undoes the steps that were done. @returns the error for the user, with the state of the machine */
-async function undoSteps(fault: unknown, { host, undo, stop }: Adding): Promise<unknown> {
+async function undoSteps(
+  fault: unknown,
+  { host, undo, stop }: Pick<Adding, 'host' | 'undo' | 'stop'>,
+): Promise<unknown> {
   // Ctrl-C also ends each ssh, so the step may have failed because of that first.
   const error: unknown = stop.aborted ? stop.reason : fault;
   const left: string[] = [];
-  for (const { what, act } of undo.toReversed()) {
-    try {
-      await act();
-    } catch (why) {
-      left.push(`${what} (${messageOf(why)})`);
-    }
-  }
+  for (const { what, act } of undo.toReversed())
+    await act().catch((why: unknown) => left.push(`${what} (${messageOf(why)})`));
   if (!(error instanceof MeshError) || (undo.length === 0 && !stop.aborted)) return error;
   const state = left.length === 0 ? `${host} is as it was` : `at ${host} this could not be undone: ${left.join(', ')}`;
   return new MeshError(error.code, `${error.message.replace(/\.$/, '')}. ${state}`, error);

@@ -1,5 +1,6 @@
 // Finds out over ssh whether a machine can become a node: its platform, Node.js, disk space and earlier installs.
-import { filled, KIB, MeshError, MIB } from '../../util/index.ts';
+import { filled, KIB, MeshError, MIB, splitAtEquals } from '../../util/index.ts';
+import { quote } from '../argument-bytes.ts';
 import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
 import type { Build } from './own-package.ts';
 
@@ -33,19 +34,14 @@ export const SURVEY_MS_MAX = 30_000;
 const MARK = 'meshwork:';
 
 /** Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs the script. */
-export const surveyCommand = (quote: (text: string) => string): string =>
+export const surveyCommand = (): string =>
   `MESHWORK_LOOK=${quote(filled(SURVEY_SCRIPT))}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
 
 /** Reads what surveyCommand printed. @throws MeshError `refused` if the machine cannot be a node, with the remedy */
 export function readSurvey(output: string, host: string): MachineSurvey {
   const lines = output.split('\n').filter((line) => line.startsWith(MARK));
-  const said = new Map(
-    lines.map((line) => {
-      const [name = '', ...rest] = line.slice(MARK.length).split('=');
-      return [name, rest.join('=').trim()] as const;
-    }),
-  );
-  const get = (name: string): string => said.get(name) ?? '';
+  const said = new Map(lines.map((line) => splitAtEquals(line.slice(MARK.length))));
+  const get = (name: string): string => said.get(name)?.trim() ?? '';
   const [meshId = '', members = '0'] = get('mesh').split(' ');
   const [version = '', hash = ''] = get('installed').split(' ');
   const survey: MachineSurvey = {
@@ -79,11 +75,8 @@ function refuseUnfitMachine(survey: MachineSurvey, host: string): void {
     const has = survey.nodeVersion === '' ? 'has no Node.js' : `has Node.js ${survey.nodeVersion}, which is too old`;
     refuse(`${has}. This line installs it there: ${installLine(survey)}`);
   }
-  if (survey.freeBytes < FREE_BYTES_MIN) {
-    refuse(
-      `has ${Math.floor(survey.freeBytes / MIB)} MiB free in ${survey.home}, of ${FREE_BYTES_MIN / MIB} that are needed`,
-    );
-  }
+  const free = `${Math.floor(survey.freeBytes / MIB)} MiB free in ${survey.home}`;
+  if (survey.freeBytes < FREE_BYTES_MIN) refuse(`has ${free}, of ${FREE_BYTES_MIN / MIB} that are needed`);
 }
 
 /** A command that installs the Node.js version of this machine in ~/.local, which needs no administrator. */

@@ -77,9 +77,7 @@ export class RemoteNode {
 
   /** Runs a command of meshwork there. @returns its JSON @throws MeshError with the code that it gave */
   async command(words: readonly string[], input = ''): Promise<unknown> {
-    const script = ['exec', this.#bin, '--json', ...words]
-      .map((word) => (word === 'exec' ? word : quote(word)))
-      .join(' ');
+    const script = `exec ${[this.#bin, '--json', ...words].map(quote).join(' ')}`;
     const { code, stdout, stderr } = await this.#ssh.run(script, { input });
     const answer = parseJson(stdout) ?? null;
     if (code === 0 && answer !== null) return answer;

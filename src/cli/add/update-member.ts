@@ -1,26 +1,17 @@
 import { MeshError, ownCommand } from '../../util/index.ts';
-import { formatSshUrl, type SshDestination } from '../../platform/ssh.ts';
-import type { StatusReport } from '../../client/types.ts';
+import { formatSshUrl } from '../../platform/ssh.ts';
 import { ifDown } from '../connect.ts';
-import { type AddOptions, type Adding, install, link, ownNameIn, orStop, type Steps } from './install-steps.ts';
-import { allowLinkKey } from './link-key.ts';
+import { type Adding, install, link, ownNameIn, orStop, type Steps, allowLinkKey } from './install-steps.ts';
 import type { MachineSurvey } from './machine-survey.ts';
 import { buildOf } from './own-package.ts';
 import { RemoteNode } from './remote-node.ts';
-import type { SshSession } from './ssh-session.ts';
 
 /**
  * Installs this machine's build on a member that `add` made before, if it has another one. The member's jobs run on.
  * Also starts its node if that is down, and links it again if it can't be reached.
  */
-export async function updateMember(
-  ssh: SshSession,
-  to: SshDestination,
-  options: AddOptions,
-  { survey, before }: { readonly survey: MachineSurvey; readonly before: StatusReport },
-  adding: Adding,
-): Promise<Steps> {
-  const { host, stop, say, undo } = adding;
+export async function updateMember(survey: MachineSurvey, adding: Adding): Promise<Steps> {
+  const { ssh, to, host, options, before, stop, say, undo } = adding;
   const own = buildOf(adding.cliPath);
   checkInstalled(survey, own.version, host);
   const remote = new RemoteNode(ssh, host, survey);
@@ -40,11 +31,11 @@ export async function updateMember(
   if (!isSame) {
     // This is undone last, when the earlier version is in its place again.
     if (running !== null) undo.unshift({ what: 'its node', act: () => remote.restartOld(ownNameIn(running)) });
-    await install(ssh, survey, adding);
+    await install(survey, adding);
     await remote.command(['restart']);
     say('restarted its node, and its jobs ran on');
   }
-  if (options.linkKey === true) await allowLinkKey(ssh, adding);
+  if (options.linkKey === true) await allowLinkKey(adding);
   const isLinked = isSame && row.reachable;
   const linkedAt = row.linked_through ?? row.addresses[0] ?? '';
   const address = isLinked ? linkedAt : await orStop(stop, link(row.id, formatSshUrl(to), adding));

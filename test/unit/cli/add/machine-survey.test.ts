@@ -4,13 +4,12 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { surveyCommand, readSurvey } from '../../../../src/cli/add/machine-survey.ts';
 import { buildOf } from '../../../../src/cli/add/own-package.ts';
-import { quote } from '../../../../src/cli/argument-bytes.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 
 const look = (home: string, shell = '/bin/sh'): string =>
-  spawnSync('sh', ['-c', surveyCommand(quote)], {
+  spawnSync('sh', ['-c', surveyCommand()], {
     env: { HOME: home, SHELL: shell, PATH: process.env['PATH'] ?? '' },
   }).stdout.toString();
 
