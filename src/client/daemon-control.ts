@@ -10,7 +10,6 @@ import {
   nullOn,
   ownCommand,
   parseJson,
-  VERSION,
   withoutShims,
 } from '../util/index.ts';
 import { environmentOf } from '../platform/system/linux.ts';
@@ -20,29 +19,12 @@ import { connectDaemon, type ApiClient } from './api-client.ts';
 import type { ConfigFlags } from '../settings/load-config.ts';
 import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
 import type { SystemService } from './system-service.ts';
-import { keepName } from '../settings/host-name.ts';
-import {
-  ensureHome,
-  hasNode,
-  ownPaths,
-  isUsualHome,
-  removeHome,
-  resolveHome,
-  type Home,
-} from '../settings/home-paths.ts';
+import { ensureHome, type Home, isUsualHome } from '../settings/home-paths.ts';
 
-export {
-  hasNode,
-  ownPaths,
-  isUsualHome,
-  keepName,
-  mergedFlags,
-  removeHome,
-  resolveHome,
-  settingsOfEnv,
-  VERSION,
-  type Home,
-};
+// The CLI may not import src/settings, so it gets these from here.
+export { mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
+export { hasNode, type Home, isUsualHome, ownPaths, removeHome, resolveHome } from '../settings/home-paths.ts';
+export { keepName } from '../settings/host-name.ts';
 
 /** Whether a process runs. A zombie, which has ended but was not reaped by its parent, does not count. */
 export const isRunning = (pid: number): boolean => system.process(pid) !== null;

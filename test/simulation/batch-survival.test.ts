@@ -5,6 +5,7 @@ import { KIB } from '../../src/util/units.ts';
 import { Batch } from '../../src/client/batch/batch.ts';
 import type { Halt } from '../../src/client/batch/halt.ts';
 import type { BatchApi, JobOutput } from '../../src/client/batch/batch-job.ts';
+import { NO_IO } from '../../src/client/job-session.ts';
 import { lineSpec } from '../fixtures/plain-spec.ts';
 import { BatchLedger, HOME, type Item, type ItemKind, lineOf } from './batch-ledger.ts';
 import { BatchWorld, type BatchWorldSetup } from './batch-world.ts';
@@ -73,7 +74,7 @@ function batchOf({ world, ledger }: Stage, items: Item[], width: number, halt: H
     get closed() {
       return world.api.closed;
     },
-    submit: (spec, io) => {
+    submit: (spec, io = NO_IO) => {
       const sent = ledger.onSubmitted(spec);
       const onEvent: typeof io.onEvent = (event) => {
         if (event.kind === 'accepted') sent.id = event.job;

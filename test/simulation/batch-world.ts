@@ -363,7 +363,7 @@ export class BatchWorld {
   #connection(): ApiConnection {
     assert(this.#home !== null, 'no daemon runs here');
     // The cast leaves out only the private fields.
-    return this.#home.control as Pick<ApiConnection, keyof ApiConnection> as ApiConnection;
+    return this.#home.control as Omit<ApiConnection, 'onMessage' | 'onClose'> as ApiConnection;
   }
 
   #machine(index: number): Machine {

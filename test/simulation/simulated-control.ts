@@ -46,7 +46,7 @@ export const framesTo =
     send(payload === null ? header : Buffer.concat([header, payload]));
 
 /** The control socket between a front and one life of its daemon, with the requests that a batch makes. */
-export class SimulatedControl implements Pick<ApiConnection, keyof ApiConnection> {
+export class SimulatedControl implements Omit<ApiConnection, 'onMessage' | 'onClose'> {
   readonly daemon = { pid: 1, version: '0.1.0' };
   readonly mayComeBack = true;
   readonly whenClosed: Promise<string>;
