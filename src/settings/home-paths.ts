@@ -18,7 +18,7 @@ import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import envPaths from 'env-paths';
 import { KIB, MeshError, messageOf, systemCodeOf } from '../util/index.ts';
 import { currentFolder } from '../platform/current-folder.ts';
-import { fileFault } from '../platform/file-fault.ts';
+import { explainingFaults, fileFault } from '../platform/file-fault.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { removePlainPath } from '../platform/plain-path.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -87,8 +87,7 @@ export function homeAt(path: string): Home {
 /** `--home`, else MESHWORK_HOME, else the platform's folder for data, such as `~/.local/share/meshwork`. */
 export function resolveHome(flag: string | undefined, env: Readonly<Record<string, string | undefined>>): Home {
   if (flag === '') throw new MeshError('bad_argument', '--home is empty: give the folder that the node shall own.');
-  const given = flag ?? env['MESHWORK_HOME'];
-  return homeAt(given === undefined || given === '' ? envPaths('meshwork', { suffix: '' }).data : given);
+  return homeAt(flag || env['MESHWORK_HOME'] || envPaths('meshwork', { suffix: '' }).data);
 }
 
 export const isUsualHome = ({ path }: Pick<Home, 'path'>): boolean => path === resolveHome(undefined, {}).path;
@@ -213,21 +212,13 @@ function makeFolder(path: string): void {
   if (existsSync(path)) return;
   const parent = dirname(path);
   if (parent !== path) makeFolder(parent);
-  try {
-    mkdirSync(path, { mode: 0o700 });
-  } catch (error) {
-    // Another start made the folder at the same moment. The caller checks whether it is a folder.
-    if (systemCodeOf(error) !== 'EEXIST') throw error;
-  }
+  // Another start may make the folder at the same moment. The caller checks whether it is a folder.
+  ifThere(() => mkdirSync(path, { mode: 0o700 }), ['EEXIST']);
 }
 
 /** Checks that a file can be read and written. It may have gone meanwhile, like the socket of a daemon that ends. */
 function requireAccess(path: string): void {
-  try {
-    ifThere(() => accessSync(path, constants.R_OK | constants.W_OK), ['ENOENT']);
-  } catch (error) {
-    throw fileFault(error, path) ?? error;
-  }
+  explainingFaults(path, () => ifThere(() => accessSync(path, constants.R_OK | constants.W_OK)));
 }
 
 function notWritable(home: Home, what: string, cause?: unknown): MeshError {
