@@ -1,4 +1,4 @@
-import { type JobId, type NodeId, unreachable } from '../../../util/index.ts';
+import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
 import { limitAdvice } from '../node-away-text.ts';
 import { avoiding, type OriginJob, termsOf, withRefusal } from './job-table.ts';
 import { UnresolvedAttempts } from './unresolved-attempts.ts';
@@ -22,10 +22,6 @@ export const ATTACH_TIMEOUT_MS = 15_000;
 interface Sent {
   readonly job: OriginJob;
   readonly state: SentState;
-}
-interface Key {
-  readonly job: JobId;
-  readonly attempt: number;
 }
 
 /**
@@ -83,7 +79,7 @@ export class AttemptWatch {
   }
 
   /** The node runs the command. A job that is being cancelled or is detached stays so, and only the time is noted. */
-  onStarted(from: NodeId, message: Key, nowMs: number): void {
+  onStarted(from: NodeId, message: AttemptKey, nowMs: number): void {
     const sent = this.#sent(from, message);
     if (sent?.state.kind === 'starting') {
       const { place: at } = sent.state;
@@ -101,7 +97,7 @@ export class AttemptWatch {
   }
 
   /** The node never got `job.start`, so the job is queued again, unless it was cancelled. */
-  onStartNotWritten(key: Key, text: string, nowMs: number): void {
+  onStartNotWritten(key: AttemptKey, text: string, nowMs: number): void {
     const job = this.#shared.table.get(key.job);
     if (job === undefined || job.attempt !== key.attempt) return;
     const { state } = job;
@@ -135,9 +131,7 @@ export class AttemptWatch {
       const away = message.running ? {} : { hasEndedAway: true };
       return this.#shared.move(sent.job, { kind: 'running', place: at, startedAtMs, ...away }, `runs on ${at.name}`);
     }
-    const deadlineMs = nowMs + this.#shared.timings.cancelMs;
-    const detail = `is being ended on ${at.name}`;
-    this.#shared.move(sent.job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
+    this.#awaitCancel(sent.job, at, startedAtMs, nowMs);
   }
 
   /** The node does not know the attempt. Queues the job again if certainly nothing ran, else gives the attempt up. */
@@ -172,17 +166,14 @@ export class AttemptWatch {
 
   /** Nobody knows now whether the job runs, so it is `detached`, or given up at once if its node left the mesh. */
   onLinkDown(job: OriginJob, state: SentState, nowMs: number): void {
-    const { place: at } = state;
     const startedAtMs = state.kind === 'starting' ? null : state.startedAtMs;
-    const cancelDeadlineMs =
-      state.kind === 'cancelling' ? state.deadlineMs : state.kind === 'detached' ? state.cancelDeadlineMs : null;
-    this.#detach(job, at, { startedAtMs, cancelDeadlineMs }, nowMs);
+    this.#detach(job, state.place, { startedAtMs, cancelDeadlineMs: cancelDeadlineOf(state) }, nowMs);
     this.#shared.emit({ kind: 'detached', job: job.submission.job, attempt: job.attempt });
     this.#giveUpIfLost(job.submission.job, nowMs);
   }
 
   onNodesChanged(nowMs: number): void {
-    for (const job of this.#shared.table.everyDetached()) this.#giveUpIfLost(job.submission.job, nowMs);
+    for (const job of this.#shared.table.every('detached')) this.#giveUpIfLost(job.submission.job, nowMs);
     this.loseResumed(nowMs);
   }
 
@@ -254,28 +245,19 @@ export class AttemptWatch {
   onCancel(job: OriginJob, state: SentState, nowMs: number): void {
     const { job: id } = job.submission;
     const { place: at } = state;
-    switch (state.kind) {
-      case 'starting':
-      case 'running': {
-        this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
-        const startedAtMs = state.kind === 'running' ? state.startedAtMs : null;
-        const deadlineMs = nowMs + this.#shared.timings.cancelMs;
-        const detail = `is being ended on ${at.name}`;
-        return this.#shared.move(job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
-      }
-      case 'detached': {
-        if (state.cancelDeadlineMs !== null) return;
-        if (state.asked) this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
-        const cancelDeadlineMs = nowMs + this.#shared.timings.cancelAwayMs;
-        const deadlineMs = Math.min(state.deadlineMs, cancelDeadlineMs);
-        const detail = `is to be ended on ${at.name}, once it is in reach`;
-        return this.#shared.move(job, { ...state, cancelDeadlineMs, deadlineMs }, detail);
-      }
-      case 'cancelling':
-        return;
-      default:
-        unreachable(state);
-    }
+    if (cancelDeadlineOf(state) !== null) return;
+    if (state.kind !== 'detached' || state.asked) this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
+    if (state.kind !== 'detached')
+      return this.#awaitCancel(job, at, state.kind === 'starting' ? null : state.startedAtMs, nowMs);
+    const cancelDeadlineMs = nowMs + this.#shared.timings.cancelAwayMs;
+    const deadlineMs = Math.min(state.deadlineMs, cancelDeadlineMs);
+    const detail = `is to be ended on ${at.name}, once it is in reach`;
+    this.#shared.move(job, { ...state, cancelDeadlineMs, deadlineMs }, detail);
+  }
+
+  #awaitCancel(job: OriginJob, at: AttemptPlace, startedAtMs: number | null, nowMs: number): void {
+    const deadlineMs = nowMs + this.#shared.timings.cancelMs;
+    this.#shared.move(job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, `is being ended on ${at.name}`);
   }
 
   /** Asks a node that is silent after `job.start` about it. Gives up a cancelled or detached job that is overdue. */
@@ -298,7 +280,7 @@ export class AttemptWatch {
   }
 
   /** The job that a message is about; null unless this attempt of it was sent to that node. */
-  #sent(from: NodeId, key: Key): Sent | null {
+  #sent(from: NodeId, key: AttemptKey): Sent | null {
     const job = this.#shared.table.get(key.job);
     if (job === undefined || job.attempt !== key.attempt) return null;
     const { state } = job;
@@ -408,8 +390,7 @@ export class AttemptWatch {
   /** Queues the job for its next attempt. Ends it instead if it was cancelled, or has had too many attempts. */
   #requeueUnstarted({ job, state }: Sent, reason: Reason, nowMs: number): void {
     const { place: at } = state;
-    const isUnwanted = state.kind === 'cancelling' || (state.kind === 'detached' && state.cancelDeadlineMs !== null);
-    if (isUnwanted) return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
+    if (cancelDeadlineOf(state) !== null) return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     if (job.attempt >= ATTEMPTS_MAX) {
       const rejected = [{ id: at.node, name: at.name, reasons: [reason], relaxable: false, passing: false }];
       const message = `it was not started in ${job.attempt} attempts, last on ${at.name}: ${reason.text}; nothing ran`;
@@ -425,7 +406,7 @@ export class AttemptWatch {
   #giveUp(sent: Sent, message: string, nowMs: number): void {
     const { job, state } = sent;
     const { job: id } = job.submission;
-    const cancelled = state.kind === 'cancelling' || (state.kind === 'detached' && state.cancelDeadlineMs !== null);
+    const cancelled = cancelDeadlineOf(state) !== null;
     if (!cancelled && this.#runAgain(sent, message, false, nowMs)) return;
     // This must be read first, because the job's client is forgotten once `finish` was reported.
     const unwanted = cancelled || this.#shared.options.endsWithClient?.(id) === true;
@@ -455,7 +436,7 @@ export class AttemptWatch {
     if (dropped !== null) this.#shared.emit({ kind: 'given_up', unresolved: dropped });
   }
 
-  #sendCancel({ job, attempt }: Key, to: NodeId): void {
+  #sendCancel({ job, attempt }: AttemptKey, to: NodeId): void {
     this.#shared.emit({ kind: 'send', to, message: { t: 'job.cancel', job, attempt } });
   }
 }
@@ -468,6 +449,10 @@ function lossOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState): strin
   const isAsked = outcome.kind !== 'cancelled' || (state.kind === 'running' && state.hasEndedAway === true);
   return isAsked ? null : `${state.place.name} ended the command as it went down`;
 }
+
+/** Until when a cancelled job waits for its node; null if it is not cancelled. */
+const cancelDeadlineOf = (state: SentState): number | null =>
+  state.kind === 'cancelling' ? state.deadlineMs : state.kind === 'detached' ? state.cancelDeadlineMs : null;
 
 const wasSent = (state: OriginJobState): state is SentState =>
   state.kind !== 'queued' && state.kind !== 'reserving' && state.kind !== 'syncing';

@@ -22,13 +22,15 @@ interface SubmitterLine {
   turn: number;
 }
 
-/** How far a submitter's jobs are listed while the order is computed. */
-interface Cursor {
-  readonly lanes: { readonly waiting: readonly Waiting[]; next: number }[];
-  turn: number;
-  head: Waiting;
-  rank: number;
-  headLane: number;
+/** The first job of a lane that is not listed yet, while the order is computed. */
+interface Head {
+  readonly waiting: Waiting;
+  readonly lane: readonly Waiting[];
+  readonly index: number;
+  /** Its priority, raised by its wait. */
+  readonly rank: number;
+  /** Shared by all lanes of its submitter. */
+  readonly submitter: { turn: number };
 }
 
 /**
@@ -110,88 +112,33 @@ export class JobQueue {
     return order;
   }
 
+  /** Plays the next turns without changing the queue. */
   #computeOrder(nowMs: number, count: number): Waiting[] {
-    let highest = Number.NEGATIVE_INFINITY;
-    for (const { lanes } of this.#lines.values())
-      for (const priority of lanes.keys()) highest = Math.max(highest, priority);
-    const heap: Cursor[] = [];
-    for (const line of this.#lines.values()) {
-      const cursor = newCursor(line);
-      if (findHead(cursor, highest, nowMs)) heap.push(cursor);
-    }
-    for (let at = (heap.length >> 1) - 1; at >= 0; at--) sink(heap, at);
+    const lines = [...this.#lines.values()];
+    const highest = Math.max(...lines.flatMap(({ lanes }) => [...lanes.keys()]));
+    const headAt = (lane: readonly Waiting[], index: number, submitter: Head['submitter']): Head[] => {
+      const waiting = lane[index];
+      if (waiting === undefined) return [];
+      const rank = Math.min(highest, waiting.priority + Math.floor(Math.max(0, nowMs - waiting.sinceMs) / AGING_MS));
+      return [{ waiting, lane, index, rank, submitter }];
+    };
+    const heads = lines.flatMap(({ lanes, turn }) => {
+      const submitter = { turn };
+      return [...lanes.values()].flatMap((lane) => headAt(lane, 0, submitter));
+    });
     const order: Waiting[] = [];
-    let turn = this.#turn;
     while (order.length < count) {
-      const [first] = heap;
-      assert(first !== undefined, 'the queue holds less than it counts');
-      order.push(first.head);
-      const lane = first.lanes[first.headLane];
-      assert(lane !== undefined, 'the head of no lane');
-      lane.next += 1;
-      turn += 1;
-      first.turn = turn;
-      if (!findHead(first, highest, nowMs)) {
-        const last = heap.pop();
-        if (last !== undefined && last !== first) heap[0] = last;
-      }
-      sink(heap, 0);
+      const first = heads.reduce((best, head) => (isBefore(head, best) ? head : best));
+      order.push(first.waiting);
+      first.submitter.turn = this.#turn + order.length;
+      heads.splice(heads.indexOf(first), 1, ...headAt(first.lane, first.index + 1, first.submitter));
     }
     return order;
   }
 }
 
-/** Stands before the submitter's first job, so that `findHead` must be called next. */
-function newCursor({ lanes, turn }: SubmitterLine): Cursor {
-  const [[first] = []] = lanes.values();
-  assert(first !== undefined, 'an empty line');
-  return {
-    lanes: [...lanes.values()].map((waiting) => ({ waiting, next: 0 })),
-    turn,
-    head: first,
-    rank: 0,
-    headLane: 0,
-  };
-}
-
-/** Makes `head` the submitter's highest-ranking job that is not listed yet. @returns false if all are listed */
-function findHead(cursor: Cursor, highest: number, nowMs: number): boolean {
-  let isFound = false;
-  for (let lane = 0; lane < cursor.lanes.length; lane++) {
-    const head = cursor.lanes[lane]?.waiting[cursor.lanes[lane]?.next ?? 0];
-    if (head === undefined) continue;
-    const rank = Math.min(highest, head.priority + Math.floor(Math.max(0, nowMs - head.sinceMs) / AGING_MS));
-    if (isFound && (rank < cursor.rank || (rank === cursor.rank && head.sequence > cursor.head.sequence))) continue;
-    cursor.head = head;
-    cursor.rank = rank;
-    cursor.headLane = lane;
-    isFound = true;
-  }
-  return isFound;
-}
-
-function isBefore(a: Cursor, b: Cursor): boolean {
-  if (a.rank !== b.rank) return a.rank > b.rank;
-  return a.turn !== b.turn ? a.turn < b.turn : a.head.sequence < b.head.sequence;
-}
-
-/** Restores a binary heap whose element at that place may belong further down. */
-function sink(heap: Cursor[], from: number): void {
-  let at = from;
-  for (;;) {
-    const [left, right] = [2 * at + 1, 2 * at + 2];
-    let first = at;
-    for (const child of [left, right]) {
-      const [candidate, best] = [heap[child], heap[first]];
-      if (candidate !== undefined && best !== undefined && isBefore(candidate, best)) first = child;
-    }
-    const [moved, up] = [heap[at], heap[first]];
-    if (first === at || moved === undefined || up === undefined) return;
-    heap[at] = up;
-    heap[first] = moved;
-    at = first;
-  }
-}
+const isBefore = (a: Head, b: Head): boolean =>
+  (b.rank - a.rank || a.submitter.turn - b.submitter.turn || a.waiting.sequence - b.waiting.sequence) < 0;
 
 /** The index of the job with this sequence number in its lane, or where to insert it. */
 function positionOf(lane: readonly Waiting[], sequence: number): number {

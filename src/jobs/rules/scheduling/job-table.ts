@@ -31,18 +31,12 @@ export interface OriginJob {
   /** When it first had to wait for memory although a slot was free; null if it never had to. */
   readonly lackedMemorySinceMs: number | null;
   readonly route: string;
-  readonly automatic: boolean;
 }
 
 export function withRefusal(job: OriginJob, node: NodeId, reasons: readonly Reason[]): OriginJob {
   if (job.refusals.has(node)) return job;
   return withSignature({ ...job, refusals: new Map(job.refusals).set(node, reasons) });
 }
-
-export const withSyncFailure = (job: OriginJob, node: NodeId): OriginJob => ({
-  ...job,
-  syncFailures: new Map(job.syncFailures).set(node, (job.syncFailures.get(node) ?? 0) + 1),
-});
 
 export function avoiding(job: OriginJob, node: NodeId): OriginJob {
   return job.avoided.includes(node) ? job : withSignature({ ...job, avoided: [...job.avoided, node] });
@@ -53,10 +47,7 @@ export function withSignature(job: Omit<OriginJob, 'signature'>): OriginJob {
   const { submission, refusals, avoided } = job;
   // A nested job may share a lock for which others wait.
   const parent = submission.placement.locks === undefined ? null : (submission.terms?.parent ?? null);
-  const isPlain = refusals.size === 0 && avoided.length === 0 && parent === null;
-  const signature = isPlain
-    ? JSON.stringify(submission.placement)
-    : JSON.stringify([submission.placement, [...refusals.keys()].sort(), [...avoided].sort(), parent]);
+  const signature = JSON.stringify([submission.placement, [...refusals.keys()].sort(), [...avoided].sort(), parent]);
   return { ...job, signature };
 }
 
@@ -74,7 +65,6 @@ export class JobTable {
   readonly #locking = new Set<JobId>();
   readonly #reservations = new Map<NodeId, number>();
   readonly #deadlines = new Map<JobId, number>();
-  #detached = 0;
 
   get size(): number {
     return this.#jobs.size;
@@ -111,7 +101,6 @@ export class JobTable {
       if (job.submission.placement.locks !== undefined) this.#locking.add(id);
     } else if (state.kind !== 'reserving') this.#queue.settled(id);
     if (state.kind === 'reserving') this.#countReservation(state.node, 1);
-    if (state.kind === 'detached') this.#detached += 1;
     if ('deadlineMs' in state) this.#deadlines.set(id, state.deadlineMs);
   }
 
@@ -142,13 +131,8 @@ export class JobTable {
     return [...this.#slotless].flatMap((job) => this.#jobs.get(job) ?? []);
   }
 
-  everyQueued(): OriginJob[] {
-    return [...this.#jobs.values()].filter(({ state }) => state.kind === 'queued');
-  }
-
-  everyDetached(): OriginJob[] {
-    if (this.#detached === 0) return [];
-    return [...this.#jobs.values()].filter(({ state }) => state.kind === 'detached');
+  every(kind: OriginJobState['kind']): OriginJob[] {
+    return [...this.#jobs.values()].filter(({ state }) => state.kind === kind);
   }
 
   /** The jobs that were sent to a node, or whose files are being sent there. */
@@ -164,9 +148,7 @@ export class JobTable {
 
   /** Infinity if no job has a deadline. */
   nextDeadlineMs(): number {
-    let nextMs = Number.POSITIVE_INFINITY;
-    for (const deadlineMs of this.#deadlines.values()) nextMs = Math.min(nextMs, deadlineMs);
-    return nextMs;
+    return Math.min(...this.#deadlines.values());
   }
 
   /** Jobs for which a slot of the node was requested, and jobs that were sent there. */
@@ -178,7 +160,6 @@ export class JobTable {
   #unindex(job: OriginJob): void {
     const { state } = job;
     if (state.kind === 'reserving') this.#countReservation(state.node, -1);
-    if (state.kind === 'detached') this.#detached -= 1;
     this.#nested.delete(job.submission.job);
     this.#slotless.delete(job.submission.job);
     this.#locking.delete(job.submission.job);

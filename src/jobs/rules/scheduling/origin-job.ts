@@ -150,7 +150,6 @@ export type OriginInput =
   | { readonly kind: 'link_down'; readonly node: NodeId }
   | { readonly kind: 'nodes_changed' }
   | { readonly kind: 'cancel'; readonly job: JobId }
-  | { readonly kind: 'client_gone'; readonly job: JobId }
   /** No byte of `job.start` was written to the link, so the job may be placed elsewhere. */
   | { readonly kind: 'start_not_written'; readonly job: JobId; readonly attempt: number; readonly reason: string }
   | SyncInput

@@ -1,6 +1,7 @@
 import { type ErrorCode, type JobId, type NodeId, ordinal, type Random } from '../../../util/index.ts';
 import type { Candidate, NodeView, Rejection, UnheardMember } from './candidate.ts';
 import { JobTable, type OriginJob } from './job-table.ts';
+import { isAutomatic } from './node-objections.ts';
 import { NodeReplies } from './node-replies.ts';
 import type {
   AttemptPlace,
@@ -108,18 +109,12 @@ export class OriginState {
   /** Tells the user the job's place in the queue and why it waits, if it does and this is news. */
   announceWaiting(id: JobId, nowMs: number): void {
     const job = this.table.get(id);
-    if (job?.state.kind !== 'queued') return;
-    const detail = this.#waitingText(job, this.#positionOf(id, nowMs));
-    if (this.#reported.get(id) !== detail) this.announce(id, 'queued', detail);
+    if (job?.state.kind === 'queued') this.#announcePlace(job, this.#positionOf(id, nowMs));
   }
 
   announceProgress(nowMs: number): void {
     const first = this.table.queued(nowMs, PLACES_REPORTED_AGAIN_MAX);
-    for (const [index, job] of first.entries()) {
-      const { job: id } = job.submission;
-      const detail = this.#waitingText(job, index + 1);
-      if (this.#reported.get(id) !== detail) this.announce(id, 'queued', detail);
-    }
+    for (const [index, job] of first.entries()) this.#announcePlace(job, index + 1);
   }
 
   noteWhy(job: OriginJob, why: WhyWaiting): void {
@@ -159,7 +154,7 @@ export class OriginState {
       submittedAtMs: job.submittedAtMs,
       syncMs: syncMsOf(state, nowMs),
       route: job.route,
-      automatic: job.automatic,
+      automatic: isAutomatic(job.submission.placement),
       reruns: job.reruns,
       slotless: job.submission.placement.slotless,
       waitsAt: state.kind === 'queued' ? (this.#why.get(job.signature)?.nodes ?? []) : [],
@@ -170,10 +165,11 @@ export class OriginState {
     return this.table.placeOf(job, nowMs, PLACES_REPORTED_MAX);
   }
 
-  #waitingText(job: OriginJob, position: number | null): string {
+  #announcePlace(job: OriginJob, position: number | null): void {
     const where = position === null ? `behind ${PLACES_REPORTED_MAX} others` : ordinal(position);
     const why = this.#why.get(job.signature)?.text;
-    return `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
+    const detail = `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
+    if (this.#reported.get(job.submission.job) !== detail) this.announce(job.submission.job, 'queued', detail);
   }
 }
 
@@ -197,7 +193,7 @@ export function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult 
     dispatchMs: at === null || startedAtMs === null ? 0 : Math.max(0, startedAtMs - at.reservedAtMs - at.syncMs),
     syncMs: syncMsOf(state, nowMs),
     route: job.route,
-    automatic: job.automatic,
+    automatic: isAutomatic(job.submission.placement),
     reruns: job.reruns,
   };
 }

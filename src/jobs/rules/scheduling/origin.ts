@@ -136,7 +136,6 @@ export class Origin {
       case 'nodes_changed':
         return this.#watch.onNodesChanged(nowMs);
       case 'cancel':
-      case 'client_gone':
         return this.#onCancel(input.job, nowMs);
       case 'start_not_written':
         return this.#watch.onStartNotWritten(input, input.reason, nowMs);

@@ -10,7 +10,7 @@ import {
   MS_PER_SECOND,
   type NodeId,
 } from '../../../util/index.ts';
-import { type Candidate, freeSlots, isDrained, type Rejection, type UnheardMember } from './candidate.ts';
+import { type Candidate, isDrained, type Rejection, type UnheardMember } from './candidate.ts';
 import { choose } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
 import { assessNode, type Assessment, type PlacementContext, reasonsOf } from './node-objections.ts';
@@ -33,8 +33,6 @@ export interface RankedCandidate {
   readonly name: string;
   readonly isSelf: boolean;
   readonly score: ScoreTerms;
-  readonly overloaded: boolean;
-  readonly freeSlots: number;
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
   /** See `Fitted`. Both are absent for this node. */
@@ -51,7 +49,6 @@ export type Placement =
       readonly ordered: readonly RankedCandidate[];
       readonly rejected: readonly Rejection[];
       readonly route: string;
-      readonly automatic: boolean;
       readonly expected: Expectation;
       readonly passedOver: readonly PassedOver[];
     }
@@ -100,37 +97,14 @@ function placeOn(
     .filter((other) => other.id !== node.id)
     .map((other) => rejection(assessNode(other, self, request, context), reasonOf('other', why)));
   if (reasons.length > 0) {
-    const refused: Rejection = {
-      id: node.id,
-      name: node.name,
-      reasons,
-      relaxable: false,
-      ...prospectOf(node, reasons),
-    };
-    return {
-      kind: 'impossible',
-      code: codeOf(reasons, node),
-      message: impossibleMessage([refused], self.id),
-      rejected: [refused, ...others],
-    };
+    const refused = { id: node.id, name: node.name, reasons, relaxable: false, ...prospectOf(node, reasons) };
+    const message = impossibleMessage([refused], self.id);
+    return { kind: 'impossible', code: codeOf(reasons, node), message, rejected: [refused, ...others] };
   }
   const expected = expectedOf(self, request, context);
-  const ordered = toRankedCandidates(
-    rank(request.jobClass, [node], expected, context.random),
-    self,
-    request,
-    context,
-    why,
-  );
-  return {
-    kind: 'candidates',
-    ordered,
-    rejected: others,
-    route: routeOf(ordered),
-    automatic: false,
-    expected,
-    passedOver: [],
-  };
+  const scored = rank(request.jobClass, [node], expected, context.random);
+  const ordered = toRankedCandidates(scored, self, request, context, why);
+  return { kind: 'candidates', ordered, rejected: others, route: routeOf(ordered), expected, passedOver: [] };
 }
 
 function placeAutomatically(self: Candidate, request: PlacementRequest, context: PlacementContext): Placement {
@@ -156,15 +130,7 @@ function placeAutomatically(self: Candidate, request: PlacementRequest, context:
   const taken = scored.filter(({ node }) => !slow.some((item) => item.node.id === node.id));
   const ordered = toRankedCandidates(taken, self, request, context, choice.why + notes);
   const left = [...rejected, ...slow.map(slowRejection)];
-  return {
-    kind: 'candidates',
-    ordered,
-    rejected: left,
-    route: routeOf(ordered),
-    automatic: true,
-    expected,
-    passedOver: slow,
-  };
+  return { kind: 'candidates', ordered, rejected: left, route: routeOf(ordered), expected, passedOver: slow };
 }
 
 const isEquipped = ({ hard, tools }: Assessment): boolean =>
@@ -229,8 +195,6 @@ function toRankedCandidates(
     name: node.name,
     isSelf: node.isSelf,
     score,
-    overloaded: node.load?.overloaded ?? false,
-    freeSlots: freeSlots(node),
     route: `${node.isSelf ? 'here' : node.name}: ${why}`,
     ...(node.isSelf ? { tools: {} } : versionsAt(node)),
   }));

@@ -14,7 +14,6 @@ export interface ScoreTerms {
   readonly syncBytes: number | null;
   /** All round trips that the job waits for. */
   readonly rttS: number;
-  readonly idleCores: number;
   /** How many times longer it takes there than here, both idle. */
   readonly slowness: number;
   readonly slownessSource: 'history' | 'cores';
@@ -90,7 +89,7 @@ export function scoreOf(jobClass: keyof typeof PROFILES, node: Candidate, expect
   const syncS = syncBytes === null ? 0 : SYNC_SCAN_S + syncBytes / Math.min(bytesPerS, SYNC_BYTES_PER_S);
   const slownessSource = known === null ? 'cores' : 'history';
   const finishS = queueWaitS + runS + syncS + rttS;
-  const terms = { queueWaitS, runS, syncS, syncBytes, rttS, idleCores, slowness, slownessSource } as const;
+  const terms = { queueWaitS, runS, syncS, syncBytes, rttS, slowness, slownessSource } as const;
   return { finishS, slots, usableMemoryBytes, ...terms };
 }
 

@@ -63,7 +63,6 @@ export class SlotSearch {
 
   /** Puts a job into the queue. `restored`: what an earlier daemon had noted of the job; {} for a new one. */
   enter(submission: Submission, restored: Partial<OriginJob>, nowMs: number): OriginJob {
-    const { kind } = submission.placement.target;
     const job = withSignature({
       submission,
       sequence: this.#sequence++,
@@ -81,7 +80,6 @@ export class SlotSearch {
       passedOverSinceMs: null,
       lackedMemorySinceMs: null,
       route: '',
-      automatic: kind === 'bash' || kind === 'any',
       ...restored,
     });
     // The parent of a nested job waits for it, and may hold the memory.
@@ -167,7 +165,7 @@ export class SlotSearch {
     this.#shared.replies.stopWaitingAtOldest(TRIES_PER_ROUND_MAX);
     const nodes = this.#shared.candidates();
     const placements = new Map<string, Placement>();
-    for (const job of this.#shared.table.everyQueued()) {
+    for (const job of this.#shared.table.every('queued')) {
       const placement = placements.get(job.signature) ?? this.#placementOf(job, nodes, nowMs);
       placements.set(job.signature, placement);
       if (!isBetterApart(job, placement, nowMs)) this.#check(job, placement, nowMs);
@@ -250,7 +248,7 @@ export class SlotSearch {
       return node.id === id && node.load !== null ? { ...node, load: { ...node.load, draining: true } } : node;
     });
     const isStranded = new Map<string, boolean>();
-    return this.#shared.table.everyQueued().filter((job) => {
+    return this.#shared.table.every('queued').filter((job) => {
       const known = isStranded.get(job.signature) ?? waitsForUndrainOf(id, this.#placementOf(job, nodes, nowMs));
       isStranded.set(job.signature, known);
       return known;

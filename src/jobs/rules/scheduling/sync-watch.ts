@@ -1,6 +1,6 @@
 import { type NodeId, unreachable } from '../../../util/index.ts';
 import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
-import { withRefusal, withSyncFailure, type OriginJob } from './job-table.ts';
+import { withRefusal, type OriginJob } from './job-table.ts';
 import type { OriginJobState } from './origin-job.ts';
 import type { SyncInput } from '../../../sync/rules/sync-events.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
@@ -12,10 +12,6 @@ import type { SlotSearch } from './slot-search.ts';
 export const SYNC_FAILURES_MAX = 16;
 
 type SyncingState = Extract<OriginJobState, { kind: 'syncing' }>;
-interface Syncing {
-  readonly job: OriginJob;
-  readonly state: SyncingState;
-}
 
 /**
  * Follows a job from its lease to `job.start`, while its project's files are sent. Nothing runs yet, so after a failure
@@ -39,14 +35,14 @@ export class SyncWatch {
     const { state } = job;
     switch (input.kind) {
       case 'sync_progress':
-        return this.#progress({ job, state }, input, nowMs);
+        return this.#progress(job, state, input, nowMs);
       case 'synced': {
         const syncMs = Math.max(0, nowMs - state.sinceMs);
         return this.#shared.start(job, { ...state.place, cwd: input.cwd, syncMs }, nowMs);
       }
       case 'sync_failed':
-        this.#releaseLease({ job, state });
-        return this.#failed({ job, state }, input.reason, input.final, nowMs);
+        this.#releaseLease(job, state);
+        return this.#failed(job, state, input.reason, input.final, nowMs);
       default:
         unreachable(input);
     }
@@ -57,32 +53,35 @@ export class SyncWatch {
     const job = this.#shared.table.get(message.job);
     if (job?.state.kind !== 'syncing' || job.attempt !== message.attempt || job.state.place.node !== from) return;
     const { state } = job;
-    this.#stopAndRelease({ job, state });
-    this.#failed({ job, state }, message.reason, isFinal(message.reason), nowMs);
+    this.#stopAndRelease(job, state);
+    this.#failed(job, state, message.reason, isFinal(message.reason), nowMs);
   }
 
   /** Queues the job again. It may wait for the same node, which keeps the files that have arrived. */
   onLinkDown(job: OriginJob, state: SyncingState, nowMs: number): void {
-    this.#stopTransfer({ job, state });
-    const patient = {
-      ...job,
-      patientUntilMs: Math.max(job.patientUntilMs, nowMs + this.#shared.timings.reconnectMs),
-    };
-    this.#requeue(patient, `has lost its link to ${state.place.name} while files were sent there; nothing ran`);
+    this.#stopTransfer(job, state);
+    const patientUntilMs = Math.max(job.patientUntilMs, nowMs + this.#shared.timings.reconnectMs);
+    const detail = `has lost its link to ${state.place.name} while files were sent there; nothing ran`;
+    this.#shared.move({ ...job, patientUntilMs }, { kind: 'queued' }, detail);
   }
 
   onCancel(job: OriginJob, state: SyncingState, nowMs: number): void {
-    this.#stopAndRelease({ job, state });
+    this.#stopAndRelease(job, state);
     this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
   }
 
   onDeadline(job: OriginJob, state: SyncingState, nowMs: number): void {
-    this.#stopAndRelease({ job, state });
+    this.#stopAndRelease(job, state);
     const text = `said nothing for ${SYNC_SILENCE_MS / 1000} s while files were sent there`;
-    this.#failed({ job, state }, reasonOf('sync', text), false, nowMs);
+    this.#failed(job, state, reasonOf('sync', text), false, nowMs);
   }
 
-  #progress({ job, state }: Syncing, input: Extract<SyncInput, { kind: 'sync_progress' }>, nowMs: number): void {
+  #progress(
+    job: OriginJob,
+    state: SyncingState,
+    input: Extract<SyncInput, { kind: 'sync_progress' }>,
+    nowMs: number,
+  ): void {
     const { phase, detail } = input;
     const { name } = state.place;
     const moved = { ...job, state: { ...state, phase, detail, deadlineMs: nowMs + SYNC_SILENCE_MS } };
@@ -93,31 +92,28 @@ export class SyncWatch {
     this.#shared.announce(job.submission.job, phase, detail === '' ? what : more);
   }
 
-  #failed({ job, state }: Syncing, reason: Reason, final: boolean, nowMs: number): void {
+  #failed(job: OriginJob, state: SyncingState, reason: Reason, final: boolean, nowMs: number): void {
     const { node, name } = state.place;
-    const counted = withSyncFailure(job, node);
-    const isGivenUp = final || (counted.syncFailures.get(node) ?? 0) >= SYNC_FAILURES_MAX;
+    const failures = (job.syncFailures.get(node) ?? 0) + 1;
+    const counted = { ...job, syncFailures: new Map(job.syncFailures).set(node, failures) };
+    const isGivenUp = final || failures >= SYNC_FAILURES_MAX;
     if (!final) this.#shared.replies.noteFull(node, nowMs);
     const reported = isGivenUp ? withRefusal(counted, node, [reason]) : counted;
-    this.#requeue(reported, `did not get its files to ${name}: ${reason.text}; nothing ran`);
+    this.#shared.move(reported, { kind: 'queued' }, `did not get its files to ${name}: ${reason.text}; nothing ran`);
     this.#search.reconsider(job.submission.job, nowMs);
   }
 
-  #requeue(job: OriginJob, detail: string): void {
-    this.#shared.move(job, { kind: 'queued' }, detail);
+  #stopAndRelease(job: OriginJob, state: SyncingState): void {
+    this.#stopTransfer(job, state);
+    this.#releaseLease(job, state);
   }
 
-  #stopAndRelease(syncing: Syncing): void {
-    this.#stopTransfer(syncing);
-    this.#releaseLease(syncing);
-  }
-
-  #stopTransfer({ job, state }: Syncing): void {
+  #stopTransfer(job: OriginJob, state: SyncingState): void {
     const { node, lease } = state.place;
     this.#shared.emit({ kind: 'sync_abort', job: job.submission.job, attempt: job.attempt, lease, node });
   }
 
-  #releaseLease({ job, state }: Syncing): void {
+  #releaseLease(job: OriginJob, state: SyncingState): void {
     const { node, lease } = state.place;
     const message = { t: 'job.release', job: job.submission.job, attempt: job.attempt, lease } as const;
     this.#shared.emit({ kind: 'send', to: node, message });

@@ -52,7 +52,7 @@ function makespanOf(works: readonly number[], history: DurationHistory | null, s
         : { history: { durationS: history.estimate(keyOf(job)), slownessOf: (node) => history.slownessOf(node) } }),
     });
     const ordered = placement.kind === 'candidates' ? placement.ordered : [];
-    const at = nodes.findIndex(({ id }) => id === ordered.find(({ freeSlots }) => freeSlots > 0)?.id);
+    const at = nodes.findIndex(({ id }) => id === ordered.find(({ score }) => score.slots > 0)?.id);
     if (at < 0) {
       passedOverSinceS ??= placement.kind === 'candidates' && placement.passedOver.length > 0 ? nowS : null;
       return false;

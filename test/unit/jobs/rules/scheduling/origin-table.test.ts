@@ -47,7 +47,6 @@ type Event =
   | 'link_down of another'
   | 'nodes_changed'
   | 'cancel'
-  | 'client_gone'
   | 'start_not_written'
   | 'sync_progress'
   | 'synced'
@@ -242,7 +241,6 @@ const HAPPEN: Record<Event, (world: World) => string> = {
   'link_down of another': (world) => world.step({ kind: 'link_down', node: gamma }),
   nodes_changed: (world) => world.step({ kind: 'nodes_changed' }),
   cancel: (world) => world.step({ kind: 'cancel', job: JOB }),
-  client_gone: (world) => world.step({ kind: 'client_gone', job: JOB }),
   start_not_written: (world) => world.step({ kind: 'start_not_written', ...key, reason: 'no link' }),
   sync_progress: (world) =>
     world.step({ kind: 'sync_progress', ...key, lease: LEASE, phase: 'preparing', detail: 'npm ci' }),
@@ -303,7 +301,6 @@ const SYNCING = {
   slot_free: NOTHING,
   link_down: 'abort beta #1, reserve beta',
   cancel: 'abort beta #1, release beta, finish cancelled',
-  client_gone: 'abort beta #1, release beta, finish cancelled',
   start_not_written: NOTHING,
   synced: 'start beta #1',
   sync_failed: 'release beta, reserve gamma',
@@ -324,7 +321,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     link_down: 'reserve beta',
     'link_down of another': 'reserve gamma',
     cancel: 'finish cancelled',
-    client_gone: 'finish cancelled',
     start_not_written: NOTHING,
     timer: 'reserve beta',
   },
@@ -341,7 +337,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     slot_free: NOTHING,
     link_down: 'reserve gamma',
     cancel: 'finish cancelled',
-    client_gone: 'finish cancelled',
     start_not_written: NOTHING,
     timer: 'reserve gamma',
   },
@@ -358,7 +353,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     slot_free: NOTHING,
     link_down: 'reserve gamma',
     cancel: 'finish cancelled',
-    client_gone: 'finish cancelled',
     start_not_written: NOTHING,
     timer: 'reserve gamma',
   },
@@ -374,7 +368,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     slot_free: NOTHING,
     link_down: 'detached #1',
     cancel: 'cancel beta',
-    client_gone: 'cancel beta',
     start_not_written: 'requeued #1, reserve beta',
     timer: 'attach beta #1',
   },
@@ -388,7 +381,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     slot_free: NOTHING,
     link_down: 'detached #1',
     cancel: 'cancel beta',
-    client_gone: 'cancel beta',
     start_not_written: NOTHING,
     timer: NOTHING,
   },
@@ -402,7 +394,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     slot_free: NOTHING,
     link_down: 'detached #1',
     cancel: NOTHING,
-    client_gone: NOTHING,
     start_not_written: 'finish cancelled',
     timer: 'finish unknown',
   },
@@ -418,7 +409,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     link_up: 'attach beta #1',
     link_down: 'detached #1',
     cancel: NOTHING,
-    client_gone: NOTHING,
     start_not_written: 'requeued #1, reserve beta',
     timer: NOTHING,
   },
@@ -436,7 +426,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     ended: NOTHING,
     link_down: 'detached #1',
     cancel: 'cancel beta',
-    client_gone: 'cancel beta',
     start_not_written: 'requeued #1, reserve beta',
     timer: 'finish unknown',
   },
@@ -451,7 +440,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     link_up: 'cancel beta, attach beta #1',
     link_down: 'detached #1',
     cancel: NOTHING,
-    client_gone: NOTHING,
     start_not_written: 'finish cancelled',
     timer: 'finish unknown',
   },
@@ -470,7 +458,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     link_up: 'cancel beta, attach beta #1 loose',
     link_down: NOTHING,
     cancel: NOTHING,
-    client_gone: NOTHING,
     start_not_written: NOTHING,
     timer: NOTHING,
   },
@@ -484,7 +471,6 @@ const TABLE: Record<State, Record<Event, string>> = {
     slot_free: NOTHING,
     link_down: NOTHING,
     cancel: NOTHING,
-    client_gone: NOTHING,
     start_not_written: NOTHING,
     timer: NOTHING,
   },

@@ -45,7 +45,7 @@ describe('classes and targets', () => {
     for (const jobClass of ['bound', 'light', 'other', 'heavy'] as const) {
       const placement = decide({ jobClass, target: { kind: 'node', node: 'beta' } }, nodes);
       expect(names(placement)).toEqual(['beta']);
-      expect(placement).toMatchObject({ automatic: false, route: 'beta: beta was named' });
+      expect(placement).toMatchObject({ route: 'beta: beta was named' });
       expect(reasons(placement, 'gamma')).toEqual(['other']);
     }
   });
