@@ -107,6 +107,8 @@ export const LATER_FIELDS: LaterFields = {
       'spec.unrecorded',
     ],
     'job.ended': ['origin_away_ms'],
+    'ws.taken': ['cwd'],
+    'ws.filled': ['after_call', 'starts_in', 'last_look'],
     'query.ask': ['question.steering.asks_reading'],
     'query.answer': ['answer.records.again.activated', 'answer.records.slotless'],
   },

@@ -85,6 +85,16 @@ describe.skipIf(lacks('make'))('round trips', () => {
     expect(await link.fewest(trips, count)).toBeLessThanOrEqual(trips);
   });
 
+  it('a start that is sent before the tree is ready runs nothing if the tree fails, and says why', async () => {
+    writeFileSync(join(root, '.meshworkignore'), 'blocked\n');
+    await link.here.must(['run', '--on', 'there', '--', 'touch', 'blocked'], { cwd: root });
+    const cwd = join(root, 'blocked');
+    mkdirSync(cwd);
+    const ran = await link.here.run(['run', '--on', 'there', '--sync', root, '--', 'echo', 'ran'], { cwd });
+    expect(ran.stdout.toString()).toBe('');
+    expect(ran.stderr.toString()).toContain('blocked is not a folder');
+  });
+
   // The sizes of groups depend on measured times, so a busy machine changes them. `dispatch.test.ts` holds them exactly.
   it.skipIf(!soak)('`map` of 40 × `true` on two slots waits for at most 12', async () => {
     const words = ['map', '--on', 'there', '--', 'true', ':::', ...'x'.repeat(40)];

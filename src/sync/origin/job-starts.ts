@@ -66,6 +66,8 @@ const COSTLY_FAILURE_MS = 20_000;
 const PROGRESS_MS_MIN = 200;
 /** A round on guessed terms holds up the project's other rounds, so it waits no longer for `ws.taken`. */
 const GUESS_MS_MAX = 2000;
+/** After more files than this, git there may refresh its index for longer than the origin waits for a start. */
+const HURRIED_FILES_MAX = 4096;
 const REMEMBERED_MAX = 1024;
 
 type Taken = Omit<TreeMessageOf<'ws.taken'>, 't' | 'job' | 'attempt'>;
@@ -471,12 +473,13 @@ export class JobStarts {
   #sentAhead(start: Start, project: JobProject, job: TreeJob, isAlone: boolean): Partial<TreeMessageOf<'ws.filled'>> {
     const { terms, outputs, returns } = job;
     const channel = this.#options.rounds.channelOf(start.link);
-    const isPrepared = start.prepare.length > 0 || this.#wishOf(start, project).builds !== undefined;
+    const { prepare, builds } = this.#wishOf(start, project);
+    const isSlow = prepare.length > 0 || builds !== undefined || start.sent.files > HURRIED_FILES_MAX;
     // Jobs that run side by side share their rounds.
     const hasOwnRound = returns && isAlone && terms.batch === undefined;
     return {
       after_call: channel.lastOpenCall,
-      starts_in: isPrepared || this.#hurried.has(job.job) ? undefined : start.taken?.cwd,
+      starts_in: isSlow || this.#hurried.has(job.job) ? undefined : start.taken?.cwd,
       last_look: hasOwnRound
         ? { call: channel.expect(attemptName(job)), outputs, wanted: wantedAhead(terms) }
         : undefined,

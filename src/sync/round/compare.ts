@@ -87,7 +87,8 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
       repositories,
       depth: isThorough ? 'thorough' : depth,
       identity,
-      wanted: kind === 'full' && jobs.length > 0 ? wantedAhead(request) : undefined,
+      // While jobs run, files that are still open or only grow would come whole in every round.
+      wanted: jobs.some(({ stage }) => stage === 'done' || stage === 'cut') ? wantedAhead(request) : undefined,
     } as const;
     const sentAhead = await scanSentAhead(parts, call, scannedMs);
     const seen = sentAhead ?? (await scanThere(parts, call));

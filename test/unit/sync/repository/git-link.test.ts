@@ -1,0 +1,24 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { GitLink } from '../../../../src/sync/repository/git-link.ts';
+import { KeyedQueue } from '../../../../src/util/keyed-queue.ts';
+import { START, TwoFolders } from './two-folders.ts';
+
+test('a call that has not waited for the one before is not carried out if that one has failed', async () => {
+  const folders = new TwoFolders();
+  folders.there(`${START}; seq 100 > no-pack`);
+  const [there, queue] = [join(folders.top, 'there'), new KeyedQueue()];
+  const serve = (args: unknown, body = new Uint8Array(0) as Uint8Array) =>
+    queue.take('', () => folders.sides.there.serve(args, body));
+  const link = new GitLink(serve, 'node', 0, true);
+  const remove = (): Promise<null> => link.ask({ kind: 'remove', repository: '' }, null, z.null());
+
+  await link.sendFile({ kind: 'unpack', repository: '' }, join(there, 'no-pack'));
+  await expect(remove()).rejects.toThrow('pack signature');
+  expect(existsSync(join(there, '.git'))).toBe(true);
+
+  await remove();
+  expect(existsSync(join(there, '.git'))).toBe(false);
+});
