@@ -58,8 +58,8 @@ export async function repositoryTraces(roots: readonly string[]): Promise<Trace[
     const { stdout = '' } = await execa('find', search, { reject: false });
     for (const found of stdout.split('\0').filter((path) => path !== '')) {
       // Git refuses a `.git` that is no repository, which then has nothing of ours.
-      const answer = await git(found, 'rev-parse', '--git-common-dir').catch(() => null);
-      if (answer !== null) shared.add(realpathSync(answer.stdout));
+      const answer = await execa('git', ['--git-dir', found, 'rev-parse', '--git-common-dir'], { reject: false });
+      if (!answer.failed) shared.add(realpathSync(answer.stdout));
     }
   }
   const traces: Trace[] = [];
