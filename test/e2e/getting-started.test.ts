@@ -1,0 +1,61 @@
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { lacks } from '../fixtures/needs.ts';
+import { processesAt, startProgram, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
+import { npmSettings } from '../fixtures/npm-settings.ts';
+import { SshMachine } from '../fixtures/ssh-machine.ts';
+
+/** Runs the commands of docs/getting-started.md in an empty home, once for each way to a second node. */
+const BLOCKS = [...readFileSync('docs/getting-started.md', 'utf8').matchAll(/^```sh\n(.*?)^```/gms)].map(
+  ([, block = '']) => block,
+);
+const [BY_SSH, ON_THIS_MACHINE] = ['meshwork add', '--home ~/tower'];
+/** The nodes keep to loopback. Neither counts as overloaded, however busy other tests make the machine. */
+const SETTINGS = {
+  MESHWORK_LISTEN: '127.0.0.1:0',
+  MESHWORK_MDNS: 'off',
+  MESHWORK_OVERLOADED_CPU_PERCENT: '100',
+  MESHWORK_OVERLOADED_LOAD_PER_CORE: '100',
+  MESHWORK_SHARE_YIELD_TO_OWNER: 'false',
+};
+const PAGE_MS_MAX = 400_000;
+/** The checkout is built already, and a new build would take dist away from the other tests. */
+const PACK = `npm pack --ignore-scripts --silent '${process.cwd()}'`;
+
+async function follow(leftOut: string): Promise<void> {
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-start-')));
+  const home = join(folder, 'desk');
+  mkdirSync(home);
+  const tower = leftOut === BY_SSH ? null : await SshMachine.start(join(folder, 'tower'), { env: SETTINGS });
+  tower?.configure([], 'tower');
+  const env = { ...npmSettings, ...SETTINGS, HOME: home, ...(tower === null ? {} : { PATH: tower.path }) };
+  const bash = (script: string) =>
+    startProgram('bash', ['-c', `exec 2>&1\n${script}`], { cwd: home, env, timeoutMs: PAGE_MS_MAX }).done;
+  onTestFinished(async () => {
+    const other = tower === null ? '~/.local/bin/meshwork --home ~/tower' : "ssh tower '~/.local/bin/meshwork'";
+    await bash(`~/.local/bin/meshwork down; ${other} down`);
+    tower?.stop();
+    await until('nothing runs there', () => processesAt(folder).length === 0, TREE_GONE_MS_MAX);
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  const page = BLOCKS.filter((block) => !block.includes(leftOut)).join('');
+  expect(page).toMatch(/^npm ci && npm pack\n/);
+  const ran = await bash(`set -ev -o pipefail\n${page.replace('npm ci && npm pack', PACK)}`);
+  const said = ran.stdout.toString();
+  expect(ran.code, said).toBe(0);
+  expect(said).toMatch(/^ +tower +alive/m);
+  expect(said).toMatch(/^\.\/hello\nhello$/m);
+  expect(said).toMatch(/^\+\/\/ from tower$/m);
+  expect(readFileSync(join(home, 'hello/hello.c'), 'utf8')).not.toContain('from tower');
+  expect(said).toMatch(/8 files on (desk and tower|tower and desk): 8 passed/);
+}
+
+it.skipIf(lacks('make', 'cc', 'sshd'))(
+  'works with a machine that ssh reaches',
+  () => follow(ON_THIS_MACHINE),
+  PAGE_MS_MAX,
+);
+it.skipIf(lacks('make', 'cc'))('works with a second node on this machine', () => follow(BY_SSH), PAGE_MS_MAX);
