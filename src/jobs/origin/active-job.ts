@@ -138,7 +138,6 @@ export interface ActiveJob {
 
 export const activeJobOf = (
   entry: OpenEntry,
-  client: JobClient | null,
   environment: ClientEnvironment | null = entry.environment ?? null,
   steps: StepTimes | null = null,
 ): ActiveJob => ({
@@ -147,7 +146,7 @@ export const activeJobOf = (
   spec: entry.spec,
   environment,
   shownCwd: environment?.['PWD'] === entry.spec.cwd ? entry.spec.cwd : null,
-  client,
+  client: null,
   streams: null,
   end: null,
   // A shell at a terminal ignores SIGTERM, and ends its own jobs at a hangup.

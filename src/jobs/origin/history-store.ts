@@ -182,24 +182,19 @@ const SAMPLE_NODES_MAX = KEYS_MAX;
 const SECONDS_MAX = 1e9;
 const historyKey = z.string().regex(/^[0-9a-f]{16}$/);
 
-/** A run is its key and a flat list, which is parsed fast: per sample the node's index in `ids`, and the seconds. */
+/** A flat list, which is parsed fast: for each sample the node's index in `ids`, and the seconds. */
+const samplesSchema = z
+  .array(z.number().min(0).max(SECONDS_MAX))
+  .min(2)
+  .max(2 * SAMPLES_MAX);
+
 const historyFileSchema = z.strictObject({
   version: z.literal(1),
   ids: z.array(nodeIdSchema).max(SAMPLE_NODES_MAX),
   nodes: z
     .array(z.strictObject({ node: nodeIdSchema, comparisons: z.array(z.number()).max(COMPARISONS_MAX) }))
     .max(NODES_MAX),
-  runs: z
-    .array(
-      z.tuple([
-        historyKey,
-        z
-          .array(z.number().min(0).max(SECONDS_MAX))
-          .min(2)
-          .max(2 * SAMPLES_MAX),
-      ]),
-    )
-    .max(KEYS_MAX),
+  runs: z.array(z.tuple([historyKey, samplesSchema])).max(KEYS_MAX),
   /** Memory peaks in bytes of earlier runs, by the command's key. Files of the first release lack this field. */
   memory: z
     .array(z.tuple([historyKey, z.array(z.number().nonnegative()).min(1).max(PEAKS_MAX)]))
@@ -248,16 +243,8 @@ export async function writeHistory(path: string, { durations, memory }: KeptHist
     key,
     samples.flatMap(({ node, seconds }) => [places.get(node) ?? 0, seconds]),
   ]);
-  await replaceFileMeanwhile(
-    path,
-    JSON.stringify({
-      version: 1,
-      ids,
-      nodes: durations.nodes,
-      runs,
-      memory: memory.map(({ key, peaks }) => [key, peaks]),
-    }),
-  );
+  const peaks = memory.map(({ key, peaks: bytes }) => [key, bytes]);
+  await replaceFileMeanwhile(path, JSON.stringify({ version: 1, ids, nodes: durations.nodes, runs, memory: peaks }));
 }
 
 const LEVELS_UP_MAX = 32;

@@ -10,70 +10,61 @@ import { NOT_PLACED, termsOf, type ActiveJob, type OriginParts } from './active-
 import type { OriginEnds } from './origin-ends.ts';
 import { answerUnfinished, waitForFirstAnswer } from './client-answers.ts';
 
-type JobIntakeOptions = OriginParts & { readonly ends: Pick<OriginEnds, 'finish'> };
+export type IntakeParts = OriginParts & { readonly ends: Pick<OriginEnds, 'finish'> };
 
-/** Brings a job that was just submitted to the scheduler. */
-export class JobIntake {
-  readonly #options: JobIntakeOptions;
-
-  constructor(options: JobIntakeOptions) {
-    this.#options = options;
+/** Writes the job to the disk before it is placed, and answers the client without waiting for the job's end. */
+export async function submitDurable(parts: IntakeParts, active: ActiveJob, result: Promise<RunObject>): Promise<void> {
+  const { job, entry } = active;
+  try {
+    await parts.store.noteDurably(entry);
+  } catch (error) {
+    const message = `the job could not be written to the disk (${messageOf(error)}); nothing was run`;
+    parts.ends.finish(job, { kind: 'refused', code: 'io', message, rejected: [], ...NOT_PLACED });
+    parts.store.forget(job);
+    return;
   }
+  active.client?.onEvent({ kind: 'accepted', job });
+  await schedule(parts, active);
+  await waitForFirstAnswer(parts.origin, active, result);
+  if (parts.jobs.get(job) === active) answerUnfinished(parts, active);
+}
 
-  /** Writes the job to the disk before it is placed, and answers the client without waiting for the job's end. */
-  async submitDurable(active: ActiveJob, result: Promise<RunObject>): Promise<void> {
-    const { job, entry } = active;
-    try {
-      await this.#options.store.noteDurably(entry);
-    } catch (error) {
-      const message = `the job could not be written to the disk (${messageOf(error)}); nothing was run`;
-      this.#options.ends.finish(job, { kind: 'refused', code: 'io', message, rejected: [], ...NOT_PLACED });
-      this.#options.store.forget(job);
-      return;
-    }
-    active.client?.onEvent({ kind: 'accepted', job });
-    await this.prepare(active);
-    await waitForFirstAnswer(this.#options.origin, active, result);
-    if (this.#options.jobs.get(job) === active) answerUnfinished(this.#options, active);
+/** Examines the job, and gives it to the scheduler. */
+export async function schedule(parts: IntakeParts, active: ActiveJob): Promise<void> {
+  const { job, spec, entry } = active;
+  // The job may have been cancelled while its entry was written.
+  if (active.end !== null) return parts.ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
+  active.stage = { at: 'reading' };
+  const onBlocked = (detail: string): void => {
+    if (parts.jobs.get(job) !== active) return;
+    active.stage = { at: 'reading', waitsFor: detail };
+    active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
+    // A client that only waits until the job is under way gets its answer now.
+    if (active.spec.durable) answerUnfinished(parts, active);
+  };
+  try {
+    const { notices = [], ...submission } = await tellIfBlocked(() => examine(parts, active), spec.cwd, onBlocked);
+    if (parts.jobs.get(job) !== active) return;
+    active.notices = [...active.notices, ...notices];
+    const [staysHere, context] = [whatKeepsHere(submission.placement), submission.context];
+    active.stage = { at: 'scheduled', staysHere, sent: null, syncNotices: [], passed: null, context };
+    parts.post({ kind: 'submit', submission: { ...submission, terms: termsOf(entry) } });
+  } catch (error) {
+    const code = errorCodeOf(error);
+    if (!(error instanceof MeshError)) parts.log.error('a job could not be prepared', { job, error: messageOf(error) });
+    parts.ends.finish(job, { kind: 'refused', code, message: messageOf(error), rejected: [], ...NOT_PLACED });
+  } finally {
+    // The job was cancelled meanwhile, so what was noted about its project must be removed.
+    if (parts.jobs.get(job) !== active) parts.projects?.finished(job, null);
   }
+}
 
-  async prepare(active: ActiveJob): Promise<void> {
-    const { job, spec, entry } = active;
-    // The job may have been cancelled while its entry was written.
-    if (active.end !== null) return this.#options.ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
-    active.stage = { at: 'reading' };
-    const onBlocked = (detail: string): void => {
-      if (this.#options.jobs.get(job) !== active) return;
-      active.stage = { at: 'reading', waitsFor: detail };
-      active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
-      // A client that only waits until the job is under way gets its answer now.
-      if (active.spec.durable) answerUnfinished(this.#options, active);
-    };
-    try {
-      const { notices = [], ...submission } = await tellIfBlocked(() => this.#read(active), spec.cwd, onBlocked);
-      if (this.#options.jobs.get(job) !== active) return;
-      active.notices = [...active.notices, ...notices];
-      const [staysHere, context] = [whatKeepsHere(submission.placement), submission.context];
-      active.stage = { at: 'scheduled', staysHere, sent: null, syncNotices: [], passed: null, context };
-      this.#options.post({ kind: 'submit', submission: { ...submission, terms: termsOf(entry) } });
-    } catch (error) {
-      const code = errorCodeOf(error);
-      if (!(error instanceof MeshError))
-        this.#options.log.error('a job could not be prepared', { job, error: messageOf(error) });
-      this.#options.ends.finish(job, { kind: 'refused', code, message: messageOf(error), rejected: [], ...NOT_PLACED });
-    } finally {
-      // The job was cancelled meanwhile, so what was noted about its project must be removed.
-      if (this.#options.jobs.get(job) !== active) this.#options.projects?.finished(job, null);
-    }
+async function examine(parts: IntakeParts, active: ActiveJob): Promise<PreparedJob> {
+  const { job, spec, environment } = active;
+  const shown = environment?.['PWD'];
+  if (shown?.startsWith('/') === true && shown !== spec.cwd) {
+    if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd) active.shownCwd = shown;
   }
-
-  async #read(active: ActiveJob): Promise<PreparedJob> {
-    const { job, spec, environment } = active;
-    const shown = environment?.['PWD'];
-    if (shown?.startsWith('/') === true && shown !== spec.cwd) {
-      if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd) active.shownCwd = shown;
-    }
-    if (spec.target.kind === 'local') await this.#options.marks?.onBeginsHere(spec);
-    return this.#options.prepare(job, spec, environment);
-  }
+  if (spec.target.kind === 'local') await parts.marks?.onBeginsHere(spec);
+  return parts.prepare(job, spec, environment);
 }

@@ -5,7 +5,7 @@
 import { homedir } from 'node:os';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { familyOf, type JobId, MANAGED_TOOLS, MeshError, type NodeId, unreachable } from '../../util/index.ts';
+import { familyOf, type JobId, MANAGED_TOOLS, MeshError, type NodeId } from '../../util/index.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { withDefinitions } from '../../commands/rules/environment/shell-functions.ts';
 import { type ClassLists, classify, type Classification } from '../../commands/rules/classify.ts';
@@ -65,33 +65,18 @@ import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
 const COMMAND_BYTES_MAX = 131_071;
 
 /** Refuses a command that no shell could run, before anything starts. @throws MeshError `bad_command` */
-export function checkCommand(spec: JobSpec): void {
-  const { command } = spec;
+export function checkCommand({ command }: JobSpec): void {
   const bad = (what: string): MeshError => new MeshError('bad_command', `${what}; nothing was run`);
-  switch (command.kind) {
-    case 'line': {
-      const line = command.line.trim();
-      if (line === '') throw bad('the command is empty');
-      if (line.startsWith('-'))
-        throw bad(`the command begins with "-" (${line.slice(0, 40)}): options of meshwork go before \`--\``);
-      if (Buffer.byteLength(command.line) > COMMAND_BYTES_MAX)
-        throw bad(
-          `the command is longer than ${COMMAND_BYTES_MAX} bytes, which no shell can be given: put it in a script`,
-        );
-      return;
-    }
-    case 'argv': {
-      const program = command.argv[0] ?? '';
-      if (program.trim() === '') throw bad('the program is empty');
-      if (program.startsWith('-'))
-        throw bad(`the program begins with "-" (${program.slice(0, 40)}): options of meshwork go before \`--\``);
-      if (command.argv.some((word) => Buffer.byteLength(word) > COMMAND_BYTES_MAX))
-        throw bad(`an argument is longer than ${COMMAND_BYTES_MAX} bytes`);
-      return;
-    }
-    default:
-      unreachable(command);
-  }
+  const isLine = command.kind === 'line';
+  const [name, start] = isLine ? ['command', command.line.trim()] : ['program', command.argv[0] ?? ''];
+  if (start.trim() === '') throw bad(`the ${name} is empty`);
+  if (start.startsWith('-'))
+    throw bad(`the ${name} begins with "-" (${start.slice(0, 40)}): options of meshwork go before \`--\``);
+  if ((isLine ? [command.line] : command.argv).every((word) => Buffer.byteLength(word) <= COMMAND_BYTES_MAX)) return;
+  const tooLong = `is longer than ${COMMAND_BYTES_MAX} bytes`;
+  throw bad(
+    isLine ? `the command ${tooLong}, which no shell can be given: put it in a script` : `an argument ${tooLong}`,
+  );
 }
 
 export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>> {
@@ -377,13 +362,8 @@ async function callerOf(
   { env, reader, machine }: Omit<Caller, 'calls'>,
 ): Promise<Caller & { readonly cwd: string }> {
   const cwd = (invocations.length === 0 ? null : await whenThere(userFiles.realpath(spec.cwd), UNSEEN)) ?? spec.cwd;
-  return {
-    cwd,
-    env: { HOME: homedir(), ...env },
-    reader,
-    machine,
-    calls: await callsOf(invocations, cwd, reader, env),
-  };
+  const calls = await callsOf(invocations, cwd, reader, env);
+  return { cwd, env: { HOME: homedir(), ...env }, reader, machine, calls };
 }
 
 /**
@@ -417,33 +397,26 @@ export async function classifyInProject(
   reader = new SmallFileReader(),
 ): Promise<Classification> {
   const command = shell === true ? INTERACTIVE_SHELL : withDefinitions(typed, environment);
-  const variables = { ...environment, ...env };
   const isAttended = terminal !== null && env['CI'] === undefined;
-  // Classified first to find out which folders' scripts to read.
   const wanted = new Set<string>();
-  const ask = (folder: string): null => {
-    if (wanted.size < SCRIPT_FOLDERS_MAX) wanted.add(folder);
-    return null;
+  const scriptsByFolder = new Map<string, Readonly<Record<string, string>>>();
+  const scriptIn = (folder: string, name: string): string | null => {
+    const scripts = scriptsByFolder.get(folder) ?? {};
+    wanted.add(folder);
+    return Object.hasOwn(scripts, name) ? (scripts[name] ?? null) : null;
   };
-  const first = classify(command, {
-    lists,
-    isAttended,
-    env: variables,
-    scripts: () => ask(cwd),
-    scriptsAt: (named) => ask(directoryFrom(cwd, named)),
-  });
+  const classified = (): Classification =>
+    classify(command, {
+      lists,
+      isAttended,
+      env: { ...environment, ...env },
+      scripts: (name) => scriptIn(cwd, name),
+      scriptsAt: (named, name) => scriptIn(directoryFrom(cwd, named), name),
+    });
+  // The first pass knows no scripts, and shows in which folders they are looked for.
+  const first = classified();
   if (wanted.size === 0) return first;
-  const scripts = new Map<string, Readonly<Record<string, string>>>();
-  for (const folder of wanted) scripts.set(folder, await readScripts(folder, reader));
-  const lookUp = (folder: string, name: string): string | null => {
-    const found = scripts.get(folder) ?? {};
-    return Object.hasOwn(found, name) ? (found[name] ?? null) : null;
-  };
-  return classify(command, {
-    lists,
-    isAttended,
-    env: variables,
-    scripts: (name) => lookUp(cwd, name),
-    scriptsAt: (named, name) => lookUp(directoryFrom(cwd, named), name),
-  });
+  for (const folder of [...wanted].slice(0, SCRIPT_FOLDERS_MAX))
+    scriptsByFolder.set(folder, await readScripts(folder, reader));
+  return classified();
 }

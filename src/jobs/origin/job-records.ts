@@ -2,6 +2,7 @@
 import { homedir } from 'node:os';
 import {
   bounded,
+  type ErrorCode,
   escapeControls,
   isAtOrBelow,
   type JobId,
@@ -104,7 +105,7 @@ export function liveRecordOf(
   const { place, isSent } = view;
   return {
     ...plain,
-    state: stateOf(view.state),
+    state: RECORD_STATES[view.state],
     detail: bounded(view.detail, NOTICE_CHARS_MAX),
     queue_position: view.queuePosition,
     notices: boundedNotices([...facts.notices, ...view.reruns.map((text) => `${text}; it is run again`)]),
@@ -256,24 +257,16 @@ function placeFacts(place: AttemptPlace | null, { factsOf }: Pick<JobFacts, 'fac
   };
 }
 
-function stateOf(state: JobView['state']): JobRecord['state'] {
-  switch (state) {
-    case 'queued':
-    case 'reserving':
-      return 'queued';
-    case 'syncing':
-      return 'syncing';
-    case 'starting':
-    case 'preparing':
-      return 'preparing';
-    case 'running':
-    case 'detached':
-    case 'cancelling':
-      return 'running';
-    default:
-      return unreachable(state);
-  }
-}
+const RECORD_STATES: Readonly<Record<JobView['state'], JobRecord['state']>> = {
+  queued: 'queued',
+  reserving: 'queued',
+  syncing: 'syncing',
+  starting: 'preparing',
+  preparing: 'preparing',
+  running: 'running',
+  detached: 'running',
+  cancelling: 'running',
+};
 
 const boundedError = ({ error }: JobEnd) =>
   error === undefined ? null : { ...error, message: bounded(error.message, ERROR_CHARS_MAX) };
@@ -289,47 +282,23 @@ function boundedNotices(notices: readonly string[]): string[] {
 
 /** A command that was cancelled without a request of this node counts as lost. */
 function endOf(result: JobResult, { cancelAsked, lostBecause, origin, spec }: RecordContext): JobEnd {
-  switch (result.kind) {
-    case 'ended':
-      if (result.ended.outcome.kind === 'cancelled') {
-        const { name } = result.place;
-        const { origin_away_ms: awayMs } = result.ended;
-        if (lostBecause !== null) return lost(lostBecause);
-        // Exit code 130 would wrongly say that the user ended it.
-        if (!cancelAsked)
-          return lost(
-            awayMs === undefined ? executorDown(name) : originAway(name, origin.name, awayMs, waitsLong(spec)),
-          );
-      }
-      return endOfOutcome(result.ended.outcome, result.place);
-    case 'refused':
-      return {
-        reason: 'refused',
-        returnCode: null,
-        signal: null,
-        error: { code: result.code, message: result.message },
-      };
-    case 'unknown':
-      return {
-        reason: 'unknown',
-        returnCode: null,
-        signal: null,
-        error: { code: 'unknown_outcome', message: result.message },
-      };
-    case 'cancelled':
-      if (lostBecause !== null) return lost(lostBecause);
-      return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: null };
-    default:
-      return unreachable(result);
-  }
+  if (result.kind === 'refused') return failed('refused', result.code, result.message);
+  if (result.kind === 'unknown') return failed('unknown', 'unknown_outcome', result.message);
+  if (result.kind === 'ended' && result.ended.outcome.kind !== 'cancelled')
+    return endOfOutcome(result.ended.outcome, result.place);
+  if (lostBecause !== null) return lost(lostBecause);
+  if (result.kind === 'cancelled') return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: null };
+  if (cancelAsked) return endOfOutcome(result.ended.outcome, result.place);
+  // Exit code 130 would wrongly say that the user ended it.
+  const [{ name }, awayMs] = [result.place, result.ended.origin_away_ms];
+  return lost(awayMs === undefined ? executorDown(name) : originAway(name, origin.name, awayMs, waitsLong(spec)));
 }
 
-const lost = (message: string): JobEnd => ({
-  reason: 'lost',
-  returnCode: null,
-  signal: null,
-  error: { code: 'lost', message },
-});
+function failed(reason: JobEnd['reason'], code: ErrorCode, message: string): JobEnd {
+  return { reason, returnCode: null, signal: null, error: { code, message } };
+}
+
+const lost = (message: string): JobEnd => failed('lost', 'lost', message);
 
 /** Warns that a named node ran the job in a folder of its own. That is expected in the home and with `--no-sync`. */
 export function otherFolderNotices(

@@ -1,4 +1,4 @@
-import { attemptName, type JobId, type MeshId, RecentMap, unreachable } from '../../util/index.ts';
+import { attemptName, type JobId, type MeshId, RecentMap } from '../../util/index.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { DroppedEntry, OpenEntry, OriginEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
 
@@ -56,24 +56,15 @@ export class JobStoreState {
         this.finished.delete(entry.job);
         this.dropped.set(entry.job, entry);
         return;
-      case 'started':
-      case 'requeued':
-      case 'rerun':
-      case 'cancel':
-      case 'detached':
-      case 'stdin_ended': {
+      default: {
         const open = this.open.get(entry.job);
         if (open === undefined) return;
-        const next = withChange(open, entry);
         if (entry.e === 'rerun' && !entry.over && open.place !== null) {
           const { job, attempt, place } = open;
           this.#unresolved.set(attemptName({ job, attempt }), { job, attempt, place, unwanted: true });
         }
-        this.open.set(entry.job, next);
-        return;
+        this.open.set(entry.job, withChange(open, entry));
       }
-      default:
-        unreachable(entry);
     }
   }
 
@@ -131,7 +122,5 @@ function withChange(open: OpenEntry, entry: Change): OpenEntry {
     }
     case 'stdin_ended':
       return { ...open, stdin_bytes: entry.bytes };
-    default:
-      return unreachable(entry);
   }
 }

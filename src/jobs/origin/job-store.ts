@@ -37,6 +37,10 @@ export interface JobStoreOptions {
 export class JobStore {
   readonly #options: JobStoreOptions;
   readonly #state = new JobStoreState();
+  readonly open: ReadonlyMap<JobId, OpenEntry> = this.#state.open;
+  readonly finished: ReadonlyMap<JobId, JobRecord> = this.#state.finished;
+  readonly dropped: ReadonlyMap<JobId, DroppedEntry> = this.#state.dropped;
+  readonly parents: ReadonlyMap<JobId, JobId> = this.#state.parents;
   readonly #journal: StateJournal<OriginEntry>;
   readonly #uncertain: ReadonlySet<JobId>;
   readonly #values: VariableStore;
@@ -50,17 +54,14 @@ export class JobStore {
   constructor(opened: OpenedJournal | string, values: VariableStore, options: JobStoreOptions) {
     this.#options = options;
     this.#values = values;
+    const lineOf = (entry: OriginEntry): OriginEntry =>
+      entry.e === 'open' && entry.values_apart === true ? this.#splitOffVariables(entry).line : entry;
     this.#journal = new StateJournal(opened, {
       of: 'jobs',
       log: options.log,
       schema: originEntrySchema,
       apply: (entry) => this.#state.apply(entry),
-      entries: () =>
-        this.#state
-          .entries()
-          .map((entry) =>
-            entry.e === 'open' && entry.values_apart === true ? this.#splitOffVariables(entry).line : entry,
-          ),
+      entries: () => this.#state.entries().map(lineOf),
       rewriteBytesMin: REWRITE_BYTES_MIN,
     });
     for (const [job, entry] of this.#state.open) if (entry.values_apart === true) this.#loadValues(job, entry);
@@ -84,28 +85,12 @@ export class JobStore {
     return [...(unread === 0 ? [] : [damage]), ...(failing === null ? [] : [forgets])];
   }
 
-  get open(): ReadonlyMap<JobId, OpenEntry> {
-    return this.#state.open;
-  }
-
   /**
    * Attempts that were given up but may still end. The current attempt of an unfinished job is left out: it can be
    * listed only if a power cut lost the journal entry about the job's end.
    */
   get unresolved(): readonly UnresolvedEntry[] {
     return this.#state.unresolved.filter(({ job, attempt }) => this.#state.open.get(job)?.attempt !== attempt);
-  }
-
-  get finished(): ReadonlyMap<JobId, JobRecord> {
-    return this.#state.finished;
-  }
-
-  get dropped(): ReadonlyMap<JobId, DroppedEntry> {
-    return this.#state.dropped;
-  }
-
-  get parents(): ReadonlyMap<JobId, JobId> {
-    return this.#state.parents;
   }
 
   /** Drops finished jobs that are too many or too old, and rewrites the journal. @param mesh for jobs that name none */

@@ -1,7 +1,17 @@
-import { unreachable } from '../../util/index.ts';
 import type { ReportedState } from '../rules/scheduling/origin-job.ts';
 import type { JobTrace, TracedStep } from '../../protocol/job-record.ts';
 import type { SentFiles } from '../../sync/index.ts';
+
+const STEPS: Readonly<Record<ReportedState, TracedStep>> = {
+  queued: 'waiting',
+  reserving: 'choosing',
+  syncing: 'sending',
+  preparing: 'preparing',
+  starting: 'starting',
+  running: 'running',
+  detached: 'running',
+  cancelling: 'running',
+};
 
 /** Measures how long a job is in each step, on this node's clock. Steps of several attempts are added up. */
 export class StepTimes {
@@ -16,7 +26,7 @@ export class StepTimes {
   }
 
   onState(state: ReportedState, nowMs: number): void {
-    this.enter(stepOf(state), nowMs);
+    this.enter(STEPS[state], nowMs);
   }
 
   enter(step: TracedStep, nowMs: number): void {
@@ -39,25 +49,5 @@ export class StepTimes {
 
   #spentIn(step: TracedStep, nowMs: number): number {
     return (this.#spentMs.get(step) ?? 0) + (step === this.#step ? Math.max(0, nowMs - this.#sinceMs) : 0);
-  }
-}
-
-function stepOf(state: ReportedState): TracedStep {
-  switch (state) {
-    case 'queued':
-      return 'waiting';
-    case 'reserving':
-      return 'choosing';
-    case 'syncing':
-      return 'sending';
-    case 'preparing':
-    case 'starting':
-    case 'running':
-      return state;
-    case 'detached':
-    case 'cancelling':
-      return 'running';
-    default:
-      return unreachable(state);
   }
 }

@@ -5,7 +5,7 @@
 import { type AttemptKey, type JobId, messageOf, type NodeId, unreachable } from '../../util/index.ts';
 import type { AttemptPlace, OriginEffect } from '../rules/scheduling/origin-job.ts';
 import { executionOf, type JobContext } from '../../protocol/job-spec.ts';
-import type { JobMessage, JobMessageOf } from '../../protocol/jobs.ts';
+import { type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../protocol/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { noticesAtStart, longWaitMsAt, olderLimitNotice, outlastsClient } from './long-waits.ts';
@@ -21,11 +21,12 @@ import {
   type OriginParts,
 } from './active-job.ts';
 import { OriginStreams, type ClientStreams, type PassedOn } from './origin-streams.ts';
-import { fittedReserve } from './fitted-reserve.ts';
 import { oddNamesLost } from './sent-environment.ts';
-import { isAboutWayBack, knowsContext, withoutContext } from '../../commands/index.ts';
+import { isAboutWayBack, knowsContext, settingsForOlder, withoutContext } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { OriginEnds } from './origin-ends.ts';
+import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
+import type { JobLink } from '../executor/executor-streams.ts';
 
 type EffectOf<K extends OriginEffect['kind']> = Extract<OriginEffect, { kind: K }>;
 
@@ -288,15 +289,8 @@ export class OriginEffects {
     const active = jobs.get(job);
     const streams = active?.streams ?? null;
     const { stdout, stderr } = streams?.bytes ?? { stdout: 0, stderr: 0 };
-    store.note({
-      e: 'rerun',
-      job,
-      attempt,
-      over,
-      text: text.slice(0, 4096),
-      stdout_before: stdout,
-      stderr_before: stderr,
-    });
+    const before = { stdout_before: stdout, stderr_before: stderr };
+    store.note({ e: 'rerun', job, attempt, over, text: text.slice(0, 4096), ...before });
     if (over) this.#ends.ackWritten(place.node, job, attempt, true);
     if (active !== undefined && stdout + stderr > 0) {
       const notice = `the output begins with that of attempt ${attempt} (${stdout} bytes of stdout, ${stderr} of stderr)`;
@@ -312,12 +306,8 @@ export class OriginEffects {
     const isRunning = state === 'running' || state === 'cancelling' || state === 'detached';
     const isSyncing = state === 'syncing' || state === 'preparing';
     const node = isRunning || isSyncing ? this.#options.origin.nodeNameOf(job) : null;
-    active.client?.onEvent({
-      kind: 'state',
-      state: isRunning ? 'running' : isSyncing ? state : 'queued',
-      node,
-      detail,
-    });
+    const shown = isRunning ? 'running' : isSyncing ? state : 'queued';
+    active.client?.onEvent({ kind: 'state', state: shown, node, detail });
   }
 
   #tellReach({ job, name, away }: EffectOf<'reach'>): void {
@@ -370,4 +360,21 @@ export class OriginEffects {
     const sent = active === undefined ? null : sentOf(active);
     return sent?.node === from && sent.attempt === attempt ? active : undefined;
   }
+}
+
+/** Adapts a `job.reserve` request to the protocol version of the node at the other end of `link`. */
+function fittedReserve(
+  reserve: JobMessageOf<'job.reserve'>,
+  link: JobLink | null,
+  context: JobContext | undefined,
+): JobMessage {
+  const { command, settings } = reserve;
+  // An older node can't receive shell functions. Requiring them as programs makes that node refuse the job.
+  const named = knowsContext(link) ? [] : Object.keys(namedFunctions(command, context?.functions ?? {}));
+  return {
+    ...reserve,
+    tools: [...reserve.tools, ...named.map((name) => name.slice(0, TOOL_CHARS_MAX))].slice(0, TOOLS_WANTED_MAX),
+    ...(context && { context }),
+    ...(settings && isBeforeProtocol4(link) && { settings: settings.map(settingsForOlder) }),
+  };
 }

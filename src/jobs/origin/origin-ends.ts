@@ -84,12 +84,8 @@ export class OriginEnds {
     active.streams?.finish();
     const awaited = ends?.filter((_, at) => !this.#options.store.finished.has(itemIdOf(job, at)));
     const outcome = outcomeForChanges(awaited ?? []) ?? result.ended.outcome;
-    void this.#finishWithChanges(
-      active,
-      withVariablesNamed([record, ...items], passed),
-      result,
-      returns.bringBack({ ...result.ended, outcome, isNodeDown }),
-    );
+    const records = withVariablesNamed([record, ...items], passed);
+    void this.#finishWithChanges(active, records, result, returns.bringBack({ ...result.ended, outcome, isNodeDown }));
   }
 
   /** Finishes the items of a group that have ended, while its last item keeps running. */
@@ -106,11 +102,7 @@ export class OriginEnds {
     if (outcome === undefined || !hasTree) return this.#closeItems(active, items);
     const returned = await projects.returns.bringBackPart(result.ended, itemIdOf(active.job, 0), outcome);
     // If their changes did not come, these items wait for the round at the end of the group.
-    if (!isReleased() && returned.missing === null)
-      this.#closeItems(
-        active,
-        items.map((item) => withReturned(item, returned)),
-      );
+    if (!isReleased() && returned.missing === null) this.#closeItems(active, items, returned);
   }
 
   #itemRecords(group: ActiveJob, results: readonly EndedResult[]): JobRecord[] {
@@ -120,9 +112,10 @@ export class OriginEnds {
       .map((result, at) => ({ ...this.#recordOf(itemOf(group, at), result), group: group.job }));
   }
 
-  #closeItems(group: ActiveJob, items: readonly JobRecord[]): void {
+  #closeItems(group: ActiveJob, items: readonly JobRecord[], returned?: Returned): void {
     const { store } = this.#options;
-    for (const [index, item] of items.entries()) {
+    for (const [index, ended] of items.entries()) {
+      const item = returned === undefined ? ended : withReturned(ended, returned);
       const known = store.finished.get(item.job);
       if (known === undefined) store.note({ e: 'finished', record: item });
       group.client?.onEvent({ kind: 'item', index, run: runObjectOf(known ?? item) });
@@ -148,10 +141,7 @@ export class OriginEnds {
     if (active.spec.target.kind === 'bash' && record.reason === 'exited' && record.return_code !== 0)
       await this.#options.marks?.onFailedThere(active.spec, record.executed_on ?? '');
     if (this.#options.isReleased()) return;
-    this.#closeItems(
-      active,
-      items.map((item) => withReturned(item, returned)),
-    );
+    this.#closeItems(active, items, returned);
     // The record has an error of its own, which does not say where the changes are.
     const isLeft = returned.missing !== null && endedByDown(record) && result.kind === 'ended';
     const left = isLeft ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? []) : [];
@@ -254,18 +244,13 @@ export class OriginEnds {
 
   /** Lets the executor forget the attempt. With `waitForDisk`, the journal must be on the disk first. */
   ackWritten(node: NodeId, job: JobId, attempt: number, waitForDisk: boolean): void {
-    if (waitForDisk) void this.#ackOnceOnDisk(node, job, attempt);
+    const ack = (): void => this.ack(node, job, attempt);
     // Deferred, so that the waiting client gets its answer first.
-    else setImmediate(() => this.ack(node, job, attempt));
-  }
-
-  async #ackOnceOnDisk(node: NodeId, job: JobId, attempt: number): Promise<void> {
-    try {
-      await this.#options.store.sync();
-      this.ack(node, job, attempt);
-    } catch (error) {
-      this.#options.log.warn('an end is not acknowledged', { job, error: messageOf(error) });
-    }
+    if (!waitForDisk) return void setImmediate(ack);
+    const { store, log } = this.#options;
+    store
+      .sync()
+      .then(ack, (error: unknown) => log.warn('an end is not acknowledged', { job, error: messageOf(error) }));
   }
 
   ack(node: NodeId, job: JobId, attempt: number): void {

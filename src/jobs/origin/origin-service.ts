@@ -31,7 +31,7 @@ import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import { OriginEnds } from './origin-ends.ts';
 import { recordOfActive, lateAnswer, answerUnfinished, tellRunning } from './client-answers.ts';
 import { outlastsClient } from './long-waits.ts';
-import { JobIntake } from './job-intake.ts';
+import { type IntakeParts, schedule, submitDurable } from './job-intake.ts';
 
 const WAITS_MAX = 4096;
 
@@ -53,7 +53,7 @@ export class OriginService {
   readonly post: (input: OriginInput) => void;
   readonly #effects: OriginEffects;
   readonly #ends: OriginEnds;
-  readonly #intake: JobIntake;
+  readonly #parts: IntakeParts;
   readonly #restore: OriginRestore;
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
   #released = false;
@@ -76,8 +76,8 @@ export class OriginService {
     };
     this.#ends = new OriginEnds(parts);
     this.#effects = new OriginEffects(parts, this.#ends);
-    this.#intake = new JobIntake({ ...parts, ends: this.#ends });
-    this.#restore = new OriginRestore({ ...parts, ends: this.#ends });
+    this.#parts = { ...parts, ends: this.#ends };
+    this.#restore = new OriginRestore(this.#parts);
   }
 
   get notices(): readonly string[] {
@@ -150,11 +150,11 @@ export class OriginService {
     if (spec.durable) {
       // Nobody reads the output of a background job here; the executor's log keeps it.
       this.#effects.letReaderGo(active);
-      void this.#intake.submitDurable(active, result);
+      void submitDurable(this.#parts, active, result);
     } else {
       onEvent({ kind: 'accepted', job });
       this.#options.store.note(active.entry);
-      void this.#intake.prepare(active);
+      void schedule(this.#parts, active);
     }
     return { job, result };
   }
@@ -254,19 +254,10 @@ export class OriginService {
     if (active === undefined) return this.#restore.cancel(job) || this.#endResumed(job);
     if (active.end === null) this.#options.store.note({ e: 'cancel', job });
     markToEnd(active, lostBecause);
-    switch (active.stage.at) {
-      case 'accepted':
-        return true;
-      case 'reading':
-        this.#ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
-        return true;
-      case 'scheduled':
-        this.post({ kind: 'cancel', job });
-        return true;
-      case 'returning':
-        this.#options.projects?.returns.giveUp(job);
-        return true;
-    }
+    if (active.stage.at === 'reading') this.#ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
+    else if (active.stage.at === 'scheduled') this.post({ kind: 'cancel', job });
+    else if (active.stage.at === 'returning') this.#options.projects?.returns.giveUp(job);
+    return true;
   }
 
   /** Ends a job that was reported as unknown but is still running. @returns false if the job is not such a job */
@@ -434,13 +425,9 @@ export class OriginService {
     environment: ClientEnvironment | null,
     steps: StepTimes | null = null,
   ): { readonly active: ActiveJob; readonly result: Promise<RunObject> } {
-    let resolve: (result: RunObject) => void = () => undefined;
-    const result = new Promise<RunObject>((settle) => {
-      resolve = settle;
-    });
-    const active = activeJobOf(entry, { onEvent, resolve }, environment, steps);
+    const active = activeJobOf(entry, environment, steps);
     this.#jobs.set(entry.job, active);
-    return { active, result };
+    return { active, result: new Promise((resolve) => (active.client = { onEvent, resolve })) };
   }
 
   *#all(): Iterable<JobRecord> {

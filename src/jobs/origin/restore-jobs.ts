@@ -16,22 +16,19 @@ import {
   termsOf,
   VALUES_LOST,
   type ActiveJob,
-  type OriginParts,
   factsOfJob,
 } from './active-job.ts';
 import { outlastsClient } from './long-waits.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { OriginEnds } from './origin-ends.ts';
-
-type OriginRestoreOptions = OriginParts & { readonly ends: Pick<OriginEnds, 'finish'> };
+import type { IntakeParts } from './job-intake.ts';
 
 /** Takes over the jobs of an earlier daemon. It ends foreground jobs, except shells, whose clients don't come back in time. */
 export class OriginRestore {
-  readonly #options: OriginRestoreOptions;
+  readonly #options: IntakeParts;
   readonly #waiting = new Map<JobId, OpenEntry>();
   #turn: Promise<void> = Promise.resolve();
 
-  constructor(options: OriginRestoreOptions) {
+  constructor(options: IntakeParts) {
     this.#options = options;
   }
 
@@ -47,7 +44,7 @@ export class OriginRestore {
       // Decided now, because the next daemon would find a journal without damage.
       if (entry.place === null && store.isUncertain(entry.job)) this.#endJob(entry, JOURNAL_DAMAGED);
       else if (entry.place === null && store.lacksVariables(entry.job)) this.#endJob(entry, VALUES_LOST);
-      else if (entry.spec.durable) this.resume(activeJobOf(entry, null));
+      else if (entry.spec.durable) this.resume(activeJobOf(entry));
       else this.#waiting.set(entry.job, entry);
     }
     if (open.length > 0) {
@@ -117,14 +114,8 @@ export class OriginRestore {
       const { code, message } = prepared;
       return ends.finish(job, { kind: 'refused', code, message, rejected: [], ...NOT_PLACED });
     }
-    active.stage = {
-      at: 'scheduled',
-      staysHere: null,
-      context: prepared.context,
-      sent: null,
-      syncNotices: [],
-      passed: null,
-    };
+    const { context } = prepared;
+    active.stage = { at: 'scheduled', staysHere: null, context, sent: null, syncNotices: [], passed: null };
     post({ kind: 'restore', job: { ...restoredOf(entry, prepared), cancelAsked: active.end !== null } });
   }
 
@@ -133,10 +124,8 @@ export class OriginRestore {
     try {
       return await this.#options.prepare(job, spec, environment);
     } catch (error) {
-      if (entry.place === null) {
-        return error instanceof MeshError ? error : new MeshError('internal', messageOf(error), error);
-      }
-      return bareSubmission(job, spec);
+      if (entry.place !== null) return bareSubmission(job, spec);
+      return error instanceof MeshError ? error : new MeshError('internal', messageOf(error), error);
     }
   }
 
@@ -144,7 +133,7 @@ export class OriginRestore {
     for (const entry of this.#waiting.values()) {
       if (outlastsClient(entry.spec) && entry.place !== null) {
         this.#options.store.note({ e: 'detached', job: entry.job });
-        this.resume(activeJobOf({ ...entry, spec: { ...entry.spec, durable: true } }, null));
+        this.resume(activeJobOf({ ...entry, spec: { ...entry.spec, durable: true } }));
         continue;
       }
       const what = entry.place === null ? 'nothing was run' : 'it ran in part and was ended';
@@ -155,7 +144,7 @@ export class OriginRestore {
 
   /** Ends a job of the earlier daemon. @param lostBecause why this node ends it; null if its client cancelled it */
   #endJob(entry: OpenEntry, lostBecause: string | null): void {
-    const active = activeJobOf(entry, null);
+    const active = activeJobOf(entry);
     markToEnd(active, lostBecause);
     this.resume(active);
   }

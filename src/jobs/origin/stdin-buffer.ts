@@ -97,8 +97,7 @@ export class StdinBuffer {
    */
   flow(from: number): boolean {
     const sink = this.#sink;
-    if (sink === null) return true;
-    if (this.#flowing) return true;
+    if (sink === null || this.#flowing) return true;
     this.#flowing = true;
     if (this.#received === 0) this.#received = this.#keptFrom = this.#consumed = from;
     // The executor also says 0 if the command reads no more or has everything.
@@ -133,14 +132,12 @@ export class StdinBuffer {
   }
 
   #receive(bytes: Uint8Array): void {
-    this.#chunks.push(Uint8Array.from(bytes));
+    const chunk = Uint8Array.from(bytes);
+    this.#chunks.push(chunk);
     this.#received += bytes.byteLength;
-    const sink = this.#sink;
-    if (sink === null || !this.#flowing) return;
-    const chunk = this.#chunks.at(-1);
-    assert(chunk !== undefined, 'a chunk was kept');
+    if (this.#sink === null || !this.#flowing) return;
     this.#written += chunk.byteLength;
-    sink.write(chunk);
+    this.#sink.write(chunk);
   }
 
   #writeKept(sink: OutgoingStream): void {

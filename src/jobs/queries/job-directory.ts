@@ -20,14 +20,14 @@ import {
   fittingRecords,
   listRecords,
   mergeReported,
-  sortRecords,
   reportedBy,
-  withinBytes,
   type ReportedRecord,
+  sortRecords,
+  withinBytes,
+  withWaits,
 } from './merge-lists.ts';
 import type { OwnJobs } from './own-jobs.ts';
 import { errorOf, type PeerQuestions } from './peer-questions.ts';
-import { withWaits } from './queue-reasons.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long to wait for a member whose answer is optional. */
@@ -163,14 +163,10 @@ export class JobDirectory {
   }
 
   /** Asks a node, possibly this one. The promise never rejects: failures are answers, too (see PeerQuestions). */
-  ask(node: NodeId, question: PlainQuestion, waitMs: number, signal: AbortSignal): Promise<JobAnswer> {
+  async ask(node: NodeId, question: PlainQuestion, waitMs: number, signal: AbortSignal): Promise<JobAnswer> {
     const { self, own, questions } = this.#options;
     if (node === self()) return own.answer(question, signal);
-    return this.#fittingAnswer(questions.ask(node, question, waitMs, signal), node, question);
-  }
-
-  async #fittingAnswer(asked: Promise<JobAnswer>, node: NodeId, question: PlainQuestion): Promise<JobAnswer> {
-    const answer = await asked;
+    const answer = await questions.ask(node, question, waitMs, signal);
     if (answer.kind !== 'records') return answer;
     return { ...answer, records: fittingRecords(node, question, answer.records) };
   }

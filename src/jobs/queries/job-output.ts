@@ -6,7 +6,7 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { UNREACHABLE_MS_MAX, type JobDirectory, type JobDirectoryOptions } from './job-directory.ts';
 import { errorOf } from './peer-questions.ts';
-import type { OutputSink, SourceEnd } from './output-sink.ts';
+import type { OutputSink } from './output-sink.ts';
 import { errorAnswer } from './own-jobs.ts';
 
 const RECHECK_MS = 300;
@@ -131,7 +131,7 @@ export class JobOutput {
     const given = new AbortController();
     const giveUp = (): void => given.abort();
     signal.addEventListener('abort', giveUp);
-    void stopWhenGone(taking.done, giveUp);
+    void taking.done.then((how) => how === 'gone' && giveUp());
     try {
       const question = { kind: 'read', ...what, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES } as const;
       const answer = await questions.ask(node, question, null, given.signal);
@@ -144,10 +144,6 @@ export class JobOutput {
       signal.removeEventListener('abort', giveUp);
     }
   }
-}
-
-async function stopWhenGone(done: Promise<SourceEnd>, giveUp: () => void): Promise<void> {
-  if ((await done) === 'gone') giveUp();
 }
 
 /** While files travel and dependencies are prepared, a job has an executor, but no attempt has begun there. */

@@ -2,6 +2,7 @@
 import { DAY_MS, type JobId, type NodeId, ownCommand } from '../../util/index.ts';
 import { JOBS_LISTED_MAX, type PlainQuestion } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
+import type { ListedJob } from '../../protocol/control-socket.ts';
 
 /** Size of a list of records as JSON. It leaves room for the rest of the message in a frame of 1 MiB. */
 const RECORDS_BYTES_MAX = 640 * 1024;
@@ -9,7 +10,7 @@ const ENDED_LISTED = 20;
 
 const UNKNOWN_REPORTED_MS = DAY_MS;
 
-export interface RecordList {
+interface RecordList {
   readonly records: JobRecord[];
   readonly more: number;
 }
@@ -124,4 +125,22 @@ export function endOf(record: JobRecord): string {
     case null:
       return 'has ended';
   }
+}
+
+const WAITS_FOR_MAX = 16;
+
+/** Adds what each queued job waits for: the job before it or, for the first, jobs on the nodes that could run it. */
+export function withWaits(records: readonly JobRecord[]): ListedJob[] {
+  const oldestFirst = records.toSorted((a, b) => (a.job < b.job ? -1 : 1));
+  const holding = oldestFirst.filter(
+    ({ state, slotless }) => state !== 'queued' && state !== 'finished' && slotless !== true,
+  );
+  return records.map((record) => {
+    const { queue_position: position, origin_id: origin, waits_at: nodes = [] } = record;
+    if (position === null) return record;
+    const before = records.find((other) => other.origin_id === origin && other.queue_position === position - 1);
+    const there = holding.filter(({ executed_on_id: node }) => node !== null && nodes.includes(node));
+    const waitsFor = before === undefined ? there : [before];
+    return { ...record, waits_for: waitsFor.slice(0, WAITS_FOR_MAX).map(({ job }) => job) };
+  });
 }

@@ -6,7 +6,7 @@ import {
 } from '../../protocol/stream-mux.ts';
 
 /** `ended`: the source is complete. `lost`: its stream broke off or was stopped. `gone`: the sink's reader left. */
-export type SourceEnd = 'ended' | 'lost' | 'gone';
+type SourceEnd = 'ended' | 'lost' | 'gone';
 
 export interface Taking {
   readonly done: Promise<SourceEnd>;
@@ -23,7 +23,6 @@ export interface LogsTarget {
 /** Writes a log to a client from a series of source streams, one for each link, with back pressure. */
 export class OutputSink {
   readonly #outgoing: OutgoingStream;
-  readonly #onGone: () => void;
   #source: IncomingStream | null = null;
   #settle: (end: SourceEnd) => void = () => undefined;
   /** Bytes of earlier sources that wait for the reader. Sending them gives the present source no credit. */
@@ -32,7 +31,6 @@ export class OutputSink {
 
   /** @param onGone called when the reader has left or its socket is closed */
   constructor(to: LogsTarget, onGone: () => void) {
-    this.#onGone = onGone;
     this.#outgoing = to.mux.openOutgoing(to.id, to.creditBytes, {
       onSent: (bytes) => {
         const stale = Math.min(bytes, this.#staleBytes);
@@ -40,9 +38,8 @@ export class OutputSink {
         this.#source?.consumed(bytes - stale);
       },
       onAbort: () => {
-        this.#source?.abort();
-        this.#sourceEnded('gone');
-        this.#onGone();
+        this.#dropSource();
+        onGone();
       },
     });
   }
@@ -79,15 +76,18 @@ export class OutputSink {
   }
 
   end(): void {
-    this.#source?.abort();
-    this.#sourceEnded('gone');
+    this.#dropSource();
     this.#outgoing.end();
   }
 
   abort(): void {
+    this.#dropSource();
+    this.#outgoing.abort();
+  }
+
+  #dropSource(): void {
     this.#source?.abort();
     this.#sourceEnded('gone');
-    this.#outgoing.abort();
   }
 
   #sourceEnded(end: SourceEnd): void {

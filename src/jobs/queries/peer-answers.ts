@@ -43,10 +43,7 @@ export class PeerAnswers {
 
   receive(from: NodeId, message: Extract<QueryMessage, { t: 'query.ask' | 'query.drop' }>): void {
     const open = this.#open.get(from) ?? new Map<number, AbortController>();
-    if (message.t === 'query.drop') {
-      open.get(message.id)?.abort();
-      return;
-    }
+    if (message.t === 'query.drop') return open.get(message.id)?.abort();
     const refusal = this.#refusal(from, open, message);
     if (refusal !== null) return this.#send(from, message.id, refusal);
     const dropped = new AbortController();

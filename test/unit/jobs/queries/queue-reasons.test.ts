@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
-import { withWaits } from '../../../../src/jobs/queries/queue-reasons.ts';
+import { withWaits } from '../../../../src/jobs/queries/merge-lists.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 
 const idOf = (name: string): NodeId => name.repeat(52) as NodeId;
