@@ -32,7 +32,7 @@ const PLACES = {
   /** The host name that the node is named after, unless a setting names it. */
   hostName: 'host-name',
   /** The last `--name`, which holds unless a setting names the node. */
-  givenName: 'name',
+  givenName: 'given-name',
   /** A key for links through ssh, made by `meshwork add --link-key`. */
   sshKey: 'identity.ssh',
   controlSocket: 'control.sock',
@@ -133,7 +133,7 @@ export function requireDiskSpace({ path }: Home): void {
 
 /** Names of what a node makes here. Other files may lie beside them, such as `lost+found` of a mounted disk. */
 const OWN_NAMES =
-  /^(identity(\.(ssh|old-|tmp-).*)?|((trust|members|state|secrets|service)\.json|drained|host-name|(agents|audit|control|daemon|runner)\.(log|sock|lock|key|start|restarting))(\..+)?|name(\.tmp)?|audit\.old|config\.toml|git-identities|jobs|launches|shims|workspaces|conflicts|runner-(jobs|groups))$/;
+  /^(identity(\.(ssh|old-|tmp-).*)?|((trust|members|state|secrets|service)\.json|drained|(host|given)-name|(agents|audit|control|daemon|runner)\.(log|sock|lock|key|start|restarting))(\..+)?|audit\.old|config\.toml|git-identities|jobs|launches|shims|workspaces|conflicts|runner-(jobs|groups))$/;
 /** These have common names. Beside other files they may be the user's, so only OWN_INSIDE is taken out of them. */
 const COMMON_FOLDERS = /^(identity|jobs|launches|shims|conflicts|workspaces(\/projects)?)$/;
 const OWN_INSIDE =
