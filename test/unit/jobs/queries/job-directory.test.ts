@@ -75,6 +75,7 @@ class FakeNode implements OriginJobs, ExecutorJobs, OwnOutput {
       projects: { forget: () => Promise.resolve(this.stillUsed) },
       ownSteering: { answer: () => Promise.reject(new Error('no test steers a job')) },
       drain: { answer: () => ({ kind: 'drain', changed: true }) },
+      upgrades: { answer: () => ({ kind: 'upgrade', outcome: 'same', message: '' }) },
     });
     this.directory = new JobDirectory({ ...node, own, questions: this.questions });
     this.output = new JobOutput({ ...node, own, directory: this.directory, questions: this.questions });
