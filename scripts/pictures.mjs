@@ -1,107 +1,140 @@
-// Takes pictures of the page of `meshwork ui`, at 1,280 and 390 pixels, light and dark: `node scripts/pictures.mjs FOLDER`.
-// It needs a build and Chromium. Three nodes on this machine run real jobs, but their load is made up.
+// Makes the pictures of the manual, ui.png and terminal.svg: `node scripts/pictures.mjs docs [MINUTES]`. It needs Linux
+// with two cores, a build, a C compiler, tmux and Chromium. Two nodes get a core each and run real builds and tests.
+// Their curves show the last hour, so that is how long they work, unless MINUTES says otherwise.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import Anser from 'anser';
 import { chromium } from 'playwright-core';
-import { loadSources } from './load-sources.mjs';
+import { buildJob, testsProject } from './demo-project.mjs';
 import { CLI_PATH, leaveCleanly, LoopbackMesh, runProgram } from './loopback-mesh.mjs';
 
-const MAKEFILE = `build:
-\t@sleep 9
-test:
-\t@echo checked >> notes.txt; sleep 4; printf '\\033[32m✓\\033[0m 41 passed\\n\\033[31m✕ cart adds tax twice\\033[0m\\n'; exit 1
-lint:
-\t@sleep 5
-docs:
-\t@sleep 7
-release bench e2e:
-\t@sleep 300
-%.o:
-\t@sleep 0.1; test $* != part77
-`;
-const LOADS = { desk: [14, 38], laptop: [31, 52], tower: [96, 71] };
+const COLUMNS = 104;
+const [CELL_WIDTH_PX, LINE_PX, MARGIN_PX] = [8.43, 19, 14];
+const LINE_MS_MAX = 180_000;
+const PAUSE_MS = 25_000;
+const COLOURS = { red: '#f47067', green: '#57ab5a', yellow: '#c69026', blue: '#539bf5', cyan: '#39c5cf' };
 
-if (process.argv[2] === undefined) throw new Error('give the folder for the pictures');
-const folder = resolve(process.argv[2]);
+const [, , given, minutes = '60'] = process.argv;
+if (given === undefined || !/^\d+$/.test(minutes)) throw new Error('usage: node scripts/pictures.mjs FOLDER [MINUTES]');
+const folder = resolve(given);
 const mesh = new LoopbackMesh('meshwork-pictures-');
-const project = join(mesh.folder, 'shop');
 leaveCleanly(() => mesh.remove());
 
+const [home, bin] = [join(mesh.folder, 'home'), join(mesh.folder, 'bin')];
 /** Without this shell's other variables, of which notices would tell. */
-const env = { PATH: process.env.PATH, HOME: process.env.HOME, MESHWORK_HOME: join(mesh.folder, 'desk') };
-const type = (line) => runProgram(process.execPath, [CLI_PATH, ...line.split(' ')], { cwd: project, env });
+const env = {
+  PATH: `${bin}:${process.env.PATH}`,
+  HOME: home,
+  LANG: 'C.UTF-8',
+  MESHWORK_HOME: join(mesh.folder, 'desk'),
+};
 
-const { LoadHistory } = await loadSources('src/daemon/load-history.ts');
-
-/** Gives a node an hour of load that leads up to its present one. */
-function writeLoad(name, cpu, memory) {
-  const jobs = join(mesh.folder, name, 'jobs');
-  mkdirSync(jobs, { recursive: true, mode: 0o700 });
-  const history = new LoadHistory(join(jobs, 'load'), console);
-  for (let back = 360; back >= 0; back--) {
-    const wave = Math.cos((back * cpu) / 3000) ** 4;
-    const load = { cpu_percent: 3 + (cpu - 3) * wave, memory_percent: memory * (0.7 + 0.3 * wave) };
-    history.note({ ...load, jobs_running: Math.round((wave * cpu) / 45) }, Date.now() - back * 10_000);
-  }
-  history.write();
-}
-
-async function work() {
-  for (const [name, [cpu, memory]] of Object.entries(LOADS)) {
-    const facts = { cpu_percent: cpu, memory_percent: memory, load_1m: 0.5, cores: 8 };
-    writeLoad(name, cpu, memory);
-    await mesh.start(name, { facts, config: `slots = ${name === 'tower' ? 2 : 4}\n` });
-    if (name !== 'desk') await mesh.pair('desk', name);
-  }
+async function startMesh() {
+  for (const path of [folder, home, bin]) mkdirSync(path, { recursive: true });
+  writeFileSync(join(bin, 'meshwork'), `#!/bin/sh\nexec '${process.execPath}' '${CLI_PATH}' "$@"\n`, { mode: 0o755 });
+  for (const [core, name] of ['desk', 'tower'].entries())
+    await mesh.start(name, { core, config: 'slots = 2\n', environment: { HOME: home } });
+  await mesh.pair('desk', 'tower');
   await mesh.linked();
-  mkdirSync(project);
-  writeFileSync(join(project, 'Makefile'), MAKEFILE);
-  writeFileSync(join(project, 'notes.txt'), 'The shop.\n');
-  execFileSync('git', ['init', '-q'], { cwd: project });
-  const parts = Array.from({ length: 300 }, (_, at) => `part${at}.o`).join(' ');
-  await Promise.all(['--on tower -- make build', '--local -- make lint'].map((words) => type(`run ${words}`)));
-  await Promise.all([type(`map -- make -s {} ::: ${parts}`), type('run --on tower -- make docs')]);
-  await type('run --on laptop -- make -s test');
-  for (const goal of ['release', 'bench', 'e2e']) await type(`run --background --on tower -- make ${goal}`);
-  await type('run --on laptop -- make build');
 }
 
-async function takePictures(address) {
+/** Types lines into a shell in tmux, each once the one before has ended. @returns the screen, with its colour codes */
+async function screenAfter(lines) {
+  const tmux = (...words) =>
+    execFileSync('tmux', ['-S', join(mesh.folder, 'tmux'), '-f', '/dev/null', ...words], { env, encoding: 'utf8' });
+  const screen = () => tmux('capture-pane', '-p', '-e').trimEnd();
+  const prompted = async (count) => {
+    for (const untilMs = Date.now() + LINE_MS_MAX; (screen().match(/^\S*~\S*\$/gm) ?? []).length < count;) {
+      if (Date.now() > untilMs) throw new Error(`no prompt came:\n${screen()}`);
+      await delay(500);
+    }
+  };
+  tmux('new-session', '-d', '-x', `${COLUMNS}`, '-y', '200', '-c', home, String.raw`PS1='\w$ ' exec bash --norc`);
+  try {
+    for (const [at, line] of lines.entries()) {
+      await prompted(at + 1);
+      tmux('send-keys', line, 'Enter');
+    }
+    await prompted(lines.length + 1);
+    return screen().split('\n').slice(0, -1).join('\n');
+  } finally {
+    tmux('kill-server');
+  }
+}
+
+function svgOf(screen) {
+  if (screen.includes(mesh.folder)) throw new Error(`the terminal shows a path of this machine:\n${screen}`);
+  const rows = [''];
+  for (const { content, fg, decorations } of Anser.ansiToJson(screen, { use_classes: true, remove_empty: true })) {
+    const fill = decorations.includes('dim') ? '#909dab' : COLOURS[fg?.split('-').at(-1)];
+    const style = `${fill ? ` fill="${fill}"` : ''}${decorations.includes('bold') ? ' font-weight="bold"' : ''}`;
+    const [first, ...more] = content.split('\n').map((text) => `<tspan${style}>${Anser.escapeForHtml(text)}</tspan>`);
+    rows.push(rows.pop() + first, ...more);
+  }
+  const [width, height] = [Math.ceil(COLUMNS * CELL_WIDTH_PX) + 2 * MARGIN_PX, rows.length * LINE_PX + 2 * MARGIN_PX];
+  const texts = rows.map(
+    (row, at) => `<text x="${MARGIN_PX}" y="${MARGIN_PX + 14 + at * LINE_PX}" xml:space="preserve">${row}</text>`,
+  );
+  return `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}">
+<rect width="100%" height="100%" rx="8" fill="#1c2128"/>
+<g font-family="Menlo, 'DejaVu Sans Mono', monospace" font-size="14" fill="#e6edf3">
+${texts.join('\n')}
+</g>
+</svg>
+`;
+}
+
+async function takePage() {
+  const ui = spawn(process.execPath, [CLI_PATH, 'ui', '--print'], { env });
+  const address = String(await once(ui.stdout, 'data')).trim();
   const executablePath = execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim();
   const browser = await chromium.launch({ executablePath });
   try {
-    const page = await browser.newPage();
+    const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
     await page.goto(address);
-    await page.getByText('found nothing wrong').waitFor();
-    for (const [width, height] of [
-      [1280, 800],
-      [390, 844],
-    ]) {
-      for (const colorScheme of ['light', 'dark']) {
-        await page.setViewportSize({ width, height });
-        await page.emulateMedia({ colorScheme });
-        const take = (name, more) =>
-          page.screenshot({ path: join(folder, `${name}-${width}-${colorScheme}.png`), ...more });
-        await page.locator('.failures a', { hasText: 'make -s test' }).click();
-        await page.getByText('+checked').waitFor();
-        await take('job');
-        await page.keyboard.press('Escape');
-        await page.evaluate(() => document.activeElement.blur());
-        await take('top');
-        await take('page', { fullPage: true });
-      }
-    }
+    await page.getByRole('img', { name: 'Processor, last hour' }).nth(1).waitFor();
+    // The curves of other nodes come a moment after the page.
+    await delay(10_000);
+    await page.screenshot({ path: join(folder, 'ui.png') });
   } finally {
+    ui.kill();
     await browser.close();
   }
 }
 
 try {
-  await work();
-  const ui = spawn(process.execPath, [CLI_PATH, 'ui', '--print'], { env });
-  await takePictures(String(await once(ui.stdout, 'data')).trim()).finally(() => ui.kill());
+  const untilMs = Date.now() + Number(minutes) * 60_000;
+  await startMesh();
+  const tests = await testsProject(home);
+  const build = await buildJob(home, tests);
+  // In a git work tree, products come home and dependencies go along.
+  for (const { cwd } of [tests, build]) {
+    renameSync(join(cwd, '.meshworkignore'), join(cwd, '.gitignore'));
+    execFileSync('git', ['init', '-q'], { cwd });
+  }
+  const typed = [
+    'meshwork status',
+    'cd primes && meshwork run --on tower -- make && ./primes',
+    'cd ../goldbach && meshwork run --split -- npm test > test.log',
+  ];
+  writeFileSync(join(folder, 'terminal.svg'), svgOf(await screenAfter(typed)));
+  const work = [
+    [build, 'run --on tower -- make -B'],
+    [tests, 'run --local -- node --test test/part-11.test.js'],
+    [tests, 'run --on tower -- npm test'],
+    [build, 'run -- make -B'],
+    [tests, 'run --split -- npm test'],
+  ];
+  for (let turn = 0; Date.now() < untilMs; turn++) {
+    await delay(PAUSE_MS);
+    const [{ cwd }, line] = work[turn % work.length];
+    const { code, stderr } = await runProgram('meshwork', line.split(' '), { cwd, env, timeout: LINE_MS_MAX });
+    if (code !== 0) console.error(`\`${line}\` ended with ${code}: ${stderr}`);
+  }
+  await takePage();
   console.log(`The pictures are in ${folder}.`);
 } finally {
   for (const problem of await mesh.remove()) console.error(problem);
