@@ -35,6 +35,7 @@ async function measureLink(bed, link, scale) {
   const forwarded = await rateOf(probe('download', '127.0.0.1', local, bytes));
 
   const echoes = await echoTimes(bed, scaled(KEYS, scale, 10));
+  check(Math.min(...echoes) >= link.roundTripMs, 'the keys did not take the link');
   const rate = (mbits) => `${mbits.toFixed(0)} Mbit/s, ${(mbits / link.mbits).toFixed(2)} of the link`;
   const filled = (mbits) => [rate(mbits), verdict(`≥ ${SHARE_MIN}`, mbits >= SHARE_MIN * link.mbits)];
   const echoMax = roundTripMs + ECHO_EXTRA_MS_MAX;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { loadSources } from '../load-sources.mjs';
 import { CLI_PATH, LoopbackMesh } from '../loopback-mesh.mjs';
 import { helper, linkKind } from './network.mjs';
-import { check, ENVIRONMENT, Programs } from './programs.mjs';
+import { check, ENVIRONMENT, Programs, until } from './programs.mjs';
 import { startSsh } from './ssh.mjs';
 
 export const meshwork = (...words) => [process.execPath, CLI_PATH, ...words];
@@ -32,16 +32,23 @@ function hostOf(programs, { address, prefix }, defaults) {
   };
 }
 
-/** On loopback the nodes find each other directly, so `here` is told to link anew through the relay. */
-async function linkThroughRelay(mesh, portTo) {
-  const { id, addresses } = (await mesh.status('here')).nodes.find(({ name }) => name === 'there');
-  const port = Number(addresses[0].split(':').at(-1));
+/**
+ * On loopback the nodes find each other directly, so one is told to link anew through the relay. It is the one with the
+ * smaller id, since its link is kept if both dial.
+ */
+async function linkThroughRelay(mesh, portTo, { roundTripMs }) {
+  const [from, to] = (await mesh.status('here')).nodes.toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  const port = Number(to.addresses[0].split(':').at(-1));
   const relayed = await portTo(port);
   if (relayed === port) return;
   const { connectDaemon } = await loadSources('src/client/api-client.ts');
-  const api = await connectDaemon(join(mesh.homes.get('here'), 'control.sock'));
-  await api.call('reach', { node: id, peers: [`127.0.0.1:${relayed}`] }).finally(() => api.close());
-  await mesh.linked();
+  const api = await connectDaemon(join(mesh.homes.get(from.name), 'control.sock'));
+  const hasDelay = async () => (await mesh.status('here')).nodes.some((node) => node.rtt_ms >= roundTripMs);
+  await until('a link through the relay', async () => {
+    await api.call('reach', { node: to.id, peers: [`127.0.0.1:${relayed}`] });
+    await mesh.linked();
+    return hasDelay();
+  }).finally(() => api.close());
 }
 
 async function build(mesh, programs, { slots = 'auto', mdns = false, ...link }) {
@@ -55,7 +62,7 @@ async function build(mesh, programs, { slots = 'auto', mdns = false, ...link }) 
     await mesh.start(name, { ...network[name], config, mdns, environment: ENVIRONMENT });
   await mesh.pair('here', 'there');
   await mesh.linked();
-  await linkThroughRelay(mesh, network.portTo);
+  await linkThroughRelay(mesh, network.portTo, link);
   const bed = { here, there, path, programs, mesh, portTo: network.portTo };
   return { ...bed, ssh: await startSsh(bed) };
 }
