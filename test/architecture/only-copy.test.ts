@@ -16,7 +16,7 @@ const MAY_DESTROY: Record<string, string> = {
   'what is in `.git`, by the rules of git': 'sync/repository/* sync/git/index-file sync/git/node-entries',
   'whole trees, by the limits of their node': 'sync/trees/tree-registry',
   'mirrors, which are copies of trees on older nodes': 'compat/executors/thread/*',
-  'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/stored-map
+  'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/stored-map sync/files/chunk-lists
     sync/scan/hash-cache sync/shelf/* sync/trees/tree sync/round/fetcher sync/endpoint/receipts sync/round/agreed-texts sync/round/project-store sync/round/shelf-writer
     sync/trees/round-count compat/origins/thread/object-spool compat/origins/thread/pack-writer compat/origins/thread/tree-state compat/origins/thread/earlier-records compat/origins/thread/old-trees`,
   'a file of their own, to learn about the disk': 'sync/scan/disk-facts',
