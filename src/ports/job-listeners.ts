@@ -44,9 +44,7 @@ export class JobListeners {
 
   /** Scans again if something may have changed. Rejects if the system does not answer. */
   refresh(): Promise<void> {
-    return (this.#scanning ??= this.#scanIfDue().finally(() => {
-      this.#scanning = null;
-    }));
+    return (this.#scanning ??= this.#scanIfDue().finally(() => (this.#scanning = null)));
   }
 
   async #scanIfDue(): Promise<void> {

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { connect, createServer, isIP, type Server, type Socket } from 'node:net';
+import { connect, createServer, isIP, type LookupFunction, type Server, type Socket } from 'node:net';
 import { type Logger, messageOf, systemCodeOf } from '../util/index.ts';
 
 export type LoopbackHost = '127.0.0.1' | '::1';
@@ -12,20 +12,12 @@ const NOT_FREE = ['EADDRINUSE', 'EACCES'];
 const NO_SUCH_ADDRESS = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 
 /** Connects to the first of the addresses at which something listens. */
-export const dialLoopback = (hosts: readonly LoopbackHost[], port: number): Socket =>
-  connect({
-    host: 'localhost',
-    port,
-    allowHalfOpen: true,
-    autoSelectFamily: true,
-    autoSelectFamilyAttemptTimeout: ADDRESS_MS_MAX,
-    lookup: (_name, _options, answer) =>
-      process.nextTick(
-        answer,
-        null,
-        hosts.map((address) => ({ address, family: isIP(address) })),
-      ),
-  });
+export function dialLoopback(hosts: readonly LoopbackHost[], port: number): Socket {
+  const addresses = hosts.map((address) => ({ address, family: isIP(address) }));
+  const lookup: LookupFunction = (_name, _options, answer) => process.nextTick(answer, null, addresses);
+  const inTurn = { autoSelectFamily: true, autoSelectFamilyAttemptTimeout: ADDRESS_MS_MAX };
+  return connect({ host: 'localhost', port, allowHalfOpen: true, lookup, ...inTurn });
+}
 
 /**
  * Listens on a port of localhost, with IPv4 and, where the machine has it, IPv6. Ask `system.listeningPorts` first: on

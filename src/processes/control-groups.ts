@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { accessSync, constants, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { type Logger, messageOf, systemCodeOf } from '../util/index.ts';
+import { type Logger, messageOf, systemCodeOf, tryOrWarn } from '../util/index.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -14,9 +14,8 @@ const SLOW_MS = 100;
 const SLOW_COUNT_MAX = 10;
 
 type Availability =
-  | { readonly kind: 'unopened' }
-  | { readonly kind: 'open'; readonly own: string; readonly base: string }
-  | { readonly kind: 'off' };
+  | { readonly kind: 'unopened' | 'off' }
+  | { readonly kind: 'open'; readonly own: string; readonly base: string };
 
 /**
  * Gives each attempt a control group of its own, so that all of its processes can be found and killed. This needs
@@ -35,7 +34,10 @@ export class ControlGroups {
 
   /** The group for an attempt; null if there are no groups here. Whoever starts a process in it makes its folder. */
   groupOf(name: string): ControlGroup | null {
-    const state = this.#openAtFirstCall();
+    // If there are too few descriptors now, the next command tries again.
+    if (this.#state.kind === 'unopened')
+      tryOrWarn(this.#log, 'no control group can be made now', {}, () => (this.#state = this.#openByTrial()));
+    const state = this.#state;
     return state.kind === 'open' ? new ControlGroup(path.join(state.base, name), this.#log) : null;
   }
 
@@ -63,22 +65,10 @@ export class ControlGroups {
     const { base } = this.#state;
     this.#state = { kind: 'off' };
     for (const folder of foldersIn(base)) new ControlGroup(folder, this.#log).removeNow();
-    try {
+    tryOrWarn(this.#log, 'control groups stay', { base }, () => {
       rmdirSync(base);
       rmSync(path.join(this.#home, PLACE_FILE), { force: true });
-    } catch (error) {
-      this.#log.warn('control groups stay', { base, error: messageOf(error) });
-    }
-  }
-
-  #openAtFirstCall(): Availability {
-    try {
-      if (this.#state.kind === 'unopened') this.#state = this.#openByTrial();
-    } catch (error) {
-      // There are too few descriptors now, so the next command tries again.
-      this.#log.warn('no control group can be made now', { error: messageOf(error) });
-    }
-    return this.#state;
+    });
   }
 
   #openByTrial(): Availability {
@@ -109,14 +99,12 @@ export class ControlGroups {
   }
 
   #enter({ folder }: ControlGroup): boolean {
-    try {
+    const hasEntered = tryOrWarn(this.#log, 'an attempt has no control group', { folder }, () => {
       ensureGroup(folder);
       enterGroup(folder);
       return true;
-    } catch (error) {
-      this.#log.warn('an attempt has no control group', { folder, error: messageOf(error) });
-      return false;
-    }
+    });
+    return hasEntered ?? false;
   }
 
   /** @returns false if this process is stuck there. New attempts get no groups then: all would share this one. */
@@ -140,29 +128,16 @@ export class ControlGroups {
   }
 }
 
-function ensureGroup(folder: string): void {
-  try {
-    mkdirSync(folder);
-  } catch (error) {
-    if (systemCodeOf(error) !== 'EEXIST') throw error;
-  }
-}
+const ensureGroup = (folder: string): void => void ifThere(() => mkdirSync(folder), ['EEXIST']);
 
 /** The control groups, by name, that a killed runner of this MESHWORK_HOME has left behind. */
 export function groupsLeft(home: string, log: Logger): ReadonlyMap<string, ControlGroup> {
-  const groups = new Map<string, ControlGroup>();
-  try {
+  const folders = tryOrWarn(log, 'cannot look for control groups', {}, () => {
     const own = ownGroup();
-    const bases = new Set([readPlace(home), own === null ? null : path.join(own, baseName(home))]);
-    for (const base of bases) {
-      for (const folder of base === null ? [] : foldersIn(base)) {
-        groups.set(path.basename(folder), new ControlGroup(folder, log));
-      }
-    }
-  } catch (error) {
-    log.warn('cannot look for control groups', { error: messageOf(error) });
-  }
-  return groups;
+    const bases = [readPlace(home), own === null ? null : path.join(own, baseName(home))];
+    return bases.filter((base) => base !== null).flatMap(foldersIn);
+  });
+  return new Map(folders?.map((folder) => [path.basename(folder), new ControlGroup(folder, log)]));
 }
 
 /** The folder of an earlier runner's groups. Null if its name is wrong, since all processes found there are killed. */
@@ -175,11 +150,7 @@ function readPlace(home: string): string | null {
 export function leaveJobGroup(log: Logger): void {
   const outside = outsideJobs(ownGroup() ?? '');
   if (outside === null) return;
-  try {
-    enterGroup(outside);
-  } catch (error) {
-    log.warn('this daemon was started by a job, and will end with it', { error: messageOf(error) });
-  }
+  tryOrWarn(log, 'this daemon was started by a job, and will end with it', {}, () => enterGroup(outside));
 }
 
 const NESTED_MAX = 1000;
@@ -189,9 +160,9 @@ const REMOVE_ROUND_MS = 25;
 const PROCS = 'cgroup.procs';
 const GONE: readonly string[] = ['ENOENT', 'ENODEV', 'ESRCH'];
 
-/** Moves this process into a group: "0" means the writing process (cgroups(7)). Throws if that is not permitted. */
-export function enterGroup(folder: string): void {
-  writeFileSync(path.join(folder, PROCS), '0', { flag: 'r+' });
+/** Moves a process into a group: 0 means the writing process (cgroups(7)). Throws if that is not permitted. */
+export function enterGroup(folder: string, pid = 0): void {
+  writeFileSync(path.join(folder, PROCS), String(pid), { flag: 'r+' });
 }
 
 /** A cgroup v2 group with all processes of one attempt, even those that changed their session or environment. */
@@ -226,37 +197,30 @@ export class ControlGroup {
 
   /** Kills all processes in the group at once, so that none can escape by forking. Does nothing before Linux 5.14. */
   kill(): void {
-    try {
+    this.#unlessGone('cannot kill a control group', () => {
       // This process is in the group only if moving out has failed. Then the others are killed one by one.
-      if (this.pids().includes(process.pid)) return;
-      writeFileSync(path.join(this.folder, 'cgroup.kill'), '1', { flag: 'r+' });
-    } catch (error) {
-      if (GONE.includes(systemCodeOf(error))) return;
-      this.#log.warn('cannot kill a control group', { group: this.name, error: messageOf(error) });
-    }
+      if (!this.pids().includes(process.pid)) writeFileSync(path.join(this.folder, 'cgroup.kill'), '1', { flag: 'r+' });
+    });
   }
 
   /** Moves a process to the runner's own group, so that it does not end with this one. */
   letGo(pid: number): void {
-    try {
-      writeFileSync(path.join(this.folder, '../..', PROCS), String(pid), { flag: 'r+' });
-    } catch (error) {
-      if (GONE.includes(systemCodeOf(error))) return;
-      this.#log.warn('cannot move a process out of a control group', { group: this.name, error: messageOf(error) });
-    }
+    this.#unlessGone('cannot move a process out of a control group', () =>
+      enterGroup(path.join(this.folder, '../..'), pid),
+    );
   }
 
   /** @returns false if processes are in the group */
   removeNow(): boolean {
-    try {
+    const removeAll = (): void => {
       for (const folder of this.#folders().toReversed()) rmdirSync(folder);
-      return true;
-    } catch (error) {
-      if (GONE.includes(systemCodeOf(error))) return true;
-      if (systemCodeOf(error) === 'EBUSY') return false;
-      this.#log.warn('cannot remove a control group', { group: this.name, error: messageOf(error) });
-      return true;
-    }
+    };
+    return this.#unlessGone('cannot remove a control group', () => ifThere(removeAll, ['EBUSY']) !== null) ?? true;
+  }
+
+  /** Logs a failure, unless it only means that the group or the process is gone. */
+  #unlessGone<T>(warning: string, act: () => T): T | null {
+    return tryOrWarn(this.#log, warning, { group: this.name }, () => ifThere(act, GONE)) ?? null;
   }
 
   /** Removes the group once it is empty. Gives up after about a second. */
@@ -284,7 +248,6 @@ function foldersIn(folder: string): string[] {
 
 const HASH_CHARS = 12;
 const OF_A_JOB = /^(.*?)\/meshwork-[0-9a-f]{12}\/[^/]+(?:\/|$)/;
-const OWN = '0::';
 
 /** Name of the group that contains those of one MESHWORK_HOME. Two nodes on one machine have two. */
 export const baseName = (home: string): string =>
@@ -299,10 +262,7 @@ export const ownGroup = (): string | null =>
 
 /** @param mountinfo content of /proc/self/mountinfo, see proc(5) @param groups of /proc/self/cgroup, see cgroups(7) */
 export function groupFolder(mountinfo: string, groups: string): string | null {
-  const own = groups
-    .split('\n')
-    .find((line) => line.startsWith(OWN))
-    ?.slice(OWN.length);
+  const own = /^0::(.*)$/m.exec(groups)?.[1];
   // The path begins with `/..` if the group lies outside of this cgroup namespace.
   if (own === undefined || own.split('/').includes('..')) return null;
   for (const line of mountinfo.split('\n')) {

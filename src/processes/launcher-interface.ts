@@ -1,7 +1,7 @@
 import type { AttemptKey } from '../util/index.ts';
 import type { Load } from '../protocol/facts.ts';
 import type { JobMessageOf, Outcome, Reason } from '../protocol/jobs.ts';
-import type { RunRequest } from './runner-interface.ts';
+import type { RunRequest } from './runner-client.ts';
 
 type Reserve = JobMessageOf<'job.reserve'>;
 export type Launchable = Pick<RunRequest, 'job' | 'attempt' | 'command' | 'env' | 'timeout_ms' | 'terminal' | 'launch'>;

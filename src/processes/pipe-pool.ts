@@ -14,7 +14,6 @@ export interface Pipe {
 }
 
 const POOL_LOW_COUNT = 16;
-const BATCHES_AT_ONCE_MAX = 4;
 const BATCH_TIMEOUT_MS = 15_000;
 const FAILURES_MAX = 3;
 
@@ -45,75 +44,47 @@ export function closeQuietly(fd: number, log: Logger): void {
 export class PipePool {
   readonly #log: Logger;
   readonly #pipes: Pipe[] = [];
-  readonly #waiting: { readonly count: number; readonly give: (pipes: Pipe[] | null) => void }[] = [];
-  #recipe = 0;
+  /** An index into RECIPES; beyond them once none works. */
+  #recipe = system.hasProc ? 0 : RECIPES.length;
   #failures = 0;
-  #making = 0;
+  #making: Promise<void> | null = null;
 
   constructor(log: Logger) {
     this.#log = log;
   }
 
   /** Call this once at the start, so that the first command need not wait. */
-  fill(): void {
-    if (!system.hasProc) this.#recipe = RECIPES.length;
-    this.#refill();
+  async fill(): Promise<void> {
+    while (this.#needsMore(POOL_LOW_COUNT)) await this.#makeMore();
   }
 
   /** @returns pipes that the caller now owns; null if this system can't make any */
   async take(count: number): Promise<Pipe[] | null> {
-    if (this.#recipe >= RECIPES.length) return null;
-    return new Promise((give) => {
-      this.#waiting.push({ count, give });
-      this.#handOut();
-    });
+    while (this.#needsMore(count)) await this.#makeMore();
+    const pipes = this.#pipes.length < count ? null : this.#pipes.splice(0, count);
+    void this.fill();
+    return pipes;
   }
 
-  #refill(): void {
-    let wanted = POOL_LOW_COUNT;
-    for (const { count } of this.#waiting) wanted += count;
-    for (;;) {
-      const recipe = RECIPES[this.#recipe];
-      if (recipe === undefined) return this.#giveUp();
-      if (this.#pipes.length + this.#making * recipe.fds.length >= wanted || this.#making >= BATCHES_AT_ONCE_MAX)
-        return;
-      this.#making++;
-      makeBatch(recipe).then(
-        (pipes) => this.#made(pipes),
-        (error: unknown) => this.#failed(recipe, error),
-      );
-    }
+  #needsMore(count: number): boolean {
+    return this.#pipes.length < count && this.#recipe < RECIPES.length;
   }
 
-  #made(pipes: readonly Pipe[]): void {
-    this.#making--;
-    this.#failures = 0;
-    this.#pipes.push(...pipes);
-    this.#handOut();
+  /** All callers wait for one batch. Never rejects. */
+  #makeMore(): Promise<void> {
+    return (this.#making ??= this.#tryRecipe().finally(() => (this.#making = null)));
   }
 
-  #handOut(): void {
-    for (;;) {
-      const first = this.#waiting[0];
-      if (first === undefined || this.#pipes.length < first.count) break;
-      this.#waiting.shift();
-      first.give(this.#pipes.splice(0, first.count));
-    }
-    this.#refill();
-  }
-
-  #failed(recipe: Recipe, error: unknown): void {
-    this.#making--;
-    this.#log.warn('cannot make pipes', { shell: recipe.file, error: messageOf(error) });
-    if (RECIPES[this.#recipe] === recipe && ++this.#failures >= FAILURES_MAX) {
-      this.#recipe++;
+  async #tryRecipe(): Promise<void> {
+    const recipe = RECIPES[this.#recipe];
+    if (recipe === undefined) return;
+    try {
+      this.#pipes.push(...(await makeBatch(recipe)));
       this.#failures = 0;
+    } catch (error) {
+      this.#log.warn('cannot make pipes', { shell: recipe.file, error: messageOf(error) });
+      if (++this.#failures % FAILURES_MAX === 0) this.#recipe++;
     }
-    this.#refill();
-  }
-
-  #giveUp(): void {
-    for (const { give } of this.#waiting.splice(0)) give(null);
   }
 }
 
@@ -125,8 +96,10 @@ async function makeBatch(recipe: Recipe): Promise<Pipe[]> {
   });
   try {
     await whenPipesMade(shell);
-    if (shell.pid === undefined) throw new Error('it has no pid');
-    return openBatch(shell.pid, recipe);
+    const pipes = openEnds(recipe.fds.map((fd) => `/proc/${shell.pid}/fd/${fd}`));
+    // Removes the texts of the here-documents.
+    for (const { readFd } of pipes) readSync(readFd, Buffer.alloc(16));
+    return pipes;
   } finally {
     shell.stdin.destroy();
     shell.stdout.destroy();
@@ -141,13 +114,6 @@ function whenPipesMade(shell: ChildProcess): Promise<void> {
     // The shell may end first. Nothing more is needed from it then.
     shell.stdin?.on('error', reject);
   });
-}
-
-function openBatch(pid: number, recipe: Recipe): Pipe[] {
-  const pipes = openEnds(recipe.fds.map((fd) => `/proc/${pid}/fd/${fd}`));
-  // Removes the texts of the here-documents.
-  for (const { readFd } of pipes) readSync(readFd, Buffer.alloc(16));
-  return pipes;
 }
 
 /** @throws if one is no pipe: then none stays open */

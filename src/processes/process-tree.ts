@@ -1,5 +1,5 @@
 import { groupIdOf } from '../protocol/groups.ts';
-import { type AttemptKey, attemptName, isJobId, type Logger, messageOf, systemCodeOf } from '../util/index.ts';
+import { append, type AttemptKey, attemptName, isJobId, type Logger, tryOrWarn } from '../util/index.ts';
 import { SERVER_SIGNS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
 import { pause } from '../platform/pause.ts';
 import { DEFAULT_PATIENCE } from '../protocol/timings.ts';
@@ -8,6 +8,7 @@ import { isIdInUse } from '../platform/signals.ts';
 import { lastPid, pidCount, PIDS_MIN } from '../platform/system/linux.ts';
 import type { ProcessRow } from '../platform/system/system-interface.ts';
 import { system } from '../platform/system/this-system.ts';
+import { ifThere } from '../platform/if-there.ts';
 
 export const COOKIE_NAME = 'MESHWORK_JOB_ID';
 /** Second and later attempts of a job also have this variable, since two attempts may run on nodes of one machine. */
@@ -70,18 +71,10 @@ export function membersOf(
     if (led || known.get(row.pid) === row.startTag || isOurs(row)) members.set(row.pid, row);
   }
   const children = new Map<number, ProcessRow[]>();
-  for (const row of table) {
-    const siblings = children.get(row.ppid);
-    if (siblings === undefined) children.set(row.ppid, [row]);
-    else siblings.push(row);
-  }
-  const open = [...members.values()];
-  for (let row = open.pop(); row !== undefined; row = open.pop()) {
-    for (const child of children.get(row.pid) ?? []) {
-      if (members.has(child.pid) || child.pid === process.pid) continue;
-      members.set(child.pid, child);
-      open.push(child);
-    }
+  for (const row of table) append(children, row.ppid, row);
+  // The loop also visits the members that it adds.
+  for (const pid of members.keys()) {
+    for (const child of children.get(pid) ?? []) if (child.pid !== process.pid) members.set(child.pid, child);
   }
   return [...members.values()];
 }
@@ -194,12 +187,8 @@ export class ProcessTree {
   }
 
   #kill(target: number, signal: NodeJS.Signals): void {
-    try {
-      process.kill(target, signal);
-    } catch (error) {
-      if (systemCodeOf(error) === 'ESRCH') return;
-      this.#log.warn('cannot signal a process', { job: this.#tree.job, target, signal, error: messageOf(error) });
-    }
+    const kill = (): unknown => ifThere(() => process.kill(target, signal), ['ESRCH']);
+    tryOrWarn(this.#log, 'cannot signal a process', { job: this.#tree.job, target, signal }, kill);
   }
 }
 
@@ -232,7 +221,6 @@ const wrapMs = (): number => (PIDS_MIN_MS * pidCount()) / PIDS_MIN;
 
 /** Adds the rows of those `pids` that the table lacks, because it was read only for a range of pids. */
 function withRowsOf(table: readonly ProcessRow[], pids: ReadonlySet<number>): readonly ProcessRow[] {
-  if (pids.size === 0) return table;
   const there = new Set(table.map((row) => row.pid));
   const more = [...pids].filter((pid) => !there.has(pid)).map((pid) => system.process(pid));
   return [...table, ...more.filter((row) => row !== null)];

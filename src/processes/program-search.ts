@@ -70,45 +70,38 @@ export type Lookup =
 
 /** Finds a command as a shell does, by the job's PATH. Names with a slash and empty entries of PATH refer to `cwd`. */
 export async function findExecutable(name: string, searchPath: string | undefined, cwd: string): Promise<Lookup> {
-  if (name === '') return { kind: 'missing', code: 127, message: `${name}: command not found` };
+  const missing = (code: 126 | 127, why: string): Lookup => ({ kind: 'missing', code, message: `${name}: ${why}` });
   if (name.includes('/')) {
     const file = path.resolve(cwd, name);
     const state = await inspect(file);
     if (state === 'executable') return { kind: 'found', file };
-    return state === 'missing'
-      ? { kind: 'missing', code: 127, message: `${name}: No such file or directory` }
-      : { kind: 'missing', code: 126, message: `${name}: ${state}` };
+    return missing(state === SHELL_WORDS['ENOENT'] ? 127 : 126, state);
   }
-  let denied: string | null = null;
-  const files = (searchPath ?? DEFAULT_PATH).split(':').map((folder) => path.resolve(cwd, folder, name));
-  for (const file of files) {
+  let isDenied = false;
+  for (const folder of name === '' ? [] : (searchPath ?? DEFAULT_PATH).split(':')) {
+    const file = path.resolve(cwd, folder, name);
     const state = await inspect(file);
     if (state === 'executable') return { kind: 'found', file };
-    if (state === 'Permission denied') denied ??= state;
+    isDenied ||= state === DENIED;
   }
-  return denied === null
-    ? { kind: 'missing', code: 127, message: `${name}: command not found` }
-    : { kind: 'missing', code: 126, message: `${name}: ${denied}` };
+  return isDenied ? missing(126, DENIED) : missing(127, 'command not found');
 }
 
-/** `executable`, `missing`, or why the file can't be executed, in a shell's words. */
+const DENIED = 'Permission denied';
+const SHELL_WORDS: Readonly<Record<string, string>> = {
+  ENOENT: 'No such file or directory',
+  ENOTDIR: 'Not a directory',
+  EACCES: DENIED,
+  ENAMETOOLONG: 'File name too long',
+};
+
+/** `executable`, or why the file can't be executed, in a shell's words. */
 async function inspect(file: string): Promise<string> {
   try {
     const stat = await userFiles.stat(file);
     if (stat.isDirectory()) return 'Is a directory';
-    return (stat.mode & ANY_EXECUTE_BIT) === 0 ? 'Permission denied' : 'executable';
+    return (stat.mode & ANY_EXECUTE_BIT) === 0 ? DENIED : 'executable';
   } catch (error) {
-    switch (systemCodeOf(error)) {
-      case 'ENOENT':
-        return 'missing';
-      case 'ENOTDIR':
-        return 'Not a directory';
-      case 'EACCES':
-        return 'Permission denied';
-      case 'ENAMETOOLONG':
-        return 'File name too long';
-      default:
-        return messageOf(error);
-    }
+    return SHELL_WORDS[systemCodeOf(error)] ?? messageOf(error);
   }
 }

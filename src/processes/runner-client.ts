@@ -1,3 +1,4 @@
+import { dirname } from 'node:path';
 import type { Socket } from 'node:net';
 import {
   attemptKey,
@@ -7,29 +8,29 @@ import {
   type Logger,
   messageOf,
   parseJson,
-  unreachable,
 } from '../util/index.ts';
 import { within } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
-import type { HeldAttempt, ReadRequest, Runner, RunHandlers, RunRequest, SteerEnd } from './runner-interface.ts';
-import { emptyResult, type RunResult, runResultSchema, type StopSignal } from '../protocol/jobs.ts';
+import { emptyResult, type ItemEnd, type RunResult, runResultSchema, type StopSignal } from '../protocol/jobs.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
 import {
-  fromRunnerSchema,
   type FromRunner,
   type FromRunnerOf,
+  fromRunnerSchema,
   type ReadEnd,
+  type RunnerRead,
   type RunnerRefused,
+  type RunnerRun,
   type ToRunner,
 } from '../protocol/runner.ts';
-import type { Steering } from '../protocol/steering.ts';
+import type { Steered, Steering } from '../protocol/steering.ts';
 import { encodeStreamHeader, FRAME_ABORT, FRAME_END } from '../protocol/stream-frame.ts';
 import type { StreamMux } from '../protocol/stream-mux.ts';
 import { PROTOCOL_VERSION } from '../protocol/version.ts';
 import { FrameSocket } from './frame-socket.ts';
-import type { ControlGroup } from './control-groups.ts';
 import { killTrees } from './process-tree.ts';
 import type { WatchedProcess } from './watched-process.ts';
+import { groupsLeft } from './control-groups.ts';
 
 const CLOSE_DEADLINE_MS = 8000;
 const REFUSED_KNOWN_MAX = 32;
@@ -39,11 +40,35 @@ const NOT_ALIVE = 'the runner is not running. Nothing was run.';
 const readFailed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
 const NO_RUNNER_READ = readFailed('the runner is not running');
 
-export interface ClientOptions {
+/** An attempt to run. The client adds the settings that are the same for all. */
+export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'> & Partial<Pick<RunnerRun, 'log_bytes_max'>>;
+export type ReadRequest = Omit<RunnerRead, 't'>;
+/** `older`: the runner is of a release that can't steer. */
+type SteerEnd = Steered | 'ended' | 'older';
+
+export interface RunHandlers {
+  /** Called once the process exists; before that with null, if the search for its program hangs. */
+  readonly onStarted: (pid: number | null) => void;
+  /** Called again and again while the last item of a group goes on, with the items before it and its pid. */
+  readonly onLastRuns?: (ended: readonly ItemEnd[], pid?: number) => void;
+  /** Called exactly once, when the process tree is gone and all output is in the log. */
+  readonly onEnded: (result: RunResult) => void;
+}
+
+export type HeldAttempt =
+  | (AttemptKey & { readonly kind: 'running'; readonly durable: boolean; readonly stdinBytes: number })
+  | (AttemptKey & { readonly kind: 'ended'; readonly result: RunResult });
+
+/** What jobs may ask of the runner. The other methods are for the part that starts and ends it. */
+export type Runner = Omit<RunnerClient, 'pid' | 'show' | 'refuse' | 'onDied' | 'release' | 'close'>;
+
+interface ClientOptions {
+  /** The runner's socket, which lies in MESHWORK_HOME. */
+  readonly socketPath: string;
   readonly log: Logger;
   readonly logBytesMax: number;
-  readonly contain: boolean;
-  readonly groupsLeft: () => ReadonlyMap<string, ControlGroup>;
+  /** True, the default: attempts get control groups if possible. */
+  readonly contain?: boolean;
 }
 
 interface OpenAttempt {
@@ -56,9 +81,11 @@ interface OpenAttempt {
   notRun: ((message: string) => void) | null;
 }
 
-/** The daemon's end of `runner.sock`, see `Runner` in runner-interface.ts. */
-export class RunnerClient implements Runner {
+/** The daemon's interface to the runner: the separate process that owns commands and logs, and outlives the daemon. */
+export class RunnerClient {
+  /** Attempts of earlier daemons. Pass each to `adopt` or `cancel`. */
   readonly kept: HeldAttempt[] = [];
+  /** When the runner's last message came, on the clock of performance.now(). */
   heardAtMs = performance.now();
   readonly #frames: FrameSocket;
   readonly #process: WatchedProcess;
@@ -79,12 +106,7 @@ export class RunnerClient implements Runner {
   #onIdle: (() => void) | null = null;
 
   /** @param onReady called once, with null or the reason why the runner can't be used */
-  constructor(
-    socket: Socket,
-    runner: WatchedProcess,
-    options: ClientOptions,
-    onReady: (trouble: string | null) => void,
-  ) {
+  constructor(socket: Socket, runner: WatchedProcess, options: ClientOptions, onReady: (why: string | null) => void) {
     this.#process = runner;
     this.#options = options;
     this.#onReady = onReady;
@@ -94,6 +116,7 @@ export class RunnerClient implements Runner {
     });
   }
 
+  /** Identifies this runner process. A later runner knows nothing of its attempts. */
   get instance(): string {
     return this.#hello?.instance ?? '';
   }
@@ -102,6 +125,7 @@ export class RunnerClient implements Runner {
     return this.#hello?.pid ?? 0;
   }
 
+  /** The daemon's end of all streams that requests name. Stream ids come from its `nextId`. */
   get mux(): StreamMux {
     return this.#frames.mux;
   }
@@ -114,37 +138,37 @@ export class RunnerClient implements Runner {
     this.#frames.close(message);
   }
 
+  /** Starts an attempt. Its streams are open on `mux`: outputs with `window_bytes` granted, stdin with none. */
   run(request: RunRequest, handlers: RunHandlers): void {
     const name = attemptKey(request);
     const notRun = (message: string): void => endUnstarted(this.mux, request, handlers, message);
     if (this.#state !== 'alive') return notRun(NOT_ALIVE);
     if (this.#open.has(attemptName(name))) return notRun('this attempt is running already.');
     this.#open.set(attemptName(name), { name, handlers, result: null, notRun });
-    const { logBytesMax, contain } = this.#options;
+    const { logBytesMax, contain = true } = this.#options;
     if (this.#send({ t: 'runner.run', log_bytes_max: logBytesMax, ...request, contain })) return;
     this.#open.delete(attemptName(name));
     notRun('the command and its environment exceed 1 MiB. Nothing was run.');
   }
 
+  /** Takes over a kept attempt. `onEnded` is called at once if it has ended. */
   adopt(name: AttemptKey, handlers: RunHandlers): void {
     const open = this.#open.get(attemptName(name));
-    if (open === undefined || open.handlers !== null) {
-      const result = emptyResult({ kind: 'unknown', message: 'the runner has no such attempt' });
-      setImmediate(() => handlers.onEnded(result));
-      return;
-    }
+    const end = (result: RunResult): void => void setImmediate(() => handlers.onEnded(result));
+    if (open?.handlers !== null)
+      return end(emptyResult({ kind: 'unknown', message: 'the runner has no such attempt' }));
     open.handlers = handlers;
-    const { result } = open;
-    if (result === null) return;
+    if (open.result === null) return;
     this.#open.delete(attemptName(name));
-    setImmediate(() => handlers.onEnded(result));
+    end(open.result);
   }
 
+  /** Ends the process tree: SIGTERM, after 5 s SIGKILL. Unknown attempts are ignored. */
   cancel(job: JobId, attempt: number, signal: StopSignal = 'SIGTERM'): void {
     if (this.#open.has(attemptName({ job, attempt }))) this.#send({ t: 'runner.cancel', job, attempt, signal });
   }
 
-  /** Has the runner send output that it keeps, through the stream named in the request. */
+  /** Has kept output sent. `onEnd` follows the last byte. A read that `holds` silently replaces the last such read. */
   read(request: ReadRequest, onEnd: (end: ReadEnd) => void): void {
     const { stream_id: streamId } = request;
     if (this.#state !== 'alive') {
@@ -158,20 +182,25 @@ export class RunnerClient implements Runner {
     this.#send({ t: 'runner.read', ...request });
   }
 
+  /**
+   * Call this when the link to the reader is lost, before its streams are aborted. The command does not notice: stdin
+   * stays open, and output is kept for the next `read`, with the last 2 × STREAM_CREDIT_BYTES_MAX bytes sent.
+   */
   park(name: AttemptKey): void {
     this.#send({ t: 'runner.park', ...attemptKey(name) });
   }
 
+  /** Makes the attempt durable. From now on it waits for no reader. */
   detach(name: AttemptKey): void {
     this.#send({ t: 'runner.detach', ...attemptKey(name) });
   }
 
-  /** @param onOffset gets how many bytes have arrived before; null if stdin can't be resumed */
+  /**
+   * Continues stdin on another stream, open on `mux` without credit. `onOffset` gets, once, the number of bytes that
+   * had arrived, from which the sender goes on; null if stdin is closed, or the attempt has ended or is unknown.
+   */
   resumeStdin(name: AttemptKey, streamId: number, onOffset: (bytes: number | null) => void): void {
-    if (this.#state !== 'alive') {
-      setImmediate(() => onOffset(null));
-      return;
-    }
+    if (this.#state !== 'alive') return void setImmediate(() => onOffset(null));
     this.#stdins.add(streamId, null, (bytes) => this.#isReleased || onOffset(bytes));
     this.#send({ t: 'runner.resume_stdin', ...attemptKey(name), stream_id: streamId });
   }
@@ -180,6 +209,7 @@ export class RunnerClient implements Runner {
     this.#send({ t: 'runner.resize', ...attemptKey(name), size });
   }
 
+  /** Does what `attach` or Ctrl-Z ask for. Never rejects. */
   steer(name: AttemptKey, steering: Steering): Promise<SteerEnd> {
     if (this.#state !== 'alive') return Promise.resolve('ended');
     const id = ++this.#lastSteer;
@@ -193,13 +223,14 @@ export class RunnerClient implements Runner {
     this.#steers.settleAll('ended');
   }
 
-  /** Lets the runner forget the result. It keeps the output until `drop`. */
+  /** Lets the runner forget a result that is on the daemon's disk. It keeps the output until `drop`. */
   acknowledge(name: AttemptKey): void {
     const open = this.#open.get(attemptName(name));
     if (open !== undefined && open.result !== null) this.#open.delete(attemptName(name));
     this.#send({ t: 'runner.acknowledge', ...attemptKey(name) });
   }
 
+  /** Removes the output of an ended attempt, and forgets its result. */
   drop(name: AttemptKey): void {
     this.#send({ t: 'runner.drop', ...attemptKey(name) });
   }
@@ -267,60 +298,38 @@ export class RunnerClient implements Runner {
 
   /** Handles the messages before `runner.ready`, which list the attempts of an earlier daemon. */
   #onKept(message: FromRunner): string | null {
-    switch (message.t) {
-      case 'runner.kept': {
-        const { durable, stdin_bytes: stdinBytes } = message;
-        this.kept.push({ ...attemptKey(message), kind: 'running', durable, stdinBytes });
-        this.#open.set(attemptName(message), { name: attemptKey(message), handlers: null, result: null, notRun: null });
-        return null;
-      }
-      case 'runner.ended': {
-        const result = runResultSchema.parse(message);
-        this.kept.push({ ...attemptKey(message), kind: 'ended', result });
-        this.#open.set(attemptName(message), { name: attemptKey(message), handlers: null, result, notRun: null });
-        return null;
-      }
-      case 'runner.ready':
-        this.#isReady = true;
-        this.#onReady(null);
-        return null;
-      default:
-        return `it sent ${message.t} before it was ready`;
+    if (message.t === 'runner.ready') {
+      this.#isReady = true;
+      this.#onReady(null);
+      return null;
     }
+    if (message.t !== 'runner.kept' && message.t !== 'runner.ended') return `it sent ${message.t} before it was ready`;
+    const name = attemptKey(message);
+    const kept: HeldAttempt =
+      message.t === 'runner.kept'
+        ? { ...name, kind: 'running', durable: message.durable, stdinBytes: message.stdin_bytes }
+        : { ...name, kind: 'ended', result: runResultSchema.parse(message) };
+    this.kept.push(kept);
+    const result = kept.kind === 'ended' ? kept.result : null;
+    this.#open.set(attemptName(name), { name, handlers: null, result, notRun: null });
+    return null;
   }
 
   #onMessage(message: FromRunner): string | null {
-    switch (message.t) {
-      case 'runner.waits':
-      case 'runner.started': {
-        const open = this.#open.get(attemptName(message));
-        if (open !== undefined) open.notRun = null;
-        open?.handlers?.onStarted('pid' in message ? message.pid : null);
-        return null;
-      }
-      case 'runner.items':
-        this.#open.get(attemptName(message))?.handlers?.onLastRuns?.(message.ended, message.pid);
-        return null;
-      case 'runner.ended':
-        return this.#onAttemptEnded(message);
-      case 'runner.read_end':
-        this.#reads.settle(message.stream_id, message.end);
-        return null;
-      case 'runner.stdin_at':
-        this.#stdins.settle(message.stream_id, message.bytes);
-        return null;
-      case 'runner.steered':
-        this.#steers.settle(message.id, message.steered ?? 'ended');
-        return null;
-      case 'runner.refused':
-        return this.#onRefused(message);
-      case 'runner.hello':
-      case 'runner.kept':
-      case 'runner.ready':
-        return `it sent ${message.t} again`;
-      default:
-        return unreachable(message);
-    }
+    const { t } = message;
+    if (t === 'runner.ended') return this.#onAttemptEnded(message);
+    if (t === 'runner.refused') return this.#onRefused(message);
+    if (t === 'runner.read_end') this.#reads.settle(message.stream_id, message.end);
+    else if (t === 'runner.stdin_at') this.#stdins.settle(message.stream_id, message.bytes);
+    else if (t === 'runner.steered') this.#steers.settle(message.id, message.steered ?? 'ended');
+    else if (t === 'runner.items')
+      this.#open.get(attemptName(message))?.handlers?.onLastRuns?.(message.ended, message.pid);
+    else if (t === 'runner.waits' || t === 'runner.started') {
+      const open = this.#open.get(attemptName(message));
+      if (open !== undefined) open.notRun = null;
+      open?.handlers?.onStarted('pid' in message ? message.pid : null);
+    } else return `it sent ${t satisfies 'runner.hello' | 'runner.kept' | 'runner.ready'} again`;
+    return null;
   }
 
   #onAttemptEnded(message: FromRunnerOf<'runner.ended'>): string | null {
@@ -379,16 +388,12 @@ export class RunnerClient implements Runner {
     const running = this.#running;
     this.#open.clear();
     this.#settleRequests();
+    const { socketPath, log } = this.#options;
+    const names = running.map(({ name }) => name);
     try {
-      if (running.length > 0) {
-        await killTrees(
-          running.map(({ name }) => name),
-          this.#options.groupsLeft(),
-          this.#options.log,
-        );
-      }
+      if (names.length > 0) await killTrees(names, groupsLeft(dirname(socketPath), log), log);
     } catch (error) {
-      this.#options.log.error('cannot end the trees of a lost runner', { error: messageOf(error) });
+      log.error('cannot end the trees of a lost runner', { error: messageOf(error) });
     }
     for (const { handlers } of running) handlers?.onEnded(emptyResult({ kind: 'unknown', message }));
     this.#onIdle?.();

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -5,7 +6,6 @@ import path from 'node:path';
 import { type Logger, MeshError, messageOf, systemCodeOf } from '../util/index.ts';
 import { deadline, pause, within } from '../platform/pause.ts';
 import { DEFAULT_PATIENCE, type Patience } from '../protocol/timings.ts';
-import { groupsLeft } from './control-groups.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
 import { RunnerClient } from './runner-client.ts';
 import { watchChild, type WatchedProcess, watchFound } from './watched-process.ts';
@@ -39,7 +39,6 @@ export interface RunnerOptions {
   readonly contain?: boolean;
   /** For a runner that this call starts. DEFAULT_PATIENCE by default. */
   readonly patience?: Patience;
-  readonly nodePath?: string;
 }
 
 /**
@@ -52,7 +51,8 @@ export async function startRunner(options: RunnerOptions): Promise<RunnerClient>
     const message = `${socketPath} is too long for a socket (${SOCKET_PATH_BYTES_MAX} bytes): choose a shorter MESHWORK_HOME`;
     throw new MeshError('daemon_start_failed', message);
   }
-  const found = findRunner(socketPath);
+  const pid = lockHolder(path.join(path.dirname(socketPath), 'runner.lock'));
+  const found = pid === null ? null : watchFound(pid);
   if (found !== null) {
     // A stopped runner would not answer, although it has jobs.
     found.kill('SIGCONT');
@@ -64,11 +64,6 @@ export async function startRunner(options: RunnerOptions): Promise<RunnerClient>
     }
   }
   return spawnRunner(options);
-}
-
-function findRunner(socketPath: string): WatchedProcess | null {
-  const pid = lockHolder(path.join(path.dirname(socketPath), 'runner.lock'));
-  return pid === null ? null : watchFound(pid);
 }
 
 /** Ends a runner, by SIGKILL if it does not end by itself. */
@@ -83,16 +78,9 @@ async function end(runner: WatchedProcess): Promise<void> {
 async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
   const { runnerPath, socketPath, logPath, patience = DEFAULT_PATIENCE } = options;
   const logFd = openLog(logPath);
-  const env = Object.fromEntries(
-    INHERITED_NAMES.flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]])),
-  );
+  const env = Object.fromEntries(INHERITED_NAMES.map((name) => [name, process.env[name]]));
   const args = [YOUNG_SPACE, runnerPath, socketPath, String(patience.reconnectMs), String(patience.stopGraceMs)];
-  const child = spawn(options.nodePath ?? process.execPath, args, {
-    cwd: '/',
-    detached: true,
-    env,
-    stdio: ['ignore', 'ignore', logFd],
-  });
+  const child = spawn(process.execPath, args, { cwd: '/', detached: true, env, stdio: ['ignore', 'ignore', logFd] });
   closeSync(logFd);
   child.unref();
   try {
@@ -112,15 +100,12 @@ function openLog(logPath: string): number {
 
 /** Connects, sends the key, and waits until the runner has listed its attempts. */
 async function reach(options: RunnerOptions, runner: WatchedProcess, withinMs: number): Promise<RunnerClient> {
-  const { socketPath, log, logBytesMax, contain = true } = options;
-  const home = path.dirname(socketPath);
-  const clientOptions = { log, logBytesMax, contain, groupsLeft: () => groupsLeft(home, log) };
-  const socket = await connectOnceReady(socketPath, runner, withinMs);
+  const socket = await connectOnceReady(options.socketPath, runner, withinMs);
   // The runner writes the key before it opens the socket.
-  const key = readFileSync(path.join(home, 'runner.key'), 'utf8');
+  const key = readFileSync(path.join(path.dirname(options.socketPath), 'runner.key'), 'utf8');
   return new Promise((resolve, reject) => {
     const late = deadline(() => client.refuse(`${withinMs / 1000} s passed without an answer`), withinMs);
-    const client = new RunnerClient(socket, runner, clientOptions, (trouble) => {
+    const client = new RunnerClient(socket, runner, options, (trouble) => {
       clearTimeout(late);
       if (trouble === null) resolve(client);
       else reject(new Error(trouble));
@@ -132,25 +117,17 @@ async function reach(options: RunnerOptions, runner: WatchedProcess, withinMs: n
 async function connectOnceReady(socketPath: string, runner: WatchedProcess, withinMs: number): Promise<Socket> {
   // Only the pauses count, not the time for which this process stood still.
   for (let waitedMs = 0; waitedMs < withinMs; waitedMs += CONNECT_RETRY_MS) {
-    const result = await tryConnect(socketPath);
-    if (!(result instanceof Error)) return result;
-    const exit = runner.exitMessage();
-    if (exit !== null) throw new Error(exit);
-    const code = systemCodeOf(result);
-    // The socket does not exist yet, or was left by a killed runner.
-    if (code !== 'ENOENT' && code !== 'ECONNREFUSED') throw result;
+    const socket = connect(socketPath);
+    try {
+      await once(socket, 'connect');
+      return socket;
+    } catch (error) {
+      const exit = runner.exitMessage();
+      if (exit !== null) throw new Error(exit, { cause: error });
+      // The socket does not exist yet, or was left by a killed runner.
+      if (!['ENOENT', 'ECONNREFUSED'].includes(systemCodeOf(error))) throw error;
+    }
     await pause(CONNECT_RETRY_MS);
   }
   throw new Error('it does not answer in time');
-}
-
-function tryConnect(socketPath: string): Promise<Socket | Error> {
-  return new Promise((resolve) => {
-    const socket = connect(socketPath);
-    socket.once('connect', () => {
-      socket.removeListener('error', resolve);
-      resolve(socket);
-    });
-    socket.once('error', resolve);
-  });
 }

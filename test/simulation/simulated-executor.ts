@@ -5,7 +5,7 @@ import { endedEntry, startedEntry } from '../../src/jobs/rules/executor/attempt-
 import { Executor, type ExecutorOptions } from '../../src/jobs/rules/executor/executor.ts';
 import type { ExecutorEffect, ExecutorInput } from '../../src/jobs/rules/executor/executor-state.ts';
 import { AttemptJournal } from '../../src/jobs/executor/attempt-journal.ts';
-import type { RunHandlers } from '../../src/processes/runner-interface.ts';
+import type { RunHandlers } from '../../src/processes/runner-client.ts';
 import type { Facts, Load } from '../../src/protocol/facts.ts';
 import type { JobMessage, JobMessageOf, Reason } from '../../src/protocol/jobs.ts';
 import type { MemoryJournalFile } from '../fixtures/memory-journal.ts';

@@ -1,7 +1,7 @@
 import { assert } from '../../src/util/assert.ts';
 import { type AttemptKey, attemptName, type JobId } from '../../src/util/ids.ts';
 import type { Random } from '../../src/util/random.ts';
-import type { HeldAttempt, RunHandlers } from '../../src/processes/runner-interface.ts';
+import type { HeldAttempt, RunHandlers } from '../../src/processes/runner-client.ts';
 import type { ItemEnd, RunResult } from '../../src/protocol/jobs.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 

@@ -47,7 +47,7 @@ export class RunnerHost {
     const [logBytesMax, contain] = [config.jobs.output_max_bytes, config.exec.contain === 'auto'];
     const startedMs = performance.now();
     const paths = { runnerPath, socketPath: home.runnerSocket, logPath: home.runnerLog };
-    const runner = await startRunner({ ...paths, log, logBytesMax, contain, patience, nodePath: process.execPath });
+    const runner = await startRunner({ ...paths, log, logBytesMax, contain, patience });
     if (this.#stopped) {
       await runner.close();
       return null;

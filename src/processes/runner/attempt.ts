@@ -250,6 +250,11 @@ export class Attempt {
     }
   }
 
+  #startTimeLimit(): NodeJS.Timeout | undefined {
+    const { timeout_ms: ms } = this.#order;
+    return ms === null ? undefined : setTimeout(() => this.end('timeout'), Math.min(ms, DURATION_MS_MAX));
+  }
+
   /** Writes a line into the command's stderr. It passes no pseudo-terminal, which would add the carriage return. */
   #tell(text: string): void {
     this.#pumps.at(-1)?.write(TEXT.encode(`meshwork: ${text}${this.#order.terminal === null ? '' : '\r'}\n`));
@@ -257,7 +262,7 @@ export class Attempt {
 
   /** Finds the command's program, and says on its stderr if a folder does not answer. Null if the attempt ends first. */
   async #findProgram(): Promise<Program | NotStarted | null> {
-    const { cwd, timeout_ms: timeoutMs, terminal } = this.#order;
+    const { cwd, terminal } = this.#order;
     let hasWaited = false as boolean;
     let timer: NodeJS.Timeout | undefined;
     const givenUp = new Promise<null>((resolve) => (this.#giveUpSearch = () => resolve(null)));
@@ -267,7 +272,7 @@ export class Attempt {
       hasWaited = true;
       this.#host.onWaiting();
       this.#tell(`the command ${text}`);
-      if (timeoutMs !== null) timer = setTimeout(() => this.end('timeout'), Math.min(timeoutMs, DURATION_MS_MAX));
+      timer = this.#startTimeLimit();
     }).finally(() => clearTimeout(timer));
     if (hasWaited) this.#items?.close();
     // A folder that was slow once may be so again. The start of a terminal waits for nothing anyway.
@@ -295,10 +300,7 @@ export class Attempt {
     if (this.#size !== null) return spawnTerminal(start, this.#size, log);
     const pipes = await pool.take(pipesNeeded(this.#order));
     if (this.#cause !== null) {
-      for (const pipe of pipes ?? []) {
-        closeQuietly(pipe.readFd, log);
-        closeQuietly(pipe.writeFd, log);
-      }
+      for (const { readFd, writeFd } of pipes ?? []) for (const fd of [readFd, writeFd]) closeQuietly(fd, log);
       return null;
     }
     const spawned = await spawnCommand(start, pipes, log);
@@ -332,8 +334,7 @@ export class Attempt {
     // The wait in a cluster's queue is no part of the execution.
     if (this.#launch !== null) await this.#launch.begun(exited);
     const startMs = performance.now();
-    const timeLimit =
-      timeoutMs === null ? undefined : setTimeout(() => this.end('timeout'), Math.min(timeoutMs, DURATION_MS_MAX));
+    const timeLimit = this.#startTimeLimit();
     const exit = await exited.finally(() => clearTimeout(timeLimit));
     const durationMs = performance.now() - startMs;
     steering.close();

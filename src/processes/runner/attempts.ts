@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { ControlGroup } from '../control-groups.ts';
 import { killTrees } from '../process-tree.ts';
-import { attemptKey, type AttemptKey, attemptName, isJobId, messageOf } from '../../util/index.ts';
+import { attemptKey, type AttemptKey, attemptName, isJobId, messageOf, tryOrWarn } from '../../util/index.ts';
 import { Attempt, type AttemptHost } from './attempt.ts';
 import { LogReader } from './log-reader.ts';
 import { parseResult } from './orders.ts';
@@ -49,16 +49,12 @@ export class Attempts {
 
   /** Messages that tell a new daemon about all attempts here. */
   kept(): FromRunner[] {
-    const running = [...this.#running.values()].map(({ key, attempt }): FromRunner => {
-      return { t: 'runner.kept', ...key, durable: attempt.output.isDurable, stdin_bytes: attempt.stdinBytes };
-    });
-    const lost = [...this.#lost.values()].map((key): FromRunner => {
-      return { t: 'runner.kept', ...key, durable: true, stdin_bytes: 0 };
-    });
-    const ended = [...this.#ended.values()].map(({ key, result }): FromRunner => {
-      return { t: 'runner.ended', ...key, ...result };
-    });
-    return [...running, ...lost, ...ended];
+    const kept: FromRunner[] = [];
+    for (const { key, attempt } of this.#running.values())
+      kept.push({ t: 'runner.kept', ...key, durable: attempt.output.isDurable, stdin_bytes: attempt.stdinBytes });
+    for (const key of this.#lost.values()) kept.push({ t: 'runner.kept', ...key, durable: true, stdin_bytes: 0 });
+    for (const { key, result } of this.#ended.values()) kept.push({ t: 'runner.ended', ...key, ...result });
+    return kept;
   }
 
   running(key: AttemptKey): Attempt | undefined {
@@ -70,15 +66,10 @@ export class Attempts {
     for (const name of readdirSync(this.#journal)) {
       const key = parseAttemptName(name);
       if (key === null) continue;
-      try {
-        const loaded = this.#load(name);
-        const result = loaded?.result ?? null;
-        if (loaded !== null && result !== null) this.#ended.set(name, { key, result, log: loaded.output });
-        else this.#lost.set(name, key);
-      } catch (error) {
-        this.#options.log.error('an output log cannot be read', { name, error: messageOf(error) });
-        this.#lost.set(name, key);
-      }
+      const { output, result } = this.#loadOrCreate(name);
+      const parsed = parseResult(result ?? '');
+      if (parsed === null) this.#lost.set(name, key);
+      else this.#ended.set(name, { key, result: parsed, log: output });
     }
     const strays = [...left.keys()]
       .filter((name) => !this.#lost.has(name))
@@ -104,7 +95,10 @@ export class Attempts {
       onWaiting: () => this.#options.tell({ t: 'runner.waits', ...key }),
     });
     this.#running.set(name, { key, attempt });
-    this.#addToJournal(key);
+    // If this fails, the command runs even so. Its tree would be left behind only if runner and daemon were both killed.
+    tryOrWarn(this.#options.log, 'cannot note an attempt', { job: key.job }, () =>
+      writeFileSync(marked.mark, '', { mode: 0o600 }),
+    );
     void attempt.run().then((result) => this.#onEnded(key, result, attempt.output.log));
     return null;
   }
@@ -141,11 +135,8 @@ export class Attempts {
     const ended = this.#ended.get(name);
     if (ended === undefined) return;
     this.#ended.delete(name);
-    try {
-      rmSync(path.join(this.#journal, name), { force: true });
-    } catch (error) {
-      this.#options.log.warn('cannot strike an attempt off', { name, error: messageOf(error) });
-    }
+    const mark = path.join(this.#journal, name);
+    tryOrWarn(this.#options.log, 'cannot strike an attempt off', { name }, () => rmSync(mark, { force: true }));
     ended.log.trim(() => true);
   }
 
@@ -155,16 +146,6 @@ export class Attempts {
     if (this.#running.has(name) || this.#lost.has(name)) return;
     this.acknowledge(key);
     removeOutputLog(this.#folderOf(name), this.#options.log);
-  }
-
-  /** Lets the next runner find this attempt if this one is killed. Must be called before the command has a process. */
-  #addToJournal(key: AttemptKey): void {
-    try {
-      writeFileSync(path.join(this.#journal, attemptName(key)), '', { mode: 0o600 });
-    } catch (error) {
-      // The command runs even so. Its tree would be left behind only if runner and daemon were both killed.
-      this.#options.log.warn('cannot note an attempt', { job: key.job, error: messageOf(error) });
-    }
   }
 
   #folderOf(name: string): string {
@@ -197,33 +178,26 @@ export class Attempts {
   async #endLost(keys: readonly AttemptKey[], left: ReadonlyMap<string, ControlGroup>): Promise<void> {
     await this.#endTrees(keys, left);
     for (const key of keys) {
-      const name = attemptName(key);
-      const output = this.#loadOrCreate(name);
+      const { output } = this.#loadOrCreate(attemptName(key));
       this.#onEnded(key, endUnknown(output, KILLED), output);
     }
   }
 
   /** Loads a log to write the result to, or makes an empty one if it does not exist or cannot be read. */
-  #loadOrCreate(name: string): OutputLog {
+  #loadOrCreate(name: string): { readonly output: OutputLog; readonly result: string | null } {
     const { log } = this.#options;
-    const empty = (): OutputLog => new OutputLog(this.#folderOf(name), LOADED_BYTES_MAX, () => false, log);
     try {
-      return this.#load(name)?.output ?? empty();
+      const loaded = OutputLog.load(this.#folderOf(name), LOADED_BYTES_MAX, log);
+      if (loaded !== null) return loaded;
     } catch (error) {
       log.error('an output log cannot be read', { name, error: messageOf(error) });
-      return empty();
     }
-  }
-
-  #load(name: string): { readonly output: OutputLog; readonly result: RunResult | null } | null {
-    const loaded = OutputLog.load(this.#folderOf(name), LOADED_BYTES_MAX, this.#options.log);
-    if (loaded === null) return null;
-    return { output: loaded.output, result: loaded.result === null ? null : parseResult(loaded.result) };
+    return { output: new OutputLog(this.#folderOf(name), LOADED_BYTES_MAX, () => false, log), result: null };
   }
 
   /** Loads the log of an acknowledged attempt; null if there is none. A missing result becomes `unknown` for good. */
   #loadEnded(name: string): OutputLog | null {
-    const output = this.#load(name)?.output ?? null;
+    const output = OutputLog.load(this.#folderOf(name), LOADED_BYTES_MAX, this.#options.log)?.output ?? null;
     if (output?.isEnded === false) endUnknown(output, 'no result was kept');
     return output;
   }

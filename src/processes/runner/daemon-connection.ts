@@ -100,10 +100,7 @@ export class DaemonConnection {
   }
 
   #onConnection(socket: Socket): void {
-    if (this.#strangers.size >= STRANGERS_MAX) {
-      socket.destroy();
-      return;
-    }
+    if (this.#strangers.size >= STRANGERS_MAX) return void socket.destroy();
     const frames = new FrameSocket(socket, 'second', {
       onControl: (json) => this.#onControl(frames, json),
       onClose: (reason) => this.#onClose(frames, reason),
@@ -127,9 +124,15 @@ export class DaemonConnection {
       this.#serve(from);
       return null;
     }
-    if (order.t !== 'runner.refused') return this.#carryOut(order, from);
-    this.#options.log.warn('an order of another version is not understood', { order: order.order });
-    from.sendControl(order);
+    if (order.t === 'runner.connect') return 'it showed the key twice';
+    if (order.t === 'runner.run') return this.#attempts.run(order, from.mux);
+    if (order.t === 'runner.refused') {
+      this.#options.log.warn('an order of another version is not understood', { order: order.order });
+      from.sendControl(order);
+      return null;
+    }
+    if ('stream_id' in order && !from.mux.canOpen([order.stream_id])) return 'it named a stream that cannot be opened';
+    this.#carryOut(order, from);
     return null;
   }
 
@@ -145,52 +148,33 @@ export class DaemonConnection {
     daemon.sendControl({ t: 'runner.ready' });
   }
 
-  /** @returns null, or why the connection must be closed */
-  #carryOut(order: ToRunner, daemon: FrameSocket): string | null {
-    const { mux } = daemon;
-    const attempts = this.#attempts;
-    const attempt = 'job' in order ? attempts.running(order) : undefined;
-    if ('stream_id' in order && !mux.canOpen([order.stream_id])) return 'it named a stream that cannot be opened';
+  #carryOut(order: Exclude<ToRunner, { t: 'runner.connect' | 'runner.run' }>, daemon: FrameSocket): void {
+    const attempt = 'job' in order ? this.#attempts.running(order) : undefined;
     switch (order.t) {
-      case 'runner.connect':
-        return 'it showed the key twice';
-      case 'runner.run':
-        return attempts.run(order, mux);
       case 'runner.expect':
-        return null;
+        return;
       case 'runner.cancel':
-        attempt?.end('cancelled', order.signal);
-        return null;
+        return attempt?.end('cancelled', order.signal);
       case 'runner.read':
-        attempts.read(order, mux);
-        return null;
+        return this.#attempts.read(order, daemon.mux);
       case 'runner.park':
-        attempt?.park();
-        return null;
+        return attempt?.park();
       case 'runner.detach':
-        attempt?.output.detach();
-        return null;
+        return attempt?.output.detach();
       case 'runner.resume_stdin': {
-        const { stream_id } = order;
-        const bytes = attempt?.resumeStdin(mux, stream_id) ?? null;
-        this.#daemon?.sendControl({ t: 'runner.stdin_at', stream_id, bytes });
-        return null;
+        const bytes = attempt?.resumeStdin(daemon.mux, order.stream_id) ?? null;
+        return void daemon.sendControl({ t: 'runner.stdin_at', stream_id: order.stream_id, bytes });
       }
       case 'runner.resize':
-        attempt?.resize(order.size);
-        return null;
+        return attempt?.resize(order.size);
       case 'runner.steer':
-        void this.#steer(order, daemon);
-        return null;
+        return void this.#steer(order, daemon);
       case 'runner.acknowledge':
-        attempts.acknowledge(order);
-        return null;
+        return this.#attempts.acknowledge(order);
       case 'runner.drop':
-        attempts.drop(order);
-        return null;
+        return this.#attempts.drop(order);
       case 'runner.stop':
-        this.stop();
-        return null;
+        return this.stop();
       default:
         return unreachable(order);
     }

@@ -1,9 +1,8 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 import { messageOf } from '../../util/index.ts';
 import {
-  RECORD_BYTES_MAX,
+  isRecordHeader,
   RECORD_HEADER_BYTES,
-  RECORD_RESULT,
   RECORD_STDERR,
   RECORD_STDOUT,
   type Segment,
@@ -40,7 +39,6 @@ export class LogReader implements LogFollower {
   readonly #handlers: ReaderHandlers;
   readonly #cursor: LogCursor;
   readonly #outgoing: OutgoingStream;
-  readonly #mux: StreamMux;
   readonly #limit: number;
   #firstOffset: number;
   #sentBytes = 0;
@@ -54,7 +52,6 @@ export class LogReader implements LogFollower {
     const { stream, offset, follow } = order;
     this.stream = stream;
     this.#log = log;
-    this.#mux = mux;
     this.#handlers = handlers;
     this.#limit = order.until ?? (follow ? Number.POSITIVE_INFINITY : offsetIn(log.ends, stream));
     this.#firstOffset = offset;
@@ -62,7 +59,7 @@ export class LogReader implements LogFollower {
     this.#outgoing = mux.openOutgoing(order.stream_id, order.window_bytes, {
       onSent: (bytes) => this.#onSent(bytes),
       onEnded: () => this.#onStreamEnd(null),
-      onAbort: () => this.#onStreamEnd(this.#mux.isDead ? 'link' : 'reader'),
+      onAbort: () => this.#onStreamEnd(mux.isDead ? 'link' : 'reader'),
     });
   }
 
@@ -143,19 +140,15 @@ export class LogReader implements LogFollower {
     const bytesLeft = this.#limit - this.#cursor.offset;
     if (bytesLeft <= 0) return this.#endStream(this.#cursor.offset);
     const read = this.#cursor.read(bytesLeft);
-    switch (read.kind) {
-      case 'bytes':
-        this.#outgoing.write(read.bytes);
-        return;
-      case 'gap':
-        // If nothing was sent yet, the answer begins after the gap, so that the reader learns of it first.
-        if (this.#sentBytes === 0) this.#firstOffset = read.to;
-        return this.#endStream(read.to);
-      case 'tail':
-        this.#cursor.closeFile();
-        if (this.#log.isEnded || Number.isFinite(this.#limit)) this.#endStream(this.#cursor.offset);
-        else this.#atTail = true;
+    if (read.kind === 'bytes') return void this.#outgoing.write(read.bytes);
+    if (read.kind === 'gap') {
+      // If nothing was sent yet, the answer begins after the gap, so that the reader learns of it first.
+      if (this.#sentBytes === 0) this.#firstOffset = read.to;
+      return this.#endStream(read.to);
     }
+    this.#cursor.closeFile();
+    if (this.#log.isEnded || Number.isFinite(this.#limit)) this.#endStream(this.#cursor.offset);
+    else this.#atTail = true;
   }
 
   /** Ends the stream after what was written to it. @param next the offset to read on from */
@@ -312,8 +305,8 @@ export class LogCursor {
   }
 
   #startRecord(kind: number, length: number): void {
-    const isSound = kind >= RECORD_STDOUT && kind <= RECORD_RESULT && length > 0 && length <= RECORD_BYTES_MAX;
-    if (!isSound) throw new Error(`${this.#segment?.path ?? 'a log'} is damaged after byte ${this.#at}`);
+    if (!isRecordHeader(kind, length))
+      throw new Error(`${this.#segment?.path ?? 'a log'} is damaged after byte ${this.#at}`);
     this.#left = length;
     this.#isWanted =
       kind === RECORD_STDOUT ? this.#stream !== 'stderr' : kind === RECORD_STDERR && this.#stream !== 'stdout';

@@ -1,11 +1,13 @@
 // A segment is one file of an output log: a header with the offsets at which it begins, then records of the form `u8
 // kind | u32 length (big endian) | payload`. One call writes each, so only the last one can be torn, by a crash.
-import { closeSync, fstatSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
+import { fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
+import { closing } from '../../platform/closing.ts';
+import { readAt, writeWhole } from '../../platform/file-bytes.ts';
 
 export const SEGMENT_HEADER_BYTES = 32;
 export const RECORD_HEADER_BYTES = 5;
 /** No pipe gives more at once. */
-export const RECORD_BYTES_MAX = 1024 * 1024;
+const RECORD_BYTES_MAX = 1024 * 1024;
 
 export const RECORD_STDOUT = 1;
 export const RECORD_STDERR = 2;
@@ -54,17 +56,11 @@ export function encodeRecordHeader(kind: number, bytes: number): Buffer {
 
 /** Also returns the file's size. Null if the file does not begin like a segment. Throws errors of the file system. */
 export function readSegmentHeader(path: string): { readonly base: Offsets; readonly bytes: number } | null {
-  const fd = openSync(path, 'r');
-  try {
-    const header = Buffer.alloc(SEGMENT_HEADER_BYTES);
-    if (readSync(fd, header, 0, SEGMENT_HEADER_BYTES, 0) < SEGMENT_HEADER_BYTES) return null;
-    if (!header.subarray(0, MAGIC.byteLength).equals(MAGIC)) return null;
-    const [stdout, stderr] = [Number(header.readBigUInt64BE(8)), Number(header.readBigUInt64BE(16))];
-    if (!Number.isSafeInteger(stdout) || !Number.isSafeInteger(stderr)) return null;
-    return { base: { stdout, stderr }, bytes: fstatSync(fd).size };
-  } finally {
-    closeSync(fd);
-  }
+  const header = closing(openSync(path, 'r'), (fd) => readAt(fd, 0, SEGMENT_HEADER_BYTES));
+  if (header.length < SEGMENT_HEADER_BYTES || !header.subarray(0, MAGIC.byteLength).equals(MAGIC)) return null;
+  const [stdout, stderr] = [Number(header.readBigUInt64BE(8)), Number(header.readBigUInt64BE(16))];
+  if (!Number.isSafeInteger(stdout) || !Number.isSafeInteger(stderr)) return null;
+  return { base: { stdout, stderr }, bytes: statSync(path).size };
 }
 
 export interface SegmentTail {
@@ -75,56 +71,31 @@ export interface SegmentTail {
 }
 
 /** Reads a segment's records. If the last one is torn, keeps the output that it has and truncates the file there. */
-export function mendSegment(path: string, base: Offsets): SegmentTail {
-  const fd = openSync(path, 'r+');
-  try {
-    const size = fstatSync(fd).size;
-    const header = Buffer.alloc(RECORD_HEADER_BYTES);
-    const ends = { ...base };
-    let at = SEGMENT_HEADER_BYTES;
-    let result: string | null = null;
-    const block = { bytes: Buffer.alloc(0), from: 0 };
-    while (at + RECORD_HEADER_BYTES <= size && result === null) {
-      const [kind, length] = readRecordHeader(fd, at, size, block);
-      const isOutput = kind === RECORD_STDOUT || kind === RECORD_STDERR;
-      if ((!isOutput && kind !== RECORD_RESULT) || length === 0 || length > RECORD_BYTES_MAX) break;
-      const there = Math.min(length, size - at - RECORD_HEADER_BYTES);
-      if (there < length) {
-        if (!isOutput || there === 0) break;
-        header[0] = kind;
-        header.writeUInt32BE(there, 1);
-        writeSync(fd, header, 0, RECORD_HEADER_BYTES, at);
-      }
-      if (kind === RECORD_STDOUT) ends.stdout += there;
-      else if (kind === RECORD_STDERR) ends.stderr += there;
-      else {
-        const text = Buffer.alloc(length);
-        readSync(fd, text, 0, length, at + RECORD_HEADER_BYTES);
-        result = text.toString('utf8');
-      }
-      at += RECORD_HEADER_BYTES + there;
+export function mendSegment(fd: number, base: Offsets): SegmentTail {
+  const { size } = fstatSync(fd);
+  const end = { ...base };
+  let at = SEGMENT_HEADER_BYTES;
+  let result: string | null = null;
+  // The bytes of the file from `at` on, as far as they were read. One read covers many short records.
+  let ahead: Buffer = Buffer.alloc(0);
+  while (result === null) {
+    if (ahead.length < RECORD_HEADER_BYTES) ahead = readAt(fd, at, Math.min(SCAN_BYTES, size - at));
+    if (ahead.length < RECORD_HEADER_BYTES) break;
+    const [kind, length] = [ahead.readUInt8(0), ahead.readUInt32BE(1)];
+    if (!isRecordHeader(kind, length)) break;
+    const there = Math.min(length, size - at - RECORD_HEADER_BYTES);
+    if (there < length) {
+      if (kind === RECORD_RESULT || there === 0) break;
+      writeWhole(fd, encodeRecordHeader(kind, there), at);
     }
-    if (at < size) ftruncateSync(fd, at);
-    return { end: ends, bytes: at, result };
-  } finally {
-    closeSync(fd);
+    if (kind === RECORD_RESULT) result = readAt(fd, at + RECORD_HEADER_BYTES, length).toString('utf8');
+    else end[kind === RECORD_STDOUT ? 'stdout' : 'stderr'] += there;
+    at += RECORD_HEADER_BYTES + there;
+    ahead = ahead.subarray(RECORD_HEADER_BYTES + there);
   }
+  if (at < size) ftruncateSync(fd, at);
+  return { end, bytes: at, result };
 }
 
-/** Reads a record's kind and length, both 0 if the file ends before. `block` buffers a part of the file for this. */
-function readRecordHeader(
-  fd: number,
-  at: number,
-  size: number,
-  block: { bytes: Buffer; from: number },
-): readonly [number, number] {
-  let into = at - block.from;
-  if (into < 0 || into + RECORD_HEADER_BYTES > block.bytes.byteLength) {
-    const bytes = Buffer.allocUnsafe(Math.min(SCAN_BYTES, size - at));
-    block.bytes = bytes.subarray(0, readSync(fd, bytes, 0, bytes.byteLength, at));
-    block.from = at;
-    into = 0;
-  }
-  if (block.bytes.byteLength < into + RECORD_HEADER_BYTES) return [0, 0];
-  return [block.bytes[into] ?? 0, block.bytes.readUInt32BE(into + 1)];
-}
+export const isRecordHeader = (kind: number, length: number): boolean =>
+  kind >= RECORD_STDOUT && kind <= RECORD_RESULT && length > 0 && length <= RECORD_BYTES_MAX;

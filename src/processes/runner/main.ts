@@ -5,12 +5,13 @@ import path from 'node:path';
 import { ControlGroups, groupsLeft } from '../control-groups.ts';
 import { type LockResult, takeLock } from '../../platform/storage/instance-lock.ts';
 import { PipePool } from '../pipe-pool.ts';
-import { type LogFields, type Logger, messageOf, systemCodeOf } from '../../util/index.ts';
+import { type LogFields, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { DEFAULT_PATIENCE } from '../../protocol/timings.ts';
 import { dieIfBlocked } from '../../platform/user-files.ts';
 import { pause } from '../../platform/pause.ts';
 import { DaemonConnection } from './daemon-connection.ts';
+import { ifThere } from '../../platform/if-there.ts';
 
 /** An earlier runner may still be ending its process trees (SIGTERM, 5 s, SIGKILL). */
 const LOCK_DEADLINE_MS = 8000;
@@ -45,16 +46,14 @@ function stderrLogger(): Logger {
 /** Closes descriptors that the parent leaked: every command would inherit them. Those of Node.js are close-on-exec. */
 function closeInherited(log: Logger): void {
   if (!system.hasProc) return;
-  for (const name of readdirSync('/proc/self/fd')) {
-    const fd = Number(name);
+  for (const fd of readdirSync('/proc/self/fd').map(Number)) {
     if (fd <= 2) continue;
-    try {
-      const flags = /^flags:\s*([0-7]+)$/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8'))?.[1];
-      if (flags !== undefined && (Number.parseInt(flags, 8) & O_CLOEXEC) === 0) closeSync(fd);
-    } catch (error) {
+    tryOrWarn(log, 'cannot look at a descriptor', { fd }, () => {
       // The descriptor that read the folder itself is closed by now.
-      if (systemCodeOf(error) !== 'ENOENT') log.warn('cannot look at a descriptor', { fd, error: messageOf(error) });
-    }
+      const info = ifThere(() => readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8')) ?? '';
+      const flags = /^flags:\s*([0-7]+)$/m.exec(info)?.[1];
+      if (flags !== undefined && (Number.parseInt(flags, 8) & O_CLOEXEC) === 0) closeSync(fd);
+    });
   }
 }
 
@@ -89,7 +88,7 @@ async function main(log: Logger): Promise<void> {
   const lock = await waitForLock(path.join(home, 'runner.lock'));
   const keyFile = path.join(home, 'runner.key');
   const pool = new PipePool(log);
-  pool.fill();
+  void pool.fill();
   const groups = new ControlGroups(home, log);
   const service = new DaemonConnection({
     socketPath,

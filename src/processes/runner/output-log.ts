@@ -1,6 +1,6 @@
 import { closeSync, ftruncateSync, mkdirSync, openSync, readdirSync, rmSync, unlinkSync, writevSync } from 'node:fs';
 import path from 'node:path';
-import { assert, type Logger, messageOf } from '../../util/index.ts';
+import { assert, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
 import { freeDiskSpace } from '../../platform/disk-space.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { LogStream } from '../../protocol/job-query.ts';
@@ -19,6 +19,7 @@ import {
   segmentName,
   segmentNumber,
 } from './log-segment.ts';
+import { closing } from '../../platform/closing.ts';
 
 const SEGMENT_BYTES_MIN = 64 * 1024;
 /** Size of the segments of a log with the default bound. To find an offset, one segment is searched. */
@@ -86,13 +87,10 @@ export class OutputLog {
   }
 
   /** Loads a log from the disk, and repairs a torn end. Null if there is none; `result` is null if it holds none. */
-  static load(
-    folder: string,
-    bytesMax: number,
-    log: Logger,
-  ): { readonly output: OutputLog; readonly result: string | null } | null {
-    const numbers = listSegments(folder);
-    if (numbers === null) return null;
+  static load(folder: string, bytesMax: number, log: Logger): { output: OutputLog; result: string | null } | null {
+    const names = ifThere(() => readdirSync(folder));
+    if (names === null) return null;
+    const numbers = names.flatMap((name) => segmentNumber(name) ?? []).sort((a, b) => a - b);
     const output = new OutputLog(folder, bytesMax, () => true, log);
     return { output, result: output.#load(numbers) };
   }
@@ -147,12 +145,8 @@ export class OutputLog {
     while (this.#bytes > this.#bytesMax) {
       const [next, after] = [this.#segments[head], this.#segments[head + 1]];
       if (next === undefined || after === undefined || next.memory !== null || !mayDrop(after.base)) return;
-      try {
-        ifThere(() => unlinkSync(next.path));
-      } catch (error) {
-        this.#log.warn('cannot drop output', { file: next.path, error: messageOf(error) });
-        return;
-      }
+      const drop = (): boolean => ifThere(() => unlinkSync(next.path)) ?? true;
+      if (tryOrWarn(this.#log, 'cannot drop output', { file: next.path }, drop) === undefined) return;
       this.#segments.splice(head, 1);
       this.#bytes -= next.bytes;
     }
@@ -260,24 +254,18 @@ export class OutputLog {
   /** Called when the disk refused a record: cuts it off, and keeps later output in memory. */
   #leaveDisk(error: unknown, sizeBefore: number | null): void {
     this.#isInMemory = true;
-    this.#log.warn('output is not kept: the disk does not take it', { folder: this.folder, error: messageOf(error) });
-    try {
-      if (this.#fd !== null && sizeBefore !== null) ftruncateSync(this.#fd, sizeBefore);
-    } catch (second) {
-      // Loading the log will cut off what follows the last whole record.
-      this.#log.warn('cannot cut a torn record off', { folder: this.folder, error: messageOf(second) });
-    }
+    const [fd, folder] = [this.#fd, this.folder];
+    this.#log.warn('output is not kept: the disk does not take it', { folder, error: messageOf(error) });
+    // If this fails, loading the log will cut off what follows the last whole record.
+    if (fd !== null && sizeBefore !== null)
+      tryOrWarn(this.#log, 'cannot cut a torn record off', { folder }, () => ftruncateSync(fd, sizeBefore));
     this.#closeFile();
   }
 
   #closeFile(): void {
-    if (this.#fd === null) return;
-    try {
-      closeSync(this.#fd);
-    } catch (error) {
-      this.#log.warn('cannot close a log', { folder: this.folder, error: messageOf(error) });
-    }
+    const fd = this.#fd;
     this.#fd = null;
+    if (fd !== null) tryOrWarn(this.#log, 'cannot close a log', { folder: this.folder }, () => closeSync(fd));
   }
 
   /** Reads the headers of these segments, and mends the last one. @returns the result, null if there is none */
@@ -293,7 +281,7 @@ export class OutputLog {
     }
     const last = this.#segments.at(-1);
     if (last === undefined) return null;
-    const tail = mendSegment(last.path, last.base);
+    const tail = closing(openSync(last.path, 'r+'), (fd) => mendSegment(fd, last.base));
     last.bytes = tail.bytes;
     this.#ends = tail.end;
     // `end` may add a result in a new segment: the log's writer is dead, so nobody else appends.
@@ -302,16 +290,6 @@ export class OutputLog {
   }
 }
 
-/** @returns null if the folder does not exist */
-function listSegments(folder: string): number[] | null {
-  const numbers = ifThere(() => readdirSync(folder))?.map(segmentNumber);
-  return numbers?.filter((number) => number !== null).sort((a, b) => a - b) ?? null;
-}
-
 export function removeOutputLog(folder: string, log: Logger): void {
-  try {
-    rmSync(folder, { recursive: true, force: true });
-  } catch (error) {
-    log.warn('cannot remove a log', { folder, error: messageOf(error) });
-  }
+  tryOrWarn(log, 'cannot remove a log', { folder }, () => rmSync(folder, { recursive: true, force: true }));
 }

@@ -25,7 +25,7 @@ export class OutputPump {
   #sourceEnded = false;
   #staysOpen = false;
   #drainedBytes: number | null = null;
-  #idle: NodeJS.Timeout | null = null;
+  #idle: NodeJS.Timeout | undefined;
   #resolveDone: () => void = () => undefined;
   #onDropped: (() => void) | null = null;
 
@@ -35,9 +35,7 @@ export class OutputPump {
     this.#output = output;
     this.#log = log;
     this.#bytesMax = bytesMax ?? Number.POSITIVE_INFINITY;
-    this.done = new Promise((resolve) => {
-      this.#resolveDone = resolve;
-    });
+    this.done = new Promise((resolve) => (this.#resolveDone = resolve));
   }
 
   /** Bytes that the command wrote, including dropped ones. */
@@ -89,8 +87,7 @@ export class OutputPump {
   end(): void {
     if (this.#sourceEnded) return;
     this.#sourceEnded = true;
-    if (this.#idle !== null) clearTimeout(this.#idle);
-    this.#idle = null;
+    clearTimeout(this.#idle);
     if (!this.#staysOpen) this.#source?.destroy();
     this.#resolveDone();
   }
@@ -110,8 +107,7 @@ export class OutputPump {
     const bytesLeft = Math.max(0, this.#bytesMax - this.#bytes);
     this.#bytes += chunk.byteLength;
     if (chunk.byteLength > bytesLeft) this.#truncated = true;
-    if (bytesLeft > 0)
-      this.#output.append(this.stream, chunk.byteLength > bytesLeft ? chunk.subarray(0, bytesLeft) : chunk);
+    if (bytesLeft > 0) this.#output.append(this.stream, chunk.subarray(0, bytesLeft));
     if (this.#drainedBytes === null) {
       if (this.#output.isAhead(this.stream)) this.#source?.pause();
       return;
@@ -122,7 +118,7 @@ export class OutputPump {
   }
 
   #endOnceSilent(): void {
-    if (this.#idle !== null) clearTimeout(this.#idle);
+    clearTimeout(this.#idle);
     this.#idle = setTimeout(() => {
       const bytesBefore = this.#bytes;
       // On a busy machine this timer may fire before the pipe was read. `setImmediate` lets it be read once more first.
@@ -162,11 +158,8 @@ export class StdinPump {
     const incoming = mux.openIncoming(stream, 0, {
       onData: (bytes) => this.#onData(incoming, bytes),
       onEnd: () => this.#onEnd(incoming),
-      // A pipe can't signal that input was cut off, so the command sees a normal end. The sender decides the job's
-      // fate.
-      onAbort: () => {
-        if (!mux.isDead) this.#onEnd(incoming);
-      },
+      // A pipe can't signal that input was cut off, so the command sees a normal end. The sender decides what follows.
+      onAbort: () => void (mux.isDead || this.#onEnd(incoming)),
     });
     this.#incoming = incoming;
     if (this.#closed || this.#ended) {

@@ -130,14 +130,8 @@ export class PathViews {
     const entered = view.enter({ kind: 'argv', argv: ['true'] }, '/');
     const [file = '', ...args] = entered.kind === 'argv' ? entered.argv : [];
     const env = { PATH: systemPath(), LC_ALL: 'C' };
-    const end = await runProgram({
-      file,
-      args,
-      env,
-      user: this.#options.user,
-      timeoutMs: READY_MS_MAX,
-      isUrgent: true,
-    });
+    const { user } = this.#options;
+    const end = await runProgram({ file, args, env, user, timeoutMs: READY_MS_MAX, isUrgent: true });
     if (end.kind === 'exited' && end.code === 0) return;
     const said = end.kind === 'exited' ? end.stderr.toString().trim().slice(0, ERROR_CHARS_MAX) : end.kind;
     throw new Error(`no command can enter one: ${said}`);
@@ -164,12 +158,7 @@ export class PathViews {
   }
 
   /** Makes a view, unless the earlier one still shows this tree. @param inode of the tree now */
-  async #viewOf(
-    tree: string,
-    shown: readonly ShownFolder[],
-    inode: number,
-    earlier: Promise<Known> | undefined,
-  ): Promise<Known> {
+  async #viewOf(tree: string, shown: readonly ShownFolder[], inode: number, earlier?: Promise<Known>): Promise<Known> {
     const found = await madeOf(earlier);
     if (found !== null && found.inode === inode && found.view.isAlive) return found;
     if (found?.users === 0) found.view.close();

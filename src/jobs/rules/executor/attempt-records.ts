@@ -36,7 +36,7 @@ export interface KeepBounds {
   readonly logBytesMax: number;
 }
 
-/** An attempt that the runner kept while no daemon ran: the HeldAttempt of src/processes/runner-interface.ts. */
+/** An attempt that the runner kept while no daemon ran: the HeldAttempt of src/processes/runner-client.ts. */
 export type KeptAttempt = AttemptKey &
   ({ readonly kind: 'running' } | { readonly kind: 'ended'; readonly result: AttemptResult });
 

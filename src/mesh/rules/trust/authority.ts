@@ -1,5 +1,5 @@
 // Works out from a mesh's signed statements who is an admin (an "authority"), and which revocations count.
-import type { MeshId, NodeId } from '../../../util/index.ts';
+import { append, type MeshId, type NodeId } from '../../../util/index.ts';
 import type { Grant, StatementHash, Revoke, Statement } from '../../../protocol/trust.ts';
 
 /** A statement whose signature and hash were checked. The rules of trust reason about no others. */
@@ -148,12 +148,6 @@ function addToTables(
   const known = revokes.get(statement.node);
   if (known === undefined || hash < known.hash) revokes.set(statement.node, { statement, hash });
   revokesBy.set(statement.by, revokes);
-}
-
-export function append<T>(lists: Map<NodeId, T[]>, key: NodeId, value: T): void {
-  const list = lists.get(key);
-  if (list === undefined) lists.set(key, [value]);
-  else list.push(value);
 }
 
 /** The statements to keep and pass on, each after the grant of its signer, so that receivers can check it at once. */

@@ -1,6 +1,6 @@
-import { DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
+import { append, DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
 import { type Grant, type Role, ROLES, type StatementHash } from '../../../protocol/trust.ts';
-import { append, evaluateStatements, namedNodes, type Rulings, type VerifiedStatement } from './authority.ts';
+import { evaluateStatements, namedNodes, type Rulings, type VerifiedStatement } from './authority.ts';
 
 /** How long a grant still counts after its end, because the signer's clock and ours may differ. */
 export const EXPIRY_TOLERANCE_MS = DAY_MS;

@@ -9,7 +9,7 @@ import type { AttemptTrees } from '../../../../src/sync/executor/tree-sessions.t
 import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
 import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
 import { ExecutorService } from '../../../../src/jobs/executor/executor-service.ts';
-import type { HeldAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/processes/runner-interface.ts';
+import type { HeldAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/processes/runner-client.ts';
 import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs.ts';
 import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { JobId } from '../../../../src/util/ids.ts';
 import { runAttempt, streamsAreFree } from '../../../../src/jobs/executor/executor-streams.ts';
 import { OriginStreams } from '../../../../src/jobs/origin/origin-streams.ts';
-import type { RunHandlers, RunRequest, Runner } from '../../../../src/processes/runner-interface.ts';
+import type { RunHandlers, RunRequest, Runner } from '../../../../src/processes/runner-client.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import { type IncomingStream, type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { RunnerHeartbeat } from '../../../../src/jobs/executor/runner-heartbeat.ts';
-import type { Runner } from '../../../../src/processes/runner-interface.ts';
+import type { Runner } from '../../../../src/processes/runner-client.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

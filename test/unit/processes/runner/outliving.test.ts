@@ -4,7 +4,7 @@ import { DEFAULT_PATIENCE } from '../../../../src/protocol/timings.ts';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { HeldAttempt, RunHandlers } from '../../../../src/processes/runner-interface.ts';
+import type { HeldAttempt, RunHandlers } from '../../../../src/processes/runner-client.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { alive, isAlive, makeDaemon, makeRig, newJob, read, run, until } from './rig.ts';

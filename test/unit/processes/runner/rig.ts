@@ -10,7 +10,7 @@ import { silentLogger } from '../../../../src/util/log.ts';
 import { enterGroup, baseName, ownGroup } from '../../../../src/processes/control-groups.ts';
 import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { type RunnerOptions, startRunner } from '../../../../src/processes/runner-start.ts';
-import type { ReadRequest, RunHandlers, RunRequest } from '../../../../src/processes/runner-interface.ts';
+import type { ReadRequest, RunHandlers, RunRequest } from '../../../../src/processes/runner-client.ts';
 import type { ReadEnd } from '../../../../src/protocol/runner.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
