@@ -268,7 +268,7 @@ export class BatchWorld {
         ),
       );
     return {
-      sync: { begin: nothing, abort: nothing },
+      sync: { prepareFor: nothing, begin: nothing, abort: nothing },
       finished: nothing,
       returns: {
         nodeOf: ({ job }) => this.#machines[this.#ledger.nodes.get(job) ?? -1]?.id ?? null,
