@@ -124,7 +124,7 @@ async function started(name, entryPoint) {
 }
 const DAEMON = /\/(daemon\/daemon|up-flags|other-commands)\.ts$/;
 const MCP = /\/(mcp\/server|version|other-commands)\.ts$/;
-const HOOKS = /\/(hooks|client\/home-paths|other-commands)\.ts$/;
+const HOOKS = /\/(hooks|other-commands)\.ts$/;
 /**
  * Keeps the late imports that `part` matches. Other late imports of main.ts and front/cli belong to other commands and
  * are left out. Those of all other files are kept, since any command may reach them.
@@ -138,7 +138,7 @@ const making = {
   hooks: main('hooks', (path) => HOOKS.test(path), loadsLate),
   map: main('map', (path) => path.endsWith('/map-command.ts'), loadsLate),
   rest: main('rest', (path) => !/\/(daemon\/daemon|mcp\/server)\.ts$/.test(path)),
-  codex: bundled('hook', 'src/agents/codex-command.ts', [loadsLate, hasLists], { minifyIdentifiers: true }),
+  codex: bundled('hook', 'src/agents/codex-hook.ts', [loadsLate, hasLists], { minifyIdentifiers: true }),
   runner: started('runner', 'src/processes/runner/main.ts'),
   mdns: started('mdns-worker', 'src/mesh/discovery/worker.ts'),
   workspace: started('workspace-worker', 'src/daemon/sync-worker.ts'),

@@ -4,7 +4,7 @@ import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
 import { resolveHome } from '../client/home-paths.ts';
 import { readSessionShell, textIfSeen } from './claude-settings.ts';
-import { allowChanged } from './hook-command.ts';
+import { allowChanged, hookCommand } from './hook-command.ts';
 import { rewriteLine } from './rewrite-line.ts';
 
 const OFF = 'MESHWORK=off ';
@@ -35,6 +35,9 @@ export function answerCodex(event: unknown, env: NodeJS.ProcessEnv, onUnknown: (
   if (isFree === null) onUnknown('transcript_path');
   return isFree === true ? allowChanged({ command: off + line.command }) : '';
 }
+
+/** What codex-main.ts runs: `meshwork hook codex` without the rest of meshwork. @returns the exit code */
+export const answerCodexHook = (): Promise<number> => hookCommand('codex', answerCodex);
 
 /** Whether the daemon waits to learn if this line, which has failed on another node, passes here. */
 function hasFailedThere(line: string, env: NodeJS.ProcessEnv): boolean {

@@ -1,5 +1,5 @@
 import { loadBundle } from '../platform/code-cache.ts';
-import type { answerCodexHook } from './codex-command.ts';
+import type { answerCodexHook } from './codex-hook.ts';
 
 /** The process that codex-hook.sh starts. It loads nothing but the hook, from one file: see scripts/build.mjs. */
 declare const HOOK_FILE: string;

@@ -22,11 +22,9 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
     process.stderr.write(`meshwork: ${what}. ${NAMES[agent]} calls \`meshwork hook ${agent}\` by itself\n`);
     return EXIT_UNREADABLE;
   }
-  let unknown: string | null = null;
-  const answer = answerTo(event, process.env, (field) => (unknown = field));
+  const note = (field: string): void => noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(field);
   // Node.js takes some milliseconds to make a stream of stdout.
-  writeSync(1, answer);
-  if (unknown !== null) noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(unknown);
+  writeSync(1, answerTo(event, process.env, note));
   return 0;
 }
 

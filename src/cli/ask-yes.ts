@@ -13,3 +13,9 @@ export async function requireYes(question: string): Promise<void> {
     lines.close();
   }
 }
+
+/** As `requireYes`, for a command that has `--yes`. Also throws if nobody can be asked. */
+export async function requireConsent(json: boolean, question: string): Promise<void> {
+  if (!json && process.stdin.isTTY) return requireYes(question);
+  throw new MeshError('refused', 'nothing was changed, since there is no terminal to ask at: `--yes` agrees');
+}

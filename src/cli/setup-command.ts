@@ -4,10 +4,10 @@ import { escapeControls, MeshError, ownCommand } from '../util/index.ts';
 import { resolveHome } from '../client/daemon-control.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
 import type { CliContext } from './connect.ts';
-import { requireYes } from './ask-yes.ts';
 import { colourWanted, printAnswer, printLine } from './output.ts';
 import { painter } from './text-table.ts';
 import type { CliCommand } from './command-context.ts';
+import { requireConsent } from './ask-yes.ts';
 
 type Agent = 'claude' | 'codex' | AgentByHand;
 const AGENTS: readonly Agent[] = ['claude', 'codex', ...AGENTS_BY_HAND];
@@ -58,7 +58,7 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
     const effect = isRemoval
       ? `${client.name} then runs all commands without meshwork.`
       : `${client.name} then runs builds, tests and other heavy commands through meshwork, where they wait for a free slot.`;
-    if (options.yes !== true) await requireConsent(context.json, effect);
+    if (options.yes !== true) await requireConsent(context.json, `${effect}\nMake these changes?`);
     makeChanges(changes);
   }
   const fault = isRemoval ? null : await faultOf(client);
@@ -107,12 +107,4 @@ function printDiff(path: string, diff: readonly string[]): void {
     printLine(line.startsWith('+') ? paint('green', line) : line.startsWith('-') ? paint('red', line) : line);
   }
   printLine('');
-}
-
-/** @param effect what the changes do, for people @throws MeshError `refused` if nobody can be asked, or says no */
-async function requireConsent(json: boolean, effect: string): Promise<void> {
-  if (json || !process.stdin.isTTY) {
-    throw new MeshError('refused', 'nothing was changed, since there is no terminal to ask at: `--yes` agrees');
-  }
-  await requireYes(`${effect}\nMake these changes?`);
 }

@@ -1,15 +1,9 @@
 import { listedCommand } from '../jobs/rules/part-title.ts';
 import { escapeControls, ownCommand } from '../util/index.ts';
-import {
-  type JobRecord,
-  LOAD_FIELDS,
-  type NodeReport,
-  type StatusReport,
-  REPORTED_LOAD_NAMES,
-} from '../client/types.ts';
+import type { JobRecord, NodeReport, StatusReport } from '../client/types.ts';
+import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import { ageText, awayNotices, idCharsOf } from './jobs-view.ts';
 import {
-  cutToWidth,
   displayWidth,
   fitted,
   headerOf,
@@ -19,6 +13,7 @@ import {
   type Cell,
   widthOf,
   wrapped,
+  cutCell,
 } from './text-table.ts';
 
 const LABELS_SHOWN_MAX = 4;
@@ -101,10 +96,7 @@ function withShortNames(rows: Rows, columns: number | null): Rows {
   if (excess <= 0) return rows;
   const widest = Math.max(...rows.map(([name]) => displayWidth(name?.text ?? '')));
   const widthLeft = Math.max(NAME_CHARS_MIN, widest - excess);
-  return rows.map(([name = { text: '' }, ...rest]) => [
-    displayWidth(name.text) > widthLeft ? { ...name, text: `${cutToWidth(name.text, widthLeft - 1, 'start')}…` } : name,
-    ...rest,
-  ]);
+  return rows.map(([name = { text: '' }, ...rest]) => [cutCell(name, widthLeft, 'start'), ...rest]);
 }
 
 function runningRows(running: readonly JobRecord[]): Rows {

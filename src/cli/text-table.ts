@@ -44,15 +44,14 @@ export function fitted(
   if (columns === null) return rows;
   const before = widthsOf(rows).slice(0, -1);
   const widthLeft = Math.max(charsMin, columns - before.reduce((sum, width) => sum + width + GAP, 0));
-  const cut = (text: string): string => {
-    const left = cutToWidth(text, widthLeft - 1, kept);
-    return kept === 'start' ? `${left}…` : `…${left}`;
-  };
-  return rows.map((row) =>
-    row.map((cell, column) =>
-      column === before.length && displayWidth(cell.text) > widthLeft ? { ...cell, text: cut(cell.text) } : cell,
-    ),
-  );
+  return rows.map((row) => row.map((cell, at) => (at === before.length ? cutCell(cell, widthLeft, kept) : cell)));
+}
+
+/** Cuts the text of a cell that is wider than `width`, and marks the cut with `…`. */
+export function cutCell(cell: Cell, width: number, kept: 'start' | 'end'): Cell {
+  if (displayWidth(cell.text) <= width) return cell;
+  const left = cutToWidth(cell.text, width - 1, kept);
+  return { ...cell, text: kept === 'start' ? `${left}…` : `…${left}` };
 }
 
 /**

@@ -7,13 +7,11 @@ const AGENT_SESSIONS = [
   ['claude', 'CLAUDE_CODE_SESSION_ID'],
 ] as const;
 
-type Variables = Readonly<Record<string, string | undefined>>;
-
 /** Names the submitter, for fair turns in the queue: by a coding agent's session, or else by the terminal. */
-export const sessionOf = (env: Variables, otherwise: string): string =>
+export const sessionOf = (env: NodeJS.ProcessEnv, otherwise: string): string =>
   agentSessionOf(env) ?? terminalOf() ?? otherwise;
 
-export function agentSessionOf(env: Variables): string | null {
+export function agentSessionOf(env: NodeJS.ProcessEnv): string | null {
   for (const [agent, variable] of AGENT_SESSIONS) {
     const id = env[variable];
     if (id !== undefined && id !== '') return `${agent}:${id}`.slice(0, SUBMITTER_CHARS_MAX);

@@ -29,8 +29,8 @@ export class DaemonConnection {
   readonly #open: () => Promise<DaemonApi>;
   readonly #warn: (text: string) => void;
   readonly #startAfterMs: number;
-  #current: Promise<Daemon> | null = null;
-  #api: DaemonApi | null = null;
+  #daemon: Daemon | null = null;
+  #connecting: Promise<Daemon> | null = null;
   #ended = false;
 
   /** @param open connects, and starts the daemon if none runs */
@@ -45,14 +45,8 @@ export class DaemonConnection {
 
   /** @throws MeshError if the daemon cannot be reached or started; the next call tries again */
   async daemon(): Promise<Daemon> {
-    if (this.#api?.closed === true) this.#forget();
-    const connecting = (this.#current ??= this.#connect());
-    try {
-      return await connecting;
-    } catch (error) {
-      if (this.#current === connecting) this.#forget();
-      throw error;
-    }
+    if (this.#daemon?.api.closed === false) return this.#daemon;
+    return (this.#connecting ??= this.#connect().finally(() => (this.#connecting = null)));
   }
 
   /** Asks the daemon, and once more (`isRepeat`) if the connection was lost. So it must do no harm to ask twice. */
@@ -68,12 +62,7 @@ export class DaemonConnection {
 
   end(): void {
     this.#ended = true;
-    this.#api?.close();
-  }
-
-  #forget(): void {
-    this.#current = null;
-    this.#api = null;
+    this.#daemon?.api.close();
   }
 
   async #connect(): Promise<Daemon> {
@@ -85,9 +74,9 @@ export class DaemonConnection {
           throw new MeshError('cancelled', 'the MCP server is ending; nothing was run');
         }
         const { mcp, name } = await api.call('settings', {});
-        this.#api = api;
+        this.#daemon = { api, settings: mcp, ownName: name };
         void this.#watch(api);
-        return { api, settings: mcp, ownName: name };
+        return this.#daemon;
       } catch (error) {
         if (!hasCode(error, 'lost') || tries >= TRIES_MAX) throw error;
         await delay(TRY_AGAIN_MS);

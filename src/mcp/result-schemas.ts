@@ -1,6 +1,6 @@
 // Schemas of the tools' results, which clients check. Unknown fields are allowed: later versions may add some.
 import { z } from 'zod';
-import { REPORTED_LOAD_NAMES } from '../client/types.ts';
+import { REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import { fieldSchema } from '../protocol/job-record.ts';
 import { JOB_REASONS, JOB_STATES, mapFields, RESULT_FIELDS, type ResultType } from '../protocol/result-fields.ts';
 import { jsonSchemaOf } from './tool-arguments.ts';

@@ -15,11 +15,8 @@ const OUTPUT_BYTES_MAX = 256 * KIB;
 const INVITE_MS = 600_000;
 const PATHS_SHOWN_MAX = 8;
 
-export interface AnswersOptions {
-  readonly connect: () => Promise<ApiClient>;
-  readonly examine: () => Promise<readonly Check[]>;
-}
-
+export type Connect = () => Promise<ApiClient>;
+export type Examine = () => Promise<readonly Check[]>;
 export type Answer = (question: unknown) => Promise<object>;
 
 /** A job's id is not checked here. A user may type any into the address, and the daemon says what is wrong with it. */
@@ -46,21 +43,8 @@ const checked =
     throw new MeshError('bad_argument', 'the page has asked something that is not understood; nothing was done');
   };
 
-/** Answers the requests of the page through one connection to the daemon, which is made anew when it is lost. */
-export function answersOf({ connect, examine }: AnswersOptions): Readonly<Record<keyof Requests, Answer>> {
-  let connection: Promise<ApiClient> | null = null;
-  const api = async (): Promise<ApiClient> => {
-    const tried = (connection ??= connect());
-    try {
-      const client = await tried;
-      if (!client.closed) return client;
-    } catch (error) {
-      if (connection === tried) connection = null;
-      throw error;
-    }
-    if (connection === tried) connection = null;
-    return (connection ??= connect());
-  };
+/** Answers the requests of the page. @param api gives the connection to the daemon */
+export function answersOf(api: Connect, examine: Examine): Readonly<Record<keyof Requests, Answer>> {
   const feed = new Feed(api);
   let examining: Promise<readonly Check[]> | null = null;
   return {

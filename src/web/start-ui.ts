@@ -13,12 +13,14 @@ import { join } from 'node:path';
 import { ifThere } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiClient } from '../client/api-client.ts';
-import { type AnswersOptions, answersOf } from './api-routes.ts';
+import { answersOf, type Connect, type Examine } from './api-routes.ts';
 import { PageServer } from './server.ts';
 
 const NOT_WRITABLE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'EROFS', 'ENOSPC', 'EDQUOT'];
 
-interface UiOptions extends AnswersOptions {
+interface UiOptions {
+  readonly connect: Connect;
+  readonly examine: Examine;
   /** The files of the page. */
   readonly folder: string;
   /** The port of localhost for the page. With 0, the system chooses a free one. */
@@ -34,14 +36,15 @@ interface Ui {
 
 /** Serves the page of the mesh until `close`. @throws MeshError `port_in_use` */
 export async function startUi(options: UiOptions): Promise<Ui> {
-  const clients = new Set<ApiClient>();
-  const connect: UiOptions['connect'] = async () => {
-    const client = await options.connect();
-    clients.add(client);
-    void client.whenClosed.then(() => clients.delete(client));
-    return client;
+  let client: ApiClient | undefined;
+  let connecting: Promise<ApiClient> | null = null;
+  // All requests share one connection, which is made anew when it is lost.
+  const api: Connect = async () => {
+    if (client?.closed === false) return client;
+    connecting ??= options.connect().finally(() => (connecting = null));
+    return (client = await connecting);
   };
-  const server = new PageServer(options.folder, answersOf({ ...options, connect }));
+  const server = new PageServer(options.folder, answersOf(api, options.examine));
   const address = await server.listen(options.port);
   let folder: string | null = null;
   const removeFolder = (): void => void (folder !== null && rmSync(folder, { recursive: true, force: true }));
@@ -64,7 +67,7 @@ export async function startUi(options: UiOptions): Promise<Ui> {
     close() {
       server.close();
       removeFolder();
-      for (const client of clients) client.close();
+      client?.close();
     },
   };
 }

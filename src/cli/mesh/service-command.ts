@@ -1,7 +1,8 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
 import { MeshError, messageOf, ownCommand, countOf } from '../../util/index.ts';
 import { checkSettings, ensureDaemon, isUsualHome, settingsOfEnv } from '../../client/daemon-control.ts';
-import type { SystemService } from '../../client/system-service.ts';
+import { lastingSearchPath, SystemService } from '../../client/system-service.ts';
+import { linkNotices } from '../../client/links-after-start.ts';
 import { quote } from '../argument-bytes.ts';
 import { ifDown, withApi, type CliContext, askDaemon } from '../connect.ts';
 import { printAnswer } from '../output.ts';
@@ -37,15 +38,9 @@ export function addServiceCommand(program: CliCommand): void {
     .runs(statusCommand);
 }
 
-/** This node's service. `isSystem` matters only if none is installed. Its module is loaded only when it is needed. */
-async function serviceOf(context: CliContext, isSystem = false): Promise<SystemService> {
-  const { SystemService: Service } = await import('../../client/system-service.ts');
-  return new Service(context.home, isSystem ? 'system' : 'user');
-}
-
 /** `service install`: from then on the service runs the daemon. If that has to start anew for it, its jobs run on. */
 async function installCommand(context: CliContext, { system = false, force = false }: InstallOptions): Promise<void> {
-  const service = await serviceOf(context, system);
+  const service = new SystemService(context.home, system ? 'system' : 'user');
   await requireInstallable(context, service, system);
   if (!force) service.requireOwnFile();
   await checkSettings(context.home, {});
@@ -94,7 +89,6 @@ async function requireInstallable(context: CliContext, service: SystemService, i
   if (trouble === null) return;
   const text = `${service.host.manager} can't start this node here (${trouble.replace(/\.$/, '')}); nothing was changed`;
   const settings = await askDaemon(context.connect, 'settings', {}).catch(ifDown);
-  const { lastingSearchPath } = await import('../../client/system-service.ts');
   const path = `PATH=${quote(lastingSearchPath(process.env['PATH'] ?? ''))}`;
   const up = ['--home', quote(context.home.path), 'up', ...(settings?.flags ?? []).map(quote)];
   const line = ['@reboot', path, itself, ...up].join(' ');
@@ -144,7 +138,6 @@ async function finishInstall(
   const refusal = await service.host.requestStartAtBoot();
   const startsAt = await service.startsAt();
   const jobs = released?.jobs_running ?? 0;
-  const { linkNotices } = await import('../../client/links-after-start.ts');
   const unlinked = await withApi(context.connect, linkNotices).catch((error: unknown) => [
     `the links could not be checked: ${messageOf(error)}`,
   ]);
@@ -171,7 +164,7 @@ const serviceFacts = (service: SystemService) => ({
 
 /** `service uninstall`: if the service ran the daemon, that is started again without it. Its jobs run on. */
 async function uninstallCommand(context: CliContext, { force: isForced = false }: InstallOptions): Promise<void> {
-  const service = await serviceOf(context);
+  const service = new SystemService(context.home);
   if (!isForced) service.requireOwnFile(`\`${ownCommand('service uninstall --force')}\` removes it`);
   if (!service.isInstalled && !service.isForeign)
     return printAnswer(context, { removed: false, daemon_pid: null }, ['no service is installed']);
@@ -195,7 +188,7 @@ async function uninstallCommand(context: CliContext, { force: isForced = false }
 }
 
 async function statusCommand(context: CliContext): Promise<void> {
-  const service = await serviceOf(context);
+  const service = new SystemService(context.home);
   const { enabled, pid } = service.isInstalled ? await service.host.state() : { enabled: false, pid: null };
   const startsAt = enabled ? await service.startsAt() : null;
   const isKnown = service.isInstalled && !service.isForeign;

@@ -27,7 +27,7 @@ import { onSignal, signalExitCode } from './exit-code.ts';
 import { jobSpecOf, type JobOptions, type JobCall } from '../job-options.ts';
 import { printError } from '../output.ts';
 import { terminalSize } from './terminal.ts';
-import { inOneLine } from './one-line.ts';
+import { inOneLine } from './run-report.ts';
 import { tracedInPlace } from './trace-view.ts';
 
 /** How long a busy daemon may take to answer. It is busy when the limit on heavy commands matters most. */

@@ -23,8 +23,16 @@ import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
 import { JsonOutput, printDimError, printError, printJson, printLine, withOutput } from '../output.ts';
 import { writeJobOutput } from './live-notices.ts';
 import { checkRunsHere, namedOpenFiles, openFilesRefusal, openFilesText } from './open-files.ts';
-import { failedThereText, saysOneLine } from './one-line.ts';
-import { otherNodeThatFailed, ownNameOf, reportEnd, reportRefusal, reportLeft, reportToPeople } from './run-report.ts';
+import {
+  failedThereText,
+  saysOneLine,
+  otherNodeThatFailed,
+  ownNameOf,
+  reportEnd,
+  reportRefusal,
+  reportLeft,
+  reportToPeople,
+} from './run-report.ts';
 import { controlJob, getsTerminal, isTyped, LentTerminal, withTerminal } from './terminal.ts';
 import { WaitLine } from '../progress-bar.ts';
 import { printTrace, traceOf, tracedInPlace } from './trace-view.ts';

@@ -6,13 +6,13 @@ import { codeCacheFolder } from '../../platform/code-cache.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { ensureDaemon, hasNode, installedService, ownPaths, resolveHome } from '../../client/daemon-control.ts';
 import { linkNotices } from '../../client/links-after-start.ts';
-import { requireYes } from '../ask-yes.ts';
 import type { CliCommand } from '../command-context.ts';
 import type { CliContext } from '../connect.ts';
 import { bringDown, stopService } from '../mesh/daemon-end.ts';
 import { removeNode, UNHEARD } from '../mesh/mesh-commands.ts';
 import { release } from '../mesh/restart-command.ts';
 import { printAnswer, printLine } from '../output.ts';
+import { requireConsent } from '../ask-yes.ts';
 import { nodeFindings, type NodeFindings, storedFindings } from './node-findings.ts';
 import type { Trace } from './traces.ts';
 
@@ -86,9 +86,7 @@ async function uninstall(
   }
   if (!force) refuseLosses(found, context.json);
   if (!yes && removes.length > 0) {
-    if (context.json || !process.stdin.isTTY)
-      throw new MeshError('refused', 'nothing was changed, since there is no terminal to ask at: `--yes` agrees');
-    await requireYes('Remove all this?');
+    await requireConsent(context.json, 'Remove all this?');
     // A job may have begun while the question was open.
     if (!force) refuseLosses(await find(), true);
   }

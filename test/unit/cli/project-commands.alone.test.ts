@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
 import { removeWorkspacesCommand, secretsCommand, workspacesCommand } from '../../../src/cli/project-commands.ts';
-import { applyCommand, diffCommand, undoCommand } from '../../../src/cli/shelf-commands.ts';
-import { diffView } from '../../../src/cli/shelf-view.ts';
+import { applyCommand, diffCommand, undoCommand, diffView } from '../../../src/cli/shelf-commands.ts';
 import type { ApiClient } from '../../../src/client/api-client.ts';
 import type { CliContext, Connect } from '../../../src/cli/connect.ts';
 
