@@ -16,7 +16,8 @@ import type { OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
 const QUEUED_BYTES_MAX = 2 * 1024 * 1024;
 /**
  * After so many bytes, a reader no longer gets each write of the command by itself, but every BULK_PAUSE_MS what the log
- * has by then. Each frame wakes three more processes, however small it is.
+ * has by then. Each frame wakes three more processes, however small it is. A write after a longer pause, such as the
+ * echo of a key, still goes at once.
  */
 const BULK_AFTER_BYTES = 4 * 1024 * 1024;
 const BULK_PAUSE_MS = 2;
@@ -42,6 +43,7 @@ export class LogReader implements LogFollower {
   readonly #limit: number;
   #firstOffset: number;
   #sentBytes = 0;
+  #sentAtMs = 0;
   /** The offset to read on from; set once the stream has been ended. */
   #nextOffset: number | null = null;
   #atTail = false;
@@ -78,7 +80,8 @@ export class LogReader implements LogFollower {
     if (!this.#atTail || this.#isDone) return;
     if (this.stream !== 'merged' && this.stream !== stream) return;
     const before = offsetIn(this.#log.ends, this.stream) - chunk.byteLength;
-    const isBulk = this.#sentBytes >= BULK_AFTER_BYTES && !this.#log.isInMemory;
+    const followsClosely = performance.now() - this.#sentAtMs < BULK_PAUSE_MS;
+    const isBulk = followsClosely && this.#sentBytes >= BULK_AFTER_BYTES && !this.#log.isInMemory;
     if (isBulk || this.#outgoing.queuedBytes >= QUEUED_BYTES_MAX) {
       this.#atTail = false;
       this.#cursor.moveTo(place, before);
@@ -114,6 +117,7 @@ export class LogReader implements LogFollower {
 
   #onSent(bytes: number): void {
     this.#sentBytes += bytes;
+    this.#sentAtMs = performance.now();
     this.#sendFromDisk();
     this.#handlers.onProgress?.();
   }
