@@ -18,8 +18,8 @@ const ROUNDS = 3;
 const NO_GIT = ['.meshwork.toml', ''];
 
 /**
- * Times `true` by meshwork beside rsync alone. Afterwards `line` must print the same here, in the tree and in the copy.
- * That check could also bring files that the timed command has left out, so a round's `proof` runs within the time.
+ * Times a short command by meshwork, beside rsync alone. That command, `proof`, must print the same there as here. So must
+ * `line`, which checks the whole tree after the last round and is not timed.
  */
 async function besideRsync(bed, turns, { rootOf, prepare, proof, line }) {
   const { here, ssh } = bed;
@@ -33,7 +33,8 @@ async function besideRsync(bed, turns, { rootOf, prepare, proof, line }) {
       run: (round) => byMeshwork(bed, rootOf(round), proof),
       async verify(round, printed) {
         await expect(round, proof, printed);
-        if (round === 0) await expect(round, line, await byMeshwork(bed, rootOf(round), line));
+        const isLast = round === (turns.warmUps ?? 0) + turns.rounds - 1;
+        if (isLast) await expect(round, line, await byMeshwork(bed, rootOf(round), line));
       },
     },
     {
