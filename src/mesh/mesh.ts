@@ -22,7 +22,7 @@ import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
 import { TrustService } from './trust-service.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
-import { nowMs, type MachineLoop } from '../platform/machine-loop.ts';
+import { type MachineLoop, nowMs, type RunningMachine } from '../platform/machine-loop.ts';
 import type { Home } from '../settings/home-paths.ts';
 import { within } from '../platform/pause.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
@@ -85,6 +85,7 @@ export interface MeshOptions {
 /** This node's membership in one mesh: its links, members and trust. A join or leave replaces it by a new `Mesh`. */
 export class Mesh {
   readonly id: MeshId;
+  readonly submitOnly: boolean;
   readonly links: LinkTable;
   readonly roster: TrustService;
   readonly transport: WebSocketTransport;
@@ -94,8 +95,7 @@ export class Mesh {
   readonly settledAtMs = nowMs() + FIRST_LINKS_MS;
   readonly #options: MeshOptions;
   readonly #membership: Membership;
-  readonly #postMember: (input: MembershipInput) => void;
-  readonly #removeMembership: () => void;
+  readonly #inLoop: RunningMachine<MembershipInput>;
   readonly #addresses: AddressSaver;
   readonly #refusals = new Map<NodeId, string>();
   readonly #mismatches = new Map<NodeId, Mismatch>();
@@ -111,6 +111,7 @@ export class Mesh {
     const self = identity.identity.nodeId;
     this.#options = options;
     this.id = options.meshId;
+    this.submitOnly = options.submitOnly;
     this.#port = options.listen.port;
     const incarnation = nextIncarnation(home.state, log);
     this.roster = new TrustService({
@@ -146,16 +147,12 @@ export class Mesh {
       onControl: (peer, json) => this.#receive(peer, json),
       onRefused: (peer) => {
         if (this.links.get(peer) === null && !this.#refusedSinceMs.has(peer)) this.#refusedSinceMs.set(peer, nowMs());
-        this.#postMember({ kind: 'dial_refused', peer });
+        this.#inLoop.post({ kind: 'dial_refused', peer });
       },
       onDialled: (target, address, failure) => this.watch.dialled(target, address, failure),
       onAddressesChanged: () => this.#addresses.changed(),
     });
-    const members = options.loop.add<MembershipInput, MembershipEffect>(this.#membership, { kind: 'timer' }, (effect) =>
-      this.#carryOutMembership(effect),
-    );
-    this.#postMember = members.post;
-    this.#removeMembership = members.remove;
+    this.#inLoop = options.loop.add(this.#membership, { kind: 'timer' }, (effect) => this.#carryOutMembership(effect));
   }
 
   /** Listens, announces this node and begins to dial members. @throws MeshError `port_in_use`, `io` */
@@ -167,8 +164,9 @@ export class Mesh {
         onLink: (link) => mesh.links.accept(link),
         onPair: options.onPair,
         onRefused: ({ peer, fault }) => {
-          if (fault.kind !== 'protocol_mismatch') return mesh.#noteRefusal(peer, REFUSED_FOR[fault.kind]);
-          mesh.#noteMismatch(peer, { text: mismatchText(fault.theirs), instance: null });
+          if (fault.kind === 'protocol_mismatch')
+            mesh.#noteMismatch(peer, { text: mismatchText(fault.theirs), instance: null });
+          else if (mesh.#refusals.size < REFUSALS_SHOWN_MAX) mesh.#refusals.set(peer, REFUSED_FOR[fault.kind]);
         },
       });
       mesh.#port = listening.port;
@@ -186,10 +184,6 @@ export class Mesh {
 
   get ownPaths(): boolean {
     return this.#options.ownPaths();
-  }
-
-  get submitOnly(): boolean {
-    return this.#options.submitOnly;
   }
 
   get port(): number {
@@ -260,7 +254,7 @@ export class Mesh {
   factsChanged(facts: Facts): void {
     this.#facts = facts;
     this.#announced = this.addresses.map(formatHostPort).join();
-    this.#postMember({ kind: 'local_changed', facts, addresses: this.addresses });
+    this.#inLoop.post({ kind: 'local_changed', facts, addresses: this.addresses });
   }
 
   /** If the addresses of this machine have changed, tells the members and dials those that are not linked. */
@@ -270,12 +264,12 @@ export class Mesh {
   }
 
   loadSampled(load: Load): void {
-    this.#postMember({ kind: 'load', load });
+    this.#inLoop.post({ kind: 'load', load });
   }
 
   /** Called when this machine has slept: sockets may be dead, and the network may be another one. */
   woke(gapMs: number): void {
-    this.#postMember({ kind: 'woke', gapMs });
+    this.#inLoop.post({ kind: 'woke', gapMs });
     this.#networkChanged();
   }
 
@@ -288,7 +282,7 @@ export class Mesh {
   /** Tells the linked peers that this node leaves the mesh. Waits for that LEAVE_MS_MAX at most. */
   async sayGoodbye(): Promise<void> {
     const left = new Promise<void>((resolve) => (this.#onLeft = resolve));
-    this.#postMember({ kind: 'leave' });
+    this.#inLoop.post({ kind: 'leave' });
     await within(left, LEAVE_MS_MAX);
   }
 
@@ -296,13 +290,13 @@ export class Mesh {
     this.#addresses.flush();
     this.links.stop(reason);
     this.roster.stop();
-    this.#removeMembership();
+    this.#inLoop.remove();
     await Promise.all([this.transport.close(reason), this.#options.discovery?.stop()]);
   }
 
   #begin(facts: Facts, load: Load): void {
     const { home, log, peers, discovery, listen, identity, name, productVersion } = this.#options;
-    this.#postMember({ kind: 'trust_changed', trusted: new Set(this.trust.members.keys()) });
+    this.#inLoop.post({ kind: 'trust_changed', trusted: new Set(this.trust.members.keys()) });
     this.factsChanged(facts);
     // Before the first link, so that the first heartbeat on it tells the load and the peer can send jobs at once.
     this.loadSampled(load);
@@ -335,10 +329,6 @@ export class Mesh {
     else if (was.kind !== state.kind) this.#options.log.info('mDNS', { state: state.kind });
   }
 
-  #noteRefusal(peer: NodeId, itWhat: string): void {
-    if (this.#refusals.size < REFUSALS_SHOWN_MAX) this.#refusals.set(peer, itWhat);
-  }
-
   #noteMismatch(peer: NodeId, mismatch: Mismatch): void {
     if (!this.trust.members.has(peer) || this.#mismatches.get(peer)?.text === mismatch.text) return;
     this.#mismatches.set(peer, mismatch);
@@ -354,7 +344,7 @@ export class Mesh {
     this.nearby.forget(peer.id);
     this.roster.post({ kind: 'link_up', peer: peer.id });
     this.watch.linkUp(peer.id);
-    this.#postMember({ kind: 'link_up', peer: peer.id, link: peer.number, instance: peer.instance });
+    this.#inLoop.post({ kind: 'link_up', peer: peer.id, link: peer.number, instance: peer.instance });
     this.#options.onPeerUp(peer.id);
     this.#options.onChanged();
   }
@@ -367,7 +357,7 @@ export class Mesh {
     if (reason === 'restart') this.#refusedSinceMs.set(peer.id, nowMs() + RESTART_MS_MAX);
     this.roster.post({ kind: 'link_down', peer: peer.id });
     this.watch.linkDown(peer.id, reason);
-    this.#postMember({ kind: 'link_down', peer: peer.id, link: peer.number });
+    this.#inLoop.post({ kind: 'link_down', peer: peer.id, link: peer.number });
     this.#options.onPeerDown(peer.id, peer.heardAtMs());
   }
 
@@ -381,7 +371,7 @@ export class Mesh {
     const { family, message } = parsed.value;
     switch (family) {
       case 'member':
-        this.#postMember({ kind: 'message', from: peer.id, msg: message });
+        this.#inLoop.post({ kind: 'message', from: peer.id, msg: message });
         if (message.t === 'member.heartbeat') {
           this.watch.onHeartbeat(peer.id, message, nowMs());
           this.#options.onChanged();
@@ -411,7 +401,7 @@ export class Mesh {
     for (const known of [this.#refusedSinceMs, this.#mismatches]) {
       for (const id of known.keys()) if (!trust.members.has(id)) known.delete(id);
     }
-    this.#postMember({ kind: 'trust_changed', trusted: new Set(trust.members.keys()) });
+    this.#inLoop.post({ kind: 'trust_changed', trusted: new Set(trust.members.keys()) });
   }
 
   #carryOutMembership(effect: MembershipEffect): void {
@@ -423,13 +413,13 @@ export class Mesh {
         return;
       case 'sign': {
         const sig = Buffer.from(this.#options.identity.identity.sign(Buffer.from(effect.text))).toString('base64');
-        return this.#postMember({ kind: 'signed', token: effect.token, sig });
+        return this.#inLoop.post({ kind: 'signed', token: effect.token, sig });
       }
       case 'verify': {
         // A node that is no member has no key here, so nothing counts as signed by it.
         const spki = Buffer.from(this.trust.members.get(effect.id)?.spki ?? '', 'base64');
         const genuine = isSigned(spki, Buffer.from(effect.text), Buffer.from(effect.sig, 'base64'));
-        return this.#postMember({ kind: 'verified', token: effect.token, ok: genuine });
+        return this.#inLoop.post({ kind: 'verified', token: effect.token, ok: genuine });
       }
       case 'persist_incarnation':
         return this.#persistIncarnation(effect.incarnation);
@@ -453,10 +443,10 @@ export class Mesh {
   #persistIncarnation(incarnation: number): void {
     try {
       saveIncarnation(this.#options.home.state, incarnation);
-      this.#postMember({ kind: 'persisted', incarnation });
+      this.#inLoop.post({ kind: 'persisted', incarnation });
     } catch (error) {
       this.#options.log.error('the incarnation could not be saved', { error: messageOf(error) });
-      this.#postMember({ kind: 'persist_failed', incarnation });
+      this.#inLoop.post({ kind: 'persist_failed', incarnation });
     }
   }
 }

@@ -1,6 +1,6 @@
 // What a node stores about its mesh between starts: its incarnation number and its peers' last addresses.
 import { z } from 'zod';
-import { type Logger, messageOf, type NodeId } from '../util/index.ts';
+import { type Logger, type NodeId, tryOrWarn } from '../util/index.ts';
 import { formatSshUrl, parseSshDestination } from '../platform/ssh.ts';
 import type { Address } from './transport/link-interface.ts';
 import { INCARNATION_MAX, memberAddressSchema } from '../protocol/membership.ts';
@@ -50,11 +50,8 @@ export function loadAddresses(path: string, log: Logger): ReadonlyMap<NodeId, re
 /** A failure is only logged. */
 export function saveAddresses(path: string, byNode: ReadonlyMap<NodeId, readonly Address[]>, log: Logger): void {
   const peers = [...byNode].slice(0, PEERS_KEPT_MAX).map(([id, addresses]) => ({ id, addresses }));
-  try {
-    writeJsonFile(path, { version: 1, peers }, { indent: 1, flush: true });
-  } catch (error) {
-    log.warn('the last addresses of peers were not saved', { path, error: messageOf(error) });
-  }
+  const write = (): void => writeJsonFile(path, { version: 1, peers }, { indent: 1, flush: true });
+  tryOrWarn(log, 'the last addresses of peers were not saved', { path }, write);
 }
 
 function readOrLog<T>(path: string, schema: z.ZodType<T>, log: Logger): T | 'absent' | 'damaged' {

@@ -19,10 +19,7 @@ export function closing<R extends Resource, T>(resource: R, use: (resource: R) =
 }
 
 /** Like `closing`, but closes the resource once the promise of `use` has settled. */
-export async function closingAsync<R extends Resource, T>(
-  resource: R,
-  use: (resource: R) => Promise<T> | T,
-): Promise<T> {
+export async function closingAsync<R extends Resource, T>(resource: R, use: (open: R) => Promise<T> | T): Promise<T> {
   try {
     return await use(resource);
   } finally {

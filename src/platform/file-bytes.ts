@@ -1,6 +1,5 @@
+// One call of the system may read or write fewer bytes than were asked for. These functions go on until all are done.
 import { readSync, writeSync } from 'node:fs';
-
-/** One call of the system may read or write fewer bytes than were asked for. These functions go on until all are done. */
 
 /** Fewer bytes than `size` if the file ends before. @param into buffer for them; the result is a view of it */
 export function readAt(fd: number, offset: number, size: number, into: Buffer = Buffer.allocUnsafeSlow(size)): Buffer {

@@ -7,6 +7,12 @@ export interface Machine<I, E> {
   nextDeadlineMs(): number | null;
 }
 
+export interface RunningMachine<I> {
+  /** Handles an input in its turn. */
+  readonly post: (input: I) => void;
+  readonly remove: () => void;
+}
+
 interface Registered {
   /** Infinity: never. */
   readonly deadlineMs: () => number;
@@ -49,12 +55,8 @@ export class MachineLoop {
     this.#onFault = onFault;
   }
 
-  /** Adds a machine. @param timerInput its input at a deadline @returns `post`, which handles an input in its turn */
-  add<I, E>(
-    machine: Machine<I, E>,
-    timerInput: I,
-    carryOut: (effect: E) => void,
-  ): { readonly post: (input: I) => void; readonly remove: () => void } {
+  /** Adds a machine. @param timerInput its input at a deadline */
+  add<I, E>(machine: Machine<I, E>, timerInput: NoInfer<I>, carryOut: (effect: E) => void): RunningMachine<I> {
     // After a fault the machine's timer is off until then. Otherwise a deadline that stays due would loop.
     let restUntilMs = 0;
     const post = (input: I): void =>

@@ -18,17 +18,8 @@ const SPARE_IDLE_MS = 10_000;
 /** Calls that may be open at once. Each job makes a few. */
 const OPEN_MAX = 65_536;
 
-type Plain =
-  | 'access'
-  | 'lstat'
-  | 'mkdir'
-  | 'readlink'
-  | 'realpath'
-  | 'rename'
-  | 'rmdir'
-  | 'stat'
-  | 'symlink'
-  | 'unlink';
+type Reading = 'access' | 'lstat' | 'readlink' | 'realpath' | 'stat';
+type Plain = Reading | 'mkdir' | 'rename' | 'rmdir' | 'symlink' | 'unlink';
 type Path = string | Buffer;
 
 export interface FileStart {

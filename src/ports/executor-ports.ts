@@ -6,8 +6,7 @@ import { PORTS_MAX } from '../protocol/job-spec.ts';
 import type { TunnelMessageOf } from '../protocol/ports.ts';
 import type { Config } from '../settings/config-schema.ts';
 import { JobListeners } from './job-listeners.ts';
-import { listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
-import { isOfOwnAccount } from './own-connections.ts';
+import { isOfOwnAccount, listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
 /** Origins ask at least once a second. If none has asked for this long, the executor checks the ports by itself. */

@@ -1,8 +1,8 @@
 // Tells whether a command wants keys from its terminal, so that its client can leave other keys to the user's shell.
 // No call answers that, but proc(5) shows for each thread in which system call it waits, and with which arguments.
 import { open, readdir, readFile, readlink } from 'node:fs/promises';
-import { systemCodeOf } from '../util/index.ts';
 import { settingsOf } from './suspend-key.ts';
+import { whenThere } from '../platform/if-there.ts';
 
 type Wait = 'read' | 'select' | 'poll' | 'epoll' | 'unknown';
 
@@ -64,8 +64,4 @@ async function descriptorsOf(folder: string, wait: Wait, first: number, second: 
 }
 
 /** Processes, threads and descriptors of a build come and go while they are examined. */
-const unlessGone = <T>(reading: Promise<T>): Promise<T | null> =>
-  reading.catch((error: unknown) => {
-    if (['ENOENT', 'ESRCH', 'EIO'].includes(systemCodeOf(error))) return null;
-    throw error;
-  });
+const unlessGone = <T>(reading: Promise<T>): Promise<T | null> => whenThere(reading, ['ENOENT', 'ESRCH', 'EIO']);

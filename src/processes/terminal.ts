@@ -2,7 +2,7 @@ import { chownSync, constants, openSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { constants as osConstants } from 'node:os';
 import { Readable, Writable } from 'node:stream';
-import { type Logger, messageOf, systemCodeOf } from '../util/index.ts';
+import { type Logger, systemCodeOf, tryOrWarn } from '../util/index.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';
@@ -67,7 +67,11 @@ export async function spawnTerminal(start: Start, size: TerminalSize, log: Logge
     const options = { ...screen, cwd, env: withoutGpgTty(env), encoding: null };
     const terminal = launch.around(() => library.spawn(file, [...args], options));
     const held = holdOpen(terminal, log);
-    if (order.user !== null && process.geteuid?.() === 0) giveTo(order.user, terminal, log);
+    const { pid, ptsName } = terminal;
+    const { user } = order;
+    // The job's user must be able to open the terminal by its name, which is known only a moment after the start.
+    if (user !== null && process.geteuid?.() === 0 && ptsName !== undefined)
+      tryOrWarn(log, 'cannot give a terminal to its user', { pid }, () => chownSync(ptsName, user.uid, user.gid));
     return endsOf(terminal, held, log);
   } catch (error) {
     return startFailure(error, order);
@@ -79,59 +83,30 @@ const withoutGpgTty = (env: RunnerRun['env']): RunnerRun['env'] =>
   Object.fromEntries(Object.entries(env).filter(([name]) => name !== 'GPG_TTY'));
 
 function loadLibrary(log: Logger): Library | null {
-  try {
-    return createRequire(import.meta.url)(libraryPath('node-pty')) as Library;
-  } catch (error) {
-    log.warn('there are no pseudo-terminals', { error: messageOf(error) });
-    return null;
-  }
-}
-
-/** Lets the job's user open the terminal by its name, which is known only a moment after the start. */
-function giveTo(user: { readonly uid: number; readonly gid: number }, { pid, ptsName }: Terminal, log: Logger): void {
-  if (ptsName === undefined) return;
-  try {
-    chownSync(ptsName, user.uid, user.gid);
-  } catch (error) {
-    log.warn('cannot give a terminal to its user', { pid, error: messageOf(error) });
-  }
+  const load = (): Library => createRequire(import.meta.url)(libraryPath('node-pty')) as Library;
+  return tryOrWarn(log, 'there are no pseudo-terminals', {}, load) ?? null;
 }
 
 /** Opens the command's end. While no process has it open, the library loses output (measured: up to 14 KiB). */
 function holdOpen({ pid, ptsName }: Terminal, log: Logger): number | null {
   if (ptsName === undefined) return null;
-  try {
-    return openSync(ptsName, constants.O_RDWR | constants.O_NOCTTY);
-  } catch (error) {
-    // The command may have exited already.
-    log.warn('cannot hold a terminal', { pid, error: messageOf(error) });
-    return null;
-  }
+  // The command may have exited already.
+  const open = (): number => openSync(ptsName, constants.O_RDWR | constants.O_NOCTTY);
+  return tryOrWarn(log, 'cannot hold a terminal', { pid }, open) ?? null;
 }
 
-interface ExitWatch {
-  readonly hasExited: () => boolean;
-  /** Resolves when the command has exited and its last output was read. */
-  readonly silent: Promise<void>;
-  readonly stop: () => void;
-}
-
-/** Finds out when the command exits, which the library reports too late, and when its last output was read. */
-function watchExit(terminal: Terminal, chunksRead: () => number): ExitWatch {
+/** Finds out when the command exits, which the library reports too late. `onSilent` follows its last output. */
+function watchExit(terminal: Terminal, chunksRead: () => number, onSilent: () => void) {
   const startMs = performance.now();
   let hasExited = false;
   let chunksBefore = 0;
   let pollsLeft = POLLS_AFTER_EXIT_MAX;
-  let settle: () => void = () => undefined;
-  const silent = new Promise<void>((resolve) => {
-    settle = resolve;
-  });
   const poll = (): void => {
     const isSilent = chunksRead() === chunksBefore;
     chunksBefore = chunksRead();
     if (hasExited) {
       pollsLeft -= 1;
-      if (isSilent || pollsLeft === 0) return settle();
+      if (isSilent || pollsLeft === 0) return onSilent();
     } else if (!isIdInUse(terminal.pid)) {
       // A thread of the library reaps the command at once, so its pid is free.
       hasExited = true;
@@ -142,7 +117,7 @@ function watchExit(terminal: Terminal, chunksRead: () => number): ExitWatch {
     timer = setTimeout(poll, hasExited ? SILENT_MS : Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, shareMs)));
   };
   let timer = setTimeout(poll, POLL_MS_MIN);
-  return { hasExited: () => hasExited, silent, stop: () => clearTimeout(timer) };
+  return { hasExited: () => hasExited, stop: () => clearTimeout(timer) };
 }
 
 /**
@@ -166,14 +141,13 @@ function type(terminal: Terminal, bytes: Uint8Array, done: (error?: Error) => vo
 function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned {
   let isOver = false;
   let chunks = 0;
-  const watch = watchExit(terminal, () => chunks);
   const letGo = (): void => {
     watch.stop();
     if (heldFd !== null) closeQuietly(heldFd, log);
     heldFd = null;
   };
+  const watch = watchExit(terminal, () => chunks, letGo);
   if (heldFd === null) watch.stop();
-  else void watch.silent.then(letGo);
   const stdout = new Readable({
     highWaterMark: READ_AHEAD_BYTES,
     read: () => terminal.resume(),
@@ -210,11 +184,8 @@ function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned
     },
   });
   const resize = ({ columns, rows }: TerminalSize): void => {
-    try {
-      if (!isOver) terminal.resize(columns, rows);
-    } catch (error) {
-      log.warn('cannot resize a terminal', { pid: terminal.pid, error: messageOf(error) });
-    }
+    if (!isOver)
+      tryOrWarn(log, 'cannot resize a terminal', { pid: terminal.pid }, () => terminal.resize(columns, rows));
   };
   return { kind: 'spawned', pid: terminal.pid, exited, stdin, stdout, stderr: null, resize, device: terminal.ptsName };
 }

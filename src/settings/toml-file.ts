@@ -90,10 +90,10 @@ function parseLines(lines: readonly string[], mended = 0): Table {
   try {
     return parseToml(lines.join('\n'));
   } catch (error) {
-    const [, key, value = ''] = (error instanceof TomlError && BARE_VALUE.exec(lines[error.line - 1] ?? '')) || [];
+    if (!(error instanceof TomlError) || mended >= MENDED_LINES_MAX) throw error;
+    const [, key, value = ''] = BARE_VALUE.exec(lines[error.line - 1] ?? '') ?? [];
     const isFlag = /^(true|false)$/i.test(value);
-    if (!(error instanceof TomlError) || !(isFlag || /^\d.*[a-z]/i.test(value)) || mended >= MENDED_LINES_MAX)
-      throw error;
+    if (!isFlag && !/^\d.*[a-z]/i.test(value)) throw error;
     return parseLines(lines.with(error.line - 1, `${key}${isFlag ? value.toLowerCase() : `"${value}"`}`), mended + 1);
   }
 }

@@ -5,6 +5,7 @@ export type ErrorCode =
   | 'bad_command'
   | 'bad_config'
   | 'bad_token'
+  | 'later_stage'
   // trust
   | 'not_permitted'
   | 'token_expired'

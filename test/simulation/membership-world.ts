@@ -29,7 +29,7 @@ export interface Weather {
 interface LinkEnd {
   readonly id: number;
   readonly peer: SimNode;
-  readonly peerInstance: number;
+  readonly peerIncarnation: number;
   readonly dialledByUs: boolean;
   heardMs: number;
 }
@@ -357,8 +357,8 @@ export class World {
       if (accepting === null) return fail(this.#delay(), true);
       if (accepting.inbox !== null) return fail(HANDSHAKE_TIMEOUT_MS, false);
       const id = this.#nextLink++;
-      const ours = { id, peer, peerInstance: accepting.instance, dialledByUs: true, heardMs: 0 };
-      const theirs = { id, peer: node, peerInstance: process.instance, dialledByUs: false, heardMs: 0 };
+      const ours = { id, peer, peerIncarnation: accepting.instance, dialledByUs: true, heardMs: 0 };
+      const theirs = { id, peer: node, peerIncarnation: process.instance, dialledByUs: false, heardMs: 0 };
       this.#established(peer, accepting, theirs);
       this.after(this.#delay(), () => {
         if (node.process === process) this.#established(node, process, ours);
@@ -382,7 +382,7 @@ export class World {
       if (stays === 'existing') return;
     }
     process.links.set(peer.id, incoming);
-    this.step(node, { kind: 'link_up', peer: peer.id, link: incoming.id, instance: incoming.peerInstance });
+    this.step(node, { kind: 'link_up', peer: peer.id, link: incoming.id, instance: incoming.peerIncarnation });
   }
 
   // ---- looking at it

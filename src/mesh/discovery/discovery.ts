@@ -19,7 +19,7 @@ const RESOURCE_LIMITS = { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 
 export interface DiscoveryOptions {
   readonly workerUrl: URL;
   readonly log: Logger;
-  readonly timing?: typeof TIMING;
+  readonly timing?: Partial<typeof TIMING>;
 }
 
 /**
@@ -42,7 +42,7 @@ export class Discovery {
   constructor(options: DiscoveryOptions) {
     this.#workerUrl = options.workerUrl;
     this.#log = options.log;
-    this.#timing = options.timing ?? TIMING;
+    this.#timing = { ...TIMING, ...options.timing };
     this.#restarts = new RestartBudget(this.#timing.firstRestartMs);
   }
 

@@ -1,4 +1,4 @@
-import type { RawData, WebSocket } from 'ws';
+import type { WebSocket } from 'ws';
 import { assert, MIB } from '../../util/index.ts';
 import { every } from '../../platform/intervals.ts';
 import { LinkMeter, type LinkSpeed, METERED_BYTES } from '../rules/link-meter.ts';
@@ -46,9 +46,8 @@ export interface LinkFacts {
   readonly onClosed?: () => void;
 }
 
-type LinkMessage =
-  | { readonly kind: 'control'; readonly json: string }
-  | { readonly kind: 'bulk'; readonly frame: Uint8Array };
+/** The JSON of a control message, or a frame from the bulk socket. */
+type LinkMessage = string | Uint8Array;
 
 /**
  * A link over two WebSockets. It begins with the control socket, and `joinBulk` adds the one for bytes. The link closes
@@ -77,7 +76,7 @@ export class PeerSocketLink implements PeerLink {
   #sentBytes = 0;
   #meteredBytes = 0;
   #handlers: PeerLinkHandlers | null = null;
-  #waiting: LinkMessage[] = [];
+  readonly #waiting: LinkMessage[] = [];
   #waitingBytes = 0;
   #endReason: string | null = null;
   readonly #heardAtMs = new Map<WebSocket, number>();
@@ -97,7 +96,7 @@ export class PeerSocketLink implements PeerLink {
     this.remoteAddress = facts.remoteAddress;
     this.#control = control;
     this.#stopChecking = every(facts.linkState.keepalive.pingMs, () => this.#checkSilence());
-    this.#watch(control, (data, isBinary) => this.#onControl(data, isBinary));
+    this.#watch(control, 'control');
     facts.linkState.links.add(this);
   }
 
@@ -129,7 +128,7 @@ export class PeerSocketLink implements PeerLink {
   joinBulk(bulk: WebSocket): void {
     assert(this.#bulk === null, 'a link has one bulk socket');
     this.#bulk = bulk;
-    this.#watch(bulk, (data, isBinary) => this.#onBulk(data, isBinary));
+    this.#watch(bulk, 'bulk');
     if (this.#endReason !== null) closeSocket(bulk, CLOSE_ASKED, this.#endReason);
     this.ping();
   }
@@ -184,10 +183,7 @@ export class PeerSocketLink implements PeerLink {
     assert(this.#handlers === null, 'a link is attached once');
     this.#handlers = handlers;
     const reason = this.#endReason;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    this.#waitingBytes = 0;
-    for (const message of waiting) {
+    for (const message of this.#waiting.splice(0)) {
       // Messages that came before the end of the link are still delivered, unless a handler has closed it.
       if (this.#endReason !== reason) return;
       deliver(handlers, message);
@@ -199,7 +195,7 @@ export class PeerSocketLink implements PeerLink {
     this.#end(CLOSE_ASKED, reason);
   }
 
-  #watch(socket: WebSocket, onMessage: (data: RawData, isBinary: boolean) => void): void {
+  #watch(socket: WebSocket, kind: 'control' | 'bulk'): void {
     this.#heardAtMs.set(socket, performance.now());
     const heard = (): void => {
       this.#lastHeardAtMs = performance.now();
@@ -207,7 +203,7 @@ export class PeerSocketLink implements PeerLink {
     };
     socket.on('message', (data, isBinary) => {
       heard();
-      if (this.#endReason === null) onMessage(data, isBinary);
+      if (this.#endReason === null) this.#receive(kind, bytesOf(data), isBinary);
     });
     socket.on('ping', heard);
     socket.on('pong', (stamp) => {
@@ -218,25 +214,15 @@ export class PeerSocketLink implements PeerLink {
     socket.on('close', (code, reason) => this.#end(CLOSE_ASKED, closeText(code, reason)));
   }
 
-  #onControl(data: RawData, isBinary: boolean): void {
-    if (isBinary) return this.#end(CLOSE_VIOLATION, 'binary data on the control socket');
-    const bytes = bytesOf(data);
-    if (bytes.byteLength === 0) return this.#end(CLOSE_VIOLATION, 'an empty control message');
-    this.#receive({ kind: 'control', json: bytes.toString('utf8') }, bytes.byteLength);
-  }
-
-  #onBulk(data: RawData, isBinary: boolean): void {
-    if (!isBinary) return this.#end(CLOSE_VIOLATION, 'text on the bulk socket');
-    const frame = bytesOf(data);
-    if (frame.byteLength === 0) return this.#end(CLOSE_VIOLATION, 'an empty bulk message');
-    this.#receive({ kind: 'bulk', frame }, frame.byteLength);
-  }
-
-  /** Delivers a message or, before `attach`, keeps it. Ends the link if too much is kept. */
-  #receive(message: LinkMessage, bytes: number): void {
+  /** Delivers a message or, before `attach`, keeps it. Ends the link if it is malformed, or too much is kept. */
+  #receive(kind: 'control' | 'bulk', bytes: Buffer, isBinary: boolean): void {
+    if (isBinary !== (kind === 'bulk'))
+      return this.#end(CLOSE_VIOLATION, `${isBinary ? 'binary data' : 'text'} on the ${kind} socket`);
+    if (bytes.byteLength === 0) return this.#end(CLOSE_VIOLATION, `an empty ${kind} message`);
+    const message = isBinary ? bytes : bytes.toString('utf8');
     if (this.#handlers !== null) return deliver(this.#handlers, message);
     this.#waiting.push(message);
-    this.#waitingBytes += bytes;
+    this.#waitingBytes += bytes.byteLength;
     if (this.#waiting.length > UNATTACHED_MESSAGES_MAX || this.#waitingBytes > UNATTACHED_BYTES_MAX) {
       this.#end(CLOSE_OVERFLOW, 'too much sent before the link was taken up');
     }
@@ -271,7 +257,5 @@ export class PeerSocketLink implements PeerLink {
   }
 }
 
-function deliver(handlers: PeerLinkHandlers, message: LinkMessage): void {
-  if (message.kind === 'control') handlers.onControl(message.json);
-  else handlers.onBulk(message.frame);
-}
+const deliver = (handlers: PeerLinkHandlers, message: LinkMessage): void =>
+  typeof message === 'string' ? handlers.onControl(message) : handlers.onBulk(message);

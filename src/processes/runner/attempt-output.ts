@@ -21,6 +21,13 @@ interface Holder {
   offset: number;
 }
 
+/** Aborts a holder's reader and keeps its position. The reader's end then no longer concerns the holder. */
+function cutOff(holder: Holder): void {
+  const { reader } = holder;
+  holder.reader = null;
+  reader?.abort();
+}
+
 export interface OutputHandlers {
   /** A holding reader has taken bytes or has gone, so that the command may write more. */
   readonly onCapacity: () => void;
@@ -60,10 +67,6 @@ export class AttemptOutput {
     return this.#durable && this.#isRecorded && this.log.isInMemory;
   }
 
-  append(stream: OutputStream, chunk: Uint8Array): void {
-    this.log.append(stream, chunk);
-  }
-
   isAhead(stream: OutputStream): boolean {
     return this.#ahead(stream) > 1;
   }
@@ -75,13 +78,10 @@ export class AttemptOutput {
   /** Sends output to a reader. A foreground command waits for a reader that `holds`, which replaces the earlier one. */
   read(mux: StreamMux, order: ReadOrder, onEnd: (end: ReadEnd) => void): void {
     const { stream, offset } = order;
-    if (!order.holds || this.#durable || this.log.isEnded) {
+    if (!order.holds || this.#durable || this.log.isEnded)
       return new LogReader(this.log, mux, order, { onEnd }).start();
-    }
     const holder = this.#holders.get(stream) ?? { reader: null, offset: 0 };
-    const earlier = holder.reader;
-    holder.reader = null;
-    earlier?.abort();
+    cutOff(holder);
     const reader = new LogReader(this.log, mux, order, {
       onProgress: () => {
         holder.offset = reader.sent;
@@ -100,11 +100,7 @@ export class AttemptOutput {
 
   /** Called when the link of the readers is lost: their positions are kept for the next readers. */
   park(): void {
-    for (const holder of this.#holders.values()) {
-      const { reader } = holder;
-      holder.reader = null;
-      reader?.abort();
-    }
+    for (const holder of this.#holders.values()) cutOff(holder);
     this.#handlers.onCapacity();
   }
 
@@ -119,10 +115,6 @@ export class AttemptOutput {
   abandon(): void {
     this.park();
     this.#holders.clear();
-  }
-
-  end(result: string): void {
-    this.log.end(result);
   }
 
   /** If the reader itself closed the stream, drops its position. After a lost link, the position is kept. */

@@ -2,7 +2,7 @@ import { attemptName, DURATION_MS_MAX, type Logger, messageOf } from '../../util
 import { closeQuietly, type PipePool } from '../pipe-pool.ts';
 import type { ControlGroup, ControlGroups } from '../control-groups.ts';
 import { findProgram, type Lookup, type NotStarted, type Program } from '../program-search.ts';
-import { type Exit, pipesNeeded, type Spawned, spawnCommand } from '../spawn.ts';
+import { type Exit, pipesNeeded, spawnCommand, type Spawned } from '../spawn.ts';
 import {
   LEFTOVER_COMPUTE_MS_MAX,
   LEFTOVER_GRACE_MS,
@@ -24,7 +24,6 @@ import type { StreamMux } from '../../protocol/stream-mux.ts';
 import { AttemptOutput } from './attempt-output.ts';
 import { Launch } from './cluster/launch.ts';
 import { GroupRun } from './group-run.ts';
-import { type Cause, outcomeOf } from './outcome.ts';
 import { offsetIn } from './output-log.ts';
 import { OutputPump, StdinPump } from './pumps.ts';
 import { CommandSteering } from './steering.ts';
@@ -119,7 +118,7 @@ export class Attempt {
   /** Resolves when the process tree is gone and the result is in the log. Never rejects. */
   async run(): Promise<RunResult> {
     const result = await (this.#items === null ? this.#runCommand() : this.#runItems(this.#items));
-    this.output.end(JSON.stringify(result));
+    this.output.log.end(JSON.stringify(result));
     // Removed after the result was sent, so that nobody waits for it.
     setImmediate(() => void this.#group?.remove());
     if (result.outcome.kind === 'cancelled') setTimeout(() => this.output.abandon(), CANCELLED_DRAIN_MS).unref();
@@ -410,4 +409,13 @@ export class Attempt {
       duration_ms: durationMs,
     };
   }
+}
+
+/** What has ended a command: itself, its time limit, or a request. */
+export type Cause = 'exited' | 'timeout' | 'cancelled';
+
+export function outcomeOf(cause: Cause, exit: Exit): Outcome {
+  if (cause !== 'exited') return { kind: cause, code: exit.code, signal: exit.signal };
+  if (exit.signal !== null) return { kind: 'signaled', signal: exit.signal };
+  return { kind: 'exited', code: exit.code ?? 0 };
 }

@@ -63,7 +63,7 @@ export class OutputPump {
   /** Adds a message of the runner to the output if no process could be started, as a shell would. */
   write(bytes: Uint8Array): void {
     this.#bytes += bytes.byteLength;
-    this.#output.append(this.stream, bytes);
+    this.#output.log.append(this.stream, bytes);
   }
 
   /** Called when the process tree is gone. Reads what is left in the pipe, even if another process holds it open. */
@@ -107,7 +107,7 @@ export class OutputPump {
     const bytesLeft = Math.max(0, this.#bytesMax - this.#bytes);
     this.#bytes += chunk.byteLength;
     if (chunk.byteLength > bytesLeft) this.#truncated = true;
-    if (bytesLeft > 0) this.#output.append(this.stream, chunk.subarray(0, bytesLeft));
+    if (bytesLeft > 0) this.#output.log.append(this.stream, chunk.subarray(0, bytesLeft));
     if (this.#drainedBytes === null) {
       if (this.#output.isAhead(this.stream)) this.#source?.pause();
       return;

@@ -5,9 +5,7 @@ import { ifThere, UNSEEN, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { userFiles } from '../../platform/user-files.ts';
 
-/**
- * Tracks and removes the folders and links that were made outside MESHWORK_HOME to show projects at their own paths.
- */
+/** Tracks and removes the folders and links that were made outside MESHWORK_HOME to show projects at their paths. */
 export class MadePaths {
   readonly #list: string;
   /** By path, since two commands may ask for the same link at once. */
@@ -53,16 +51,16 @@ export class MadePaths {
 
   /** Removes the links, and empty folders. Only call this while no command runs. It stops if a link is asked for. */
   async tidy(): Promise<void> {
-    const remove = async (line: string): Promise<void> => {
+    this.#isWanted = false;
+    for (const line of this.#read()) {
+      if (this.#isWanted) return;
       const [top = '', path = ''] = line.split('\t');
       await this.#queue.take(path, async () => {
         if (!(await tryRemove(top, path))) return;
         const kept = this.#read().filter((other) => other !== line);
         replaceFile(this.#list, kept.map((other) => `${other}\n`).join(''));
       });
-    };
-    this.#isWanted = false;
-    for (const line of this.#read()) if (!this.#isWanted) await remove(line);
+    }
   }
 
   #read(): string[] {

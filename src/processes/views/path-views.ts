@@ -184,7 +184,7 @@ export class PathViews {
       enter: (command, cwd, named = []) => {
         // Missing paths are noted now, since the command may outlive this daemon. Existing paths are never removed.
         for (const { path, top } of paths) if (top !== null) this.#made.note(top, path);
-        return { kind: 'argv', argv: wordsWithOwnView({ plan, port }, command, cwd, named) };
+        return { kind: 'argv', argv: wordsWithOwnView(plan, port, command, cwd, named) };
       },
       close: () => undefined,
     };

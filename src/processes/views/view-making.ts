@@ -86,18 +86,14 @@ export function wordsInView(
   return variables.length === 0 ? shell : ['/usr/bin/env', ...variables, ...shell];
 }
 
-export interface OwnView {
-  readonly plan: ViewPlan;
-  /** A port for the servers of the command. It was free on this machine, and may be taken where the command runs. */
-  readonly port: string;
-}
-
 /**
  * The command line that first makes a private view and then runs the command. It may run on another machine, which
  * needs only the shared disk.
+ * @param port for the command's servers. It was free on this machine, and may be taken where the command runs
  */
 export function wordsWithOwnView(
-  { plan, port }: OwnView,
+  plan: ViewPlan,
+  port: string,
   command: Command,
   cwd: string,
   named: readonly string[],
@@ -121,4 +117,4 @@ export function wordsWithOwnView(
 
 /** A command that tests whether a machine allows views. If it does, the command prints nothing and exits with 0. */
 export const viewTrialWords = (isRoot: boolean): string[] =>
-  wordsWithOwnView({ plan: trialPlan(isRoot), port: '0' }, { kind: 'argv', argv: ['true'] }, '/', []);
+  wordsWithOwnView(trialPlan(isRoot), '0', { kind: 'argv', argv: ['true'] }, '/', []);

@@ -49,7 +49,9 @@ export class MemberTable {
 
   versionedState(id: NodeId): VersionedState | null {
     const view = this.#views.get(id);
-    return view === undefined ? null : versionedStateOf(view);
+    if (view === undefined) return null;
+    const { incarnation, version } = view.signed.record;
+    return { incarnation, version, state: view.status.state };
   }
 
   row(id: NodeId): Member | null {
@@ -83,7 +85,7 @@ export class MemberTable {
     const view = this.#views.get(entry.id);
     if (view === undefined) return;
     const claim = { ...entry, record: null };
-    const merged = mergeClaim(versionedStateOf(view), claim, this.#contacts.heardLately(entry.id, nowMs));
+    const merged = mergeClaim(this.versionedState(entry.id), claim, this.#contacts.heardLately(entry.id, nowMs));
     if (merged !== null) this.#setStatus(entry.id, view, statusFor(merged.state, entry, nowMs), 'hearsay');
   }
 
@@ -96,7 +98,7 @@ export class MemberTable {
     const state = isFromMember ? 'alive' : item.state;
     const claim = { incarnation: record.incarnation, version: record.version, state, record: record.state_claim };
     const firstHand = isFromMember || this.#contacts.heardLately(record.id, nowMs);
-    const merged = mergeClaim(view === undefined ? null : versionedStateOf(view), claim, firstHand);
+    const merged = mergeClaim(this.versionedState(record.id), claim, firstHand);
     if (merged === null) return;
     const kept = view !== undefined && view.status.state === merged.state && sameSpell(view, record.incarnation);
     const status = kept ? view.status : statusFor(merged.state, { state, age_ms: item.age_ms }, nowMs);
@@ -157,9 +159,7 @@ export class MemberTable {
   }
 
   nextDeadlineMs(accusing: boolean): number {
-    let next = Number.POSITIVE_INFINITY;
-    for (const [id, view] of this.#views) next = Math.min(next, this.#nextChangeMs(id, view, accusing));
-    return next;
+    return Math.min(...Array.from(this.#views, ([id, view]) => this.#nextChangeMs(id, view, accusing)));
   }
 
   /** When `passTime` will next change this member; infinity if nothing is due. */
@@ -206,11 +206,6 @@ export class MemberTable {
     const heard = { reachable: this.#contacts.linked(id), heardAtMs: Math.max(view.learnedMs, heardMs) };
     return { id, state, sinceMs, facts, addresses, incarnation, version, load, loadAtMs, ...heard };
   }
-}
-
-function versionedStateOf(view: MemberView): VersionedState {
-  const { incarnation, version } = view.signed.record;
-  return { incarnation, version, state: view.status.state };
 }
 
 /** Whether a member whose state is the same keeps its `sinceMs`. A restart ends its time as suspect, dead or left. */

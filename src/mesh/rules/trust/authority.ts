@@ -43,16 +43,13 @@ export interface Rulings {
 export function evaluateStatements(statements: readonly VerifiedStatement[], meshId: MeshId): Rulings | null {
   const genesis = findGenesis(statements, meshId);
   if (genesis === null) return null;
-  const grantsBy = new Map<NodeId, VerifiedStatement<Grant>[]>();
-  const revokesBy = new Map<NodeId, Map<NodeId, VerifiedStatement<Revoke>>>();
-  for (const entry of statements) addToTables(entry, meshId, grantsBy, revokesBy);
+  const { grantsBy, revokesBy } = bySigner(statements.filter(({ statement }) => statement.mesh === meshId));
 
   const authorities = new Map<NodeId, Authority>();
   const inForce = new Map<NodeId, VerifiedStatement<Revoke>[]>();
   /** For each revoked node the highest-ranking authority that revoked it, the node itself not counted. */
   const revokers = new Map<NodeId, Authority>();
-  const keptCache = new Map<StatementHash, ReadonlySet<StatementHash>>();
-  const isVoid = (grant: VerifiedStatement<Grant>): boolean => isVoidBy(inForce, keptCache, grant);
+  const isVoid = voidTest(inForce);
   for (const [signer, revokes] of revokesBy) {
     const ofItself = revokes.get(signer);
     if (ofItself !== undefined) append(inForce, signer, ofItself);
@@ -103,21 +100,18 @@ function nextAuthorities(
   return [...next.values()];
 }
 
-/** Whether a revocation of the signer omits the grant in `kept`. A `leave` counts only if nobody else revoked it. */
-function isVoidBy(
-  inForce: ReadonlyMap<NodeId, readonly VerifiedStatement<Revoke>[]>,
-  keptCache: Map<StatementHash, ReadonlySet<StatementHash>>,
-  grant: VerifiedStatement<Grant>,
-): boolean {
-  const revokes = inForce.get(grant.statement.by);
-  if (revokes === undefined) return false;
-  const byOthers = revokes.filter(({ statement }) => statement.by !== statement.node);
-  const current = byOthers.length > 0 ? byOthers : revokes;
-  return !current.every(({ statement, hash }) => {
-    const kept = keptCache.get(hash) ?? new Set(statement.kept);
-    keptCache.set(hash, kept);
-    return kept.has(grant.hash);
-  });
+/** A grant is void if a revocation of its signer omits it in `kept`. A `leave` counts only if nobody else revoked it. */
+function voidTest(inForce: Rulings['inForce']): Rulings['isVoid'] {
+  const keptBy = new Map<StatementHash, ReadonlySet<StatementHash>>();
+  return (grant) => {
+    const revokes = inForce.get(grant.statement.by) ?? [];
+    const byOthers = revokes.filter(({ statement }) => statement.by !== statement.node);
+    return (byOthers.length > 0 ? byOthers : revokes).some(({ statement, hash }) => {
+      const kept = keptBy.get(hash) ?? new Set(statement.kept);
+      keptBy.set(hash, kept);
+      return !kept.has(grant.hash);
+    });
+  };
 }
 
 function findGenesis(statements: readonly VerifiedStatement[], meshId: MeshId): VerifiedStatement<Grant> | null {
@@ -132,22 +126,19 @@ function isGenesis(grant: Grant): boolean {
   return grant.mesh === '' && grant.by === grant.node && grant.roles.length === 3 && grant.expires === undefined;
 }
 
-/** Leaves out statements of other meshes, and all but one of several revocations of a node by one signer. */
-function addToTables(
-  { statement, hash }: VerifiedStatement,
-  meshId: MeshId,
-  grantsBy: Map<NodeId, VerifiedStatement<Grant>[]>,
-  revokesBy: Map<NodeId, Map<NodeId, VerifiedStatement<Revoke>>>,
-): void {
-  if (statement.mesh !== meshId) return;
-  if (statement.kind === 'grant') {
-    append(grantsBy, statement.by, { statement, hash });
-    return;
+function bySigner(statements: readonly VerifiedStatement[]): Pick<Rulings, 'grantsBy' | 'revokesBy'> {
+  const grantsBy = new Map<NodeId, VerifiedStatement<Grant>[]>();
+  const revokesBy = new Map<NodeId, Map<NodeId, VerifiedStatement<Revoke>>>();
+  for (const { statement, hash } of statements) {
+    if (statement.kind === 'grant') append(grantsBy, statement.by, { statement, hash });
+    else {
+      const revokes = revokesBy.get(statement.by) ?? new Map<NodeId, VerifiedStatement<Revoke>>();
+      const known = revokes.get(statement.node);
+      if (known === undefined || hash < known.hash) revokes.set(statement.node, { statement, hash });
+      revokesBy.set(statement.by, revokes);
+    }
   }
-  const revokes = revokesBy.get(statement.by) ?? new Map<NodeId, VerifiedStatement<Revoke>>();
-  const known = revokes.get(statement.node);
-  if (known === undefined || hash < known.hash) revokes.set(statement.node, { statement, hash });
-  revokesBy.set(statement.by, revokes);
+  return { grantsBy, revokesBy };
 }
 
 /** The statements to keep and pass on, each after the grant of its signer, so that receivers can check it at once. */

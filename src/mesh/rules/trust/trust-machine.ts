@@ -8,9 +8,8 @@ import type {
   UnsignedGrant,
 } from '../../../protocol/trust.ts';
 import { type VerifiedStatement, chainsOf } from './authority.ts';
-import { renewalsDue } from './renewal.ts';
+import { keptGrants, renewalsDue, type TrustSet, trustSetOf } from './trust-set.ts';
 import { StatementStore } from './statement-store.ts';
-import { keptGrants, trustSetOf, type TrustSet } from './trust-set.ts';
 import { bytesInList, pagesOf } from '../pages.ts';
 
 export const PAGE_BYTES_MAX = 256 * KIB;

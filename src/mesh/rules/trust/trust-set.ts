@@ -1,5 +1,5 @@
 import { append, DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
-import { type Grant, type Role, ROLES, type StatementHash } from '../../../protocol/trust.ts';
+import { type Grant, type Role, ROLES, type StatementHash, type UnsignedGrant } from '../../../protocol/trust.ts';
 import { evaluateStatements, namedNodes, type Rulings, type VerifiedStatement } from './authority.ts';
 
 /** How long a grant still counts after its end, because the signer's clock and ours may differ. */
@@ -81,4 +81,31 @@ export function keptGrants(rulings: Rulings, node: NodeId): StatementHash[] {
     .filter((grant) => !rulings.isVoid(grant) && !rulings.inForce.has(grant.statement.node))
     .map((grant) => grant.hash);
   return [...new Set(hashes)].toSorted();
+}
+
+/**
+ * New grants for linked members whose grants have passed half of their time, each for as long as the one before. So a
+ * member may be out of every admin's reach for half of that time at least. None if `self` is no admin.
+ */
+export function renewalsDue(
+  { members, meshId }: TrustSet,
+  statements: readonly VerifiedStatement[],
+  by: { readonly self: NodeId; readonly linked: readonly NodeId[] },
+  nowWallMs: number,
+): UnsignedGrant[] {
+  if (members.get(by.self)?.roles.includes('admin') !== true) return [];
+  return by.linked.flatMap((node): UnsignedGrant[] => {
+    const member = members.get(node);
+    if (member === undefined || member.expiresWallMs === null) return [];
+    const endsMs = member.expiresWallMs;
+    const last = statements.find(
+      ({ statement: one }) => one.kind === 'grant' && one.node === node && one.expires === endsMs,
+    );
+    if (last === undefined) return [];
+    const lastsMs = Math.max(0, endsMs - last.statement.at);
+    if (endsMs - nowWallMs > lastsMs / 2) return [];
+    const { spki, name, roles } = member;
+    const who = { node, spki, ...(name === null ? {} : { name }), roles: [...roles] };
+    return [{ kind: 'grant', mesh: meshId, ...who, by: by.self, at: nowWallMs, expires: nowWallMs + lastsMs }];
+  });
 }

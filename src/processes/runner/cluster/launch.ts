@@ -53,7 +53,7 @@ export class Launch {
     for (let ms = POLL_MS_MIN; !over.signal.aborted; ms = Math.min(POLL_MS_MAX, ms * POLL_GROWTH)) {
       await pause(ms, over.signal);
       // Listing the folder refreshes the cache of NFS. Asking for a single name does not.
-      const names = await readdir(this.#launched.folder).catch((error: unknown) => this.#warn(error));
+      const names = await readdir(this.#launched.folder).catch(this.#warn);
       if (names?.includes(BEGUN) === true) return;
     }
   }
@@ -64,7 +64,7 @@ export class Launch {
    */
   async signal(signal: StopSignal | 'SIGPIPE'): Promise<boolean> {
     if (!(await this.#hasBegunElsePrevent())) return false;
-    await writeFile(this.#path(`${SIGNAL_PREFIX}${signal}`), '').catch((error: unknown) => this.#warn(error));
+    await writeFile(this.#path(`${SIGNAL_PREFIX}${signal}`), '').catch(this.#warn);
     return true;
   }
 
@@ -76,7 +76,7 @@ export class Launch {
 
   /** Never rejects. Without the folder, no command can begin any more. */
   async remove(): Promise<void> {
-    await rm(this.#launched.folder, { recursive: true, force: true }).catch((error: unknown) => this.#warn(error));
+    await rm(this.#launched.folder, { recursive: true, force: true }).catch(this.#warn);
   }
 
   /**
@@ -98,7 +98,6 @@ export class Launch {
     return join(this.#launched.folder, name);
   }
 
-  #warn(error: unknown): undefined {
-    this.#log.warn('the folder of a launch cannot be used', { job: this.#order.job, error: messageOf(error) });
-  }
+  readonly #warn = (error: unknown): undefined =>
+    void this.#log.warn('the folder of a launch cannot be used', { job: this.#order.job, error: messageOf(error) });
 }

@@ -42,11 +42,11 @@ class StubRunner implements Runner {
   readonly calls: string[] = [];
   readonly handlers = new Map<JobId, RunHandlers>();
   readonly reads: ReadRequest[] = [];
-  readonly kept: readonly HeldAttempt[];
+  readonly kept: HeldAttempt[];
   readonly steer: Runner['steer'] = () => Promise.resolve('ended');
 
   constructor(kept: readonly HeldAttempt[] = []) {
-    this.kept = kept;
+    this.kept = [...kept];
   }
 
   readonly mux = this.wire.first;
