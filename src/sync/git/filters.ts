@@ -1,7 +1,7 @@
 import { escapeControls, textOfBytes } from '../../util/index.ts';
 import type { GitSetting } from '../../protocol/sync/git-config.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
-import { below } from '../../protocol/sync/tree-path.ts';
+import { below, nameOf } from '../../protocol/sync/tree-path.ts';
 import { readIgnoreFile } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 
@@ -13,15 +13,10 @@ const NAMES_SHOWN_MAX = 3;
 export function filtersInUse(settings: readonly GitSetting[], top: string, tracked: readonly string[]): string[] {
   const known = new Set(settings.flatMap(({ key }) => /^filter\.(.+)\.(?:clean|process)$/.exec(key)?.[1] ?? []));
   if (known.size === 0) return [];
-  const isOne = (path: string): boolean => path === ATTRIBUTES_FILE || path.endsWith(`/${ATTRIBUTES_FILE}`);
-  const files = tracked.filter(isOne).slice(0, FILES_READ_MAX);
-  const used = files.flatMap((path) => filtersNamed(readIgnoreFile(`${top}/${path}`)));
+  const files = tracked.filter((path) => nameOf(path) === ATTRIBUTES_FILE).slice(0, FILES_READ_MAX);
+  const lines = files.flatMap((path) => readIgnoreFile(`${top}/${path}`).split('\n'));
+  const used = lines.flatMap((line) => (line.startsWith('#') ? [] : (/\sfilter=(\S+)/.exec(line)?.[1] ?? [])));
   return [...new Set(used)].filter((name) => known.has(name));
-}
-
-function filtersNamed(attributes: string): string[] {
-  const lines = attributes.split('\n').filter((line) => !line.startsWith('#'));
-  return lines.flatMap((line) => /\sfilter=(\S+)/.exec(line)?.[1] ?? []);
 }
 
 /** Warns that git on another node shows files as modified if it lacks their filter. */

@@ -63,10 +63,9 @@ const typeOf = (bytes: Buffer, { at }: Entry): number => bytes.readUInt32BE(at +
 
 /** Lists each tracked path once, also one in conflict. Submodules end with a slash. */
 export function pathsInIndex({ bytes, entries }: GitIndex): string[] {
+  const endOf = (entry: Entry): string => (typeOf(bytes, entry) === TYPE.submodule ? '/' : '');
   return entries
-    .map(
-      (one) => bytes.toString('latin1', one.pathAt, one.pathEnd) + (typeOf(bytes, one) === TYPE.submodule ? '/' : ''),
-    )
+    .map((one) => bytes.toString('latin1', one.pathAt, one.pathEnd) + endOf(one))
     .filter((path, at, paths) => path !== paths[at - 1]);
 }
 

@@ -28,17 +28,14 @@ export function noteNodeEntries(places: GitPlaces, paths: readonly string[]): vo
   if (fresh.length > 0) appendFileSync(pathOf(nodeEntriesFile(places)), fresh.join(''), 'latin1');
 }
 
+/** Is called with each file on which an answer depends, and returns that file. */
+type Reading = (file: string) => string;
+
 /**
  * Lists the paths that count as tracked. A noted one counts only while its file is just what the index has, since that
  * content goes along with the repository anyway.
- * @param reading is called with each file on which the answer depends
  */
-export function trustedTrackedPaths(
-  index: GitIndex,
-  top: string,
-  places: GitPlaces,
-  reading: (file: string) => string,
-) {
+export function trustedTrackedPaths(index: GitIndex, top: string, places: GitPlaces, reading: Reading): string[] {
   reading(nodeEntriesFile(places));
   const [all, noted] = [pathsInIndex(index), new Set([...notedIn(places)].map(foldedPath))];
   const doubted = noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));

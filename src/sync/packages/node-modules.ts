@@ -161,12 +161,10 @@ function filesIn(place: string, folder: string): string[] {
   });
 }
 
+type Contents = Pick<InstalledPackage, 'hash' | 'is_native'>;
+
 /** Hashes the files that are no machine code, and tells whether there are others. */
-async function contentsOf(
-  place: string,
-  files: readonly string[],
-  slice: TimeSlice,
-): Promise<Pick<InstalledPackage, 'hash' | 'is_native'>> {
+async function contentsOf(place: string, files: readonly string[], slice: TimeSlice): Promise<Contents> {
   const hash = createHash('sha256');
   let isNative = false;
   for (const file of files) {

@@ -36,12 +36,8 @@ function idOf(info: string): { readonly name: string; readonly version: string }
 }
 
 /** The packages of a virtual environment, by their `.dist-info`. @param inputs the files that say what to install */
-export function pythonPackages(
-  environment: string,
-  inputs: readonly string[],
-  context: PackageContext,
-): InstalledPackage[] {
-  const read = infosOf(environment, context).map((info) => ({
+export function pythonPackages(venv: string, inputs: readonly string[], context: PackageContext): InstalledPackage[] {
+  const read = infosOf(venv, context).map((info) => ({
     found: packageOf(info, context),
     requires: textOf(`${info}/METADATA`).match(/^Requires-Dist: .*/gm) ?? [],
   }));

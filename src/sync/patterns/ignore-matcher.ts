@@ -67,14 +67,12 @@ export class Patterns {
   }
 
   #rulesIn(folder: string): FolderRules {
-    let rules = this.#known.get(folder);
-    if (rules !== undefined) return rules;
+    const known = this.#known.get(folder);
+    if (known !== undefined) return known;
     const above = folder === '' ? [] : this.#rulesIn(folderOf(folder)).files;
     const own = this.#files.get(folder);
-    rules = {
-      isIgnored: folder !== '' && this.match(folder, true),
-      files: own === undefined ? above : [...own, ...above],
-    };
+    const files = own === undefined ? above : [...own, ...above];
+    const rules = { isIgnored: folder !== '' && this.match(folder, true), files };
     this.#known.set(folder, rules);
     return rules;
   }
@@ -129,9 +127,8 @@ class RuleFile {
     }
     const end = PLAIN_END.exec(text.slice(-PLAIN_END_CHARS_MAX))?.[0] ?? '';
     const patterns = (isTied ? gitPatterns(text, start) : [text]).map((one) => pathPattern(one));
-    return patterns.every(({ isWhole }) => isWhole)
-      ? [{ order, isNegative, foldersOnly, isTied, start, end, patterns }]
-      : [];
+    if (!patterns.every(({ isWhole }) => isWhole)) return [];
+    return [{ order, isNegative, foldersOnly, isTied, start, end, patterns }];
   }
 
   lastMatch(path: string, name: string, isFolder: boolean): Rule | undefined {
@@ -214,4 +211,36 @@ function withoutUnescapedTrailingSpaces(line: string): string {
     end = at + 1;
   }
   return line.slice(0, end);
+}
+
+/** Rewrites patterns to mean the same in an ignore file further down. @param names of the folders on the way */
+export function patternsBelow(text: string, names: readonly string[]): string[] {
+  return patternLines(text).flatMap((line) => {
+    const negation = line.startsWith('!') ? '!' : '';
+    const pattern = line.slice(negation.length);
+    // gitignore(5): without a slash, or with one at the end only, a pattern matches names at any depth.
+    if (!pattern.slice(0, -1).includes('/')) return [line];
+    const parts = pattern.replace(/^\//, '').split('/');
+    const rests = startsOfRest(parts, names).map((place) => parts.slice(place).join('/'));
+    // An empty rest means that the pattern matches one of the folders on the way.
+    return rests.filter((rest) => rest !== '').map((rest) => `${negation}/${rest}`);
+  });
+}
+
+/** Matches folders with the first parts of a pattern. @returns the places in `parts` at which its rest may begin */
+function startsOfRest(parts: readonly string[], names: readonly string[]): number[] {
+  let places = new Set([0]);
+  for (const name of names) {
+    const next = new Set<number>();
+    // The loop also visits the places that it adds: a `**` may stand for no folder at all.
+    for (const place of places) {
+      const part = parts[place] ?? '';
+      if (/^\*\*+$/.test(part)) {
+        next.add(place);
+        places.add(place + 1);
+      } else if (matchesPath(pathPattern(part), [name])) next.add(place + 1);
+    }
+    places = next;
+  }
+  return [...places];
 }

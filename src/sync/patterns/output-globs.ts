@@ -48,10 +48,8 @@ export class OutputGlobs {
 
 function parseGlob(source: string, expanded: string): Glob[] {
   const isNegative = expanded.startsWith('!');
-  const names = expanded
-    .slice(isNegative ? 1 : 0)
-    .split('/')
-    .filter((name) => name !== '' && name !== '.');
+  const path = isNegative ? expanded.slice(1) : expanded;
+  const names = path.split('/').filter((name) => name !== '' && name !== '.');
   return names.length === 0 ? [] : [{ source, ...pathPattern(names.join('/'), true), isNegative }];
 }
 

@@ -43,15 +43,17 @@ import { GitFailure } from './failure.ts';
 import { changeOf, type GitChange, isWorthKeeping, pinChange, shownGit } from './git-shelf.ts';
 import { entriesOf, reconcile } from './reconcile-refs.ts';
 import { move } from './move-refs.ts';
-import type { NodeRepository, NodeSnapshot } from './node-repository.ts';
+import { NodeRepository, type NodeSnapshot } from './node-repository.ts';
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';
 import { DAMAGED } from './state-reader.ts';
+import type { GitLink } from './git-link.ts';
 
 const REFUSED_SHOWN_MAX = 10;
 
 export interface ExchangeContext {
   readonly repositories: Repositories;
+  readonly link: GitLink;
   readonly agreed: AgreedStates;
   readonly nodeName: string;
   readonly mode: 'full' | 'outward' | 'overwrite';
@@ -69,7 +71,8 @@ export interface CommittedFile {
   readonly content: Uint8Array;
 }
 
-type Fingerprint = GitFingerprints[string] | undefined;
+/** An endpoint that lacks the repository has no fingerprint. */
+type Fingerprints = Readonly<Record<'here' | 'there', GitFingerprints[string] | undefined>>;
 
 /** Syncs one git repository in a round. Call `open`, then `before` and `after` placing files; stop at the first failure. */
 export class Exchange {
@@ -80,7 +83,7 @@ export class Exchange {
   readonly #name: string;
   readonly #context: ExchangeContext;
   readonly #node: NodeRepository;
-  readonly #fingerprints: { readonly here: Fingerprint; readonly there: Fingerprint };
+  readonly #fingerprints: Fingerprints;
   readonly #isDamaged: boolean;
   #agreed: GitState = NO_STATE;
   #here: Snapshot | null = null;
@@ -93,25 +96,17 @@ export class Exchange {
   /** The delta that removes the new stashes, which were brought before the files. */
   #withoutNewStashes: GitDelta = [];
 
-  constructor(
-    context: ExchangeContext,
-    folder: string,
-    node: NodeRepository,
-    fingerprints: { here: Fingerprint; there: Fingerprint },
-  ) {
+  constructor(context: ExchangeContext, folder: string, { here, there }: Fingerprints) {
     this.#context = context;
     this.folder = folder;
     this.#name = shownGit(folder);
-    this.#node = node;
-    this.#isDamaged = fingerprints.here !== undefined && fingerprints.there?.mark.startsWith(DAMAGED) === true;
+    this.#node = new NodeRepository(context.link, folder, context.repositories);
+    this.#isDamaged = here !== undefined && there?.mark.startsWith(DAMAGED) === true;
     // Without the prefix, this is the mark that the repository has once it is repaired.
-    const there = fingerprints.there && {
-      ...fingerprints.there,
-      mark: fingerprints.there.mark.slice(this.#isDamaged ? DAMAGED.length : 0),
-    };
-    this.#fingerprints = { here: fingerprints.here, there };
+    const mark = there?.mark.slice(this.#isDamaged ? DAMAGED.length : 0) ?? '';
+    this.#fingerprints = { here, there: there && { ...there, mark } };
     this.isSettled =
-      context.mode === 'overwrite' || there === undefined || there.mark === context.agreed.all.get(folder)?.there;
+      context.mode === 'overwrite' || there === undefined || mark === context.agreed.all.get(folder)?.there;
   }
 
   async open(): Promise<void> {
@@ -220,9 +215,8 @@ export class Exchange {
   }
 
   #states(): GitStates | null {
-    return this.#here === null || this.#there === null
-      ? null
-      : { agreed: this.#agreed, here: this.#here.state, there: this.#there.state };
+    if (this.#here === null || this.#there === null) return null;
+    return { agreed: this.#agreed, here: this.#here.state, there: this.#there.state };
   }
 
   /** Sends all objects again. Nothing there is removed, since it may hold commits that have not come home. */
@@ -261,11 +255,9 @@ export class Exchange {
         );
     }
     this.#reportRefused(there.refused);
-    const isNew = this.#agreed.size === 0;
-    this.isSettled = isNew
-      ? this.#here !== null && isEmpty(there.state)
-      : deltaOf(this.#agreed, there.state).length === 0;
-    if (this.isSettled) this.#agree(there, null);
+    if (this.#agreed.size === 0) this.isSettled = this.#here !== null && isEmpty(there.state);
+    else this.isSettled = deltaOf(this.#agreed, there.state).length === 0;
+    if (this.isSettled) this.#agree(there);
     return there.isLinked;
   }
 
@@ -279,20 +271,15 @@ export class Exchange {
     const hooks = after(HOOK).map((path) => below(this.folder, `.git/${path}`));
     const others = keys.filter((key) => !key.startsWith(HOOK) && !key.startsWith(REFUSED));
     notify(`hooks of git never come back from ${nodeName}: if you need it, install this here yourself`, hooks);
-    notify(
-      `only harmless settings of git come back: if you need it, change this in ${this.#name}/config`,
-      after(REFUSED),
-    );
+    const settings = after(REFUSED);
+    notify(`only harmless settings of git come back: if you need it, change this in ${this.#name}/config`, settings);
     notify(`${this.#name} on ${nodeName} has what git must not take, and that stays there`, others);
   }
 
-  #agree({ mark, identity, format, state }: NodeSnapshot, fingerprintHere: string | null): void {
+  /** @param markHere is the fingerprint here, if the repository here is in that state, too */
+  #agree({ mark, identity, format, state }: NodeSnapshot, markHere = ''): void {
     this.#agreed = state;
-    this.#context.agreed.set(
-      this.folder,
-      { here: fingerprintHere || null, there: mark || null, identity, format },
-      state,
-    );
+    this.#context.agreed.set(this.folder, { here: markHere || null, there: mark || null, identity, format }, state);
   }
 
   /** A repository that was deleted here is deleted there, too, unless it has changed there: then it comes home anew. */
@@ -328,7 +315,7 @@ export class Exchange {
 
   async #makeThere(here: Snapshot): Promise<void> {
     this.#there = await (this.#making ?? this.#node.make(here));
-    if (this.#there !== null) this.#agree(this.#there, null);
+    if (this.#there !== null) this.#agree(this.#there);
   }
 
   async #makeHere(): Promise<void> {
@@ -339,11 +326,8 @@ export class Exchange {
     // A `.git` would make the folder a project of its own, which would send the files that are withheld now.
     const exposes = [...withheld().keys()].some((path) => path.startsWith(`${this.folder}/`));
     if (exposes) notifyOnce(`the new repository ${this.#name} stays on ${nodeName}: files in its folder are withheld`);
-    const hasPlace =
-      !this.#isHeld &&
-      !exposes &&
-      repositories.pathOfFolder(this.folder) !== null &&
-      !repositories.hasDotGit(this.folder);
+    const mayCome = !this.#isHeld && !exposes;
+    const hasPlace = mayCome && repositories.pathOfFolder(this.folder) !== null && !repositories.hasDotGit(this.folder);
     const isLinked = hasPlace && (await this.#readThere());
     const remedy = 'run "git worktree add" to have one here, too';
     if (isLinked) notifyOnce(`the new work tree ${shownPath(this.folder)} can't be used here: ${remedy}`);
@@ -360,7 +344,7 @@ export class Exchange {
       repositories.remove(this.folder);
       throw error;
     }
-    this.#agree({ ...there, mark: '', state: this.#agreed }, null);
+    this.#agree({ ...there, mark: '', state: this.#agreed });
     this.hasMovedHere = true;
   }
 
@@ -426,7 +410,7 @@ export class Exchange {
     // What is the same here need not wait, as after a round whose last answer was lost.
     const alike = deltaOf(old, there.state).filter(([key, value]) => (here.state.get(key) ?? null) === value);
     await this.#shelve(withDelta(old, alike), this.#withoutRefused(here.state, there.state), 'held');
-    this.#agree(there, null);
+    this.#agree(there);
     this.isSettled = true;
   }
 
@@ -439,7 +423,7 @@ export class Exchange {
     this.#withoutNewStashes = [['stash', mine]];
     this.hasMovedHere = true;
     if (this.#agreed.size > 0)
-      this.#agree({ ...there, mark: '', state: withDelta(this.#agreed, [['stash', withNew]]) }, null);
+      this.#agree({ ...there, mark: '', state: withDelta(this.#agreed, [['stash', withNew]]) });
   }
 
   async #bringHome(read: Snapshot, there: NodeSnapshot): Promise<void> {
@@ -466,7 +450,7 @@ export class Exchange {
         notices.push(`${nodeName} was on another branch: its commits are in ${shortName(branch)}`);
     }
     for (const notice of notices) notify(this.folder === '' ? notice : `${shownPath(this.folder)}: ${notice}`);
-    this.#agree(there, null);
+    this.#agree(there);
     this.isSettled = true;
   }
 

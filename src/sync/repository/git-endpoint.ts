@@ -1,14 +1,46 @@
+// The repositories of one endpoint. On an executor it also reads, makes and changes them when the origin asks. A state
+// is a map of refs, index entries and settings, a `delta` lists changed keys, and a `mark` is a state's fingerprint. To
+// `move` a repository is to apply a delta. `places` has its `own` git folder, and the one `shared` by its work trees.
+
+import { randomUUID } from 'node:crypto';
+import { constants, copyFileSync, openSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { RecentMap } from '../../util/index.ts';
-import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
+import {
+  type GitAnswer,
+  gitCallSchema,
+  gitDeltaSchema,
+  type GitFingerprints,
+  type GitRequest,
+  type MoveAnswer,
+  type ObjectFormat,
+  objectIdsSchema,
+  packOrderSchema,
+  type ReadAnswer,
+} from '../../protocol/sync/git-calls.ts';
 import { wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
-import { lstatOrNull } from '../files/byte-files.ts';
-import { describeFailure } from './failure.ts';
-import { refreshIndex } from './move-refs.ts';
+import { lstatOrNull, pathOf } from '../files/byte-files.ts';
+import { describeFailure, GitFailure } from './failure.ts';
+import { endRebase, move, refreshIndex } from './move-refs.ts';
 import { type GitEndpointOptions, Repositories } from './repositories.ts';
-import type { Repository } from './repository.ts';
-import { GitServer } from './git-server.ts';
+import type { Repository, Snapshot } from './repository.ts';
+import { describesDisk, writeGitConfig } from '../../protocol/sync/git-config.ts';
+import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../rules/git-state.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { digestOf, readPiece } from './git-files.ts';
+import { readPack, writePack } from './packs.ts';
+import { closing } from '../../platform/closing.ts';
 
 const REMEMBERED_MAX = 1024;
+/** Of each repository, the agreed state and the newest ones that were read are kept. */
+const STATES_KEPT_MAX = 3;
+const WORDS_CHARS_MAX = 400;
+const NO_BODY = new Uint8Array(0);
+/** Scripts write into these folders without making them. */
+const USUAL_FOLDERS = ['hooks', 'info', 'branches'];
+/** This file holds a random text, by which an origin notices that a job has replaced the repository. */
+const IDENTITY_FILE = 'meshwork-identity';
+
+type Served = { value: GitAnswer; body: Uint8Array };
 
 /** The repositories of the user's folder, or of a tree on an executor. They are named by their folders, in bytes. */
 export class GitEndpoint {
@@ -17,11 +49,11 @@ export class GitEndpoint {
   readonly lastMs = new RecentMap<string, number>(REMEMBERED_MAX);
   /** The repositories from which the shelf's ref of earlier releases has been removed. */
   readonly withoutOldShelfRef = new WeakSet<Repository>();
-  readonly #server: GitServer;
+  readonly #states = new WeakMap<Repository, RecentMap<string, Snapshot>>();
+  #lastSucceeded: string | undefined;
 
   constructor(options: GitEndpointOptions) {
     this.repositories = new Repositories(options);
-    this.#server = new GitServer(this.repositories);
   }
 
   /** Fingerprints the state of each repository, without starting git. Folders without a repository are left out. */
@@ -36,20 +68,15 @@ export class GitEndpoint {
 
   /** Call this only for a tree in which no job runs: a lock there was left by a git that was killed. */
   removeDeadLocks(folders: readonly string[]): void {
-    for (const repository of this.#found(folders)) {
+    for (const repository of this.repositories.among(folders)) {
       for (const lock of repository.scan().locks()) if (lstatOrNull(lock) !== null) repository.files.remove(lock);
     }
-  }
-
-  /** Answers a GitCall. A failure of git is an answer, too. @throws if the call has no known form */
-  serve(args: unknown, body: Uint8Array): Promise<{ value: unknown; body: Uint8Array }> {
-    return this.#server.serve(args, body);
   }
 
   /** Lists the project's files and folders that git runs or takes settings from, even if they don't exist yet. */
   pathsThatRun(folders: readonly string[]): Promise<readonly string[]> {
     const root = `${this.repositories.root}/`;
-    const inside = [...this.#found(folders), ...this.repositories.around()]
+    const inside = [...this.repositories.among(folders), ...this.repositories.around()]
       .flatMap((repository) => repository.settingsFiles.pathsThatRun())
       .filter((path) => path.startsWith(root));
     const paths = new Set(inside.map((path) => path.slice(root.length)));
@@ -59,10 +86,113 @@ export class GitEndpoint {
   /** Lets commands that only read the index, like `git diff-index`, find files unchanged that a round has placed. */
   async refresh(folders: readonly string[]): Promise<void> {
     // A failure can be ignored: the next `git status` does the same, and the round reports why git fails.
-    for (const repository of this.#found(folders)) await refreshIndex(repository).catch(describeFailure);
+    for (const repository of this.repositories.among(folders)) await refreshIndex(repository).catch(describeFailure);
   }
 
-  #found(folders: readonly string[]): Repository[] {
-    return folders.flatMap((folder) => this.repositories.find(folder) ?? []);
+  /**
+   * Answers an origin's calls, one at a time. Bodies pass through two files, so their size does not matter. A failure of
+   * git is an answer, too. @throws if the call has no known form
+   */
+  async serve(args: unknown, body: Uint8Array): Promise<Served> {
+    const { request, at, id, after } = gitCallSchema.parse(args);
+    try {
+      if (after !== undefined && after !== this.#lastSucceeded) throw new GitFailure('the step before has failed');
+      const served = await this.#serve(request, at, body);
+      this.#lastSucceeded = id;
+      return served;
+    } catch (error) {
+      return { value: { failed: describeFailure(error).slice(0, WORDS_CHARS_MAX) }, body: NO_BODY };
+    }
   }
+
+  async #serve(request: GitRequest, at: number, body: Uint8Array): Promise<Served> {
+    const [asked, answer] = [this.repositories.scratchFile('asked'), this.repositories.scratchFile('answer')];
+    if (request.kind === 'get') return answerFrom(answer, request.from);
+    if (at > 0 && statSync(asked).size !== at) throw new GitFailure('a piece of the request is missing');
+    writeFileSync(asked, body, { flag: at === 0 ? 'w' : 'a' });
+    if (request.kind === 'put') return { value: { bytes: 0 }, body: NO_BODY };
+    const value = await this.#do(request, asked, answer).finally(() => rmSync(asked, { force: true }));
+    if (request.kind !== 'pack') writeFileSync(answer, JSON.stringify(value ?? null));
+    return answerFrom(answer, 0);
+  }
+
+  async #do(request: Exclude<GitRequest, { kind: 'put' | 'get' }>, asked: string, answer: string): Promise<unknown> {
+    const json = (): unknown => JSON.parse(readFileSync(asked, 'utf8'));
+    if (request.kind === 'make') return this.#make(request.repository, request.format, gitDeltaSchema.parse(json()));
+    if (request.kind === 'remove') return this.repositories.remove(request.repository);
+    const repository = this.repositories.get(request.repository);
+    if (request.kind === 'read') return this.#read(repository, request.known);
+    if (request.kind === 'move' && request.endsRebase) endRebase(repository);
+    if (request.kind === 'move') return this.#move(repository, request.from, gitDeltaSchema.parse(json()));
+    if (request.kind === 'has') return [...(await repository.typesOf(objectIdsSchema.parse(json()))).keys()];
+    if (request.kind === 'pack') return writePack(repository, packOrderSchema.parse(json()), answer);
+    return request.kind === 'unpack' ? readPack(repository, asked) : store(repository, asked, request.name);
+  }
+
+  async #make(folder: string, format: ObjectFormat, delta: GitDelta): Promise<boolean> {
+    // What is left of a repository that was deleted in part, or that leads elsewhere, is of no use to git.
+    if (this.repositories.find(folder) === null) this.repositories.remove(folder);
+    const repository = await this.repositories.make(folder, format);
+    if (repository === null) return false;
+    const { files, places } = repository;
+    const settings = delta.flatMap(([key, values]) =>
+      (values?.split('\0') ?? []).map((value) => ({ key: key.slice(CONFIG.length), value })),
+    );
+    settings.push(...repository.settingsFiles.own().value.filter(({ key }) => describesDisk(key)));
+    if (format !== 'sha1')
+      settings.push(
+        { key: 'core.repositoryformatversion', value: '1' },
+        { key: 'extensions.objectformat', value: format },
+      );
+    files.write(`${places.own}/config`, writeGitConfig(settings));
+    for (const name of USUAL_FOLDERS) files.makeFolder(`${places.own}/${name}`);
+    return true;
+  }
+
+  async #read(repository: Repository, known: string | null): Promise<ReadAnswer> {
+    const { own, shared } = repository.places;
+    repository.files.create(`${own}/${IDENTITY_FILE}`, randomUUID());
+    const identity = digestOf(repository.files.read(`${own}/${IDENTITY_FILE}`) ?? '');
+    const base = this.#states.get(repository)?.get(known ?? '');
+    if (base !== undefined) this.#remember(repository, base);
+    const { mark, format, state } = this.#remember(repository, await repository.read());
+    const delta = deltaOf(base?.state ?? NO_STATE, state);
+    return { mark, format, identity, isLinked: own !== shared, isWhole: base === undefined, delta };
+  }
+
+  async #move(repository: Repository, mark: string, delta: GitDelta): Promise<MoveAnswer> {
+    const from = await repository.read();
+    const changes = delta.filter(([key, value]) => (from.state.get(key) ?? null) !== value);
+    const moved = from.mark === mark ? await move(repository, from, changes, 'origin') : null;
+    if (moved === null) return null;
+    const asked = new Set(changes.map(([key]) => key));
+    const unlike = deltaOf(withDelta(from.state, changes), this.#remember(repository, moved).state);
+    // Git moves refs or fails. If one differs now, a job has moved it since.
+    const missed = unlike.filter(([key]) => asked.has(key) && !isRef(key) && key !== 'HEAD');
+    return { mark: missed.length === unlike.length ? moved.mark : '', missed };
+  }
+
+  #remember(repository: Repository, snapshot: Snapshot): Snapshot {
+    const states = this.#states.get(repository) ?? new RecentMap(STATES_KEPT_MAX);
+    if (snapshot.mark !== '') this.#states.set(repository, states.set(snapshot.mark, snapshot));
+    return snapshot;
+  }
+}
+
+function answerFrom(file: string, from: number): Served {
+  const bytes = statSync(file).size;
+  const body = closing(openSync(file, 'r'), (fd) => readPiece(fd, from, bytes));
+  if (from + body.length >= bytes) rmSync(file);
+  return { value: { bytes }, body };
+}
+
+function store({ files, places }: Repository, file: string, name: string): Promise<void> {
+  const folder = `${places.shared}/objects/pack`;
+  files.makeFolder(folder);
+  return files.withTemporary(folder, (temporary) => {
+    const isCopied = ifThere(() => renameSync(file, pathOf(temporary)), ['EXDEV']) === null;
+    if (isCopied) copyFileSync(file, pathOf(temporary), constants.COPYFILE_EXCL);
+    files.handOver(temporary);
+    renameSync(pathOf(temporary), pathOf(`${folder}/${name}`));
+  });
 }

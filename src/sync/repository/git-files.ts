@@ -20,10 +20,10 @@ import { lstatOrNull, statOrNull, pathOf, readBytes, resolveLinks } from '../fil
 import { isSettled } from '../../platform/disk-clock.ts';
 import { GitFailure } from './failure.ts';
 import { noteLeftovers } from './stale-locks.ts';
+import { closingAsync } from '../../platform/closing.ts';
+import type { TreeOwner } from '../files/tree-folders.ts';
 
 const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV', 'EACCES'];
-
-type Owner = { readonly uid: number; readonly gid: number };
 
 /** A value parsed from a file, with a fingerprint that changes whenever the value does. */
 export interface Parsed<T> {
@@ -37,17 +37,8 @@ export const digestOf = (content: string | Uint8Array): string => hash('sha1', c
 export const stampOf = (stats: Stats | null): string =>
   stats === null ? '' : `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
 
-export async function withFile<T>(
-  file: string | Buffer,
-  flags: string,
-  use: (fd: number) => T | Promise<T>,
-): Promise<T> {
-  const fd = openSync(file, flags, 0o600);
-  try {
-    return await use(fd);
-  } finally {
-    closeSync(fd);
-  }
+export async function withFile<T>(file: string | Buffer, flags: string, use: (fd: number) => Promise<T>): Promise<T> {
+  return closingAsync(openSync(file, flags, 0o600), use);
 }
 
 /** Reads as much of a file of `bytes` as one call carries. */
@@ -78,11 +69,11 @@ export class StatCache<T> {
 
 /** Reads and writes files of a git folder. Paths are absolute, one character per byte. */
 export class GitFiles {
-  readonly #owner: Owner | null;
+  readonly #owner: TreeOwner;
   readonly #followsLinks: boolean;
 
   /** Links are not followed in a job's tree, since this process may be able to read more than the job. */
-  constructor(owner: Owner | null, followsLinks: boolean) {
+  constructor(owner: TreeOwner, followsLinks: boolean) {
     this.#owner = owner;
     this.#followsLinks = followsLinks;
   }

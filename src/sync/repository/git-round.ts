@@ -14,7 +14,6 @@ import { describeFailure } from './failure.ts';
 import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitCall, GitLink, LinkLost } from './git-link.ts';
-import { NodeRepository } from './node-repository.ts';
 import { matchingUserCommits } from './own-commits.ts';
 import { removeShelfRef } from './packs.ts';
 
@@ -53,9 +52,7 @@ export class GitRound {
   /** Makes no call and starts no process if all marks are as agreed. */
   static async open(options: GitRoundOptions): Promise<GitRound> {
     const { repositories, withoutOldShelfRef } = options.here;
-    for (const repository of Object.keys(options.fingerprints.here).flatMap(
-      (folder) => repositories.find(folder) ?? [],
-    )) {
+    for (const repository of repositories.among(Object.keys(options.fingerprints.here))) {
       // Removes a ref that earlier releases made. If git is busy and this fails, the next round tries again.
       if (!withoutOldShelfRef.has(repository))
         await removeShelfRef(repository).then(() => withoutOldShelfRef.add(repository), describeFailure);
@@ -69,8 +66,8 @@ export class GitRound {
     this.#options = options;
     const { repositories, lastMs } = options.here;
     const agreed = new AgreedStates(options.agreed);
-    const context = { ...options, repositories, agreed, notifyOnce: (notice: string) => this.#notifyOnce(notice) };
     const link = new GitLink(options.there, options.nodeName, options.bytesMax, options.isPipelined);
+    const context = { ...options, repositories, link, agreed, notifyOnce: this.#notifyOnce.bind(this) };
     const fingerprintsHere = new Map(Object.entries(options.fingerprints.here));
     const fingerprintsThere = new Map(Object.entries(options.fingerprints.there));
     const folders = new Set([...fingerprintsHere.keys(), ...fingerprintsThere.keys(), ...agreed.all.keys()]);
@@ -79,7 +76,7 @@ export class GitRound {
       const [here, there, old] = [fingerprintsHere.get(folder), fingerprintsThere.get(folder), agreed.all.get(folder)];
       const endsRebase = options.mode === 'overwrite' && there?.busy === 'rebase';
       if (old !== undefined && here?.mark === old.here && there?.mark === old.there && !endsRebase) continue;
-      const exchange = new Exchange(context, folder, new NodeRepository(link, folder, repositories), { here, there });
+      const exchange = new Exchange(context, folder, { here, there });
       this.#exchanges.push(exchange);
       const name = [options.nodeName, options.mode, folder, here?.mark, there?.mark].join('\0');
       if (Date.now() - (lastMs.get(`${name}\0again`) ?? -Infinity) >= REST_MS) this.#running.set(exchange, name);
@@ -173,9 +170,8 @@ export class GitRound {
 
   /** The reason for a notice, when `after` has returned `isSettled: false`: git's changes there have not come home. */
   get whyChangesStayedThere(): string {
-    const busy = this.#exchanges.map(
-      ({ folder, isSettled }) => !isSettled && this.#options.fingerprints.here[folder]?.busy,
-    );
+    const unsettled = this.#exchanges.filter(({ isSettled }) => !isSettled);
+    const busy = unsettled.map(({ folder }) => this.#options.fingerprints.here[folder]?.busy);
     if (busy.includes('locked')) return 'git is at work here (index.lock)';
     return busy.includes('rebase') ? 'a rebase, a bisect or the like is under way here' : 'git was at work or failed';
   }

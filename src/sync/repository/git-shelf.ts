@@ -58,9 +58,8 @@ export const shownGit = (repository: string): string => shownPath(below(reposito
 
 export function namesOfGitChange({ repository, keys }: GitChange): string[] {
   const names = namesOfKeys(keys.map(([key]) => key));
-  const shown =
-    names.length > NAMES_MAX ? [...names.slice(0, NAMES_MAX - 1), `${names.length - NAMES_MAX + 1} more`] : names;
-  return shown.map((name) => `${shownGit(repository)} (${name})`);
+  if (names.length > NAMES_MAX) names.splice(NAMES_MAX - 1, Infinity, `${names.length - NAMES_MAX + 1} more`);
+  return names.map((name) => `${shownGit(repository)} (${name})`);
 }
 
 /** `carryOut` returns the change as it really was applied or undone, or null if git was busy or failed. */

@@ -30,8 +30,7 @@ import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
 import { digestOf, stampOf } from './git-files.ts';
 import { noteLeftovers } from './stale-locks.ts';
-import { ROOT_REFS, writeStashes } from './reftables.ts';
-import type { Repository, Snapshot } from './repository.ts';
+import { type Repository, ROOT_REFS, type Snapshot } from './repository.ts';
 import { END_OF_EXCLUDES, UNDER_WAY } from './state-reader.ts';
 
 /** A new repository there gets more refs than this in one file. */
@@ -91,10 +90,8 @@ export async function refreshIndex(repository: Repository): Promise<void> {
     const copied = stampOf(lstatOrNull(copy));
     await refreshCopy(repository, copy);
     if (stampOf(lstatOrNull(copy)) === copied) return;
-    await underLock(
-      repository,
-      () => stampOf(lstatOrNull(index)) === before && renameSync(pathOf(copy), pathOf(index)),
-    );
+    const isUnchanged = (): boolean => stampOf(lstatOrNull(index)) === before;
+    await underLock(repository, () => isUnchanged() && renameSync(pathOf(copy), pathOf(index)));
   });
 }
 
@@ -165,10 +162,9 @@ async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta,
   const oldOf = (ref: string): string => (isSymbolic(from.state.get(ref)) ? '' : (from.state.get(ref) ?? zeroOf(from)));
   const deleted = refs.filter(([, value]) => value === null).map(([ref]) => `delete ${ref}\0${oldOf(ref)}\0`);
   const direct = refs.filter(([, value]) => value !== null && !isSymbolic(value));
+  const mayPack = !repository.isHere && !hasReftables && direct.length > LOOSE_REFS_MAX;
   const isPacked =
-    !repository.isHere &&
-    !hasReftables &&
-    direct.length > LOOSE_REFS_MAX &&
+    mayPack &&
     ![...from.state.keys()].some(isRef) &&
     files.create(`${places.shared}/packed-refs`, direct.map(([ref, id]) => `${id} ${ref}\n`).join(''));
   const updated = isPacked ? [] : direct.map(([ref, id]) => `update ${ref}\0${id}\0${oldOf(ref)}\0`);
@@ -191,6 +187,22 @@ async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta,
   else if (log.length > 0) files.write(`${places.shared}/${STASH_LOG}`, log.join(''));
   for (const [ref, value] of refs)
     if (value !== null && isSymbolic(value)) await repository.run(['symbolic-ref', ref, value.slice(SYMBOLIC.length)]);
+}
+
+/** For reftables, which have no file for the stash. It adds before it drops, so that none is missing at any moment. */
+async function writeStashes(repository: Repository, old: string[], wanted: string[]): Promise<void> {
+  let kept = 0;
+  const dropped = old.flatMap((line, at) => (firstWord(line) === firstWord(wanted[kept] ?? '') && ++kept ? [] : [at]));
+  for (const line of wanted.slice(kept)) {
+    const [, id = '', name = '', email = '', date = '', why = ''] =
+      /^(\S+) ([^<]*)<([^>]*)> (\d+ \S+)\t?(.*)$/s.exec(line) ?? [];
+    const env = { GIT_COMMITTER_NAME: name.trim() || '?', GIT_COMMITTER_EMAIL: email, GIT_COMMITTER_DATE: `@${date}` };
+    const message = (isUtf8(why) && why) || 'WIP';
+    await repository.run(['update-ref', '--create-reflog', '-m', message, 'refs/stash', id], { env });
+  }
+  // Git counts from the newest, so dropping the oldest first leaves the numbers of the others as they are.
+  const names = dropped.map((at) => `refs/stash@{${old.length + wanted.length - kept - 1 - at}}`);
+  if (names.length > 0) await repository.run(['reflog', 'delete', '--updateref', '--rewrite', ...names]);
 }
 
 async function moveHead(repository: Repository, left: string, head: string): Promise<void> {

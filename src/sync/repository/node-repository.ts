@@ -92,7 +92,7 @@ export class NodeRepository {
       this.#here.withScratchFile(async (file) => {
         if (wanted.length > 0)
           await this.#link.fetchPack({ kind: 'pack', repository: this.#folder }, { wanted, known }, file);
-        return receive(into, wanted.length > 0 ? file : null, needs, here, there);
+        return receive(into, wanted.length > 0 ? file : null, needs);
       });
     if (all.length === 0 || needs.known.length === 0) return bring(all, []);
     // The node knows the agreed commits even if the branches here have gone on.

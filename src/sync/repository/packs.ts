@@ -23,6 +23,7 @@ import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import { withFile } from './git-files.ts';
 import type { Repository } from './repository.ts';
+import { MIB } from '../../util/index.ts';
 
 const PACK_TIMEOUT_MS = 30 * 60_000;
 /** Fewer objects are stored one by one, as `git fetch` does: many small packs would soon make git collect garbage. */
@@ -37,7 +38,7 @@ const HARMLESS = `zeroPaddedFilemode zeroPaddedDate badDate badTimezone badEmail
 const STRICT = `--strict=${HARMLESS.map((flaw) => `${flaw}=ignore`).join(',')}`;
 const NAMES_ANY_TYPE = /^(?:refs\/(?:tags|remotes|notes)\/|file:MERGE_HEAD)/;
 const SHELF_REF = 'refs/meshwork/shelf';
-const SHELF_LOG_BYTES_MAX = 64 * 1024 * 1024;
+const SHELF_LOG_BYTES_MAX = 64 * MIB;
 
 export interface Needs {
   /** The receiver may lack the objects of these keys. */
@@ -45,14 +46,15 @@ export interface Needs {
   readonly blobs: string[];
   readonly tips: string[];
   readonly known: string[];
+  /** The commits at which the history ends: that which the receiver has, and that which it gets. */
+  readonly shallow: Readonly<Record<'has' | 'gets', ReadonlySet<string>>>;
 }
 
 /** Finds what a repository in the state `has` needs for the values of `delta`. */
 export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
-  const stillShallow = new Set(linesOf(gets.get(SHALLOW)));
+  const shallow = { has: new Set(linesOf(has.get(SHALLOW))), gets: new Set(linesOf(gets.get(SHALLOW))) };
   // A history that grows at its old end lies below commits that the receiver has.
-  const isDeepened =
-    delta.some(([key]) => key === SHALLOW) && linesOf(has.get(SHALLOW)).some((id) => !stillShallow.has(id));
+  const isDeepened = delta.some(([key]) => key === SHALLOW) && [...shallow.has].some((id) => !shallow.gets.has(id));
   const all = isDeepened ? deltaOf(NO_STATE, gets) : delta.filter(([key, value]) => has.get(key) !== value);
   const known = new Set(isDeepened ? [] : tipsOf(has));
   const [blobs, tips] = [new Set<string>(), new Set<string>()];
@@ -61,7 +63,7 @@ export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
     for (const id of objectsOf(key, value))
       if (!known.has(id) && !old.includes(id)) (isIndex(key) ? blobs : tips).add(id);
   }
-  return { delta: all, blobs: [...blobs], tips: [...tips], known: [...known] };
+  return { delta: all, blobs: [...blobs], tips: [...tips], known: [...known], shallow };
 }
 
 /** Names for git what `wanted` reaches and `known` does not, as far as the repository has these objects. */
@@ -138,15 +140,9 @@ export async function readPack(repository: Repository, file: string, env: Record
  * @param file is null if no object was lacking
  * @returns the commits at which the history here ends now
  */
-export async function receive(
-  repository: Repository,
-  file: string | null,
-  needs: Needs,
-  here: GitState,
-  there: GitState,
-): Promise<string[]> {
+export async function receive(repository: Repository, file: string | null, needs: Needs): Promise<string[]> {
   const { files, places } = repository;
-  const [mine, theirs] = [new Set(linesOf(here.get(SHALLOW))), new Set(linesOf(there.get(SHALLOW)))];
+  const { has: mine, gets: theirs } = needs.shallow;
   const either = [...new Set([...mine, ...theirs])].toSorted();
   return files.withTemporary(places.own, async (shallowFile) => {
     const endingAt = (ids: readonly string[]): Record<string, string> => {

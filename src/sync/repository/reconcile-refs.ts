@@ -30,20 +30,19 @@ export async function reconcile(
   isOnOtherBranch: boolean,
 ): Promise<{ delta: GitDelta; notices: string[] }> {
   const notices: string[] = [];
-  const replayer = new CommitReplayer(repository, notices);
+  const replays: Replays = { repository, notices, newIds: new Map() };
+  const taken = new Set(await repository.branchesOfOthers());
+  if (isOnOtherBranch) taken.add(branchOf(states.here) ?? '');
   const delta = await reconcileGit({
     ...states,
     nodeName,
     isOnOtherBranch,
-    taken: new Set([
-      ...(await repository.branchesOfOthers()),
-      ...(isOnOtherBranch ? [branchOf(states.here) ?? ''] : []),
-    ]),
-    replay: (agreed, here, there) => replayer.replay(agreed, here, there),
+    taken,
+    replay: (agreed, here, there) => replay(replays, agreed, here, there),
     merge: (agreed, here, there) => mergeEntries(repository, [agreed, here, there]),
     notify: (notice) => notices.push(notice),
   });
-  return { delta: await replayer.withTagsMoved(delta), notices };
+  return { delta: await withTagsMoved(replays, delta), notices };
 }
 
 /** Lists the files of a commit, as the keys and values of an index. */
@@ -66,10 +65,8 @@ async function mergeEntries(repository: Repository, values: readonly (string | n
   const sizes = await repository.run(['cat-file', '--batch-check=%(objectsize)'], { input: ids });
   if (!linesOf(sizes).every((size) => Number(size) <= TEXT_BYTES_MAX)) return null;
   const contents = await repository.contentsOf(ids);
-  const merged = await mergeTexts(
-    repository,
-    ids.map((id) => Buffer.from(contents.get(id) ?? '', 'latin1')),
-  );
+  const texts = ids.map((id) => Buffer.from(contents.get(id) ?? '', 'latin1'));
+  const merged = await mergeTexts(repository, texts);
   return merged === null ? null : plainEntry(mode, await repository.writeObject('blob', merged));
 }
 
@@ -87,113 +84,111 @@ async function mergeTexts(repository: Repository, texts: readonly Buffer[]): Pro
   });
 }
 
-/** Puts a node's commits on top of those made here, as one folder would have made them. */
-class CommitReplayer {
-  readonly #repository: Repository;
-  readonly #notices: string[];
-  readonly #newIds = new Map<string, string>();
+/** What has come of putting a node's commits on top of those made here. `newIds` has the new id of each, by its old one. */
+interface Replays {
+  readonly repository: Repository;
+  readonly notices: string[];
+  readonly newIds: Map<string, string>;
+}
 
-  constructor(repository: Repository, notices: string[]) {
-    this.#repository = repository;
-    this.#notices = notices;
+/** Returns the new tip of a branch that both sides have moved, or null if the node's commits don't fit. */
+async function replay(replays: Replays, agreed: string | null, ours: string, theirs: string): Promise<string | null> {
+  const { repository, notices, newIds } = replays;
+  const list = async (...args: string[]) => linesOf(await repository.run(['rev-list', ...args, '--']));
+  // Commits that were dropped or rewritten here are still below the node's, and must not come back with them.
+  const dropped = new Set(agreed === null ? [] : await list('--ignore-missing', agreed, `^${ours}`));
+  const listed = await list('--reverse', '--topo-order', '--left-right', '--parents', `${ours}...${theirs}`);
+  const onlyTheirs = listed.filter((line) => line.startsWith('>')).map((line) => line.slice(1).split(' '));
+  const commits = onlyTheirs.filter(([id = '']) => !dropped.has(id));
+  if (commits.length === 0) return ours;
+  if (commits.length === listed.length) return theirs;
+  if (commits.length > REPLAYED_COMMITS_MAX || commits.some((ids) => ids.length !== 2)) return null;
+  const contents = await repository.contentsOf(commits.map(([id = '']) => id));
+  const made: { id: string; tip: string; isNew: boolean }[] = [];
+  let tip = ours;
+  for (const [id = '', parent = ''] of commits) {
+    const text = contents.get(id) ?? '';
+    if (/^gpgsig/m.test(text.split('\n\n', 1)[0] ?? '')) return null;
+    const lines = await changesOnTop(repository, parent, tip, id);
+    if (lines === null) return null;
+    if (lines !== 'done') tip = await commitLike(repository, text, tip, lines);
+    made.push({ id, tip, isNew: lines !== 'done' });
   }
-
-  /** Returns the new tip of a branch that both sides have moved, or null if the node's commits don't fit. */
-  async replay(agreed: string | null, ours: string, theirs: string): Promise<string | null> {
-    const list = async (...args: string[]) => linesOf(await this.#repository.run(['rev-list', ...args, '--']));
-    // Commits that were dropped or rewritten here are still below the node's, and must not come back with them.
-    const dropped = new Set(agreed === null ? [] : await list('--ignore-missing', agreed, `^${ours}`));
-    const listed = await list('--reverse', '--topo-order', '--left-right', '--parents', `${ours}...${theirs}`);
-    const onlyTheirs = listed.filter((line) => line.startsWith('>')).map((line) => line.slice(1).split(' '));
-    const commits = onlyTheirs.filter(([id = '']) => !dropped.has(id));
-    if (commits.length === 0) return ours;
-    if (commits.length === listed.length) return theirs;
-    if (commits.length > REPLAYED_COMMITS_MAX || commits.some((ids) => ids.length !== 2)) return null;
-    const contents = await this.#repository.contentsOf(commits.map(([id = '']) => id));
-    const made: { id: string; tip: string; isNew: boolean }[] = [];
-    let tip = ours;
-    for (const [id = '', parent = ''] of commits) {
-      const text = contents.get(id) ?? '';
-      const lines = /^gpgsig/m.test(text.split('\n\n', 1)[0] ?? '') ? null : await this.#changesOnTop(parent, tip, id);
-      if (lines === null) return null;
-      if (lines !== 'done') tip = await this.#commit(text, tip, lines);
-      made.push({ id, tip, isNew: lines !== 'done' });
-    }
-    for (const one of made) {
-      this.#newIds.set(one.id, one.tip);
-      if (one.isNew) this.#notices.push(`commit ${shortId(one.id)} is now ${shortId(one.tip)}`);
-    }
-    return tip;
+  for (const one of made) {
+    newIds.set(one.id, one.tip);
+    if (one.isNew) notices.push(`commit ${shortId(one.id)} is now ${shortId(one.tip)}`);
   }
+  return tip;
+}
 
-  /** Lets the tags that come home follow their commits. A signed tag can't, since its signature covers the commit. */
-  async withTagsMoved(delta: GitDelta): Promise<GitDelta> {
-    if (this.#newIds.size === 0) return delta;
-    const moved = new Map(delta);
-    const tags = delta.flatMap(([key, value]) =>
-      key.startsWith(TAGS) ? objectsOf(key, value).map((id) => ({ key, id })) : [],
-    );
-    const contents = await this.#repository.contentsOf(tags.map(({ id }) => id));
-    for (const { key, id } of tags) {
-      const text = contents.get(id) ?? '';
-      const old = /^object (\w+)\ntype commit\n/.exec(text)?.[1] ?? id;
-      const commit = this.#newIds.get(old);
-      if (commit === undefined) continue;
-      if (old !== id && /^-----BEGIN /m.test(text)) {
-        this.#notices.push(
-          `the tag ${shortName(key)} stays on ${shortId(old)}, since it is signed: make it anew on ${shortId(commit)}`,
-        );
-        continue;
-      }
-      moved.set(key, old === id ? commit : await this.#repository.writeObject('tag', text.replace(old, commit)));
-      this.#notices.push(`the tag ${shortName(key)} is now on ${shortId(commit)}`);
-    }
-    return [...moved];
-  }
-
-  /** Makes a commit like the one with this text, but with another parent, and with these changes of its files. */
-  #commit(text: string, parent: string, lines: readonly string[]): Promise<string> {
-    const repository = this.#repository;
-    return repository.files.withTemporary(repository.places.own, async (index) => {
-      const env = { GIT_INDEX_FILE: index };
-      await repository.run(['read-tree', '--no-sparse-checkout', parent], { env });
-      await repository.run(['update-index', '-z', '--index-info'], { env, input: lines.join('') });
-      const tree = (await repository.run(['write-tree', '--missing-ok'], { env })).trim();
-      return repository.writeObject(
-        'commit',
-        text.replace(/^tree \w+\nparent \w+\n/, `tree ${tree}\nparent ${parent}\n`),
+/** Lets the tags that come home follow their commits. A signed tag can't, since its signature covers the commit. */
+async function withTagsMoved({ repository, notices, newIds }: Replays, delta: GitDelta): Promise<GitDelta> {
+  if (newIds.size === 0) return delta;
+  const moved = new Map(delta);
+  const tags = delta.flatMap(([key, value]) =>
+    key.startsWith(TAGS) ? objectsOf(key, value).map((id) => ({ key, id })) : [],
+  );
+  const contents = await repository.contentsOf(tags.map(({ id }) => id));
+  for (const { key, id } of tags) {
+    const text = contents.get(id) ?? '';
+    const old = /^object (\w+)\ntype commit\n/.exec(text)?.[1] ?? id;
+    const commit = newIds.get(old);
+    if (commit === undefined) continue;
+    if (old !== id && /^-----BEGIN /m.test(text)) {
+      notices.push(
+        `the tag ${shortName(key)} stays on ${shortId(old)}, since it is signed: make it anew on ${shortId(commit)}`,
       );
-    });
-  }
-
-  /**
-   * Returns the lines for `update-index --index-info` that do to `tip` what `commit` did to its parent. It returns
-   * 'done' if `tip` has all that already, and null for a conflict.
-   */
-  async #changesOnTop(parent: string, tip: string, commit: string): Promise<string[] | 'done' | null> {
-    const [ours, theirs] = await Promise.all([this.#differences(parent, tip), this.#differences(parent, commit)]);
-    const clashes = clashesWith([...ours].filter(([, { to }]) => to !== null).map(([path]) => path));
-    const lines: string[] = [];
-    for (const [path, { from, to }] of theirs) {
-      const mine = ours.get(path)?.to;
-      if (mine === to) continue;
-      if (to !== null && clashes(path)) return null;
-      const merged = mine === undefined ? to : await mergeEntries(this.#repository, [from, mine, to]);
-      if (merged === null && mine !== undefined) return null;
-      if (merged !== mine) lines.push(`${merged?.trimEnd() ?? `0 ${'0'.repeat(tip.length)}`}\t${path}\0`);
+      continue;
     }
-    return lines.length === 0 && theirs.size > 0 ? 'done' : lines;
+    moved.set(key, old === id ? commit : await repository.writeObject('tag', text.replace(old, commit)));
+    notices.push(`the tag ${shortName(key)} is now on ${shortId(commit)}`);
   }
+  return [...moved];
+}
 
-  async #differences(from: string, to: string): Promise<Map<string, { from: string | null; to: string | null }>> {
-    const args = ['diff-tree', '-r', '-z', '--no-renames', '--ignore-submodules=none', from, to];
-    const found = (await this.#repository.run(args)).matchAll(/:(\d+) (\d+) (\w+) (\w+) \w+\0([^\0]+)\0/g);
-    const entryOf = (mode = '', id = ''): string | null => (Number(mode) === 0 ? null : plainEntry(mode, id));
-    return new Map(
-      Array.from(found, ([, was, mode, old, id, path = '']) => [
-        path,
-        { from: entryOf(was, old), to: entryOf(mode, id) },
-      ]),
-    );
+/** Makes a commit like the one with this text, but with another parent, and with these changes of its files. */
+function commitLike(repository: Repository, text: string, parent: string, lines: readonly string[]): Promise<string> {
+  return repository.files.withTemporary(repository.places.own, async (index) => {
+    const env = { GIT_INDEX_FILE: index };
+    await repository.run(['read-tree', '--no-sparse-checkout', parent], { env });
+    await repository.run(['update-index', '-z', '--index-info'], { env, input: lines.join('') });
+    const tree = (await repository.run(['write-tree', '--missing-ok'], { env })).trim();
+    const rebased = text.replace(/^tree \w+\nparent \w+\n/, `tree ${tree}\nparent ${parent}\n`);
+    return repository.writeObject('commit', rebased);
+  });
+}
+
+/** Lines for `update-index --index-info`; 'done' if nothing is left to change, and null for a conflict. */
+type Changes = string[] | 'done' | null;
+
+/** Finds the changes that do to `tip` what `commit` did to its parent. */
+async function changesOnTop(repository: Repository, parent: string, tip: string, commit: string): Promise<Changes> {
+  const [ours, theirs] = await Promise.all([
+    differences(repository, parent, tip),
+    differences(repository, parent, commit),
+  ]);
+  const clashes = clashesWith([...ours].filter(([, { to }]) => to !== null).map(([path]) => path));
+  const lines: string[] = [];
+  for (const [path, { from, to }] of theirs) {
+    const mine = ours.get(path)?.to;
+    if (mine === to) continue;
+    if (to !== null && clashes(path)) return null;
+    const merged = mine === undefined ? to : await mergeEntries(repository, [from, mine, to]);
+    if (merged === null && mine !== undefined) return null;
+    if (merged !== mine) lines.push(`${merged?.trimEnd() ?? `0 ${'0'.repeat(tip.length)}`}\t${path}\0`);
   }
+  return lines.length === 0 && theirs.size > 0 ? 'done' : lines;
+}
+
+/** A path's entry in two commits; null where it is missing. */
+type Difference = Record<'from' | 'to', string | null>;
+
+async function differences(repository: Repository, from: string, to: string): Promise<Map<string, Difference>> {
+  const args = ['diff-tree', '-r', '-z', '--no-renames', '--ignore-submodules=none', from, to];
+  const found = (await repository.run(args)).matchAll(/:(\d+) (\d+) (\w+) (\w+) \w+\0([^\0]+)\0/g);
+  const entryOf = (mode = '', id = ''): string | null => (Number(mode) === 0 ? null : plainEntry(mode, id));
+  const changed = new Map<string, Difference>();
+  for (const [, was, mode, old, id, path = ''] of found)
+    changed.set(path, { from: entryOf(was, old), to: entryOf(mode, id) });
+  return changed;
 }

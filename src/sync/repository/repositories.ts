@@ -55,6 +55,11 @@ export class Repositories {
     return repository;
   }
 
+  /** Folders without a repository are left out. */
+  among(folders: readonly string[]): Repository[] {
+    return folders.flatMap((folder) => this.find(folder) ?? []);
+  }
+
   around(): Repository[] {
     return foldersAbove(this.root ?? '').flatMap((top) => {
       const places = gitPlacesOf(top);

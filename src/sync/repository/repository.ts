@@ -11,7 +11,7 @@ import {
   parseGitConfigList,
   refusedKeys,
 } from '../../protocol/sync/git-config.ts';
-import { CONFIG, EXCLUDE, type GitState, linesOf, REFUSED, SYMBOLIC, textOf } from '../rules/git-state.ts';
+import { CONFIG, EXCLUDE, FILE, type GitState, linesOf, REFUSED, SYMBOLIC, textOf } from '../rules/git-state.ts';
 import type { ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
@@ -20,7 +20,6 @@ import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
 import type { GitPlaces } from '../git/git-folders.ts';
 import { GitFailure } from './failure.ts';
 import { GitFiles, type Parsed } from './git-files.ts';
-import { readReftables } from './reftables.ts';
 import { SettingsFiles } from './settings-files.ts';
 import { isRefThatTravels, type Scan, StateReader } from './state-reader.ts';
 
@@ -41,6 +40,18 @@ const ENVIRONMENT = {
   GIT_COMMITTER_NAME: 'meshwork',
   GIT_COMMITTER_EMAIL: 'meshwork@localhost',
 };
+
+/** Of the files in a GitState, these are refs in a repository with reftables. */
+export const ROOT_REFS = ['ORIG_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'MERGE_AUTOSTASH'];
+const LIST_REFS = ['for-each-ref', '--include-root-refs', '--format=%(refname) %(objectname) %(symref)'];
+const LIST_STASHES = [
+  'log',
+  '-g',
+  '--no-show-signature',
+  '--date=raw',
+  '--format=%H %gn <%ge> %gd%x09%gs',
+  'refs/stash',
+];
 
 export interface Snapshot {
   /** A fingerprint of the state; empty if the state may have changed while it was read. */
@@ -90,8 +101,7 @@ export class Repository {
     if (this.#last?.mark === scan.mark) return this.#last;
     this.#checkForm();
     const state = scan.rest();
-    if (this.hasReftables)
-      for (const [key, value] of await readReftables(this, isRefThatTravels)) state.set(key, value);
+    if (this.hasReftables) for (const [key, value] of await this.#readReftables()) state.set(key, value);
     const settings = this.isHere ? await this.#listSettings(scan, state.get('HEAD') ?? '') : scan.settings.value;
     for (const [key, values] of allowedValues(settings))
       if (!FORM.has(key) && !describesDisk(key)) state.set(CONFIG + key, values.join('\0'));
@@ -202,6 +212,20 @@ export class Repository {
       this.#listed = { digest, value: parseGitConfigList(listed) };
     }
     return this.#listed.value;
+  }
+
+  /** Asks git for HEAD, the refs, the stashes and ROOT_REFS, which a repository with reftables does not keep in files. */
+  async #readReftables(): Promise<GitState> {
+    const state = new Map<string, string>();
+    for (const [ref = '', id = '', target = ''] of linesOf(await this.run(LIST_REFS)).map((line) => line.split(' '))) {
+      if (ROOT_REFS.includes(ref)) state.set(FILE + ref, `${id}\n`);
+      else if (ref === 'HEAD' || isRefThatTravels(ref)) state.set(ref, target === '' ? id : SYMBOLIC + target);
+    }
+    // The list lacks a HEAD whose branch has no commit yet.
+    if (!state.has('HEAD')) state.set('HEAD', SYMBOLIC + linesOf(await this.run(['symbolic-ref', 'HEAD'])).join());
+    const stashes = state.delete('refs/stash') ? linesOf(await this.run([...LIST_STASHES, '--'])).toReversed() : [];
+    const lines = stashes.map((line) => line.replace(/> \S+@\{(\d+ \S+)\}\t/, '> $1\t').replace(/\t$/, ''));
+    return lines.length === 0 ? state : state.set('stash', lines.join('\n'));
   }
 
   async #convertIndex(scan: Scan): Promise<GitIndex> {

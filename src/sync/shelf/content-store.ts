@@ -169,20 +169,17 @@ export class ContentStore {
     if (pack === undefined || offset === undefined || size === undefined || size > TEXT_BYTES_MAX) return null;
     const fd = ifThere(() => openSync(this.#pathOf(pack), 'r'));
     if (fd === null) return null;
-    return closing(fd, () => {
-      const bytes = readAt(fd, offset, size);
-      return hashOf(bytes) === hash ? bytes : null;
-    });
+    const bytes = closing(fd, () => readAt(fd, offset, size));
+    return hashOf(bytes) === hash ? bytes : null;
   }
 
   /** Writes a content to a new file. @returns false if it is not kept */
   copyTo(hash: string, path: string): boolean {
     const bytes = this.read(hash);
-    if (bytes !== null) writeFileWithHoles(path, bytes);
-    return (
-      bytes !== null ||
-      ifThere(() => copyWithHoles(join(this.#folder, hash), path, constants.COPYFILE_FICLONE)) !== null
-    );
+    if (bytes === null)
+      return ifThere(() => copyWithHoles(join(this.#folder, hash), path, constants.COPYFILE_FICLONE)) !== null;
+    writeFileWithHoles(path, bytes);
+    return true;
   }
 
   dropLarge(isNeeded: (hash: string) => boolean): void {

@@ -81,10 +81,8 @@ export class Shelf {
   turn(id: string, turned: readonly ShelfFile[], doubted: ReadonlySet<string> = new Set()): void {
     const set = this.#sets.get(id);
     if (set === undefined || set.isGone === true || turned.length + doubted.size === 0) return;
-    const [byPath, known] = [
-      new Map(turned.map((file) => [file.path, file])),
-      new Set(set.files.map(({ path }) => path)),
-    ];
+    const byPath = new Map(turned.map((file) => [file.path, file]));
+    const known = new Set(set.files.map(({ path }) => path));
     const own = set.files.map((file): ShelfFile =>
       doubted.has(file.path) ? { ...file, isInDoubt: true } : (byPath.get(file.path) ?? file),
     );
