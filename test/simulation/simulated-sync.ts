@@ -2,7 +2,7 @@ import type { JobId, LeaseId, NodeId } from '../../src/util/ids.ts';
 import type { Random } from '../../src/util/random.ts';
 import type { Executor } from '../../src/jobs/rules/executor/executor.ts';
 import type { ExecutorInput } from '../../src/jobs/rules/executor/executor-state.ts';
-import type { LeaseKey, SyncInput, SyncKey } from '../../src/sync/rules/sync-events.ts';
+import type { LeaseKey, SyncInput } from '../../src/sync/rules/sync-events.ts';
 import type { AttemptPlace } from '../../src/jobs/rules/scheduling/origin-job.ts';
 import type { JobMessage } from '../../src/protocol/jobs.ts';
 
@@ -71,7 +71,7 @@ export class SimulatedOriginSync {
     });
   }
 
-  abort({ job, attempt, lease }: SyncKey): void {
+  abort({ job, attempt, lease }: LeaseKey): void {
     const node = this.#open.get(lease);
     this.#open.delete(lease);
     if (node !== undefined) this.#around.send(node, { t: 'sync.close', job, attempt, lease });

@@ -2,24 +2,25 @@ import {
   chmodSync,
   closeSync,
   constants,
+  type Dirent,
   existsSync,
   fchmodSync,
   fchownSync,
   fstatSync,
+  lchownSync,
   lstatSync,
   mkdirSync,
   openSync,
   readdirSync,
   renameSync,
   rmdirSync,
-  unlinkSync,
-  type Dirent,
   type Stats,
+  unlinkSync,
 } from 'node:fs';
 import { bytesOfText, systemCodeOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { nativePath } from './byte-files.ts';
+import { nativePath, pathOf } from './byte-files.ts';
 import { OWNER_ALL, OWNER_READS, unlock } from './folder-modes.ts';
 import { runAtOnce, type TimeSlice } from './time-slice.ts';
 import { closing } from '../../platform/closing.ts';
@@ -27,7 +28,7 @@ import { closing } from '../../platform/closing.ts';
 /** Owner of the files in a tree; null if that is this process's own user. */
 export type TreeOwner = { readonly uid: number; readonly gid: number } | null;
 
-export const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
+const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 const NEW_FOLDER_MODE = 0o755;
 /** System calls take up to PATH_MAX bytes: 4,096 on Linux, 1,024 on macOS. Longer paths are walked folder by folder. */
 const STAT_PATH_BYTES_MAX = 2048;
@@ -42,6 +43,9 @@ const HAS_PROC = existsSync('/proc/self/fd');
 export function at(prefix: string, name: string): Buffer {
   return Buffer.from(prefix + name, 'latin1');
 }
+
+/** Removes a file or link that is in a folder's place, or throws. */
+type Discard = (prefix: string, name: string) => void;
 
 interface OpenFolder {
   readonly path: string;
@@ -94,8 +98,8 @@ export class TreeFolders {
     return prefix === null ? null : at(prefix, nameOf(path));
   }
 
-  /** Like `enter`, but makes missing folders. @param discard removes a file or link in a folder's place, or throws */
-  make(folder: string, discard: (prefix: string, name: string) => void): string {
+  /** Like `enter`, but makes missing folders. */
+  make(folder: string, discard: Discard): string {
     const prefix = this.#enterEach(folder, discard);
     if (prefix === null) throw new Error('a folder that was made is none');
     return prefix;
@@ -141,8 +145,8 @@ export class TreeFolders {
     for (const relock of relocks) relock();
   }
 
-  /** @param discard as for `make`; null: nothing is made, and the result is null if a folder is missing */
-  #enterEach(folder: string, discard: ((prefix: string, name: string) => void) | null): string | null {
+  /** Without `discard` nothing is made, and the result is null if a folder is missing. */
+  #enterEach(folder: string, discard: Discard | null): string | null {
     let top = this.#lastEntered();
     while (top.path !== '' && top.path !== folder && !folder.startsWith(`${top.path}/`)) {
       this.#leave();
@@ -158,12 +162,7 @@ export class TreeFolders {
     return top.prefix;
   }
 
-  #enterNext(
-    above: OpenFolder,
-    name: string,
-    path: string,
-    discard: ((prefix: string, name: string) => void) | null,
-  ): boolean {
+  #enterNext(above: OpenFolder, name: string, path: string, discard: Discard | null): boolean {
     const where = at(above.prefix, name);
     for (let attempt = 0; ; attempt++) {
       try {
@@ -203,10 +202,8 @@ export class TreeFolders {
       relock?.();
       throw error;
     }
-    const isPlain =
-      this.#isAlone &&
-      where.length < STAT_PATH_BYTES_MAX &&
-      (this.#stack.at(-1)?.prefix.startsWith(this.#root) ?? true);
+    const isAbovePlain = this.#stack.at(-1)?.prefix.startsWith(this.#root) ?? true;
+    const isPlain = this.#isAlone && where.length < STAT_PATH_BYTES_MAX && isAbovePlain;
     const prefix = isPlain ? `${where.toString('latin1')}/` : pathThroughFolder(fd, where);
     this.#stack.push({ path, fd, prefix, where, relocks: relock === null ? [] : [relock] });
   }
@@ -223,16 +220,14 @@ export function ownerFor(there: { readonly uid: number; readonly gid: number }):
   return process.geteuid?.() === 0 ? { uid: there.uid, gid: there.gid } : null;
 }
 
-export function pathThroughFolder(fd: number, where: Buffer): string {
+function pathThroughFolder(fd: number, where: Buffer): string {
   return HAS_PROC ? `/proc/self/fd/${fd}/` : `${where.toString('latin1')}/`;
 }
 
 export function entriesIn(prefix: string): Dirent<Buffer>[] {
   // The types of Node.js know entries with bytes as names only for `encoding: 'buffer'`.
-  return readdirSync(Buffer.from(prefix, 'latin1'), {
-    encoding: 'buffer',
-    withFileTypes: true,
-  }) as unknown as Dirent<Buffer>[];
+  const entries = readdirSync(pathOf(prefix), { encoding: 'buffer', withFileTypes: true });
+  return entries as unknown as Dirent<Buffer>[];
 }
 
 /** Removes anything, without following links. Folders move to a trash first, so no tree shows a half-deleted one. */
@@ -277,7 +272,9 @@ export class Remover {
     }
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
       const prefix = `${this.#trash}${folder}/`;
-      for (const entry of this.#unlockAndReadFolder(folder)) {
+      // Safe: nobody else can put a link into the trash.
+      chmodSync(at(this.#trash, folder), OWNER_ALL);
+      for (const entry of entriesIn(this.#trash + folder)) {
         const child = entry.name.toString('latin1');
         // A process that outlived its job may remove the entry first.
         ifThere(() =>
@@ -289,13 +286,6 @@ export class Remover {
       ifThere(() => rmdirSync(at(this.#trash, folder)), ['ENOTEMPTY', 'EEXIST']);
       yield;
     }
-  }
-
-  #unlockAndReadFolder(folder: string): Dirent<Buffer>[] {
-    const where = at(this.#trash, folder);
-    // Safe: nobody else can put a link into the trash.
-    chmodSync(where, OWNER_ALL);
-    return entriesIn(`${this.#trash}${folder}`);
   }
 
   #moveToTrash(prefix: string, name: string): string {
@@ -311,4 +301,25 @@ export class Remover {
     }
     return target;
   }
+}
+
+/**
+ * Gives a file, or a folder with all in it, to an account, without following links. A file that also has a name
+ * elsewhere keeps its owner: package managers link files from their caches, and that account must not change those.
+ * @param namesSeen counts the names of each file that were found so far, by inode
+ */
+export function handOver(where: Buffer, to: NonNullable<TreeOwner>, namesSeen = new Map<bigint, bigint>()): void {
+  const stat = lstatSync(where, { bigint: true, throwIfNoEntry: false });
+  if (stat === undefined) return;
+  if (!stat.isDirectory()) {
+    const seen = (namesSeen.get(stat.ino) ?? 0n) + 1n;
+    if (seen < stat.nlink) namesSeen.set(stat.ino, seen);
+    else ifThere(() => lchownSync(where, to.uid, to.gid));
+    return;
+  }
+  closing(openSync(where, FOLDER_FLAGS), (fd) => {
+    const prefix = pathThroughFolder(fd, where);
+    for (const { name } of entriesIn(prefix)) handOver(at(prefix, name.toString('latin1')), to, namesSeen);
+    fchownSync(fd, to.uid, to.gid);
+  });
 }

@@ -16,7 +16,7 @@ import {
   RecentMap,
   unreachable,
 } from '../../util/index.ts';
-import type { SyncInput, SyncKey } from '../rules/sync-events.ts';
+import type { LeaseKey, SyncInput } from '../rules/sync-events.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { within } from '../../platform/pause.ts';
@@ -114,7 +114,7 @@ export interface JobStartsOptions extends ThisNode {
 
 /** A starting job. Stages: `looking` (scan), `taken` (awaits a tree), `filling` (round), `ready` (awaits `ws.ready`). */
 interface Start {
-  readonly key: SyncKey;
+  readonly key: LeaseKey;
   readonly spec: JobSpec;
   /** The submitter's whole environment. `spec.env` has what the node gets of it. */
   readonly environment: ClientEnvironment;
@@ -202,7 +202,7 @@ export class JobStarts {
   }
 
   /** Gives the start up, unless it is for another lease. */
-  abort({ job, lease }: SyncKey): void {
+  abort({ job, lease }: LeaseKey): void {
     const start = this.#starts.get(job);
     if (start?.key.lease === lease) this.#giveUp(start);
   }

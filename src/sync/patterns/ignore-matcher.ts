@@ -30,8 +30,10 @@ export class Patterns {
    */
   static below(
     above: Patterns | null,
-    { folder, texts, foldsCase }: { folder: string; texts: readonly string[]; foldsCase: boolean },
-    before: Patterns | null,
+    folder: string,
+    texts: readonly string[],
+    before: Patterns | null = null,
+    foldsCase = false,
   ): Patterns | null {
     if (texts.every((text) => text === '')) return above;
     const own = [folder, foldsCase, ...texts].join('\0');

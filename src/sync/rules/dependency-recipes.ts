@@ -47,14 +47,8 @@ const JAVASCRIPT = {
   isForAllBelow: true,
   leftOut: 'node_modules/',
 } as const;
-const YARN_2 = {
-  ...JAVASCRIPT,
-  tool: 'yarn',
-  locks: ['yarn.lock'],
-  inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'],
-  run: 'yarn install --immutable',
-  installs: ['', 'install'],
-} as const;
+const YARN = { ...JAVASCRIPT, tool: 'yarn', locks: ['yarn.lock'], installs: ['', 'install'] } as const;
+const YARN_2 = { ...YARN, inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'], run: 'yarn install --immutable' };
 /** The project's imports decide what is in `vendor`, too, so its list is compared. */
 const GO = { tool: 'go', runtime: null, makes: ['vendor'], copy: 'works', list: 'modules.txt' } as const;
 /** A virtual environment of Python holds its own absolute path. */
@@ -72,12 +66,9 @@ export const RECIPES: readonly DependencyRecipe[] = [
     header: '__metadata:',
   },
   {
-    ...JAVASCRIPT,
-    tool: 'yarn',
-    locks: ['yarn.lock'],
+    ...YARN,
     inputs: ['package.json', 'yarn.lock', '.yarnrc', '.npmrc'],
     run: 'yarn install --frozen-lockfile',
-    installs: ['', 'install'],
     isMeant: (has) => !has('.yarnrc.yml'),
     mark: 'node_modules/.yarn-integrity',
     header: 'yarn lockfile v1',
@@ -278,14 +269,12 @@ export function recipeOf({ tool, makes }: Pick<PrepareStep, 'tool' | 'makes'>): 
 
 /** Folders of other tools that are left out, besides caches. Products such as `dist` and `build` are sent. */
 const OTHERS_LEFT_OUT = ['.terraform/', '.svn/', '.hg/'];
-const LEFT_OUT = [...new Set(RECIPES.flatMap(({ leftOut }) => leftOut ?? []))];
+const LEFT_OUT_ANYWHERE = new Set(
+  RECIPES.flatMap(({ leftOut }) => (leftOut?.startsWith('/') === false ? leftOut : [])),
+);
 
 /** What counts as ignored in a project without git. `!NAME/` in a `.meshworkignore` overrides it. */
-export const PLAIN_IGNORED = [
-  ...LEFT_OUT.filter((pattern) => !pattern.startsWith('/')),
-  ...OTHER_CACHE_PATTERNS,
-  '',
-].join('\n');
+export const PLAIN_IGNORED = [...LEFT_OUT_ANYWHERE, ...OTHER_CACHE_PATTERNS, ''].join('\n');
 export const PLAIN_EXCLUDES = [...SELF_CHECKING_PATTERNS, ...OTHERS_LEFT_OUT, ''].join('\n');
 
 /** The pattern of files that are not sent if they lie beside a lockfile of this name. For projects without git. */

@@ -92,9 +92,8 @@ export function redirects(here: GitState, key: string, value: string | null): bo
     const remote = mine ?? value;
     return (mine !== null && value !== null) || (remote !== '.' && !here.has(`${CONFIG}remote.${remote}.url`));
   }
-  return (
-    key.startsWith(`${CONFIG}remote.`) || (/^config:submodule\..*\.url$/s.test(key) && mine !== null && value !== null)
-  );
+  if (key.startsWith(`${CONFIG}remote.`)) return true;
+  return /^config:submodule\..*\.url$/s.test(key) && mine !== null && value !== null;
 }
 
 const STAGE = /^1(?:00644|00755|20000|60000) \S+ [0-3] a?s?i?$/;

@@ -18,18 +18,16 @@ export function largestFolders(files: Iterable<Weighed>): Weighed[] {
   const root: Folder = { path: '', weight: 0, below: new Map() };
   for (const file of files) addFile(root, file);
   let shown = [root];
-  for (
-    let largest: Folder | undefined = root;
-    largest !== undefined;
-    largest = shown.find(({ below }) => below.size > 0)
-  ) {
-    const parts = [...largest.below.values()];
-    const weight = parts.reduce((rest, part) => rest - part.weight, largest.weight);
+  let largest: Folder | undefined = root;
+  while (largest !== undefined) {
+    const parts: Folder[] = [...largest.below.values()];
+    const weight: number = parts.reduce((rest, part) => rest - part.weight, largest.weight);
     const own = weight > 0 ? [{ path: largest.path, weight, below: new Map() }] : [];
     const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...parts, ...own];
     // A folder of many small parts says more by its own name.
     if (largest !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
     shown = next.toSorted((one, other) => other.weight - one.weight || (one.path < other.path ? -1 : 1));
+    largest = shown.find(({ below }) => below.size > 0);
   }
   return shown.slice(0, SHOWN_MAX).map(({ path, weight }) => ({ path, weight }));
 }
@@ -57,8 +55,7 @@ const LIMITS = {
 export function whyTooLarge(files: readonly Weighed[], limit: keyof typeof LIMITS, max: number): string {
   const { ofAll, ofMax, ofFolder } = LIMITS[limit];
   const all = ofAll(files.reduce((sum, { weight }) => sum + weight, 0));
-  const largest = largestFolders(files).map(
-    ({ path, weight }) => `${shownPath(path) || 'the root itself'} (${ofFolder(weight)})`,
-  );
+  const shown = ({ path, weight }: Weighed): string => `${shownPath(path) || 'the root itself'} (${ofFolder(weight)})`;
+  const largest = largestFolders(files).map(shown);
   return `the project has ${all}, more than the ${ofMax(max)} of workspaces.${limit}; nothing was sent. Its largest folders: ${largest.join(', ')}. Leave some out (.meshworkignore, --exclude), or raise that setting.`;
 }

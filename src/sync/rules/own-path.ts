@@ -7,9 +7,8 @@ const SYSTEM_OF_VAR = /^\/var\/(?:(?:cache|lib|lock|log|mail|run|spool)(?:\/|$)|
 
 /** Why this node can't show a project at its own path; null if it can. `kept`: folders that must stay visible. */
 export function whyNotShown(path: string, kept: readonly string[]): string | null {
-  if (!path.startsWith('/') || path.includes('\0') || path.split('/').some((part) => part === '.' || part === '..')) {
-    return 'its path is not absolute';
-  }
+  const hasDots = path.split('/').some((part) => part === '.' || part === '..');
+  if (!path.startsWith('/') || path.includes('\0') || hasDots) return 'its path is not absolute';
   if (SHARED.has(path) || SYSTEM.test(path) || SYSTEM_OF_VAR.test(path)) return `${path} belongs to the system`;
   const hidden = kept.find((folder) => folder === path || folder.startsWith(`${path}/`));
   return hidden === undefined ? null : `${hidden} lies there on this node`;

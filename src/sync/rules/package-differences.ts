@@ -58,9 +58,8 @@ function textOf({ name, here, there }: Difference): string {
   if ((here === undefined || there === undefined) && one?.kind === undefined && one?.version)
     return `${name} ${one.version} is missing ${here === undefined ? 'here' : 'there'}`;
   if (stateOf(here) !== stateOf(there)) return `${name} is ${stateOf(here)} here and ${stateOf(there)} there`;
-  return here?.script === undefined
-    ? `${name} has other files there`
-    : `the install script of ${name} has left other files there`;
+  if (here?.script === undefined) return `${name} has other files there`;
+  return `the install script of ${name} has left other files there`;
 }
 
 export function differencesText(differences: readonly Difference[]): string {
@@ -105,9 +104,8 @@ function skippedScripts(here: Packages, there: Packages): string[] {
 function pipLine(environment: string, differences: readonly Difference[]): string | null {
   const wanted = differences.flatMap(({ name, here, there }) => {
     if (here?.kind === 'link') return here.version === '' ? [] : [`--editable=${here.version}`];
-    return here === undefined || there === undefined || here.hash !== '' || here.version === ''
-      ? []
-      : [`${name}==${here.version}`];
+    if (here === undefined || there === undefined || here.hash !== '' || here.version === '') return [];
+    return [`${name}==${here.version}`];
   });
   const spare = differences.filter(({ here }) => here === undefined).map(({ name }) => name);
   const pip = `${environment}/bin/python -m pip --disable-pip-version-check`;

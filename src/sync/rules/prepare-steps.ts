@@ -44,10 +44,8 @@ export function prepareSteps(
   const unknown: string[] = [];
   for (const folder of [...facts.folders].sort(outerFirst)) {
     const found = stepFor(folder, files, facts);
-    if (found === null) {
-      if (!isProduct(folder)) unknown.push(folder);
-      continue;
-    }
+    if (found === null && !isProduct(folder)) unknown.push(folder);
+    if (found === null) continue;
     const key = `${found.folder}\0${found.run}`;
     // The inputs from the settings come first, because the list is cut at its limit.
     const known = steps.get(key) ?? { ...found, inputs: bounded([...settings.inputs, ...found.inputs]) };
@@ -86,21 +84,15 @@ function namesByFolder(files: readonly string[]): Names {
 const isProduct = (folder: string): boolean => makersOf(folder).some((recipe) => recipe.isProduct);
 
 /** The step that makes a folder, by a lockfile beside it or above; null if none shows how. */
-function stepFor(
-  folder: string,
-  files: Names,
-  { used, lists }: Pick<DependencyFacts, 'used' | 'lists'>,
-): PrepareStep | null {
+function stepFor(folder: string, files: Names, { used, lists }: DependencyFacts): PrepareStep | null {
   const makers = makersOf(folder);
   const part = makers[0] && madePart(makers[0], folder);
   if (part === undefined) return null;
   const beside = folder.slice(0, -part.length - 1);
   for (let lockFolder = beside; ; lockFolder = folderOf(lockFolder)) {
     const names = files.get(lockFolder);
-    const locked = makers.filter(
-      ({ locks, isForAllBelow }) =>
-        (lockFolder === beside || isForAllBelow) && locks.some((lock) => names?.has(lock) === true),
-    );
+    const near = makers.filter(({ isForAllBelow }) => lockFolder === beside || isForAllBelow);
+    const locked = near.filter(({ locks }) => locks.some((lock) => names?.has(lock) === true));
     if (names !== undefined && locked.length > 0) {
       const recipe = recipeAmong(locked, names, used.get(lockFolder));
       return recipe && stepOf(recipe, lockFolder, folder, [...names].sort(), lists.get(folder));
@@ -109,10 +101,7 @@ function stepFor(
   }
 }
 
-/**
- * Picks the recipe `used` here, or the first that fits the files beside the lockfile; none if several for JavaScript
- * do.
- */
+/** Picks the recipe `used` here, or the first that fits the files beside the lockfile; none if several of npm's kind do. */
 function recipeAmong(
   locked: readonly DependencyRecipe[],
   names: ReadonlySet<string>,

@@ -1,31 +1,22 @@
 // The events that the transfer of a project's files sends to the state machines of jobs, at origin and executor.
 import type { Reason } from '../../protocol/jobs.ts';
-import type { AttemptKey, JobId, LeaseId } from '../../util/index.ts';
+import type { AttemptKey, LeaseId } from '../../util/index.ts';
 
 /** `syncing`: a project's files are sent. `preparing`: their dependencies are installed at the executor. */
 export type SyncPhase = 'syncing' | 'preparing';
 
-/** Names one transfer of files. An attempt that did not start keeps its number, but gets a new lease. */
-export interface SyncKey {
-  readonly job: JobId;
-  readonly attempt: number;
+/** Names an attempt, its slot and its transfer of files. One that did not start keeps its number, but gets a new lease. */
+export interface LeaseKey extends AttemptKey {
   readonly lease: LeaseId;
 }
 
 /** Answers to a `sync` effect. An answer with another lease than the job's present one is outdated and ignored. */
 export type SyncInput =
   /** The transfer goes on. Must come within SYNC_SILENCE_MS. `detail`: one line for people, without the node's name. */
-  | (SyncKey & { readonly kind: 'sync_progress'; readonly phase: SyncPhase; readonly detail: string })
-  | (SyncKey & { readonly kind: 'synced'; readonly cwd: string })
+  | (LeaseKey & { readonly kind: 'sync_progress'; readonly phase: SyncPhase; readonly detail: string })
+  | (LeaseKey & { readonly kind: 'synced'; readonly cwd: string })
   /** `final`: the node is not asked again for this job. A lost link is reported by `link_down` instead. */
-  | (SyncKey & { readonly kind: 'sync_failed'; readonly reason: Reason; readonly final: boolean });
-
-/**
- * Names an attempt and its slot. If the attempt could not start, it is tried again under its number, with a new lease.
- */
-export interface LeaseKey extends AttemptKey {
-  readonly lease: LeaseId;
-}
+  | (LeaseKey & { readonly kind: 'sync_failed'; readonly reason: Reason; readonly final: boolean });
 
 /** News of the project files that are sent for a lease. Ignored if there is no such lease. */
 export type LeaseInput =

@@ -2,7 +2,7 @@
 // times; a cached hash holds while the stamp is the same. A round that reads or writes a file `note`s its hash for
 // later scans. An entry's `top` is its topmost ignored folder, and its `twin` the first path of the same hard-linked
 // file.
-import { constants, openSync, readSync, type Stats } from 'node:fs';
+import { openSync, readSync, type Stats } from 'node:fs';
 import { HEAD_BYTES, isBoundContent, isBuildState } from '../rules/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
@@ -13,6 +13,7 @@ import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
 import { HashCache, type CachedFile } from './hash-cache.ts';
 import { isAlike, SnapshotMap } from './snapshot-map.ts';
 import { closing } from '../../platform/closing.ts';
+import { READ_FLAGS } from '../files/file-content.ts';
 
 const MODE_MASK = 0o777;
 /** The files of packages that may be machine code are these, and those that are executable. */
@@ -223,14 +224,8 @@ function entryOf(size: number, mode: number, timeUs: number, hash: string | null
 
 /** The first bytes of a file; none if it can't be read. A link or a FIFO may have taken its place by now. */
 function headOf(file: string): string {
-  const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
-  const fd = ifThere(() => openSync(nativePath(file), flags), UNREADABLE);
+  const fd = ifThere(() => openSync(nativePath(file), READ_FLAGS), UNREADABLE);
   if (fd === null) return '';
-  return closing(fd, () => {
-    return head.toString(
-      'latin1',
-      0,
-      ifThere(() => readSync(fd, head, 0, HEAD_BYTES, 0), [...UNREADABLE, 'ESPIPE']) ?? 0,
-    );
-  });
+  const size = closing(fd, () => ifThere(() => readSync(fd, head, 0, HEAD_BYTES, 0), [...UNREADABLE, 'ESPIPE']));
+  return head.toString('latin1', 0, size ?? 0);
 }

@@ -220,17 +220,8 @@ export class PathClassifier {
       (mayBeOutput(excluded) && this.#outputs.mayMatchBelow(path));
     const isEntered = byExclude === null && (excluded === null || mayInclude || hasExceptions());
     const top = isSource ? null : ignored;
-    return {
-      excluded,
-      top,
-      ignored,
-      isDependency,
-      isEntered,
-      mayInclude,
-      isSent,
-      isInstalled,
-      overrules: isSent && isLeft,
-    };
+    const overrules = isSent && isLeft;
+    return { excluded, top, ignored, isDependency, isEntered, mayInclude, isSent, isInstalled, overrules };
   }
 
   /** Classifies a folder again by its contents, and makes the scope within it. @param before that of the last scan */
@@ -340,9 +331,8 @@ export class PathClassifier {
   }
 
   #hasLockBeside(folder: string): boolean {
-    return identifyingLockfiles(folder).some(
-      (lock) => lstatOrNull(`${this.#root}/${below(folderOf(folder), lock)}`) !== null,
-    );
+    const locks = identifyingLockfiles(folder).map((lock) => below(folderOf(folder), lock));
+    return locks.some((lock) => lstatOrNull(`${this.#root}/${lock}`) !== null);
   }
 }
 
@@ -350,12 +340,8 @@ const isMadeAgain = (excluded: ExclusionReason | null): boolean => excluded === 
 const mayBeOutput = (excluded: ExclusionReason | null): boolean => isMadeAgain(excluded) || excluded === 'ignore_file';
 
 /** Within dependencies only patterns count that name their folder: `dist/` or `*.md` would break packages. */
-function leavesOut(
-  patterns: Patterns | null,
-  { isInstalled, ignored }: Scope,
-  path: string,
-  isFolder: boolean,
-): boolean {
+function leavesOut(patterns: Patterns | null, scope: Scope, path: string, isFolder: boolean): boolean {
+  const { isInstalled, ignored } = scope;
   if (patterns?.match(path, isFolder) !== true) return false;
   return !isInstalled || ignored === null || !patterns.match(`${ignored}\0${path.slice(ignored.length)}`, isFolder);
 }
@@ -382,21 +368,14 @@ function withRules(scope: Scope, folder: string, own: OwnRules, isPlainTop: bool
   const ofProject = [isPlainTop ? PLAIN_EXCLUDES : '', ...beside.map((name) => excludesBeside(name) ?? ''), text];
   const isUnclear = (line: string): boolean => !line.startsWith('#') && (line.includes('\0') || !isUtf8(line));
   const line = text.split('\n').findIndex(isUnclear) + 1;
+  const outerGitignore = own.repository === null ? scope.gitignore : null;
   return {
     ...scope,
     isAboveParts: false,
     repository,
     outer: own.repository === null ? scope.outer : scope,
-    gitignore: Patterns.below(
-      own.repository === null ? scope.gitignore : null,
-      { folder, texts: ofGit, foldsCase: repository?.foldsCase === true },
-      before?.gitignore ?? null,
-    ),
-    meshworkignore: Patterns.below(
-      scope.meshworkignore,
-      { folder, texts: ofProject, foldsCase: false },
-      before?.meshworkignore ?? null,
-    ),
+    gitignore: Patterns.below(outerGitignore, folder, ofGit, before?.gitignore, repository?.foldsCase),
+    meshworkignore: Patterns.below(scope.meshworkignore, folder, ofProject, before?.meshworkignore),
     unclear:
       line === 0 ? scope.unclear : `${shownPath(below(folder, IGNORE_FILE))}, line ${line}, is not saved as UTF-8`,
   };

@@ -27,17 +27,13 @@ const TRUE = /^(?:true|yes|on|1)$/i;
 
 type Environment = Readonly<Record<string, string>>;
 
-/**
- * The stamps (inode, size, times) of the files that a cached result was read from. It is valid while they are the same.
- */
+/** The stamps (inode, size, times) of the files behind a cached result. It is valid while they are the same. */
 class InputStamps {
   readonly #stamps = new Map<string, Stamp | null>();
   readonly #beganMs = Date.now();
   #untilMs = Infinity;
 
-  /**
-   * Notes a file's stamp and returns its path. A file that changed just now may change unseen, so the result expires.
-   */
+  /** Notes a file's stamp and returns its path. One that changed just now may change unseen, so the result expires. */
   add(file: string): string {
     const stat = statOrNull(file);
     this.#stamps.set(file, stat);
@@ -172,7 +168,7 @@ async function settingsOf(tree: WorkTree, env: Environment): Promise<Settings> {
   const { top, places } = tree;
   const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
   const made = isUtf8(top) ? ifThere(() => createGit(textOfBytes(top), env), UNSEEN) : null;
-  const git: Git = made ?? { env: env, run: () => Promise.resolve(err(why)) };
+  const git: Git = made ?? { env, run: () => Promise.resolve(err(why)) };
   const inputs = new InputStamps();
   const reader = new SettingsFiles(top, places, new GitFiles(null, true), env);
   const written = reader.all().files.flatMap((file) => reader.of(inputs.add(file))?.value ?? []);
@@ -189,10 +185,8 @@ async function settingsOf(tree: WorkTree, env: Environment): Promise<Settings> {
 type OuterIgnoreFile = readonly [depth: number, text: string];
 
 /** The weakest come first: the user's own patterns, info/exclude, and .gitignore files above the folder. */
-function outerIgnoreFiles(
-  { tree: { top, places, names }, excludesFile }: Settings,
-  inputs: InputStamps,
-): OuterIgnoreFile[] {
+function outerIgnoreFiles({ tree, excludesFile }: Settings, inputs: InputStamps): OuterIgnoreFile[] {
+  const { top, places, names } = tree;
   const atTop = [excludesFile, `${places.shared}/info/exclude`];
   const above = names.map((_, depth) => [top, ...names.slice(0, depth), '.gitignore'].join('/'));
   return [
@@ -215,10 +209,7 @@ function hasWorkTreeElsewhere({ top, places: { own, shared } }: WorkTree, settin
 }
 
 /** The tracked paths, relative to the folder, without doubtful ones that a node added. Submodules end with a slash. */
-async function trackedIn(
-  { tree, all, git }: Settings,
-  inputs: InputStamps,
-): Promise<Result<readonly string[], string>> {
+async function trackedIn({ tree, all, git }: Settings, inputs: InputStamps): Promise<Result<string[], string>> {
   const { top, places, names } = tree;
   const format = valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
   inputs.add(`${places.own}/index`);

@@ -3,7 +3,7 @@
 // "parts" of a project are its root, or the folders that `--sync` joins. A path's `top` is its topmost ignored folder.
 import type { Stats } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { bytesOfText, err, ok, type Result, textOfBytes } from '../../util/index.ts';
+import { bytesOfText, err, KeyedQueue, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { DecidedSecrets } from '../../commands/rules/secret-files.ts';
 import type { ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
@@ -44,23 +44,16 @@ interface ScannerOptions {
 function lastOf<A extends readonly unknown[], R>(make: (...args: A) => R, isSame = Object.is): (...args: A) => R {
   let last: { readonly args: A; readonly result: R } | null = null;
   return (...args) => {
-    last = {
-      args,
-      result: last?.args.every((arg, at) => isSame(arg, args[at])) === true ? last.result : make(...args),
-    };
-    return last.result;
+    const result = last?.args.every((arg, at) => isSame(arg, args[at])) === true ? last.result : make(...args);
+    last = { args, result };
+    return result;
   };
 }
 
-/** Lets the origin add its facts to a scan, or refuse it. @param verdictOf classifies any path, whether it exists or not */
-type Complete<Seen> = (
-  scan: Scan,
-  classifier: PathClassifier,
-  walked: Walked,
-  verdictOf: VerdictOf,
-  scopeIn: (folder: string) => Scope,
-) => Result<Seen, ScanRefusal>;
-type VerdictOf = (path: string, isFolder: boolean) => Verdict & { readonly isEntered?: boolean };
+/** Lets the origin add its facts to a scan, or refuse it. */
+type Complete<Seen> = (scan: Scan, rules: PathClassifier, walked: Walked, scopeIn: ScopeIn) => Scanned<Seen>;
+type ScopeIn = (folder: string) => Scope;
+type Scanned<Seen> = Result<Seen, ScanRefusal>;
 
 /**
  * Scans one folder repeatedly, and caches the hashes of its files across restarts of the daemon.
@@ -78,7 +71,7 @@ export class Scanner<Rules, Seen extends Scan> {
     classifier.scopeFinder(scopes),
   );
   #ignoredRootOf: (path: string) => string | null = () => null;
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #queue = new KeyedQueue();
   #watch: FolderWatch | null = null;
   #identity = '';
   #trustedUntilMs = 0;
@@ -93,11 +86,8 @@ export class Scanner<Rules, Seen extends Scan> {
   }
 
   /** One scan at a time; others wait. @returns `no_project` if the root is missing or can't be read */
-  scan(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
-    const answer = this.#queue.then(() => this.#scanNow(rules, depth));
-    // A failure goes to the caller of that scan, and must not block the queue.
-    this.#queue = Promise.allSettled([answer]);
-    return answer;
+  scan(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
+    return this.#queue.take('', () => this.#scanNow(rules, depth));
   }
 
   /** The entry of the last scan or note, if `stat` shows that the file has not changed since; else null. */
@@ -128,7 +118,7 @@ export class Scanner<Rules, Seen extends Scan> {
     this.#watch = null;
   }
 
-  async #scanNow(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
+  async #scanNow(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
     const scanRules = this.#scanRulesOf(rules);
     // Linux watches each folder and reports changes at once. The recursive watch of macOS reports late, so there it
     // serves only a `hinted` scan, which may miss the newest changes. A `thorough` scan asks the disk about every file.
@@ -163,14 +153,10 @@ export class Scanner<Rules, Seen extends Scan> {
     if (refusal !== null) return err(refusal);
     const { classifier } = scanRules;
     const scopeIn = this.#scopeFinder(classifier, scopes);
-    const verdictOf: VerdictOf = (path, isFolder) =>
-      isFolder
-        ? classifier.folder(scopeIn(folderOf(path)), path)
-        : classifier.file(scopeIn(folderOf(path)), path, false);
-    this.#ignoredRootOf = (path) => verdictOf(path, false).top;
+    this.#ignoredRootOf = (path) => classifier.file(scopeIn(folderOf(path)), path, false).top;
     const repositories = this.#syncedRepositories(classifier, scopes);
     const scan = { identity, entries, excluded, repositories, foldsNames: this.#foldsNames(identity) };
-    return this.#complete(scan, classifier, walked, verdictOf, scopeIn);
+    return this.#complete(scan, classifier, walked, scopeIn);
   }
 }
 
@@ -188,11 +174,10 @@ export function scannerHere(
   const steadyRules = lastOf((rules: TreeRules) => rules, isDeepStrictEqual);
   const [ofEntries, summary] = [lastOf(factsOfEntries), lastOf(summaryOf)];
   const scanRulesOf = (request: ScanRequest): ScanRules => scanRulesHere(root, request, readers, options.env);
-  return new Scanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, verdictOf, scopeIn) => {
+  return new Scanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, scopeIn) => {
     for (const folder of readers.keys()) if (!scopes.has(folder)) readers.delete(folder);
-    const missing = classifier.rules.parts.find(
-      ({ folder }) => folder !== '' && scan.entries.get(folder)?.kind !== 'folder',
-    );
+    const { parts } = classifier.rules;
+    const missing = parts.find(({ folder }) => folder !== '' && scan.entries.get(folder)?.kind !== 'folder');
     if (missing !== undefined) return err(gone(`${root}/${missing.folder}`));
     const unclear = [...scopes.values()].find((scope) => scope.unclear !== null)?.unclear;
     if (unclear !== undefined) {
@@ -200,6 +185,10 @@ export function scannerHere(
       return err({ code: 'unreadable_file', message });
     }
     const { facts, treeRules, secrets } = summary(classifier, scopes, remarks);
+    const verdictOf = (path: string, isFolder: boolean): Verdict & { readonly isEntered?: boolean } => {
+      const scope = scopeIn(folderOf(path));
+      return isFolder ? classifier.folder(scope, path) : classifier.file(scope, path, false);
+    };
     return ok({
       ...scan,
       facts: { ...facts, ...ofEntries(scan.entries, root, scopes) },
@@ -252,14 +241,8 @@ function scanRulesHere(
     if (places === null || places.own === places.shared) return false;
     return classifier.rules.parts.some((part) => readers.get(part.folder)?.sharedGit === places.shared);
   };
-  return {
-    classifier,
-    secretFilter: new SecretFilter(root, request, decided),
-    repositoryAt,
-    isOtherWorkTree,
-    filesMax,
-    bytesMax,
-  };
+  const secretFilter = new SecretFilter(root, request, decided);
+  return { classifier, secretFilter, repositoryAt, isOtherWorkTree, filesMax, bytesMax };
 }
 
 /** Makes the scanner for a tree on an executor. */
@@ -279,11 +262,6 @@ function scanRulesThere(root: string, { rules, filesMax, ...asked }: RulesThere)
       known.set(folder, { ...NO_GIT, folder, ...sent.get(folder), tracked, syncsGit });
     return known.get(folder) ?? null;
   };
-  return {
-    classifier: new PathClassifier(root, rules, asked),
-    secretFilter: null,
-    repositoryAt,
-    filesMax,
-    bytesMax: Infinity,
-  };
+  const classifier = new PathClassifier(root, rules, asked);
+  return { classifier, secretFilter: null, repositoryAt, filesMax, bytesMax: Infinity };
 }

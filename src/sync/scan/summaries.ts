@@ -17,8 +17,9 @@ import {
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Remark } from './secret-filter.ts';
 import { type PathClassifier, needsIndex } from './path-classifier.ts';
-import type { Repository, Scope } from './path-set.ts';
+import type { Repository } from './path-set.ts';
 import type { Walked } from './walker.ts';
+import { pathsWhere, sizeOf } from '../rules/round/path-states.ts';
 
 const NOTICES_MAX = 16;
 const OUTWARD_MAX = 16;
@@ -33,28 +34,23 @@ const repositoriesIn = (scopes: Scopes): Repository[] =>
 
 /** The folders whose `.git` travels, for `Scan.repositories`. */
 export function syncedRepositories(classifier: PathClassifier, scopes: Scopes): string[] {
-  return (classifier.rules.git ? repositoriesIn(scopes) : []).flatMap(({ folder, syncsGit }) => {
+  const travels = ({ folder, syncsGit }: Repository): boolean => {
     const scope = scopes.get(folder);
-    return syncsGit && scope?.excluded === null && !classifier.leavesOutGit(scope, below(folder, '.git'))
-      ? [folder]
-      : [];
-  });
+    return syncsGit && scope?.excluded === null && !classifier.leavesOutGit(scope, below(folder, '.git'));
+  };
+  return (classifier.rules.git ? repositoriesIn(scopes) : []).filter(travels).map(({ folder }) => folder);
 }
 
 const isSource = ({ kind, top }: Entry): boolean => top === undefined && kind !== 'folder';
-const sizeOf = (entry: Entry): number => (entry.kind === 'file' ? entry.size : 0);
 
 export function refusalOfSize(entries: Entries, filesMax: number, bytesMax: number): ScanRefusal | null {
   const sources = [...entries.values()].filter(isSource);
   const hasTooMany = sources.length > filesMax;
   if (!hasTooMany && sources.reduce((bytes, entry) => bytes + sizeOf(entry), 0) <= bytesMax) return null;
-  const files = [...entries].flatMap(([path, entry]) =>
-    isSource(entry) ? [{ path, weight: hasTooMany ? 1 : sizeOf(entry) }] : [],
-  );
-  const message = hasTooMany
-    ? whyTooLarge(files, 'files_max', filesMax)
-    : whyTooLarge(files, 'project_bytes_max', bytesMax);
-  return { code: 'too_large', message };
+  const paths = pathsWhere(entries, isSource);
+  const files = paths.map((path) => ({ path, weight: hasTooMany ? 1 : sizeOf(entries.get(path)) }));
+  if (hasTooMany) return { code: 'too_large', message: whyTooLarge(files, 'files_max', filesMax) };
+  return { code: 'too_large', message: whyTooLarge(files, 'project_bytes_max', bytesMax) };
 }
 
 type EntryFacts = Pick<ProjectFacts, 'lockfiles' | 'buildTree'>;
@@ -71,11 +67,8 @@ export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): 
 }
 
 /** The tracked paths that the executor needs to know of, and the notices about git that hold for every job. */
-function trackedIn(
-  classifier: PathClassifier,
-  repositories: readonly Repository[],
-  scopeIn: (folder: string) => Scope,
-) {
+function trackedIn(classifier: PathClassifier, repositories: readonly Repository[], scopes: Scopes) {
+  const scopeIn = classifier.scopeFinder(scopes);
   const tracked: string[] = [];
   let leftOut = 0;
   for (const named of repositories.flatMap((repository) => repository.tracked.paths)) {
@@ -105,7 +98,7 @@ interface Summary {
 /** Sums up a scan for the user and the executor. It does not depend on the entries, so it is seldom made anew. */
 export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: Walked['remarks']): Summary {
   const found = repositoriesIn(scopes);
-  const { tracked, recurring } = trackedIn(classifier, found, classifier.scopeFinder(scopes));
+  const { tracked, recurring } = trackedIn(classifier, found, scopes);
   const sorted = [...remarks].toSorted(([one], [other]) => (one < other ? -1 : 1));
   const pathsOf = (...kinds: readonly Remark[]): string[] =>
     sorted.filter(([, remark]) => kinds.includes(remark)).map(([path]) => path);

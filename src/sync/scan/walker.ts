@@ -253,7 +253,7 @@ export class Walker {
       this.#alwaysChecked.set(path, 0);
       return this.#settle(item, { excluded: 'work_tree', top: null });
     }
-    const own = await this.#ownRules(walk, path, folder.names, scope, first);
+    const own = await this.#ownRules(walk, path, folder, scope, first);
     const around = { scope, ino: stat.ino, names: own.names.length, rules: own.meshworkignore };
     const known = folder.fault;
     if (known !== null && !(walk.scanMs < known.untilMs && isAlike(known.around, around) && known.holds()))
@@ -275,13 +275,7 @@ export class Walker {
     }
   }
 
-  async #ownRules(
-    walk: Walk,
-    path: string,
-    names: readonly string[],
-    scope: Scope,
-    verdict: Verdict,
-  ): Promise<OwnRules> {
+  async #ownRules(walk: Walk, path: string, { names }: Folder, scope: Scope, verdict: Verdict): Promise<OwnRules> {
     const isRuled = !scope.isAboveParts || walk.classifier.kindOfPart(path) !== undefined;
     const isOpen = isRuled && verdict.ignored === null;
     const repository = isOpen ? await walk.repositoryAt(path, names.includes('.git')) : null;
@@ -396,11 +390,8 @@ export class Walker {
   #refuseName(item: Item): boolean {
     const wrong = item.path === '' ? null : wrongWithFilePath(item.path);
     if (wrong === null) return false;
-    this.#settle(item, {
-      excluded: 'special',
-      top: null,
-      remark: { notice: `left out: ${shownPath(item.path)} ${wrong}` },
-    });
+    const remark = { notice: `left out: ${shownPath(item.path)} ${wrong}` };
+    this.#settle(item, { excluded: 'special', top: null, remark });
     return true;
   }
 

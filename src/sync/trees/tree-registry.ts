@@ -8,8 +8,7 @@ import { restorePlainPath } from '../../platform/plain-path.ts';
 import type { OpenRequest } from '../thread/executor-interface.ts';
 import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../protocol/sync/tree-session.ts';
 import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
-import { handOver } from '../files/change-owner.ts';
-import { ownerFor, Remover, type TreeOwner } from '../files/tree-folders.ts';
+import { handOver, ownerFor, Remover, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
 

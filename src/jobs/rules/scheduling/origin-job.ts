@@ -1,5 +1,5 @@
 // The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
-import type { SyncInput, SyncKey, SyncPhase } from '../../../sync/rules/sync-events.ts';
+import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import type { Away } from '../../../protocol/job-record.ts';
 import type { Ended, JobMessage, JobMessageOf } from '../../../protocol/jobs.ts';
@@ -187,7 +187,7 @@ export type OriginEffect =
     }
   /** Send the project's files there, then answer `synced` or `sync_failed`. `place.cwd` means nothing yet. */
   | { readonly kind: 'sync'; readonly job: JobId; readonly attempt: number; readonly place: AttemptPlace }
-  | (SyncKey & { readonly kind: 'sync_abort'; readonly node: NodeId })
+  | (LeaseKey & { readonly kind: 'sync_abort'; readonly node: NodeId })
   /** Journal it, open the streams and send `job.start`. */
   | { readonly kind: 'start'; readonly job: JobId; readonly attempt: number; readonly place: AttemptPlace }
   /** Send `job.attach`: with streams if a client reads the job, without them for an unresolved or durable one. */

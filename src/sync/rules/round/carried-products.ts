@@ -81,9 +81,8 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   const isBuildOutput = buildOutputIn(new Set(unignored), agreed, here.entries, there.entries);
   const unportableRootOf: Scope['unportableRootOf'] = (path, { top }) => {
     if (top !== undefined && unportable.has(top)) return top;
-    return top === undefined && !isBuildOutput(path)
-      ? undefined
-      : foldersAbove(path).find((folder) => unportable.has(folder));
+    if (top === undefined && !isBuildOutput(path)) return undefined;
+    return foldersAbove(path).find((folder) => unportable.has(folder));
   };
   const excluded = new Set([...here.excluded.keys(), ...there.excluded.keys()]);
   const changed = new Set<string>();
@@ -102,21 +101,15 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   const folded = here.foldsNames === there.foldsNames ? [] : foldedPaths(states, here.foldsNames ? 'here' : 'there');
   const foldedSet = new Set(folded);
   if (folded.length > 0) for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
-  const staying = [
-    ...unportable,
-    ...folded,
-    ...overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name])),
-  ];
+  const overBudgetRoots = overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]));
+  const staying = [...unportable, ...folded, ...overBudgetRoots];
   const unlisted = [here, there].flatMap((side) => pathsWhere(side.excluded, (why) => HIDES_PRODUCTS.has(why)));
   const records = unsyncedRecords(states, [...staying, ...unlisted]);
   const keptRecords = [...changed].filter(records.holds);
   for (const path of keptRecords) changed.delete(path);
-  dropHollowFolders(
-    states,
-    changed,
-    [...excluded, ...staying, ...keptRecords],
-    new Set([...here.repositories, ...there.repositories]),
-  );
+  const repositories = new Set([...here.repositories, ...there.repositories]);
+  const hollow = hollowFolders(states, [...excluded, ...staying, ...keptRecords], repositories);
+  for (const path of hollow) changed.delete(path);
   return { ...states, unportable, unportableRootOf, overBudget, folded, records };
 }
 
@@ -127,11 +120,11 @@ const CMAKE_CACHE = '/CMakeCache.txt';
 
 /** Finds the folders that CMake has filled there, although git does not ignore them. They would not work here. */
 function unignoredBuilds(agreed: Entries, there: Entries): string[] {
-  const folders: string[] = [];
-  for (const [path, { top }] of there) {
-    if (top === undefined && path.endsWith(CMAKE_CACHE) && !agreed.has(path))
-      folders.push(path.slice(0, -CMAKE_CACHE.length));
-  }
+  const caches = pathsWhere(
+    there,
+    ({ top }, path) => top === undefined && path.endsWith(CMAKE_CACHE) && !agreed.has(path),
+  );
+  const folders = caches.map((path) => path.slice(0, -CMAKE_CACHE.length));
   return folders.filter((folder) => !there.has(`${folder}/CMakeLists.txt`));
 }
 
@@ -227,21 +220,13 @@ function foldedPaths(states: States, folding: SideName): string[] {
   const lacked = [...states.changed].filter((path) => wide.has(path) && !narrow.has(path) && !states.agreed.has(path));
   if (lacked.length === 0) return [];
   const counts = new Map<string, number>();
-  for (const path of wide.keys()) {
-    const key = foldedPath(path);
-    counts.set(key, (counts.get(key) ?? 0) + 1);
-  }
+  for (const key of [...wide.keys()].map(foldedPath)) counts.set(key, (counts.get(key) ?? 0) + 1);
   return lacked.filter((path) => (counts.get(foldedPath(path)) ?? 0) > 1);
 }
 
-/** Drops new folders that hold only files that don't travel. Otherwise a folder that was deleted would come back. */
-function dropHollowFolders(
-  states: States,
-  changed: Set<string>,
-  staying: readonly string[],
-  repositories: ReadonlySet<string>,
-): void {
-  const { agreed, here, there } = states;
+/** Finds new folders that hold only files that don't travel. If they did travel, a deleted folder would come back. */
+function hollowFolders(states: States, staying: readonly string[], repositories: ReadonlySet<string>): Set<string> {
+  const { agreed, here, there, changed } = states;
   const holding = new Set(staying.flatMap(foldersAbove));
   const isHollow = (path: string): boolean => {
     const entry = here.get(path) ?? there.get(path);
@@ -253,7 +238,7 @@ function dropHollowFolders(
     if (isHollow(path) || !(here.has(path) || there.has(path))) continue;
     for (const folder of foldersAbove(path)) hollow.delete(folder);
   }
-  for (const path of hollow) changed.delete(path);
+  return hollow;
 }
 
 /** The time of the newest product on this side that does not travel, in microseconds; 0 if there is none. */
@@ -295,11 +280,9 @@ export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: strin
     if (entry.kind === 'file' && entry.timeUs >= sinceUs && unportableRootOf(path, entry) !== undefined)
       add(path, entry);
   }
-  for (const { paths } of overBudget) {
-    for (const path of paths) {
-      const entry = there.get(path);
-      if (!isSame(entry, agreed.get(path)) && !seemsTheSame(entry, here.get(path))) add(path, entry);
-    }
+  for (const path of overBudget.flatMap(({ paths }) => paths)) {
+    const entry = there.get(path);
+    if (!isSame(entry, agreed.get(path)) && !seemsTheSame(entry, here.get(path))) add(path, entry);
   }
   return [...left.values()].sort((one, other) => other.bytes - one.bytes);
 }

@@ -120,9 +120,8 @@ function raiseAlone(plan: Map<string, MaybeEntry>, path: string, topUs: number):
  * Unless it is raised, what a running job built from its old content would pass for up to date.
  */
 function ignoredSources({ here, ignoredRootOf }: States, incoming: readonly IncomingFile[]): string[] {
-  const written = pathsOf(
-    incoming.filter(({ path, isLocalEdit, isWritten }) => isLocalEdit && isWritten && ignoredRootOf(path) === path),
-  );
+  const edits = pathsOf(incoming.filter(({ isLocalEdit, isWritten }) => isLocalEdit && isWritten));
+  const written = edits.filter((path) => ignoredRootOf(path) === path);
   const kinds = new Set(written.length === 0 ? [] : pathsWhere(here, ({ top }) => top === undefined).map(kindOf));
   return written.filter((path) => kindOf(path) !== null && kinds.has(kindOf(path)));
 }
@@ -188,9 +187,7 @@ export class SourceTimes {
     });
   }
 
-  /**
-   * The entry that a source has after the round. Undefined if the endpoints differ in it and the plan leaves it alone.
-   */
+  /** A source's entry after the round. Undefined if the endpoints differ in it and the plan leaves it alone. */
   #sourceAt(path: string) {
     const { agreed, here, there, ignoredRootOf } = this.#states;
     const isPlanned = this.#plan.has(path);

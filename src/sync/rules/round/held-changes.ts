@@ -2,8 +2,8 @@
 // ran, the job was cut off, the agreed state is unknown), or they are dangerous: they make programs here run things,
 // let secrets be sent, or delete most sources. A "protected" path is one that tools obey, such as `.envrc`. A command
 // that names such a path consents to its change. "Link" means a symbolic link in this file.
-import type { Entries } from '../../../protocol/sync/file-entry.ts';
-import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
+import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
+import { below, foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
 import { fromDotName, classifyToolConfig } from '../tool-config-files.ts';
 import {
@@ -33,15 +33,16 @@ export type HoldReason =
 /** `apply` leaves such changes on the shelf until somebody has been warned of them. */
 export const needsWarning = (why: string): boolean => ['runs things', 'sends more', 'mass deletion'].includes(why);
 
+/** What a path holds in some state. */
+type EntryAt = (path: string) => MaybeEntry;
+
 /** A job that has run in a tree since the last full round. It is `cut` if it was cancelled, timed out or lost. */
 export interface JobInTree {
   readonly stage: 'running' | 'done' | 'cut';
   readonly isLive: boolean;
 }
 
-/**
- * Why all changes in a tree are held; null if they come home. A job that `isLive` (`--live`) is never held as cut off.
- */
+/** Why all changes in a tree are held; null if they come home. A `--live` job is never held as cut off. */
 export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';
@@ -138,12 +139,10 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
 }
 
 /** The agreed files and links here that are sources, or were when they were agreed. */
-const sourcesIn = ({ agreed, here }: States): number =>
-  pathsWhere(
-    here,
-    ({ kind, top }, path) =>
-      kind !== 'folder' && agreed.has(path) && (top === undefined || agreed.get(path)?.top === undefined),
-  ).length;
+function sourcesIn({ agreed, here }: States): number {
+  const isSource = ({ top }: Entry, path: string): boolean => top === undefined || agreed.get(path)?.top === undefined;
+  return pathsWhere(here, (entry, path) => entry.kind !== 'folder' && agreed.has(path) && isSource(entry, path)).length;
+}
 
 /** Deleted sources, without those that were moved, that a command names, or that the jobs had made themselves. */
 function countedDeletions(
@@ -185,9 +184,8 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Ho
     if (fromDotName(path) === null || states.ignoredRootOf(path) !== null) return false;
     const entry = there.get(path) ?? here.get(path);
     if (entry?.kind !== 'file') return entry?.kind === 'link';
-    return (
-      (entry.mode & 0o111) !== 0 || classifyToolConfig(path) === 'steers' || rules.readLikeSettings?.has(path) === true
-    );
+    const isExecutable = (entry.mode & 0o111) !== 0;
+    return isExecutable || classifyToolConfig(path) === 'steers' || rules.readLikeSettings?.has(path) === true;
   };
   return coming.filter((path) => {
     const entry = there.get(path);
@@ -219,7 +217,7 @@ const BARE_PARTS: ReadonlySet<string> = new Set(['head', 'objects', 'refs', 'com
 const partOf = (path: string): string => foldedPath(path.split('/')[0] ?? '');
 
 /** The folders in which the changes touch one of BARE_PARTS, and that git would take for a repository and obey. */
-function bareRepositories(coming: readonly string[], afterwards: (path: string) => MaybeEntry): Set<string> {
+function bareRepositories(coming: readonly string[], afterwards: EntryAt): Set<string> {
   const touched = new Map<string, Set<string>>();
   for (const path of coming) {
     if (!/(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/|$)/.test(foldedPath(path))) continue;
@@ -232,25 +230,18 @@ function bareRepositories(coming: readonly string[], afterwards: (path: string) 
   const bare = new Set<string>();
   for (const [folder, names] of touched) {
     const has = (name: string): boolean =>
-      names.has(name.toLowerCase()) || afterwards(folder === '' ? name : `${folder}/${name}`) !== undefined;
+      names.has(name.toLowerCase()) || afterwards(below(folder, name)) !== undefined;
     if (has('HEAD') && (has('commondir') || (has('objects') && has('refs')))) bare.add(folder);
   }
   return bare;
 }
 
 /** The new links through which any link of the project would lead out of it, when followed on this machine. */
-function linksLeadingOut(
-  { here, there }: States,
-  coming: ReadonlySet<string>,
-  afterwards: (path: string) => MaybeEntry,
-  root: string,
-): ReadonlySet<string> {
+function linksLeadingOut({ here, there }: States, coming: Set<string>, afterwards: EntryAt, root: string): Set<string> {
   const fresh = [...coming].filter((path) => there.get(path)?.kind === 'link');
   if (fresh.length === 0) return new Set();
-  const links = [
-    ...fresh,
-    ...pathsWhere(here, ({ kind }, path) => kind === 'link' && afterwards(path)?.kind === 'link'),
-  ];
+  const staying = pathsWhere(here, ({ kind }, path) => kind === 'link' && afterwards(path)?.kind === 'link');
+  const links = [...fresh, ...staying];
   // Some disks take other spellings for the same name.
   const byName = new Map(links.map((path) => [foldedPath(path), path]));
   const respell = (path: string): string =>
@@ -263,12 +254,7 @@ function linksLeadingOut(
 const LINKS_FOLLOWED_MAX = 40;
 
 /** Follows a link as the system would. Its `end` is '' unless that lies below the root. */
-function follow(
-  link: string,
-  root: string,
-  entryAt: (path: string) => MaybeEntry,
-  respell = (path: string): string => path,
-) {
+function follow(link: string, root: string, entryAt: EntryAt, respell = (path: string): string => path) {
   const passed: string[] = [];
   const at: string[] = [];
   const ahead = link.split('/');

@@ -39,9 +39,8 @@ export const isNewFolderMode = (before: MaybeEntry, after: MaybeEntry): boolean 
 
 export function isSame(one: MaybeEntry, other: MaybeEntry): boolean {
   if (one?.kind !== 'file' || other?.kind !== 'file') return isEquivalent(one, other);
-  return (
-    one.timeUs === other.timeUs && one.mode === other.mode && one.twin === other.twin && hasSameContent(one, other)
-  );
+  const hasSameFacts = one.timeUs === other.timeUs && one.mode === other.mode && one.twin === other.twin;
+  return hasSameFacts && hasSameContent(one, other);
 }
 
 /** Whether two files have one size and time, which is all that can be said before they are read. */

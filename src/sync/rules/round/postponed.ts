@@ -66,12 +66,8 @@ export function stuckWhileOpen(
  * only while nothing is being built there.
  * @param isBuilding products that stay there have changed since the last full round
  */
-export function notOutward(
-  states: States,
-  { plan, losers }: Reconciled,
-  isBuilding: boolean,
-  hasGrown: HasGrown,
-): string[] {
+export function notOutward(states: States, reconciled: Reconciled, isBuilding: boolean, hasGrown: HasGrown): string[] {
+  const { plan, losers } = reconciled;
   const { agreed, here, there } = states;
   const isChangedThere = (path: string): boolean => !isSame(there.get(path), agreed.get(path));
   const isGrownLog = (path: string): boolean =>

@@ -90,30 +90,29 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
   }
   for (const path of changed) {
     if (plan.has(path)) continue;
-    const { entry, lost } = decide(path, agreed.get(path), here.get(path), there.get(path), rules);
+    const versions = { agreed: agreed.get(path), here: here.get(path), there: there.get(path) };
+    const { entry, lost } = decide(path, versions, rules);
     plan.set(path, entry);
-    if (lost !== undefined) losers.push({ path, entry: states[lost].get(path), side: lost });
+    if (lost !== undefined) losers.push({ path, entry: versions[lost], side: lost });
   }
   keepFoldersAbove(states, plan, losers, rules);
   return { plan, losers };
 }
+
+/** What the three states have at one path. */
+type Versions = Readonly<Record<'agreed' | SideName, MaybeEntry>>;
 
 interface Decision {
   readonly entry: MaybeEntry;
   readonly lost?: SideName;
 }
 
-function decide(
-  path: string,
-  agreed: MaybeEntry,
-  here: MaybeEntry,
-  there: MaybeEntry,
-  rules: ReconcileRules,
-): Decision {
+function decide(path: string, versions: Versions, rules: ReconcileRules): Decision {
+  const { agreed, here, there } = versions;
   if (rules.waits.has(path)) return { entry: here };
   if (here?.kind === 'folder' && there?.kind === 'folder')
     return { entry: here.mode === modeOf(agreed) && agreed?.kind === 'folder' ? there : here };
-  const decision = decideContent(path, agreed, here, there, rules);
+  const decision = decideContent(path, versions, rules);
   const { entry } = decision;
   if (entry?.kind !== 'file' || here?.kind !== 'file' || there?.kind !== 'file') return decision;
   const pick = <K extends 'mode' | 'twin'>(key: K): FileEntry[K] => {
@@ -124,13 +123,7 @@ function decide(
   return mode === entry.mode && twin === entry.twin ? decision : { ...decision, entry: { ...entry, mode, twin } };
 }
 
-function decideContent(
-  path: string,
-  agreed: MaybeEntry,
-  here: MaybeEntry,
-  there: MaybeEntry,
-  rules: ReconcileRules,
-): Decision {
+function decideContent(path: string, { agreed, here, there }: Versions, rules: ReconcileRules): Decision {
   if (hasSameContent(here, there)) {
     const isChanged = (entry: MaybeEntry): boolean => agreed === undefined || timeOf(entry) !== timeOf(agreed);
     return { entry: !isChanged(there) || (isChanged(here) && timeOf(here) > timeOf(there)) ? here : there };
@@ -175,9 +168,7 @@ function winnerOfUnit(states: States, { kind, members }: AtomicUnit, rules: Reco
   return !winners.has('there') && newest('here', written) > newest('there', writtenThere) ? 'here' : 'there';
 }
 
-/**
- * A folder with new files here beats a file or link that took its place there; new files there lose against one here.
- */
+/** A folder with new files here beats a file or link in its place there; new files there lose against one here. */
 function keepFoldersAbove(states: States, plan: Map<string, MaybeEntry>, losers: Loser[], rules: ReconcileRules): void {
   const { agreed, here, there } = states;
   const planned = (path: string): MaybeEntry => (plan.has(path) ? plan : agreed).get(path);

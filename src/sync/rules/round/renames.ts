@@ -9,6 +9,7 @@ import {
   type SideName,
   type States,
 } from './path-states.ts';
+import { append } from '../../../util/index.ts';
 
 /**
  * Detects renames. No scan sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout
@@ -62,13 +63,7 @@ export function afterRenames(entries: Entries, renames: readonly Rename[]): Entr
 
 function grouped(paths: Iterable<string>, keysOf: (path: string) => string | string[]): Map<string, string[]> {
   const groups = new Map<string, string[]>();
-  for (const path of paths) {
-    for (const key of [keysOf(path)].flat()) {
-      const group = groups.get(key) ?? [];
-      groups.set(key, group);
-      group.push(path);
-    }
-  }
+  for (const path of paths) for (const key of [keysOf(path)].flat()) append(groups, key, path);
   return groups;
 }
 
@@ -114,19 +109,16 @@ export function renamedFolders(
   const spellings = grouped(made, foldedPath);
   for (const from of gone) for (const to of spellings.get(foldedPath(from)) ?? []) vote(from, to, Infinity);
   const found = [...votes].flatMap(([from, counts]) => {
-    const [[to, count] = ['', 0], [, second] = ['', 0]] = [...counts].sort(
-      ([, a], [, b]) => Number(a < b) - Number(a > b),
-    );
+    const ranked = [...counts].sort(([, a], [, b]) => Number(a < b) - Number(a > b));
+    const [[to, count] = ['', 0], [, second] = ['', 0]] = ranked;
     const files = held.get(from) ?? [];
     const kept = files.filter((path) => own.has(renamedPath(path, { from, to })));
     const isClear = count > second && (count === Infinity || 2 * kept.length >= files.length);
     return isClear && !other.has(to) && agreed.get(from)?.kind === 'folder' ? [{ from, to }] : [];
   });
   // If the files of several folders moved into one folder, that is no rename.
-  const byTarget = grouped(
-    found.map(({ to }) => to),
-    (to) => to,
-  );
+  const byTarget = new Map<string, Rename[]>();
+  for (const rename of found) append(byTarget, rename.to, rename);
   const single = found.filter(({ to }) => byTarget.get(to)?.length === 1);
   const ends = new Set(single.flatMap(({ from, to }) => [from, to]));
   return single.filter(({ from, to }) => !isWithin(folderOf(from), ends) && !isWithin(folderOf(to), ends));
