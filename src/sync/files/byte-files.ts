@@ -32,9 +32,8 @@ export function listFolder(folder: string): FolderEntry[] | null {
   const entryOf = (name: string): FolderEntry[] => {
     const stat = orNull(() => lstatSync(pathOf(`${folder}/${name}`)));
     if (stat === null) return [];
-    return [
-      { name, kind: stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : stat.isSymbolicLink() ? 'link' : 'other' },
-    ];
+    const kind = stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : stat.isSymbolicLink() ? 'link' : 'other';
+    return [{ name, kind }];
   };
   return names?.flatMap(entryOf) ?? null;
 }

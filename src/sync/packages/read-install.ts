@@ -44,7 +44,7 @@ const APPROVING_NPM = 12;
 /** Such a name needs no quotes in a shell line. */
 const PACKAGE_NAME = /^[\w@][\w./-]*$/;
 
-/** Tells which install scripts npm runs in a folder, by its version and its settings. @param folder is absolute, as bytes */
+/** Which install scripts npm runs in a folder, by its version and settings. @param folder is absolute, as bytes */
 function npmScripts(folder: string, env: Readonly<Record<string, string>>) {
   const manifest = readManifest(`${folder}/package.json`);
   const programs = (env['PATH'] ?? '').split(':').map((entry) => bytesOfText(`${entry}/npm`));

@@ -247,13 +247,9 @@ export class Exchange {
     this.#there = there;
     this.#agreed = isReplaced ? NO_STATE : (known?.state ?? NO_STATE);
     if (mode === 'overwrite') return there.isLinked;
-    if (isReplaced) {
-      agreed.set(this.folder, null);
-      if (this.#here !== null)
-        notifyOnce(
-          `another repository took the place of ${this.#name} on ${nodeName}: the one here keeps all its commits`,
-        );
-    }
+    if (isReplaced) agreed.set(this.folder, null);
+    const replaced = `another repository took the place of ${this.#name} on ${nodeName}`;
+    if (isReplaced && this.#here !== null) notifyOnce(`${replaced}: the one here keeps all its commits`);
     this.#reportRefused(there.refused);
     if (this.#agreed.size === 0) this.isSettled = this.#here !== null && isEmpty(there.state);
     else this.isSettled = deltaOf(this.#agreed, there.state).length === 0;
@@ -379,11 +375,10 @@ export class Exchange {
 
   /** The state there without the changes that only the user may make. The tree gets the values that are here again. */
   #withoutRefused(here: GitState, there: GitState): GitState {
-    const refused = deltaOf(this.#agreed, there).filter(([key, value]) =>
-      key === EXCLUDE
-        ? (here.get(key) ?? null) !== value && !onlyIgnoresMore(this.#agreed.get(key) ?? '', value ?? '')
-        : redirects(here, key, value),
-    );
+    const refused = deltaOf(this.#agreed, there).filter(([key, value]) => {
+      if (key !== EXCLUDE) return redirects(here, key, value);
+      return (here.get(key) ?? null) !== value && !onlyIgnoresMore(this.#agreed.get(key) ?? '', value ?? '');
+    });
     const shown = (key: string): string => (key === EXCLUDE ? 'a looser info/exclude' : key.replace(CONFIG, REFUSED));
     this.#reportRefused(refused.map(([key]) => shown(key)));
     const back: GitDelta = refused.map(([key]) => [key, this.#agreed.get(key) ?? null]);

@@ -90,8 +90,8 @@ export class GitEndpoint {
   }
 
   /**
-   * Answers an origin's calls, one at a time. Bodies pass through two files, so their size does not matter. A failure of
-   * git is an answer, too. @throws if the call has no known form
+   * Answers an origin's calls, one at a time. Bodies pass through two files, so their size does not matter. A failure
+   * of git is an answer, too. @throws if the call has no known form
    */
   async serve(args: unknown, body: Uint8Array): Promise<Served> {
     const { request, at, id, after } = gitCallSchema.parse(args);

@@ -135,9 +135,8 @@ async function checkObjects(repository: Repository, values: GitDelta): Promise<v
 /** Describes refs with the subjects of their commits, stashes and settings in a few lines, and names the rest. */
 export async function describeGitChange(here: GitEndpoint, change: GitChange): Promise<string> {
   const refs = change.keys.filter(([key]) => isRef(key) || key === 'HEAD');
-  const ids = refs
-    .slice(0, LINES_MAX)
-    .flatMap(([key, before, after]) => [...objectsOf(key, before), ...objectsOf(key, after)]);
+  const shownRefs = refs.slice(0, LINES_MAX);
+  const ids = shownRefs.flatMap(([key, before, after]) => [...objectsOf(key, before), ...objectsOf(key, after)]);
   const contents = await here.repositories.find(change.repository)?.contentsOf(ids).catch(describeFailure);
   const shown = (text: string): string => escapeControls(textOfBytes(text));
   const valueOf = (value: string | null): string => {

@@ -84,7 +84,7 @@ async function mergeTexts(repository: Repository, texts: readonly Buffer[]): Pro
   });
 }
 
-/** What has come of putting a node's commits on top of those made here. `newIds` has the new id of each, by its old one. */
+/** The node's commits that were put on top of those made here. `newIds` has the new id of each by its old one. */
 interface Replays {
   readonly repository: Repository;
   readonly notices: string[];
@@ -135,9 +135,8 @@ async function withTagsMoved({ repository, notices, newIds }: Replays, delta: Gi
     const commit = newIds.get(old);
     if (commit === undefined) continue;
     if (old !== id && /^-----BEGIN /m.test(text)) {
-      notices.push(
-        `the tag ${shortName(key)} stays on ${shortId(old)}, since it is signed: make it anew on ${shortId(commit)}`,
-      );
+      const remedy = `make it anew on ${shortId(commit)}`;
+      notices.push(`the tag ${shortName(key)} stays on ${shortId(old)}, since it is signed: ${remedy}`);
       continue;
     }
     moved.set(key, old === id ? commit : await repository.writeObject('tag', text.replace(old, commit)));

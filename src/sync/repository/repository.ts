@@ -214,7 +214,7 @@ export class Repository {
     return this.#listed.value;
   }
 
-  /** Asks git for HEAD, the refs, the stashes and ROOT_REFS, which a repository with reftables does not keep in files. */
+  /** Asks git for HEAD, the refs, the stashes and ROOT_REFS, which reftables don't keep in files of their own. */
   async #readReftables(): Promise<GitState> {
     const state = new Map<string, string>();
     for (const [ref = '', id = '', target = ''] of linesOf(await this.run(LIST_REFS)).map((line) => line.split(' '))) {

@@ -101,7 +101,7 @@ function stepFor(folder: string, files: Names, { used, lists }: DependencyFacts)
   }
 }
 
-/** Picks the recipe `used` here, or the first that fits the files beside the lockfile; none if several of npm's kind do. */
+/** The recipe `used` here, or the first that fits the files beside the lockfile; none if two for JavaScript do. */
 function recipeAmong(
   locked: readonly DependencyRecipe[],
   names: ReadonlySet<string>,

@@ -5,7 +5,7 @@ import type { AttemptKey, LeaseId } from '../../util/index.ts';
 /** `syncing`: a project's files are sent. `preparing`: their dependencies are installed at the executor. */
 export type SyncPhase = 'syncing' | 'preparing';
 
-/** Names an attempt, its slot and its transfer of files. One that did not start keeps its number, but gets a new lease. */
+/** Names an attempt, its slot and its transfer of files. If it could not start, it is tried again with a new lease. */
 export interface LeaseKey extends AttemptKey {
   readonly lease: LeaseId;
 }

@@ -169,12 +169,8 @@ export class PathClassifier {
     const isMade = (ignored !== null || isLeft) && isMadeFile(path);
     const isMadeThere = !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
     const isDependency = isMadeThere && scope.ignored === null && scope.excluded === null;
-    const verdict = (excluded: ExclusionReason | null, top = ignored): Verdict => ({
-      excluded,
-      top,
-      ignored,
-      isDependency,
-    });
+    const facts = { ignored, isDependency };
+    const verdict = (excluded: ExclusionReason | null, top = ignored): Verdict => ({ ...facts, excluded, top });
     if (byExclude !== null) return verdict(byExclude);
     if (!tracked && this.#sent.has(path, false)) return { ...SOURCE, ignored };
     if (isLitter) return verdict('cache');

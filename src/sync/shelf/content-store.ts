@@ -34,9 +34,8 @@ export class ContentStore {
   /** The room that each large content takes, by the name of its file. */
   readonly #largeBytes = new Map<string, number>();
   #pack = 0;
-  #unwritten: Uint8Array[] = [];
-  #unwrittenPlaces = new Map<string, Place>();
-  #unwrittenBytes = 0;
+  /** The contents that the next `flush` appends to the newest pack, by their hash. */
+  #unwritten = new Map<string, Uint8Array>();
   /** Packs that a power cut might still shorten. */
   readonly #unsynced = new Set<string>();
 
@@ -85,11 +84,7 @@ export class ContentStore {
   }
 
   #add(hash: string, bytes: Uint8Array): void {
-    if (this.#unwrittenPlaces.has(hash)) return;
-    const offset = (this.#packBytes.get(this.#pack) ?? 0) + this.#unwrittenBytes;
-    this.#unwrittenPlaces.set(hash, [this.#pack, offset, bytes.length]);
-    this.#unwritten.push(bytes);
-    this.#unwrittenBytes += bytes.length;
+    if (!this.#unwritten.has(hash)) this.#unwritten.set(hash, bytes);
   }
 
   /** Whether there is room for texts that nothing but a later merge needs. */
@@ -140,16 +135,17 @@ export class ContentStore {
 
   /** @param isNeeded the user's only copy of something is among the contents, so they must outlast a power cut */
   flush(isNeeded = false): void {
-    const [parts, places] = [this.#unwritten, this.#unwrittenPlaces];
-    [this.#unwritten, this.#unwrittenPlaces, this.#unwrittenBytes] = [[], new Map(), 0];
-    if (parts.length > 0) this.#write(parts, places);
+    const contents = this.#unwritten;
+    this.#unwritten = new Map();
+    if (contents.size > 0) this.#write(contents);
     if (!isNeeded || this.#unsynced.size === 0) return;
     for (const file of [...this.#unsynced, join(this.#folder, 'index')]) ifThere(() => flushPath(file));
     this.#unsynced.clear();
   }
 
-  #write(parts: readonly Uint8Array[], places: ReadonlyMap<string, Place>): void {
+  #write(contents: ReadonlyMap<string, Uint8Array>): void {
     const offset = this.#packBytes.get(this.#pack) ?? 0;
+    const parts = [...contents.values()];
     const bytes = parts.reduce((sum, { length }) => sum + length, 0);
     closing(openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600), (fd) => {
       const written = writevSync(fd, parts, offset);
@@ -157,9 +153,13 @@ export class ContentStore {
       if (written < bytes) writeWhole(fd, Buffer.concat(parts).subarray(written), offset + written);
       this.#unsynced.add(this.#pathOf(this.#pack));
     });
-    this.#packBytes.set(this.#pack, offset + bytes);
-    if (offset + bytes >= PACK_BYTES_MAX) this.#pack += 1;
-    for (const [hash, place] of places) this.#index.set(hash, place);
+    let end = offset;
+    for (const [hash, { length }] of contents) {
+      this.#index.set(hash, [this.#pack, end, length]);
+      end += length;
+    }
+    this.#packBytes.set(this.#pack, end);
+    if (end >= PACK_BYTES_MAX) this.#pack += 1;
     this.#index.flush();
   }
 

@@ -42,19 +42,18 @@ export async function writeDifference(whole: string, base: readonly Chunk[], to:
 /** Puts the file together again. The caller checks its hash, since the base may have changed. */
 export async function applyDifference(difference: string, baseFd: number, to: string): Promise<void> {
   const [from, buffer, slice] = [openSync(difference, 'r'), Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX), new TimeSlice()];
-  return closingAsync(from, async () => {
-    await closingAsync(openSync(to, 'w', 0o600), async (fd) => {
-      for (let [read, written] = [0, 0]; ;) {
-        const header = readAt(from, read, HEADER_BYTES);
-        if (header.length < HEADER_BYTES) return;
-        const [size, offset] = [Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX), header.readDoubleLE(4)];
-        read += HEADER_BYTES;
-        const bytes = offset === NOT_IN_BASE ? readAt(from, read, size, buffer) : readAt(baseFd, offset, size, buffer);
-        writeWithHoles(fd, bytes, written);
-        written += size;
-        if (offset === NOT_IN_BASE) read += size;
-        if (slice.isOver()) await slice.pass();
-      }
-    });
-  });
+  const write = async (fd: number): Promise<void> => {
+    for (let [read, written] = [0, 0]; ;) {
+      const header = readAt(from, read, HEADER_BYTES);
+      if (header.length < HEADER_BYTES) return;
+      const [size, offset] = [Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX), header.readDoubleLE(4)];
+      read += HEADER_BYTES;
+      const bytes = offset === NOT_IN_BASE ? readAt(from, read, size, buffer) : readAt(baseFd, offset, size, buffer);
+      writeWithHoles(fd, bytes, written);
+      written += size;
+      if (offset === NOT_IN_BASE) read += size;
+      if (slice.isOver()) await slice.pass();
+    }
+  };
+  return closingAsync(from, () => closingAsync(openSync(to, 'w', 0o600), write));
 }
