@@ -8,7 +8,7 @@ import type { Changes } from './sync/changes.ts';
 import type { DoctorReport } from './doctor.ts';
 import { type LoadOfDay, LOG_STREAMS, type LogRead, watchShape } from './job-query.ts';
 import type { Away, JobPort, JobRecord } from './job-record.ts';
-import { jobIdSchema, type Reason, streamIdSchema, stopSignalSchema } from './jobs.ts';
+import { jobIdSchema, type Reason, stopSignalSchema, streamIdSchema, streamsSchema } from './jobs.ts';
 import { clientEnvironmentSchema, jobSpecSchema, PATH_CHARS_MAX, portSchema, terminalSizeSchema } from './job-spec.ts';
 import type { Load, ReportedLoadName } from './load-fields.ts';
 import { type Steered, steeringSchema } from './steering.ts';
@@ -28,7 +28,7 @@ const typedNode = z.string();
 export const submitParamsSchema = z.object({
   spec: jobSpecSchema,
   /** Chosen by the client. The daemon grants credit for stdin once the job starts. */
-  streams: z.object({ stdin: streamIdSchema.nullable(), stdout: streamIdSchema, stderr: streamIdSchema }),
+  streams: streamsSchema,
   /** Bytes that the daemon may send on each output stream before it gets more credit. */
   window_bytes: z.int().positive(),
 });
@@ -42,128 +42,107 @@ const shelfPaths = z.array(absolutePath).min(1).max(SHELF_PATHS_MAX).optional();
 /** Without `job`: the last job that changed files in the project around `cwd`. */
 const jobInProject = { job: jobName.optional(), cwd: absolutePath };
 
-const request = <M extends string, P extends z.ZodType>(method: M, params: P) =>
-  z.object({ t: z.literal('request'), id: z.int().positive(), method: z.literal(method), params });
+const request = <M extends string, Shape extends z.ZodRawShape>(method: M, params: Shape) =>
+  z.object({ t: z.literal('request'), id: z.int().positive(), method: z.literal(method), params: z.object(params) });
 
 export const apiRequestSchema = z.discriminatedUnion('method', [
-  request('status', z.object({})),
-  request('settings', z.object({})),
-  request('doctor', z.object({})),
+  request('status', {}),
+  request('settings', {}),
+  request('doctor', {}),
   /** The client's environment, for its later jobs. Without it (earlier releases) they get a login environment. */
-  request('environment', z.object({ variables: clientEnvironmentSchema })),
-  request('submit', submitParamsSchema),
-  request('explain', z.object({ spec: jobSpecSchema })),
+  request('environment', { variables: clientEnvironmentSchema }),
+  request('submit', submitParamsSchema.shape),
+  request('explain', { spec: jobSpecSchema }),
   /** Asks whether automatic routing keeps a command here without a slot. Looks at no project and no other node. */
-  request('classify', z.object({ spec: jobSpecSchema })),
+  request('classify', { spec: jobSpecSchema }),
   /** Asks whether a command is split unasked. With `took_ms` it has just run whole, and may get a hint. */
-  request('split_offer', z.object({ spec: jobSpecSchema, took_ms: z.number().nonnegative().nullable() })),
+  request('split_offer', { spec: jobSpecSchema, took_ms: z.number().nonnegative().nullable() }),
   /** A command with MESHWORK=off is about to run here without a job (no exit code), or has ended. */
-  request('run_in_place', z.object({ spec: jobSpecSchema, exit_code: z.int().nullable() })),
+  request('run_in_place', { spec: jobSpecSchema, exit_code: z.int().nullable() }),
   /** Lets automatic routing send a command again that a mark keeps here. */
-  request('unmark', z.object({ id: z.string().max(64) })),
-  request('cancel', z.object({ job: jobName })),
+  request('unmark', { id: z.string().max(64) }),
+  request('cancel', { job: jobName }),
   /** Sent before `cancel`: the signal with which the job's end begins. A daemon of the first release refuses this. */
-  request('signal', z.object({ job: jobIdSchema, signal: stopSignalSchema })),
+  request('signal', { job: jobIdSchema, signal: stopSignalSchema }),
   /** Sent after a lost connection, to read on from these offsets of a foreground job. Answered like `submit`. */
-  request(
-    'attach',
-    z.object({
-      job: jobIdSchema,
-      streams: z.object({ stdout: streamIdSchema, stderr: streamIdSchema }),
-      /** Terminal input continues on it, and so does other stdin if none of it was read. */
-      stdin_stream: streamIdSchema.optional(),
-      stdout_offset: z.int().nonnegative(),
-      stderr_offset: z.int().nonnegative(),
-      window_bytes: z.int().positive(),
-    }),
-  ),
+  request('attach', {
+    job: jobIdSchema,
+    streams: z.object({ stdout: streamIdSchema, stderr: streamIdSchema }),
+    /** Terminal input continues on it, and so does other stdin if none of it was read. */
+    stdin_stream: streamIdSchema.optional(),
+    stdout_offset: z.int().nonnegative(),
+    stderr_offset: z.int().nonnegative(),
+    window_bytes: z.int().positive(),
+  }),
   /** The client stops reading. The job goes on as a durable one, and its `submit` is answered unfinished. */
-  request('detach', z.object({ job: jobIdSchema })),
-  request('resize', z.object({ job: jobIdSchema, size: terminalSizeSchema })),
+  request('detach', { job: jobIdSchema }),
+  request('resize', { job: jobIdSchema, size: terminalSizeSchema }),
   /** For any running job of the mesh. `stop` and `continue` wait until it runs and is in reach. */
-  request('steer', z.object({ job: jobName, steering: steeringSchema })),
-  request('jobs', z.object({ all: z.boolean() })),
+  request('steer', { job: jobName, steering: steeringSchema }),
+  request('jobs', { all: z.boolean() }),
   /** Lists the open ports of this node's jobs. With `close`, that port is closed first. */
-  request('ports', z.object({ close: portSchema.optional() })),
+  request('ports', { close: portSchema.optional() }),
   /** Asks one node, maybe this one, what has changed there. */
-  request('watch', z.object({ node: z.string().max(64), ...watchShape })),
-  request('job', z.object({ job: jobName })),
+  request('watch', { node: z.string().max(64), ...watchShape }),
+  request('job', { job: jobName }),
   /** Answered when the job has finished, or after `wait_ms` with the state it has then. */
-  request('wait', z.object({ job: jobName, wait_ms: z.int().min(0).nullable() })),
+  request('wait', { job: jobName, wait_ms: z.int().min(0).nullable() }),
   /** Sends output from `offset` on into the stream, and is answered at the end of it. */
-  request(
-    'logs',
-    z.object({
-      job: jobName,
-      attempt: z.int().positive().nullable(),
-      stream: z.enum(LOG_STREAMS),
-      offset: z.int(),
-      follow: z.boolean(),
-      stream_id: streamIdSchema,
-      window_bytes: z.int().positive(),
-    }),
-  ),
-  request(
-    'estimate',
-    z.object({ cwd: z.string().max(4096), commands: z.array(z.string().max(4096)).max(ESTIMATES_MAX) }),
-  ),
+  request('logs', {
+    job: jobName,
+    attempt: z.int().positive().nullable(),
+    stream: z.enum(LOG_STREAMS),
+    offset: z.int(),
+    follow: z.boolean(),
+    stream_id: streamIdSchema,
+    window_bytes: z.int().positive(),
+  }),
+  request('estimate', { cwd: z.string().max(4096), commands: z.array(z.string().max(4096)).max(ESTIMATES_MAX) }),
   /** The daemon ends. Its runner and jobs go on for the daemon that starts next. */
-  request('restart', z.object({})),
+  request('restart', {}),
   /** `cwd` leads to the job's project if that was renamed. */
-  request('apply', z.object({ job: jobName, paths: shelfPaths, cwd: absolutePath.optional() })),
-  request('undo', z.object({ ...jobInProject, paths: shelfPaths })),
+  request('apply', { job: jobName, paths: shelfPaths, cwd: absolutePath.optional() }),
+  request('undo', { ...jobInProject, paths: shelfPaths }),
   /** `offset` is the index of the first file. The answer holds as many files as fit into a frame. */
-  request('diff', z.object({ ...jobInProject, offset: z.int().nonnegative().optional() })),
+  request('diff', { ...jobInProject, offset: z.int().nonnegative().optional() }),
   /** Lists trees that this node keeps for others, and what it remembers of its own projects. */
-  request('workspaces', z.object({})),
+  request('workspaces', {}),
   /** `names` are those that `workspaces` shows. An empty list removes all trees that no job uses. */
-  request('workspaces_rm', z.object({ names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) })),
+  request('workspaces_rm', { names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) }),
   /** The tiny project of `doctor --try` on that node. It is deleted once it `is_over` or this client has gone. */
-  request(
-    'passing_project',
-    z.object({ root: z.string().max(PATH_CHARS_MAX), node: nodeIdSchema, is_over: z.boolean() }),
-  ),
+  request('passing_project', { root: z.string().max(PATH_CHARS_MAX), node: nodeIdSchema, is_over: z.boolean() }),
   /** Decides about files (absolute or relative to `cwd`) and variables of a project, or lists them. */
-  request(
-    'secrets',
-    z.object({
-      cwd: z.string().max(4096),
-      decision: z.enum(['send', 'skip', 'ask']),
-      files: z.array(z.string().min(1).max(4096)).max(PEERS_MAX),
-    }),
-  ),
-  request(
-    'invite',
-    z.object({
-      ttl_ms: z.int().min(1000).max(INVITE_TTL_MS_MAX),
-      admin: z.boolean(),
-      /** For how long the newcomer is a member, unless an admin renews it. Without it: for ever. */
-      term_ms: z.int().min(TERM_MS_MIN).max(TERM_MS_MAX).optional(),
-    }),
-  ),
-  request(
-    'join',
-    z.object({
-      token: z.string().max(4096),
-      peers: z.array(address).max(PEERS_MAX),
-      /** Addresses of the inviter that are valid only for the pairing and the first link, such as that of a tunnel. */
-      passing_peers: z.array(address).max(PEERS_MAX).optional(),
-      submit_only: z.boolean(),
-      /** The name that the node has from its next start on. */
-      name: z.string().max(255).optional(),
-    }),
-  ),
-  request('promote', z.object({ node: typedNode })),
-  request('revoke', z.object({ node: typedNode })),
+  request('secrets', {
+    cwd: z.string().max(4096),
+    decision: z.enum(['send', 'skip', 'ask']),
+    files: z.array(z.string().min(1).max(4096)).max(PEERS_MAX),
+  }),
+  request('invite', {
+    ttl_ms: z.int().min(1000).max(INVITE_TTL_MS_MAX),
+    admin: z.boolean(),
+    /** For how long the newcomer is a member, unless an admin renews it. Without it: for ever. */
+    term_ms: z.int().min(TERM_MS_MIN).max(TERM_MS_MAX).optional(),
+  }),
+  request('join', {
+    token: z.string().max(4096),
+    peers: z.array(address).max(PEERS_MAX),
+    /** Addresses of the inviter that are valid only for the pairing and the first link, such as that of a tunnel. */
+    passing_peers: z.array(address).max(PEERS_MAX).optional(),
+    submit_only: z.boolean(),
+    /** The name that the node has from its next start on. */
+    name: z.string().max(255).optional(),
+  }),
+  request('promote', { node: typedNode }),
+  request('revoke', { node: typedNode }),
   /** This node, or the named one, takes no new jobs of others (`drain`), or takes them again. */
-  request('drain', z.object({ node: typedNode.optional(), drain: z.boolean() })),
-  request('upgrade', z.object({ node: nodeIdSchema, step: upgradeStepSchema })),
-  request('upgrade_ended', upgradeEndSchema),
+  request('drain', { node: typedNode.optional(), drain: z.boolean() }),
+  request('upgrade', { node: nodeIdSchema, step: upgradeStepSchema }),
+  request('upgrade_ended', upgradeEndSchema.shape),
   /** Links to another member anew, by the first of these addresses that answers; it is kept for later links. */
-  request('reach', z.object({ node: nodeIdSchema, peers: z.array(address).min(1).max(PEERS_MAX) })),
+  request('reach', { node: nodeIdSchema, peers: z.array(address).min(1).max(PEERS_MAX) }),
   /** `force`: even if the others have no admin then. `purge`: MESHWORK_HOME is removed next, so no new key is made. */
-  request('leave', z.object({ force: z.boolean().optional(), purge: z.boolean().optional() })),
-  request('down', z.object({ drain: z.boolean() })),
+  request('leave', { force: z.boolean().optional(), purge: z.boolean().optional() }),
+  request('down', { drain: z.boolean() }),
 ]);
 export type ApiRequest = z.infer<typeof apiRequestSchema>;
 export type ApiMethod = ApiRequest['method'];
@@ -382,12 +361,8 @@ export interface PromoteReport extends RevokeReport {
   readonly changed: boolean;
 }
 
-export interface DrainReport {
-  readonly node: string;
-  readonly name: string;
+export interface DrainReport extends PromoteReport {
   readonly draining: boolean;
-  readonly changed: boolean;
-  readonly notices: readonly string[];
 }
 
 /** What `up` compares with its own options. Daemons of earlier releases leave out the optional settings. */

@@ -1,7 +1,7 @@
 // What a node says of itself in its signed member record. Load changes more often and is sent in heartbeats.
 import { z } from 'zod';
-import { NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import { type Load, LOAD_FIELDS, LOAD_NAMES, LOAD_TEXT_CHARS_MAX } from './load-fields.ts';
+import { nodeNameSchema } from './trust.ts';
 
 export const TOOLS_MAX = 256;
 export const LABELS_MAX = 64;
@@ -17,10 +17,7 @@ const toolName = z.string().min(1).max(64);
 const version = z.string().max(64);
 
 export const factsSchema = z.object({
-  name: z
-    .string()
-    .regex(/^[A-Za-z0-9._-]+$/)
-    .max(NODE_NAME_CHARS_MAX),
+  name: nodeNameSchema,
   version,
   os: z.enum(OS_NAMES),
   arch: z.enum(ARCH_NAMES),

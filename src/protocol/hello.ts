@@ -1,7 +1,8 @@
 // The handshake of a link between two nodes: WebSocket subprotocols, headers and the first message.
 import { z } from 'zod';
-import { err, isMeshId, type MeshId, NODE_NAME_CHARS_MAX, ok, parseJson, type Result } from '../util/index.ts';
+import { err, isMeshId, type MeshId, ok, parseJson, type Result } from '../util/index.ts';
 import type { ProtocolRange } from './version.ts';
+import { nodeNameSchema } from './trust.ts';
 
 /** Subprotocols of the WebSocket upgrade. Their number is not the version of the messages (version.ts). */
 export const CONTROL_SUBPROTOCOL = 'meshwork.control.1';
@@ -26,13 +27,10 @@ export const LINK_ID = /^[a-z2-7]{26}$/;
 export const helloSchema = z.object({
   type: z.literal('hello'),
   protocol: z.int().nonnegative(),
-  mesh: z.string().refine((text): text is MeshId => isMeshId(text), { message: 'not a mesh id' }),
+  mesh: z.string().refine(isMeshId, 'not a mesh id'),
   /** The number with which the node's process started. Of two processes of one node the higher number is the newer. */
   incarnation: z.int().nonnegative(),
-  name: z
-    .string()
-    .regex(/^[A-Za-z0-9._-]+$/)
-    .max(NODE_NAME_CHARS_MAX),
+  name: nodeNameSchema,
   /** Whether commands there see projects at the projects' own paths. Not sent to nodes of the first release. */
   own_paths: z.boolean().optional(),
   /** Chosen by the side that dials, repeated by the other. */

@@ -91,14 +91,12 @@ const IDENTITY_CHARS_MAX = 1024;
 export const ZONE_NAME = /^[\w+-]{1,64}(?:\/[\w+-]{1,64}){0,3}$/;
 export const ZONE_RULE = /^[A-Za-z<][\w<>+,./:-]{2,127}$/;
 export const TERMINAL_TYPE = /^\w[\w.+-]{0,127}$/;
+const NO_CONTROLS = /^\P{Cc}*$/u;
 const STTY_WORD = /^(?:-?[a-z][a-z0-9]{1,11}|\^[?-_-]|[!-~])$/;
 const STTY_WORDS_MAX = 64;
 
 const amount = z.int().nonnegative();
-const identityText = z
-  .string()
-  .max(IDENTITY_CHARS_MAX)
-  .regex(/^\P{Cc}*$/u);
+const identityText = z.string().max(IDENTITY_CHARS_MAX).regex(NO_CONTROLS);
 export const identitySchema = z.object({ name: identityText.optional(), email: identityText.optional() });
 
 /** How many ports of one job are open in each direction. */
@@ -167,13 +165,9 @@ export const syncSpecSchema = z.object({
 });
 export type SyncSpec = z.infer<typeof syncSpecSchema>;
 
+const locksSchema = z.array(z.string().regex(LOCK_NAME)).max(2 * LOCKS_MAX);
 /** On each node, one job holds such a name at a time. A job's own locks and its project's have LOCKS_MAX each. */
-export const locksField = {
-  locks: z
-    .array(z.string().regex(LOCK_NAME))
-    .max(2 * LOCKS_MAX)
-    .optional(),
-};
+export const locksField = { locks: locksSchema.optional() };
 
 export const jobSpecSchema = z.object({
   ...locksField,
@@ -221,6 +215,7 @@ export const jobSpecSchema = z.object({
 });
 export type JobSpec = z.infer<typeof jobSpecSchema>;
 
+const COMMIT = /^[0-9a-f]{40,64}$/;
 /** The origin's evidence that a directory is the same at both nodes (docs/placement.md). The executor checks it. */
 export const cwdEvidenceSchema = z.object({
   path,
@@ -231,10 +226,7 @@ export const cwdEvidenceSchema = z.object({
   device: z.string().max(32),
   inode: z.string().max(32),
   /** Null if `cwd` is in no git work tree, or in one with uncommitted changes or new files that are not ignored. */
-  clean_commit: z
-    .string()
-    .regex(/^[0-9a-f]{40,64}$/)
-    .nullable(),
+  clean_commit: z.string().regex(COMMIT).nullable(),
   git_prefix: z.string().max(PATH_CHARS_MAX).nullable(),
 });
 export type CwdEvidence = z.infer<typeof cwdEvidenceSchema>;

@@ -1,7 +1,7 @@
 // Messages between an origin and an executor, on the control socket of their link.
 import { z } from 'zod';
 import { GROUP_ITEMS_MAX } from './groups.ts';
-import { isJobId, isLeaseId, type JobId, type LeaseId } from '../util/index.ts';
+import { isJobId, isLeaseId } from '../util/index.ts';
 import { mapFields, MEASURED_FIELDS } from './result-fields.ts';
 import { loadSchema } from './facts.ts';
 import {
@@ -28,13 +28,14 @@ export const TOOLS_WANTED_MAX = 64;
 /** The longest file name (NAME_MAX in limits.h). */
 export const TOOL_CHARS_MAX = 255;
 
-export const jobIdSchema = z.string().refine((text): text is JobId => isJobId(text), { message: 'is not a job id' });
-export const leaseIdSchema = z
-  .string()
-  .refine((text): text is LeaseId => isLeaseId(text), { message: 'is not a lease id' });
+export const jobIdSchema = z.string().refine(isJobId, 'is not a job id');
+export const leaseIdSchema = z.string().refine(isLeaseId, 'is not a lease id');
 /** The jobs in which a job's parent is nested, the nearest first. The job shares their locks. */
 export const ancestorsField = { ancestors: z.array(jobIdSchema).max(NESTING_MAX).optional() };
 export const attemptShape = { job: jobIdSchema, attempt: z.int().min(1).max(ATTEMPTS_MAX) };
+/** The schema of a message of type `t` about one attempt, with these further fields. */
+export const attemptMessage = <T extends string, Shape extends z.ZodRawShape>(t: T, shape: Shape) =>
+  z.object({ t: z.literal(t), ...attemptShape, ...shape });
 /** Names a stream on the socket that belongs to the message (stream-frame.ts). */
 export const streamIdSchema = z.int().min(1).max(STREAM_ID_MAX);
 
@@ -72,26 +73,21 @@ const reasonSchema = z.object({ code: z.enum(REASON_CODES), text: z.string().max
 export type Reason = z.infer<typeof reasonSchema>;
 
 /** Streams on the bulk socket, chosen by the origin. Null if it reads no output now, as for a durable job. */
-const streamsSchema = z.object({
+export const streamsSchema = z.object({
   stdin: streamIdSchema.nullable(),
   stdout: streamIdSchema,
   stderr: streamIdSchema,
 });
 const offset = z.int().nonnegative();
+const exitCode = z.int().min(0).max(255);
+/** How a command ended that meshwork told to end. */
+const endedShape = { code: exitCode.nullable(), signal: z.string().max(16).nullable() };
 
 export const outcomeSchema = z.discriminatedUnion('kind', [
-  z.object({ kind: z.literal('exited'), code: z.int().min(0).max(255) }),
+  z.object({ kind: z.literal('exited'), code: exitCode }),
   z.object({ kind: z.literal('signaled'), signal: z.string().regex(/^SIG[A-Z0-9+-]{1,12}$/) }),
-  z.object({
-    kind: z.literal('timeout'),
-    code: z.int().min(0).max(255).nullable(),
-    signal: z.string().max(16).nullable(),
-  }),
-  z.object({
-    kind: z.literal('cancelled'),
-    code: z.int().min(0).max(255).nullable(),
-    signal: z.string().max(16).nullable(),
-  }),
+  z.object({ kind: z.literal('timeout'), ...endedShape }),
+  z.object({ kind: z.literal('cancelled'), ...endedShape }),
   z.object({ kind: z.literal('spawn_failed'), message: z.string().max(REASON_CHARS_MAX) }),
   /** The runner ended while the attempt ran, so nobody knows the outcome. */
   z.object({ kind: z.literal('unknown'), message: z.string().max(REASON_CHARS_MAX) }),
@@ -169,9 +165,7 @@ export type StopSignal = z.infer<typeof stopSignalSchema>;
 
 export const jobMessageSchema = z.discriminatedUnion('t', [
   /** Origin → executor: asks for a slot. A `dry_run` takes none; `explain` uses it. */
-  z.object({
-    t: z.literal('job.reserve'),
-    ...attemptShape,
+  attemptMessage('job.reserve', {
     dry_run: z.boolean(),
     command: commandSchema,
     requires: requirementsSchema,
@@ -199,9 +193,7 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     slotless: z.boolean().optional(),
   }),
   /** Executor → origin: a slot is reserved for `ttl_ms`. `instance` names the present process of its runner. */
-  z.object({
-    t: z.literal('job.reserved'),
-    ...attemptShape,
+  attemptMessage('job.reserved', {
     lease: leaseIdSchema.nullable(),
     instance: z.string().max(64),
     ttl_ms: z.int().positive(),
@@ -213,19 +205,15 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     load: loadSchema,
   }),
   /** Executor → origin: refuses, with all reasons. `full`: a slot may come free, which `job.slot_free` announces. */
-  z.object({
-    t: z.literal('job.refused'),
-    ...attemptShape,
+  attemptMessage('job.refused', {
     reasons: z.array(reasonSchema).min(1).max(REASONS_MAX),
     full: z.boolean(),
     load: loadSchema,
   }),
   /** Origin → executor: the lease is not needed. */
-  z.object({ t: z.literal('job.release'), ...attemptShape, lease: leaseIdSchema }),
+  attemptMessage('job.release', { lease: leaseIdSchema }),
   /** Origin → executor: start the attempt. Once this was sent, the job may have run (docs/protocol.md, "A job"). */
-  z.object({
-    t: z.literal('job.start'),
-    ...attemptShape,
+  attemptMessage('job.start', {
     lease: leaseIdSchema,
     spec: attemptSpecSchema,
     cwd: z.string().max(4096),
@@ -233,21 +221,19 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     /** First credit of each output stream. The executor grants credit for stdin itself. */
     window_bytes: z.int().positive().max(STREAM_CREDIT_BYTES_MAX),
   }),
-  z.object({ t: z.literal('job.started'), ...attemptShape }),
+  attemptMessage('job.started', {}),
   /** Executor → origin, repeatedly: these items of a group have ended. The next item is the last, and still runs. */
-  z.object({ t: z.literal('job.items'), ...attemptShape, ended: itemEndsSchema }),
+  attemptMessage('job.items', { ended: itemEndsSchema }),
   /** Executor → origin: the attempt will never start, so the job may be placed elsewhere. */
-  z.object({ t: z.literal('job.not_started'), ...attemptShape, reason: reasonSchema }),
+  attemptMessage('job.not_started', { reason: reasonSchema }),
   /** Executor → origin: the whole process tree is gone, and all output was written to the bulk socket. */
-  z.object({ t: z.literal('job.ended'), ...attemptShape, ...attemptResultSchema.shape }),
+  attemptMessage('job.ended', attemptResultSchema.shape),
   /** Origin → executor: end the whole process tree, then answer `job.ended`. Unknown attempts are ignored. */
-  z.object({ t: z.literal('job.cancel'), ...attemptShape, signal: stopSignalSchema.optional() }),
+  attemptMessage('job.cancel', { signal: stopSignalSchema.optional() }),
   /** Executor → an origin that was refused as `full`: a slot may be free now, so ask again. */
   z.object({ t: z.literal('job.slot_free'), load: loadSchema }),
   /** Origin → executor, after a lost link or a restart: asks for the outcome, and for output from these offsets on. */
-  z.object({
-    t: z.literal('job.attach'),
-    ...attemptShape,
+  attemptMessage('job.attach', {
     /** The runner that granted the lease. Only that one can know that the attempt was not started. */
     instance: z.string().max(64),
     streams: streamsSchema.nullable(),
@@ -256,26 +242,22 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     window_bytes: z.int().positive().max(STREAM_CREDIT_BYTES_MAX),
   }),
   /** Executor → origin: the attempt runs, or has ended. In that case `job.ended` follows after the output. */
-  z.object({
-    t: z.literal('job.attached'),
-    ...attemptShape,
+  attemptMessage('job.attached', {
     running: z.boolean(),
     /** Bytes of stdin that arrived. The origin continues from there. */
     stdin_offset: offset,
   }),
   /** Executor → origin: the attempt is unknown here, or its state can't be known. */
-  z.object({
-    t: z.literal('job.gone'),
-    ...attemptShape,
+  attemptMessage('job.gone', {
     instance: z.string().max(64),
     kind: z.enum(['not_started', 'unknown']),
     message: z.string().max(REASON_CHARS_MAX),
   }),
   /** Origin → executor: the submitter stopped reading. The attempt becomes durable, and its streams are closed. */
-  z.object({ t: z.literal('job.detach'), ...attemptShape }),
+  attemptMessage('job.detach', {}),
   /** Origin → executor: the outcome is on the origin's disk. */
-  z.object({ t: z.literal('job.ack'), ...attemptShape }),
-  z.object({ t: z.literal('job.resize'), ...attemptShape, size: terminalSizeSchema }),
+  attemptMessage('job.ack', {}),
+  attemptMessage('job.resize', { size: terminalSizeSchema }),
 ]);
 export type JobMessage = z.infer<typeof jobMessageSchema>;
 export type JobMessageOf<T extends JobMessage['t']> = Extract<JobMessage, { t: T }>;

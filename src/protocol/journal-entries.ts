@@ -29,11 +29,13 @@ const placeEntrySchema = z.strictObject({
 });
 export type PlaceEntry = z.infer<typeof placeEntrySchema>;
 
+/** The schema of an entry of kind `e` about one attempt, with these further fields. */
+const ofAttempt = <E extends string, Shape extends z.ZodRawShape>(e: E, shape: Shape) =>
+  z.strictObject({ e: z.literal(e), ...attemptShape, ...shape });
+
 export const originEntrySchema = z.discriminatedUnion('e', [
   /** All about an unfinished job. Written when it is submitted, and when the journal is rewritten. */
-  z.strictObject({
-    e: z.literal('open'),
-    ...attemptShape,
+  ofAttempt('open', {
     mesh,
     submitted_ms: z.number(),
     spec: jobSpecSchema,
@@ -56,22 +58,10 @@ export const originEntrySchema = z.discriminatedUnion('e', [
     values_apart,
   }),
   /** Written before `job.start` is sent. */
-  z.strictObject({
-    e: z.literal('started'),
-    ...attemptShape,
-    place: placeEntrySchema,
-    queue_ms: z.number().nonnegative(),
-  }),
-  z.strictObject({ e: z.literal('requeued'), ...attemptShape }),
+  ofAttempt('started', { place: placeEntrySchema, queue_ms: z.number().nonnegative() }),
+  ofAttempt('requeued', {}),
   /** The outcome is unknown and another attempt follows. `over`: the executor said that none will come. */
-  z.strictObject({
-    e: z.literal('rerun'),
-    ...attemptShape,
-    over: z.boolean(),
-    text: z.string().max(4096),
-    stdout_before: count,
-    stderr_before: count,
-  }),
+  ofAttempt('rerun', { over: z.boolean(), text: z.string().max(4096), stdout_before: count, stderr_before: count }),
   z.strictObject({ e: z.literal('cancel'), job: jobIdSchema }),
   z.strictObject({
     e: z.literal('detached'),
@@ -85,9 +75,9 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   /** Replaces an earlier `finished`, because the outcome or a notice came late. */
   z.strictObject({ e: z.literal('late'), record: jobRecordSchema }),
   /** An attempt whose outcome is unknown. Its executor is asked when it can be reached again. */
-  z.strictObject({ e: z.literal('loose'), ...attemptShape, place: placeEntrySchema, unwanted: z.boolean() }),
+  ofAttempt('loose', { place: placeEntrySchema, unwanted: z.boolean() }),
   /** No more news of that attempt will come. */
-  z.strictObject({ e: z.literal('settled'), ...attemptShape }),
+  ofAttempt('settled', {}),
   z.strictObject({ e: z.literal('dropped'), job: jobIdSchema, at_ms, mesh }),
 ]);
 export type OriginEntry = z.infer<typeof originEntrySchema>;
@@ -97,9 +87,7 @@ export type DroppedEntry = Extract<OriginEntry, { e: 'dropped' }>;
 /** Entries of `jobs/executor.journal`: what an executor must know of its attempts after a restart of its daemon. */
 export const attemptEntrySchema = z.discriminatedUnion('e', [
   /** Written before the runner gets the attempt. */
-  z.strictObject({
-    e: z.literal('started'),
-    ...attemptShape,
+  ofAttempt('started', {
     mesh,
     from: nodeIdSchema,
     durable: z.boolean(),
@@ -118,16 +106,11 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     unrecorded: z.boolean().optional(),
     at_ms,
   }),
-  z.strictObject({ e: z.literal('detached'), ...attemptShape }),
-  z.strictObject({
-    e: z.literal('ended'),
-    ...attemptShape,
-    ...attemptResultSchema.shape,
-    at_ms,
-  }),
-  z.strictObject({ e: z.literal('acked'), ...attemptShape }),
+  ofAttempt('detached', {}),
+  ofAttempt('ended', { ...attemptResultSchema.shape, at_ms }),
+  ofAttempt('acked', {}),
   /** The output was deleted. Only this entry remains of the attempt. */
-  z.strictObject({ e: z.literal('dropped'), ...attemptShape, at_ms, mesh }),
+  ofAttempt('dropped', { at_ms, mesh }),
 ]);
 /** Entries are missing for that process of the runner, so attempts that are not in this journal may have run there. */
 export const lackingEntrySchema = z.strictObject({ e: z.literal('lacking'), instance: z.string().max(64) });

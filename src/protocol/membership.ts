@@ -1,7 +1,8 @@
 // Messages about members, on the control socket between any two linked nodes (docs/protocol.md).
 import { z } from 'zod';
-import { isMeshId, isNodeId, KIB, type MeshId, MS_PER_SECOND, type NodeId } from '../util/index.ts';
+import { KIB, MS_PER_SECOND } from '../util/index.ts';
 import { factsSchema, loadSchema } from './facts.ts';
+import { meshIdSchema, nodeIdSchema } from './trust.ts';
 
 export const ADDRESSES_MAX = 16;
 export const MEMBERS_MAX = 1024;
@@ -14,30 +15,23 @@ export const INCARNATION_MAX = 2 ** 48;
 /** How long a dead or left member is remembered, and a dead one dialled again. */
 export const TOMBSTONE_MS = 24 * 3600 * MS_PER_SECOND;
 
-const nodeId = z.string().refine((text): text is NodeId => isNodeId(text), { message: 'is not a node id' });
-const meshId = z.string().refine((text): text is MeshId => isMeshId(text), { message: 'is not a mesh id' });
 const incarnation = z.int().min(0).max(INCARNATION_MAX);
 const version = z.int().min(0).max(INCARNATION_MAX);
-const signature = z
-  .string()
-  .regex(/^[A-Za-z0-9+/]+={0,2}$/)
-  .max(128);
+const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/;
+const HOST = /^[A-Za-z0-9:][A-Za-z0-9._:%-]*$/;
 const ageMs = z.int().min(0).max(TOMBSTONE_MS);
 
 export const memberAddressSchema = z.object({
   /** An IP address or a host name, without port, brackets or blanks. */
-  host: z
-    .string()
-    .regex(/^[A-Za-z0-9:][A-Za-z0-9._:%-]*$/)
-    .max(255),
+  host: z.string().regex(HOST).max(255),
   port: z.int().min(1).max(65_535),
 });
 export type MemberAddress = z.infer<typeof memberAddressSchema>;
 
 /** What a member says of itself, with its signature. Within one incarnation the higher version counts. */
 export const memberRecordSchema = z.object({
-  mesh: meshId,
-  id: nodeId,
+  mesh: meshIdSchema,
+  id: nodeIdSchema,
   /** Raised by the member at each start, to refute an accusation, and on waking. Stored before it is announced. */
   incarnation,
   version,
@@ -47,12 +41,11 @@ export const memberRecordSchema = z.object({
 });
 export type MemberRecord = z.infer<typeof memberRecordSchema>;
 
-const MEMBER_STATES = ['alive', 'suspect', 'dead', 'left'] as const;
-const memberState = z.enum(MEMBER_STATES);
+const memberState = z.enum(['alive', 'suspect', 'dead', 'left']);
 export type MemberState = z.infer<typeof memberState>;
 
 const digestEntrySchema = z.object({
-  id: nodeId,
+  id: nodeIdSchema,
   incarnation,
   version,
   state: memberState,
@@ -64,7 +57,7 @@ export type DigestEntry = z.infer<typeof digestEntrySchema>;
 const recordItemSchema = z.object({
   record: memberRecordSchema,
   /** base64 of the member's signature over `recordBytes(record)`. */
-  sig: signature,
+  sig: z.string().regex(BASE64).max(128),
   state: memberState,
   age_ms: ageMs,
 });

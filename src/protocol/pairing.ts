@@ -14,6 +14,7 @@ import {
   type Result,
 } from '../util/index.ts';
 import { nodeIdSchema, ROLES, statementSchema, type Role } from './trust.ts';
+import type { MemberAddress } from './membership.ts';
 
 /** So many fit into one frame of 1 MiB. Gossip brings the rest. */
 export const PAIR_STATEMENTS_MAX = 512;
@@ -30,11 +31,6 @@ const TOKEN_VERSION = 1;
 const TOKEN_PREFIX = `mw${TOKEN_VERSION}`;
 const HOST = /^[A-Za-z0-9._:%-]+$/;
 
-export interface TokenAddress {
-  readonly host: string;
-  readonly port: number;
-}
-
 /** The content of an invitation token. It is a secret, because whoever has it can join once. */
 export interface InviteToken {
   readonly mesh: MeshId;
@@ -42,7 +38,7 @@ export interface InviteToken {
   readonly inviter: NodeId;
   readonly invite: InviteId;
   readonly secret: Uint8Array;
-  readonly addresses: readonly TokenAddress[];
+  readonly addresses: readonly MemberAddress[];
 }
 
 export interface TokenError {
@@ -60,18 +56,16 @@ export function encodeToken(token: InviteToken): string {
     .slice(0, TOKEN_ADDRESSES_MAX);
   const bytes = [TOKEN_VERSION];
   for (const id of [token.mesh, token.inviter, token.invite]) {
-    const raw = base32Bytes(id);
+    const raw = decodeBits(id, BASE32, 5);
     assert(raw !== null, `${id} is not base32 of whole bytes`);
     bytes.push(...raw);
   }
   assert(token.secret.length === INVITE_SECRET_BYTES, `a secret of ${token.secret.length} bytes`);
   bytes.push(...token.secret, addresses.length);
   for (const { host, port } of addresses) {
-    bytes.push(host.length);
-    for (let i = 0; i < host.length; i++) bytes.push(host.charCodeAt(i));
-    bytes.push(port >>> 8, port & 0xff);
+    bytes.push(host.length, ...Array.from(host, (char) => char.charCodeAt(0)), port >>> 8, port & 0xff);
   }
-  const checksum = crc32(bytes, bytes.length);
+  const checksum = crc32(bytes);
   for (const shift of [24, 16, 8, 0]) bytes.push((checksum >>> shift) & 0xff);
   return `${TOKEN_PREFIX}${toBase64Url(bytes)}`;
 }
@@ -81,13 +75,13 @@ export function decodeToken(text: string): Result<InviteToken, TokenError> {
   if (text.length > TOKEN_CHARS_MAX) return garbled('it is too long');
   const compact = text.replaceAll(/\s+/g, '');
   if (compact === '') return garbled('it is empty');
-  const prefix = /^mw(\d+)/.exec(compact.slice(0, TOKEN_PREFIX.length));
-  if (prefix === null) return garbled(`it does not begin with ${TOKEN_PREFIX}`);
-  if (prefix[1] !== String(TOKEN_VERSION)) return otherVersion(prefix[1] ?? '');
-  const bytes = fromBase64Url(compact.slice(TOKEN_PREFIX.length));
+  const version = /^mw(\d)/.exec(compact)?.[1];
+  if (version === undefined) return garbled(`it does not begin with ${TOKEN_PREFIX}`);
+  if (version !== String(TOKEN_VERSION)) return otherVersion(version);
+  const bytes = decodeBits(compact.slice(TOKEN_PREFIX.length), BASE64URL, 6);
   if (bytes === null) return garbled('it holds a character that no token has, or part of it is missing');
   const bodyBytes = bytes.length - CHECKSUM_BYTES;
-  if (bodyBytes < 1 || crc32(bytes, bodyBytes) !== readU32(bytes, bodyBytes)) {
+  if (bodyBytes < 1 || crc32(bytes.subarray(0, bodyBytes)) !== readU32(bytes, bodyBytes)) {
     return garbled('its checksum is wrong: part of it is missing or mistyped');
   }
   if (bytes[0] !== TOKEN_VERSION) return otherVersion(String(bytes[0]));
@@ -105,7 +99,7 @@ function decodeBody(body: Uint8Array): Result<InviteToken, TokenError> {
   const invite = base32(take(INVITE_ID_BYTES));
   const secret = take(INVITE_SECRET_BYTES).slice();
   const count = take(1)[0] ?? 0;
-  const addresses: TokenAddress[] = [];
+  const addresses: MemberAddress[] = [];
   for (let i = 0; i < count && i < TOKEN_ADDRESSES_MAX; i++) {
     const host = String.fromCharCode(...take(take(1)[0] ?? 0));
     const [high = 0, low = 0] = take(2);
@@ -131,6 +125,7 @@ const otherVersion = (version: string): Result<never, TokenError> =>
 
 const isHost = (host: string): boolean => host.length <= HOST_BYTES_MAX && HOST.test(host);
 
+const peerSchema = z.object({ host: z.string().regex(HOST).max(HOST_BYTES_MAX), port: z.int().min(1).max(0xffff) });
 const protocolSchema = z.int().min(0).max(0xffff);
 
 /** Read first, so that a joiner of another version is told about that, not about a malformed message. */
@@ -140,7 +135,7 @@ export const pairHeadSchema = z.object({ t: z.literal('pair.request'), protocol:
 export const pairRequestSchema = z.object({
   t: z.literal('pair.request'),
   protocol: protocolSchema,
-  invite: z.string().refine((text): text is InviteId => isInviteId(text), { message: 'is not an invite id' }),
+  invite: z.string().refine(isInviteId, 'is not an invite id'),
   node: nodeIdSchema,
   name: z.string().regex(/^[A-Za-z0-9._-]{1,63}$/),
   /** The roles that the joiner accepts, of those that are offered. `join --submit-only` leaves out `run`. */
@@ -166,9 +161,7 @@ export const pairReplySchema = z.discriminatedUnion('t', [
     t: z.literal('pair.granted'),
     /** Each after the grant of its signer. They prove at least the membership of inviter and joiner. */
     statements: z.array(statementSchema).min(1).max(PAIR_STATEMENTS_MAX),
-    peers: z
-      .array(z.object({ host: z.string().regex(HOST).max(HOST_BYTES_MAX), port: z.int().min(1).max(0xffff) }))
-      .max(PAIR_PEERS_MAX),
+    peers: z.array(peerSchema).max(PAIR_PEERS_MAX),
   }),
   z.object({ t: z.literal('pair.refused'), code: z.enum(PAIR_REFUSALS), message: z.string().max(500) }),
 ]);
@@ -211,15 +204,12 @@ function decodeBits(text: string, alphabet: string, bitsPerChar: number): Uint8A
   return bits < bitsPerChar && value === 0 ? bytes : null;
 }
 
-const fromBase64Url = (text: string): Uint8Array | null => decodeBits(text, BASE64URL, 6);
-const base32Bytes = (text: string): Uint8Array | null => decodeBits(text, BASE32, 5);
-
 const readU32 = (bytes: Uint8Array, at: number): number => new DataView(bytes.buffer, bytes.byteOffset).getUint32(at);
 
-function crc32(bytes: ArrayLike<number>, count: number): number {
+function crc32(bytes: Iterable<number>): number {
   let crc = 0xffff_ffff;
-  for (let i = 0; i < count; i++) {
-    crc ^= bytes[i] ?? 0;
+  for (const byte of bytes) {
+    crc ^= byte;
     for (let bit = 0; bit < 8; bit++) crc = (crc & 1) === 1 ? (crc >>> 1) ^ 0xedb8_8320 : crc >>> 1;
   }
   return (crc ^ 0xffff_ffff) >>> 0;

@@ -4,7 +4,14 @@
 import { z } from 'zod';
 import { LOG_STREAMS, logReadSchema } from './job-query.ts';
 import { commandSchema, executionSchema, groupField, PATH_CHARS_MAX, terminalSizeSchema } from './job-spec.ts';
-import { attemptShape, itemEndsSchema, runResultSchema, streamIdSchema, stopSignalSchema } from './jobs.ts';
+import {
+  attemptMessage,
+  attemptShape,
+  itemEndsSchema,
+  runResultSchema,
+  stopSignalSchema,
+  streamIdSchema,
+} from './jobs.ts';
 import { steeredSchema, steeringSchema } from './steering.ts';
 
 const ORDER_CHARS_MAX = 40;
@@ -14,9 +21,7 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
   /** The first order, with the content of `runner.key` from MESHWORK_HOME. Without it the runner answers nothing. */
   z.object({ t: z.literal('runner.connect'), key: z.string().max(256) }),
   /** Runs an attempt. A durable one goes on without the daemon; any other waits until its output is read. */
-  z.object({
-    t: z.literal('runner.run'),
-    ...attemptShape,
+  attemptMessage('runner.run', {
     ...executionSchema.shape,
     cwd: z.string().min(1).max(PATH_CHARS_MAX),
     /** The whole environment. The runner adds MESHWORK_JOB_ID, by which it recognises the processes later. */
@@ -49,10 +54,8 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
   /** Daemons of earlier releases send this before a job. It has no effect. */
   z.object({ t: z.literal('runner.expect') }),
   /** Ends the process tree: SIGTERM, after 5 s SIGKILL. Unknown attempts are ignored. */
-  z.object({ t: z.literal('runner.cancel'), ...attemptShape, signal: stopSignalSchema.optional() }),
-  z.object({
-    t: z.literal('runner.read'),
-    ...attemptShape,
+  attemptMessage('runner.cancel', { signal: stopSignalSchema.optional() }),
+  attemptMessage('runner.read', {
     stream: z.enum(LOG_STREAMS),
     offset: z.int().nonnegative(),
     follow: z.boolean(),
@@ -67,17 +70,13 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
     stream_id: streamIdSchema,
     window_bytes: z.int().positive(),
   }),
-  z.object({ t: z.literal('runner.park'), ...attemptShape }),
-  z.object({ t: z.literal('runner.detach'), ...attemptShape }),
-  z.object({ t: z.literal('runner.acknowledge'), ...attemptShape }),
-  z.object({ t: z.literal('runner.drop'), ...attemptShape }),
-  z.object({
-    t: z.literal('runner.resume_stdin'),
-    ...attemptShape,
-    stream_id: streamIdSchema,
-  }),
-  z.object({ t: z.literal('runner.resize'), ...attemptShape, size: terminalSizeSchema }),
-  z.object({ t: z.literal('runner.steer'), ...attemptShape, id: z.int().positive(), steering: steeringSchema }),
+  attemptMessage('runner.park', {}),
+  attemptMessage('runner.detach', {}),
+  attemptMessage('runner.acknowledge', {}),
+  attemptMessage('runner.drop', {}),
+  attemptMessage('runner.resume_stdin', { stream_id: streamIdSchema }),
+  attemptMessage('runner.resize', { size: terminalSizeSchema }),
+  attemptMessage('runner.steer', { id: z.int().positive(), steering: steeringSchema }),
   /** Ends every process tree, reports each, then ends the runner. */
   z.object({ t: z.literal('runner.stop') }),
 ]);
@@ -93,29 +92,15 @@ export const fromRunnerSchema = z.discriminatedUnion('t', [
     pid: z.int().positive(),
   }),
   /** Sent between `runner.hello` and `runner.ready`: this attempt of an earlier connection still runs. */
-  z.object({
-    t: z.literal('runner.kept'),
-    ...attemptShape,
-    durable: z.boolean(),
-    stdin_bytes: z.int().nonnegative(),
-  }),
+  attemptMessage('runner.kept', { durable: z.boolean(), stdin_bytes: z.int().nonnegative() }),
   /** All attempts of earlier connections were reported, by `runner.kept` or `runner.ended`. */
   z.object({ t: z.literal('runner.ready') }),
   /** The process was started. Not sent if that failed (126, 127, spawn_failed). */
-  z.object({
-    t: z.literal('runner.started'),
-    ...attemptShape,
-    pid: z.int().positive(),
-  }),
+  attemptMessage('runner.started', { pid: z.int().positive() }),
   /** The search for the program hangs, as the output says. That counts as a start, so that the output can be read. */
-  z.object({ t: z.literal('runner.waits'), ...attemptShape }),
+  attemptMessage('runner.waits', {}),
   /** See `job.items`. */
-  z.object({
-    t: z.literal('runner.items'),
-    ...attemptShape,
-    pid: z.int().positive().optional(),
-    ended: itemEndsSchema,
-  }),
+  attemptMessage('runner.items', { pid: z.int().positive().optional(), ended: itemEndsSchema }),
   /** How much of stdin had arrived; null if it is closed. */
   z.object({
     t: z.literal('runner.stdin_at'),
@@ -140,11 +125,7 @@ export const fromRunnerSchema = z.discriminatedUnion('t', [
     ]),
   }),
   /** The process tree is gone, and all output is in the log. Repeated until `runner.acknowledge`. */
-  z.object({
-    t: z.literal('runner.ended'),
-    ...attemptShape,
-    ...runResultSchema.shape,
-  }),
+  attemptMessage('runner.ended', runResultSchema.shape),
   /** The runner ignored an order that it does not know, because the daemon is of a later release. */
   z.object({
     t: z.literal('runner.refused'),

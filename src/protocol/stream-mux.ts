@@ -11,6 +11,7 @@ import {
   STREAM_CHUNK_BYTES_MAX,
   STREAM_ID_MAX,
   STREAM_LARGE_CHUNK_BYTES_MAX,
+  type StreamFrameKind,
 } from './stream-frame.ts';
 
 /** Usual window of a stream: the bytes that may be under way or unread. */
@@ -44,38 +45,66 @@ export interface IncomingHandlers {
   readonly onAbort: () => void;
 }
 
-/** The sending end of a stream. Bytes beyond the credit wait here, so sources should wait for `onSent`. */
-export class OutgoingStream {
+/** What the two ends of a stream have in common: either may end it early. */
+abstract class StreamEnd<Handlers extends { readonly onAbort?: () => void }> {
   readonly id: number;
-  chunkBytesMax = STREAM_CHUNK_BYTES_MAX;
-  #credit: number;
-  #queue: Uint8Array[] = [];
-  #queuedBytes = 0;
-  #ending = false;
-  #closed = false;
+  /** How many more bytes the sender may send. */
+  protected credit: number;
+  protected readonly handlers: Handlers;
   readonly #send: SendFrame;
-  readonly #handlers: OutgoingHandlers;
   readonly #onClosed: () => void;
+  #closed = false;
 
-  constructor(id: number, credit: number, send: SendFrame, handlers: OutgoingHandlers, onClosed: () => void) {
+  constructor(id: number, credit: number, send: SendFrame, handlers: Handlers, onClosed: () => void) {
     this.id = id;
-    this.#credit = credit;
+    this.credit = credit;
+    this.handlers = handlers;
     this.#send = send;
-    this.#handlers = handlers;
     this.#onClosed = onClosed;
-  }
-
-  get queuedBytes(): number {
-    return this.#queuedBytes;
   }
 
   get closed(): boolean {
     return this.#closed;
   }
 
+  /** Drops the bytes that wait here, and tells the other end. `onAbort` is not called. */
+  abort(): void {
+    if (this.#closed) return;
+    this.send(FRAME_ABORT);
+    this.close();
+  }
+
+  /** @internal the other end ended the stream early, or the link was lost */
+  aborted(): void {
+    if (this.#closed) return;
+    this.close();
+    this.handlers.onAbort?.();
+  }
+
+  protected send(kind: StreamFrameKind, payload: Uint8Array | null = null): void {
+    this.#send(encodeStreamHeader(kind, this.id), payload);
+  }
+
+  protected close(): void {
+    this.#closed = true;
+    this.#onClosed();
+  }
+}
+
+/** The sending end of a stream. Bytes beyond the credit wait here, so sources should wait for `onSent`. */
+export class OutgoingStream extends StreamEnd<OutgoingHandlers> {
+  chunkBytesMax = STREAM_CHUNK_BYTES_MAX;
+  #queue: Uint8Array[] = [];
+  #queuedBytes = 0;
+  #ending = false;
+
+  get queuedBytes(): number {
+    return this.#queuedBytes;
+  }
+
   /** `bytes` must never change afterwards. */
   write(bytes: Uint8Array): void {
-    if (this.#closed) return;
+    if (this.closed) return;
     assert(!this.#ending, 'write after end');
     if (bytes.byteLength === 0) return;
     this.#queue.push(bytes);
@@ -84,97 +113,63 @@ export class OutgoingStream {
   }
 
   end(): void {
-    if (this.#closed || this.#ending) return;
+    if (this.closed || this.#ending) return;
     this.#ending = true;
     this.#flush();
   }
 
-  /** Drops the bytes that wait here, and tells the receiver. `onAbort` is not called. */
-  abort(): void {
-    if (this.#closed) return;
-    this.#send(encodeStreamHeader(FRAME_ABORT, this.id), null);
-    this.#close();
-  }
-
   /** @internal the receiver allows more bytes, so waiting ones are sent. @returns false if it may not allow so many */
   addCredit(bytes: number): boolean {
-    if (this.#credit + bytes > STREAM_CREDIT_BYTES_MAX) return false;
+    if (this.credit + bytes > STREAM_CREDIT_BYTES_MAX) return false;
     if (bytes === 0) this.chunkBytesMax = STREAM_LARGE_CHUNK_BYTES_MAX;
-    this.#credit += bytes;
+    this.credit += bytes;
     this.#flush();
     return true;
   }
 
-  /** @internal the receiver ended the stream, or the link was lost */
-  aborted(): void {
-    if (this.#closed) return;
-    this.#close();
-    this.#handlers.onAbort?.();
-  }
-
   #flush(): void {
     let sent = 0;
-    while (this.#credit > 0) {
+    while (this.credit > 0) {
       const head = this.#queue[0];
       if (head === undefined) break;
-      const size = Math.min(head.byteLength, this.#credit, this.chunkBytesMax);
+      const size = Math.min(head.byteLength, this.credit, this.chunkBytesMax);
       if (size === head.byteLength) this.#queue.shift();
       else this.#queue[0] = head.subarray(size);
-      this.#credit -= size;
+      this.credit -= size;
       this.#queuedBytes -= size;
       sent += size;
-      this.#send(encodeStreamHeader(FRAME_DATA, this.id), head.subarray(0, size));
+      this.send(FRAME_DATA, head.subarray(0, size));
     }
-    const ended = this.#ending && this.#queue.length === 0 && !this.#closed;
+    const ended = this.#ending && this.#queue.length === 0 && !this.closed;
     if (ended) {
-      this.#send(encodeStreamHeader(FRAME_END, this.id), null);
-      this.#close();
+      this.send(FRAME_END);
+      this.close();
     }
-    if (sent > 0) this.#handlers.onSent?.(sent);
-    if (ended) this.#handlers.onEnded?.();
+    if (sent > 0) this.handlers.onSent?.(sent);
+    if (ended) this.handlers.onEnded?.();
   }
 
-  #close(): void {
-    this.#closed = true;
+  protected override close(): void {
     this.#queue = [];
     this.#queuedBytes = 0;
-    this.#onClosed();
+    super.close();
   }
 }
 
-export class IncomingStream {
-  readonly id: number;
-  #granted: number;
+export class IncomingStream extends StreamEnd<IncomingHandlers> {
   #pending = 0;
   #unreadBytes = 0;
   #stepBytes = CREDIT_STEP_BYTES;
-  #bytesUntilWide: number;
-  #closed = false;
-  readonly #send: SendFrame;
-  readonly #handlers: IncomingHandlers;
-  readonly #onClosed: () => void;
-
-  constructor(id: number, granted: number, send: SendFrame, handlers: IncomingHandlers, onClosed: () => void) {
-    this.id = id;
-    this.#granted = granted;
-    this.#bytesUntilWide = handlers.widens === true ? WIDENS_AFTER_BYTES : Number.POSITIVE_INFINITY;
-    this.#send = send;
-    this.#handlers = handlers;
-    this.#onClosed = onClosed;
-  }
-
-  get closed(): boolean {
-    return this.#closed;
-  }
+  #bytesUntilWide = this.handlers.widens === true ? WIDENS_AFTER_BYTES : Number.POSITIVE_INFINITY;
 
   /** Reports received bytes as dealt with, so that as many more may come. */
   consumed(bytes: number): void {
-    if (this.#closed) return;
+    if (this.closed) return;
     this.#pending += bytes;
     this.#unreadBytes -= bytes;
     this.#bytesUntilWide -= bytes;
     if (this.#bytesUntilWide <= 0) this.#widen();
-    if (this.#pending < this.#stepBytes && this.#granted >= CREDIT_STEP_BYTES) return;
+    if (this.#pending < this.#stepBytes && this.credit >= CREDIT_STEP_BYTES) return;
     // Small grants to a sender that is far ahead would cut its frames ever smaller (silly window syndrome, RFC 813).
     if (this.#pending < CREDIT_STEP_BYTES && this.#unreadBytes >= CREDIT_STEP_BYTES) return;
     this.grant(this.#pending);
@@ -182,37 +177,24 @@ export class IncomingStream {
   }
 
   grant(bytes: number): void {
-    if (this.#closed || bytes <= 0) return;
-    this.#granted += bytes;
-    this.#send(encodeStreamHeader(FRAME_CREDIT, this.id), creditPayload(bytes));
-  }
-
-  abort(): void {
-    if (this.#closed) return;
-    this.#send(encodeStreamHeader(FRAME_ABORT, this.id), null);
-    this.#close();
+    if (this.closed || bytes <= 0) return;
+    this.credit += bytes;
+    this.send(FRAME_CREDIT, creditPayload(bytes));
   }
 
   /** @internal @returns false if the sender exceeded its credit */
   receive(bytes: Uint8Array): boolean {
-    if (bytes.byteLength > this.#granted) return false;
-    this.#granted -= bytes.byteLength;
+    if (bytes.byteLength > this.credit) return false;
+    this.credit -= bytes.byteLength;
     this.#unreadBytes += bytes.byteLength;
-    this.#handlers.onData(bytes);
+    this.handlers.onData(bytes);
     return true;
   }
 
   /** @internal the sender ended the stream after its last byte */
   ended(): void {
-    this.#close();
-    this.#handlers.onEnd();
-  }
-
-  /** @internal the sender ended the stream early, or the link was lost */
-  aborted(): void {
-    if (this.#closed) return;
-    this.#close();
-    this.#handlers.onAbort();
+    this.close();
+    this.handlers.onEnd();
   }
 
   /** Grants a second window, and allows large frames by a credit of 0, which a sender of the first release ignores. */
@@ -220,12 +202,7 @@ export class IncomingStream {
     this.#bytesUntilWide = Number.POSITIVE_INFINITY;
     this.#pending += STREAM_WINDOW_BYTES;
     this.#stepBytes = STREAM_WINDOW_BYTES;
-    this.#send(encodeStreamHeader(FRAME_CREDIT, this.id), creditPayload(0));
-  }
-
-  #close(): void {
-    this.#closed = true;
-    this.#onClosed();
+    this.send(FRAME_CREDIT, creditPayload(0));
   }
 }
 
@@ -328,6 +305,8 @@ export class StreamMux {
   }
 }
 
+export type JointSource = { readonly mux: StreamMux; readonly id: number; readonly grantedBytes: number };
+export type JointSink = { readonly mux: StreamMux; readonly id: number; readonly creditBytes: number };
 export type JointEnd = 'ended' | 'source_lost' | 'sink_lost';
 
 /**
@@ -336,8 +315,8 @@ export type JointEnd = 'ended' | 'source_lost' | 'sink_lost';
  * @param beforeAbort called when one side was lost, before the other is aborted
  */
 export function joinStreams(
-  from: { readonly mux: StreamMux; readonly id: number; readonly grantedBytes: number },
-  to: { readonly mux: StreamMux; readonly id: number; readonly creditBytes: number },
+  from: JointSource,
+  to: JointSink,
   onClosed: (how: JointEnd) => void,
   beforeAbort: () => void = () => undefined,
 ): { readonly incoming: IncomingStream; readonly outgoing: OutgoingStream } {

@@ -1,7 +1,7 @@
 // Signed statements about who may do what in a mesh (docs/protocol.md). Every node keeps and verifies all of them. The
 // first is the genesis, in which a node grants itself all roles. Its hash is the mesh's id, so its own `mesh` is ''.
 import { z } from 'zod';
-import { isMeshId, isNodeId, type MeshId, NODE_NAME_CHARS_MAX, type NodeId } from '../util/index.ts';
+import { isMeshId, isNodeId, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 
 export const ROLES = ['submit', 'run', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
@@ -14,12 +14,10 @@ export const STATEMENTS_PER_PAGE_MAX = 512;
 export const DIGEST_CHARS = 16;
 const WALL_MS_MAX = 8_640_000_000_000_000;
 
-export const nodeIdSchema = z
-  .string()
-  .refine((text): text is NodeId => isNodeId(text), { message: 'is not a node id' });
-export const meshIdSchema = z
-  .string()
-  .refine((text): text is MeshId => isMeshId(text), { message: 'is not a mesh id' });
+export const nodeIdSchema = z.string().refine(isNodeId, 'is not a node id');
+export const meshIdSchema = z.string().refine(isMeshId, 'is not a mesh id');
+const NODE_NAME = /^[A-Za-z0-9._-]+$/;
+export const nodeNameSchema = z.string().regex(NODE_NAME).max(NODE_NAME_CHARS_MAX);
 
 /** base32 of the SHA-256 of a signed statement, signature included. */
 export type StatementHash = string;
@@ -43,11 +41,7 @@ const grantSchema = z.object({
   node: nodeIdSchema,
   /** The public key of `node`: base64 of its SubjectPublicKeyInfo. The id is the SHA-256 of that. */
   spki: z.string().regex(ED25519_SPKI_BASE64),
-  name: z
-    .string()
-    .regex(/^[A-Za-z0-9._-]+$/)
-    .max(NODE_NAME_CHARS_MAX)
-    .optional(),
+  name: nodeNameSchema.optional(),
   roles: rolesSchema,
   by: nodeIdSchema,
   /** Milliseconds since 1970 on the signer's clock, for people only. */
@@ -82,17 +76,13 @@ const REVOKE_DOMAIN = 'meshwork/revoke/1\n';
 
 /** What a signature covers: a domain line, and JSON with keys and roles in fixed order, and null for absent fields. */
 export function signedText(statement: UnsignedStatement): string {
-  switch (statement.kind) {
-    case 'grant': {
-      const { mesh, node, spki, name, roles, by, at, expires } = statement;
-      const sorted = ROLES.filter((role) => roles.includes(role));
-      return `${GRANT_DOMAIN}${JSON.stringify({ mesh, node, spki, name: name ?? null, roles: sorted, by, at, expires: expires ?? null })}`;
-    }
-    case 'revoke': {
-      const { mesh, node, by, at, kept } = statement;
-      return `${REVOKE_DOMAIN}${JSON.stringify({ mesh, node, by, at, kept: kept ?? null })}`;
-    }
+  if (statement.kind === 'revoke') {
+    const { mesh, node, by, at, kept = null } = statement;
+    return REVOKE_DOMAIN + JSON.stringify({ mesh, node, by, at, kept });
   }
+  const { mesh, node, spki, name = null, by, at, expires = null } = statement;
+  const roles = ROLES.filter((role) => statement.roles.includes(role));
+  return GRANT_DOMAIN + JSON.stringify({ mesh, node, spki, name, roles, by, at, expires });
 }
 
 export function hashedText(statement: Statement): string {

@@ -15,12 +15,7 @@ const shownPath = z.string().max(PATH_CHARS_MAX);
 const paths = z.array(shownPath).max(CHANGES_SHOWN_MAX);
 
 const TOO_LONG = `more than ${CHANGES_SHOWN_CHARS_MAX} characters`;
-
-function fitsIntoMessage(list: readonly string[]): boolean {
-  let chars = 0;
-  for (const text of list) chars += text.length;
-  return chars <= CHANGES_SHOWN_CHARS_MAX;
-}
+const fitsIntoMessage = (list: readonly string[]): boolean => list.join('').length <= CHANGES_SHOWN_CHARS_MAX;
 
 /** Ignored files that stayed on the executor: their topmost path, and the count and size of those that changed. */
 export const leftThereSchema = z.object({ path: shownPath, files: count, bytes: count });
@@ -90,25 +85,23 @@ const PATH_LISTS = ['returned', 'deleted', 'conflicts', 'held_back'] as const;
 export const isUnchanged = (changes: Changes): boolean =>
   changes.left_there.length === 0 && PATH_LISTS.every((list) => changes[list].length === 0);
 
+const pathOf = (item: string | LeftThere): string => (typeof item === 'string' ? item : item.path);
+
 /** Cuts each list to what a message holds, and counts the rest. */
 export function cappedChanges(all: Changes): Changes {
   const more = { ...NONE_MORE, ...all.more };
-  const capped = <T>(
+  const capped = <T extends string | LeftThere>(
     list: keyof typeof more,
     items: readonly T[],
     itemsMax: number,
-    charsOf: (item: T) => number,
   ): T[] => {
     let chars = 0;
-    const shown = items.slice(0, itemsMax).filter((item) => (chars += charsOf(item)) <= CHANGES_SHOWN_CHARS_MAX);
+    const shown = items.slice(0, itemsMax).filter((item) => (chars += pathOf(item).length) <= CHANGES_SHOWN_CHARS_MAX);
     more[list] += items.length - shown.length;
     return shown;
   };
-  const lists = {
-    ...NO_CHANGES,
-    left_there: capped('left_there', all.left_there, LEFT_THERE_MAX, ({ path }) => path.length),
-  };
-  for (const list of PATH_LISTS) lists[list] = capped(list, all[list], CHANGES_SHOWN_MAX, ({ length }) => length);
+  const lists = { ...NO_CHANGES, left_there: capped('left_there', all.left_there, LEFT_THERE_MAX) };
+  for (const list of PATH_LISTS) lists[list] = capped(list, all[list], CHANGES_SHOWN_MAX);
   return Object.values(more).some((rest) => rest > 0) ? { ...lists, more } : lists;
 }
 

@@ -28,9 +28,8 @@ export const EXCLUSION_REASONS = [
 export type ExclusionReason = (typeof EXCLUSION_REASONS)[number];
 
 /** A path below a project's root that leads nowhere else, and not into `.git`. */
-export const filePathSchema = z.string().refine((path) => wrongWithFilePath(path) === null, {
-  message: 'is no path of a file in a project',
-});
+const isFilePath = (path: string): boolean => wrongWithFilePath(path) === null;
+export const filePathSchema = z.string().refine(isFilePath, 'is no path of a file in a project');
 export const contentHashSchema = z.string().regex(/^[0-9a-f]{64}$/);
 const top = z.string().max(TREE_PATH_BYTES_MAX).optional();
 
@@ -54,14 +53,9 @@ const fileEntrySchema = z.object({
 });
 export type FileEntry = Readonly<z.infer<typeof fileEntrySchema>>;
 
-const linkEntrySchema = z.object({
-  kind: z.literal('link'),
-  target: z
-    .string()
-    .max(TREE_PATH_BYTES_MAX)
-    .regex(/^[^\0\u0100-\uffff]+$/),
-  top,
-});
+const BYTES_WITHOUT_NUL = /^[^\0\u0100-\uffff]+$/;
+const linkTarget = z.string().max(TREE_PATH_BYTES_MAX).regex(BYTES_WITHOUT_NUL);
+const linkEntrySchema = z.object({ kind: z.literal('link'), target: linkTarget, top });
 export type LinkEntry = Readonly<z.infer<typeof linkEntrySchema>>;
 
 const folderEntrySchema = z.object({

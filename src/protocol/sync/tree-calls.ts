@@ -28,10 +28,9 @@ const count = z.int().nonnegative();
 const anyPath = z.string().max(2 * TREE_PATH_BYTES_MAX);
 const some = <T extends z.ZodType>(item: T) => z.array(item).max(PATHS_PER_CALL_MAX).readonly();
 const many = <T extends z.ZodType>(item: T) => z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
-const repositories = z
-  .array(z.union([z.literal(''), filePathSchema]))
-  .max(REPOSITORIES_MAX)
-  .readonly();
+const folderPath = z.union([z.literal(''), filePathSchema]);
+const repositories = z.array(folderPath).max(REPOSITORIES_MAX).readonly();
+const chunkSchema = z.object({ hash: contentHashSchema, size: count });
 /** Names a staged file: a temporary file in the endpoint's private folder, in which content is assembled. */
 const stagedName = z.string().regex(/^[0-9a-z-]{1,64}$/);
 
@@ -80,7 +79,7 @@ const uvRecordSchema = z.object({
   path: filePathSchema,
   text: z.string(),
   /** The folder or archive from which the package was built, and its times at the origin, as uv writes them. */
-  source: z.union([z.literal(''), filePathSchema]),
+  source: folderPath,
   times: some(z.string()),
   /** Only for pnpm's state, from protocol 4 on: the origin's root as JSON spells it, and when pnpm wrote the file. */
   ofPnpm: z.object({ root: anyPath, timeUs: count }).optional(),
@@ -185,10 +184,7 @@ export const TREE_ANSWERS = {
   writing: many(filePathSchema),
   /** For each piece, whether it is in the body. */
   read: some(z.boolean()),
-  chunks: z
-    .array(z.object({ hash: contentHashSchema, size: count }))
-    .max(CHUNKS_PER_FILE_MAX)
-    .readonly(),
+  chunks: z.array(chunkSchema).max(CHUNKS_PER_FILE_MAX).readonly(),
   stage: z.boolean(),
   staged: count,
   written: some(z.object({ files: count, bytes: count })),

@@ -2,14 +2,14 @@
 import { err, escapeControls, isUtf8, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { TREE_PATH_BYTES_MAX, type TreePath } from './manifest.ts';
 
-const SLASH = 0x2f;
-const DOT = 0x2e;
 const SHOWN_BYTES_MAX = 200;
-const NOT_BYTES = /[^\0-\xff]/;
+const NUL_OR_NO_BYTE = /[\0\u0100-\uffff]/;
 /** Code points that HFS+ ignores when it compares names (CVE-2014-9390). */
 const INVISIBLE = /[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]/g;
 /** Names that NTFS takes for `.git`: its short name, names with dots or spaces at the end, streams. */
 const TAKEN_FOR_GIT = /^(?:\.git|git~1)[. ]*(?::.*)?$/;
+/** Only such names can be taken for `.git`: they begin with g or .g, or have the first byte of an INVISIBLE. */
+const MAY_BE_GIT = /^\.?[gG]|[\xe2\xef]/;
 
 /** Files directly in `.git` that are sent: HEAD, MERGE_HEAD, ORIG_HEAD, FETCH_HEAD, AUTO_MERGE, MERGE_MSG … */
 const GIT_FILE = /^(?:[A-Z]+(?:_[A-Z]+)*|packed-refs|shallow|index|config)$/;
@@ -33,16 +33,13 @@ const PROTECTED_PATH = /\.code-workspace$|(?:^|\/)\.?mise(?:\.[^/]+|\/config(?:\
 const PROTECTED_UNLESS_NAMED =
   /^(?:\.(?:cursor|cursorrules|devcontainer|zed|gemini|codex|opencode|lefthook|pre-commit-config\.yaml)|(?:claude|agents|gemini)(?:\.local|\.override)?\.md|\.?lefthook(?:-local)?\.(?:ya?ml|toml|jsonc?))$/;
 
-export function parseTreePath(bytes: string): Result<TreePath, string> {
-  const wrong = wrongWithPath(bytes);
-  return wrong === null ? ok(trusted(bytes)) : err(`${shownPath(bytes)} ${wrong}`);
-}
+const parsed = (bytes: string, wrong: string | null): Result<TreePath, string> =>
+  wrong === null ? ok(bytes as TreePath) : err(`${shownPath(bytes)} ${wrong}`);
+
+export const parseTreePath = (bytes: string): Result<TreePath, string> => parsed(bytes, wrongWithPath(bytes));
 
 /** Parses a path that a job changed. Below `.git` all names are allowed, because `isProtected` holds them back. */
-export function parseChangedPath(bytes: string): Result<TreePath, string> {
-  const wrong = wrongWithParts(bytes);
-  return wrong === null ? ok(trusted(bytes)) : err(`${shownPath(bytes)} ${wrong}`);
-}
+export const parseChangedPath = (bytes: string): Result<TreePath, string> => parsed(bytes, wrongWithParts(bytes));
 
 /** What is wrong with a path that a round exchanges, or null. Nothing of `.git` travels as a file. */
 export function wrongWithFilePath(bytes: string): string | null {
@@ -83,14 +80,14 @@ export function foldedPath(path: string): string {
   return textOfBytes(path).normalize('NFD').toUpperCase().toLowerCase().normalize('NFC');
 }
 
+const isValidTarget = (target: string): boolean => target.length <= TREE_PATH_BYTES_MAX && !NUL_OR_NO_BYTE.test(target);
+
 /** Whether a link has a valid absolute target. Nodes of the first release refuse such links. */
-export const isAbsoluteLink = (target: string): boolean =>
-  target.startsWith('/') && target.length <= TREE_PATH_BYTES_MAX && !target.includes('\0') && !NOT_BYTES.test(target);
+export const isAbsoluteLink = (target: string): boolean => target.startsWith('/') && isValidTarget(target);
 
 /** Whether a link's text is relative and stays below the root. That suffices, since nothing is written through links. */
 export function isPortableLink(path: TreePath, target: string): boolean {
-  if (target === '' || target.startsWith('/') || target.includes('\0') || NOT_BYTES.test(target)) return false;
-  if (target.length > TREE_PATH_BYTES_MAX) return false;
+  if (target === '' || target.startsWith('/') || !isValidTarget(target)) return false;
   let depth = path.split('/').length - 1;
   for (const part of target.split('/')) {
     if (part === '' || part === '.') continue;
@@ -111,39 +108,17 @@ export const below = (folder: string, name: string): string => (folder === '' ? 
 function wrongWithParts(bytes: string): string | null {
   if (bytes === '') return 'is empty';
   if (bytes.length > TREE_PATH_BYTES_MAX) return `has more than ${TREE_PATH_BYTES_MAX} bytes`;
-  if (bytes.charCodeAt(0) === SLASH) return 'is absolute';
-  let start = 0;
-  let mustCheckInvisible = false;
-  for (let at = 0; at <= bytes.length; at++) {
-    const code = at === bytes.length ? SLASH : bytes.charCodeAt(at);
-    if (code === SLASH) {
-      const wrong = wrongWithPart(bytes, start, at, mustCheckInvisible);
-      if (wrong !== null) return wrong;
-      start = at + 1;
-      mustCheckInvisible = false;
-    } else if (code === 0) return 'has a NUL byte';
-    else if (code > 0xff) return 'is not made of bytes';
-    // The first byte of each code point in INVISIBLE.
-    else if (code === 0xe2 || code === 0xef) mustCheckInvisible = true;
+  if (bytes.startsWith('/')) return 'is absolute';
+  for (const part of bytes.split('/')) {
+    if (part === '') return 'has an empty part';
+    if (part === '.' || part === '..') return `has '${part}' as a part`;
+    const odd = NUL_OR_NO_BYTE.exec(part)?.[0];
+    if (odd !== undefined) return odd === '\0' ? 'has a NUL byte' : 'is not made of bytes';
+    if (part !== '.git' && MAY_BE_GIT.test(part) && TAKEN_FOR_GIT.test(foldedName(part))) {
+      return `has '${shownPath(part)}' as a part, which some file systems take for .git`;
+    }
   }
   return null;
-}
-
-function wrongWithPart(bytes: string, start: number, end: number, mustCheckInvisible: boolean): string | null {
-  if (start === end) return 'has an empty part';
-  const first = bytes.charCodeAt(start);
-  if (first === DOT) {
-    if (end - start === 1) return "has '.' as a part";
-    if (end - start === 2 && bytes.charCodeAt(start + 1) === DOT) return "has '..' as a part";
-  }
-  // A quick test first: only names that begin with g or .g, or hold invisible code points, can be taken for .git.
-  const letter = bytes.charCodeAt(first === DOT ? start + 1 : start) | 0x20;
-  if (letter !== 0x67 && !mustCheckInvisible) return null;
-  const part = bytes.slice(start, end);
-  if (part === '.git') return null;
-  return TAKEN_FOR_GIT.test(foldedName(part))
-    ? `has '${shownPath(part)}' as a part, which some file systems take for .git`
-    : null;
 }
 
 function foldedName(part: string): string {
@@ -152,33 +127,14 @@ function foldedName(part: string): string {
 
 /** What follows the first `.git` in the path: '' for `.git` itself, null if there is none. */
 function insideGit(path: string): string | null {
-  if (!path.includes('.git')) return null;
-  const at = path === '.git' || path.startsWith('.git/') ? 0 : nestedGitAt(path);
-  return at < 0 ? null : path.slice(at + '.git/'.length);
+  const git = /(?:^|\/)\.git(?:\/|$)/.exec(path);
+  return git === null ? null : path.slice(git.index + git[0].length);
 }
 
-function nestedGitAt(path: string): number {
-  const at = path.indexOf('/.git/');
-  if (at >= 0) return at + 1;
-  return path.endsWith('/.git') ? path.length - '.git'.length : -1;
-}
-
-function isSentInGit(inside: string): boolean {
-  return (
-    GIT_FILE.test(inside) ||
-    GIT_OBJECT.test(inside) ||
-    GIT_REF.test(inside) ||
-    inside === STASH_LOG ||
-    GIT_INFO.test(inside) ||
-    GIT_FOLDER.test(inside)
-  );
-}
+const isSentInGit = (inside: string): boolean =>
+  inside === STASH_LOG || [GIT_FILE, GIT_OBJECT, GIT_REF, GIT_INFO, GIT_FOLDER].some((sent) => sent.test(inside));
 
 export const isStashLog = (path: string): boolean => insideGit(path) === STASH_LOG;
-
-function trusted(bytes: string): TreePath {
-  return bytes as TreePath;
-}
 
 /** A path, which has one character per byte, as text for messages: escaped, and cut after SHOWN_BYTES_MAX bytes. */
 export function shownPath(bytes: string): string {

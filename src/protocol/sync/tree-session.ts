@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
-import { attemptShape, leaseIdSchema, REASON_CHARS_MAX, streamIdSchema } from '../jobs.ts';
+import { attemptMessage, attemptShape, leaseIdSchema, REASON_CHARS_MAX, streamIdSchema } from '../jobs.ts';
 import { manifestHashSchema, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';
 
@@ -191,9 +191,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     programs: z.array(z.string().max(PATH_CHARS_MAX)).max(PREPARE_STEPS_MAX).optional(),
   }),
   /** Executor → origin: the tree that the job will run in, and whether commands see it at the project's own real path. */
-  z.object({
-    t: z.literal('ws.taken'),
-    ...attemptShape,
+  attemptMessage('ws.taken', {
     tree: treeNameSchema,
     is_own_path: z.boolean(),
     /** The names of the real files of those `programs` that the executor has, by their paths. */
@@ -202,9 +200,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     cwd: z.string().max(PATH_CHARS_MAX).optional(),
   }),
   /** Origin → executor: a round has filled the tree. These steps replace those of `ws.tree`, given what was sent. */
-  z.object({
-    t: z.literal('ws.filled'),
-    ...attemptShape,
+  attemptMessage('ws.filled', {
     prepare: z.array(comparedStepSchema).max(PREPARE_STEPS_MAX).optional(),
     /** Since version 4. The tree is filled only after this call, which travels on the other socket. */
     after_call: callNumber.optional(),
@@ -225,7 +221,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /** Whether the .gitignore files in the tree apply. */
     is_git: z.boolean(),
     /** Patterns, relative to the root, for ignored products that come back. */
-    outputs: z.array(z.string().min(1).max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX),
+    outputs: outputGlobsSchema.unwrap(),
     clean: z.boolean(),
     /** Ignored files are sent, too, and come back within these limits, except for `apart`. Absent: they stay. */
     ignored: z
@@ -234,28 +230,22 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     up: streamIdSchema,
   }),
   /** Executor → origin: a manifest that it has of the project, so that a difference suffices. This release sends null. */
-  z.object({ t: z.literal('ws.base'), ...attemptShape, base: manifestHashSchema.nullable() }),
+  attemptMessage('ws.base', { base: manifestHashSchema.nullable() }),
   /** Executor → origin: the objects that it lacks, one bit for each (see `encodeWant`). Empty if it lacks none. */
-  z.object({
-    t: z.literal('ws.want'),
-    ...attemptShape,
+  attemptMessage('ws.want', {
     want: z.base64().max(WANT_CHARS_MAX),
     objects: count,
     bytes: count,
   }),
   /** Executor → origin, every few seconds while it works: how much of `phase` is done. */
-  z.object({
-    t: z.literal('ws.progress'),
-    ...attemptShape,
+  attemptMessage('ws.progress', {
     phase: z.enum(['receiving', 'placing', 'preparing']),
     files: count,
     bytes: count,
     line: z.string().max(200),
   }),
   /** Executor → origin: all files are in place, and `job.start` may follow. `cwd` is the job's directory there. */
-  z.object({
-    t: z.literal('ws.ready'),
-    ...attemptShape,
+  attemptMessage('ws.ready', {
     cwd: z.string().max(PATH_CHARS_MAX),
     notices: z.array(z.string().max(REASON_CHARS_MAX)).max(16),
     prepare_ms: z.number().nonnegative(),
@@ -263,26 +253,22 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     has_run: z.boolean().optional(),
   }),
   /** Executor → origin: the session or a fetch failed. The session is over, and its lease is no longer needed. */
-  z.object({
-    t: z.literal('ws.failed'),
-    ...attemptShape,
+  attemptMessage('ws.failed', {
     code: z.enum(WS_FAILURES),
     message: z.string().max(REASON_CHARS_MAX * 8),
     /** With `needs_prepare`: what was installed there is not what the origin has. */
     differs: z.boolean().optional(),
   }),
   /** Origin → executor: the session is no longer needed. */
-  z.object({ t: z.literal('ws.close'), ...attemptShape }),
+  attemptMessage('ws.close', {}),
   /** Origin → executor: send the attempt's change pack from `offset` on, then end the stream. */
-  z.object({
-    t: z.literal('ws.fetch'),
-    ...attemptShape,
+  attemptMessage('ws.fetch', {
     offset: count,
     stream: streamIdSchema,
     window_bytes: z.int().positive(),
   }),
   /** Origin → executor: the change pack is on the origin's disk, or not wanted, so it can be deleted. */
-  z.object({ t: z.literal('ws.drop'), ...attemptShape }),
+  attemptMessage('ws.drop', {}),
   /** Origin → executor: these projects are gone, so their trees can be deleted. Never sent to nodes of version 1. */
   z.object({
     t: z.literal('ws.gone'),
