@@ -1,6 +1,6 @@
 import type { NodeId } from '../util/index.ts';
 import type { JobMessage } from '../protocol/jobs.ts';
-import { StreamMux, type SendFrame } from '../protocol/stream-mux.ts';
+import { StreamMux } from '../protocol/stream-mux.ts';
 import type { JobLink } from './executor/executor-streams.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
@@ -51,21 +51,14 @@ export class JobLinks {
 /** This node as its own executor: two muxes joined in memory, so that local jobs go the same way as remote ones. */
 export function loopbackMuxes(): { readonly origin: StreamMux; readonly executor: StreamMux } {
   // Frames are delivered asynchronously, so a stream handler is never called from inside its own write.
-  const deliverTo =
-    (target: () => StreamMux): SendFrame =>
-    (header, payload) => {
+  const muxTo = (target: () => StreamMux, side: 'first' | 'second'): StreamMux =>
+    new StreamMux((header, payload) => {
       const frame = new Uint8Array(header.byteLength + (payload?.byteLength ?? 0));
       frame.set(header);
       if (payload !== null) frame.set(payload, header.byteLength);
       setImmediate(() => target().receive(frame));
-    };
-  const origin: StreamMux = new StreamMux(
-    deliverTo(() => executor),
-    'first',
-  );
-  const executor: StreamMux = new StreamMux(
-    deliverTo(() => origin),
-    'second',
-  );
+    }, side);
+  const origin: StreamMux = muxTo(() => executor, 'first');
+  const executor: StreamMux = muxTo(() => origin, 'second');
   return { origin, executor };
 }

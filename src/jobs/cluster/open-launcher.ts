@@ -8,6 +8,10 @@ import type { Home } from '../../settings/home-paths.ts';
 import { launcherOfWords, removeOldLaunches } from './launcher.ts';
 import { Slurm, withoutOwnLoad } from './slurm.ts';
 
+const OPTIONS_ALONE =
+  'exec.launcher_options is set without exec.launcher, so commands would run on this machine: set both, or neither';
+const WITH_USER = 'exec.launcher and exec.user exclude each other: run the daemon as the account that submits the jobs';
+
 /** Opens the configured launcher, with a probe that reports on the cluster's machines. @throws `bad_config` */
 export function openLauncher(
   { launcher: named, launcher_options: options, user }: Config['exec'],
@@ -16,15 +20,9 @@ export function openLauncher(
 ): { readonly launcher: Launcher; readonly probe: NodeProbe } {
   const refusal = (fault: string): MeshError =>
     new MeshError('bad_config', `${home.config}: ${fault}; nothing was started`);
-  if (named === '' && options.length > 0)
-    throw refusal(
-      'exec.launcher_options is set without exec.launcher, so commands would run on this machine: set both, or neither',
-    );
+  if (named === '' && options.length > 0) throw refusal(OPTIONS_ALONE);
   if (named === '') return { launcher: AS_CHILD, probe };
-  if (user !== '')
-    throw refusal(
-      'exec.launcher and exec.user exclude each other: run the daemon as the account that submits the jobs',
-    );
+  if (user !== '') throw refusal(WITH_USER);
   // The home may be a link to the shared disk, and the other machines may not have that link.
   const real = { path: realpathSync(home.path) };
   removeOldLaunches(real);

@@ -29,9 +29,8 @@ const listOf = (text: string): string[] => (text === '(null)' ? [] : text.split(
 export function machinesOf(sinfo: string, partitions: readonly string[] | null): Machine[] {
   const machines = new Map<string, Machine>();
   for (const line of sinfo.split('\n')) {
-    const [name = '', partition = '', cpus = '', memory = '', gres = '', features = '', limit = ''] = line
-      .trim()
-      .split('|');
+    const fields = line.trim().split('|');
+    const [name = '', partition = '', cpus = '', memory = '', gres = '', features = '', limit = ''] = fields;
     const counts = /^(\d+)\/(\d+)\/\d+\/(\d+)$/.exec(cpus);
     const isUsed = partitions?.includes(partition.replace(/\*$/, '')) ?? partition.endsWith('*');
     if (counts === null || !isUsed) continue;

@@ -10,6 +10,7 @@ const ANSWER_BYTES_MAX = 16 * MIB;
 /** A job that may wait as long as it takes is submitted anew after a week. */
 const QUEUED_MS_MAX = 7 * 24 * 3600 * MS_PER_SECOND;
 const SAID_CHARS_MAX = 160;
+const PROBE_SCRIPT = 'if [ -w "$0" ]; then echo seen; fi; "$@" 2>&1 && echo passed; exit 0';
 /** Options by which a job takes one task on one machine, whatever the cluster's defaults are. */
 export const ONE_TASK = ['--nodes=1', '--ntasks=1', '--chdir=/'];
 
@@ -65,13 +66,7 @@ export class SlurmClient {
   async probe(folder: string, waitS: number | null): Promise<Result<MachineSurvey, string>> {
     const patience = waitS === null ? [] : [`--immediate=${waitS}`];
     const own = [...ONE_TASK, '--job-name=meshwork-look', ...patience, '--time=1', '--quiet'];
-    const probe = [
-      '/bin/sh',
-      '-c',
-      'if [ -w "$0" ]; then echo seen; fi; "$@" 2>&1 && echo passed; exit 0',
-      folder,
-      ...viewTrialWords(process.geteuid?.() === 0),
-    ];
+    const probe = ['/bin/sh', '-c', PROBE_SCRIPT, folder, ...viewTrialWords(process.geteuid?.() === 0)];
     const waitMs = waitS === null ? QUEUED_MS_MAX : ANSWER_MS_MAX + waitS * MS_PER_SECOND;
     const answer = await this.#ask('srun', [...this.options, ...own, ...probe], waitMs);
     if (!answer.ok) return answer;

@@ -31,26 +31,21 @@ export interface Site {
 
 /** Asks for one GPU beside the other resources of `options`, unless those name GPUs already, and perhaps their kind. */
 function gpuWords(options: readonly string[]): string[] {
-  const resources =
-    optionIn(options, '--gres')
-      ?.split(',')
-      .filter((one) => one !== 'none') ?? [];
+  const resources = (optionIn(options, '--gres')?.split(',') ?? []).filter((one) => one !== 'none');
   const hasGpus =
     resources.some((one) => /^(gres[:/])?gpu\b/.test(one)) || options.some((word) => GPU_OPTION.test(word));
   return hasGpus ? [] : [`--gres=${[...resources, 'gpu:1'].join(',')}`];
 }
 
 /** The arguments before a job's script. The job's requirements follow the site's options, so they override them. */
-export function srunWords(
-  request: Launchable,
-  wishes: JobNeeds,
-  { options, minutesMax }: Site,
-  folder: string,
-): string[] {
+export function srunWords(request: Launchable, wishes: JobNeeds, site: Site, folder: string): string[] {
+  const { options, minutesMax } = site;
   const { cpus, memoryBytes, needsGpu, features } = wishes;
   const { job, timeout_ms: timeoutMs, terminal } = request;
   const constraint = [optionIn(options, '--constraint', '-C') ?? [], features].flat().join('&');
   const hasTime = optionIn(options, '--time', '-t') !== null;
+  // With a longer limit than its partition allows, or than the settings name, the job would wait for ever.
+  const minutesFor = (ms: number): number => Math.min(minutesMax, Math.ceil(ms / MS_PER_MINUTE) + SPARE_MINUTES);
   const shell = ['/bin/sh', '-c', KEEP_APART, join(folder, LAUNCH_FILES.said)];
   return [
     ...shell,
@@ -63,9 +58,6 @@ export function srunWords(
     ...(memoryBytes === null ? [] : [`--mem=${Math.ceil(memoryBytes / MIB)}M`]),
     ...(needsGpu ? gpuWords(options) : []),
     ...(features.length === 0 ? [] : [`--constraint=${constraint}`]),
-    // With a longer limit than its partition allows, or than the settings name, the job would wait for ever.
-    ...(timeoutMs === null || hasTime
-      ? []
-      : [`--time=${Math.min(minutesMax, Math.ceil(timeoutMs / MS_PER_MINUTE) + SPARE_MINUTES)}`]),
+    ...(timeoutMs === null || hasTime ? [] : [`--time=${minutesFor(timeoutMs)}`]),
   ];
 }

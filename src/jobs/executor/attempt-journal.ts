@@ -3,7 +3,7 @@
 // then keeps their ids. If the file was damaged, a `lacking` entry says that attempts of one runner may be missing.
 // That holds until another runner process, with another id (`instance`), has taken its place.
 import { z } from 'zod';
-import { type Logger, type MeshId, MIB } from '../../util/index.ts';
+import { countOf, type Logger, type MeshId, MIB } from '../../util/index.ts';
 import { AttemptRecords, type KeepBounds } from '../rules/executor/attempt-records.ts';
 import {
   attemptEntrySchema,
@@ -84,6 +84,5 @@ function noticeOf(damagedLines: number | null, path: string): string | null {
   if (damagedLines === null)
     return `${path} cannot be opened: jobs that run here are not known after a restart of this daemon`;
   if (damagedLines === 0) return null;
-  const lines = damagedLines === 1 ? '1 line' : `${damagedLines} lines`;
-  return `${path} was damaged: ${lines} could not be read, the others were (see daemon.log)`;
+  return `${path} was damaged: ${countOf(damagedLines, 'line')} could not be read, the others were (see daemon.log)`;
 }

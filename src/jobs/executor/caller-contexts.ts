@@ -7,9 +7,11 @@ import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../protocol/jobs.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { type Applied, applyContext, checkContext, type ContextTarget, IdentityFiles } from '../../commands/index.ts';
-import type { ExecutorServiceOptions, Verdict } from './executor-options.ts';
+import type { ExecutorServiceOptions } from './executor-options.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import { tellIfBlocked } from '../../platform/user-files.ts';
+import type { Verdict } from '../rules/executor/executor-state.ts';
+import type { RunEffect } from './run-request.ts';
 
 /** Longer than a slow disk takes, since the refusal is final. The origin meanwhile asks other nodes, and asks again. */
 const CHECK_BLOCKED_MS = 10_000;
@@ -51,20 +53,11 @@ export class CallerContexts {
   }
 
   /** Never rejects. The error is why the command can't be started. */
-  async apply(
-    { job, spec }: JobMessageOf<'job.start'>,
-    env: Variables,
-    from: NodeId,
-  ): Promise<Result<Required<Applied>, string>> {
+  async apply({ from, start }: RunEffect, env: Variables): Promise<Result<Required<Applied>, string>> {
+    const { job, spec } = start;
     const { context = {}, command } = spec;
-    const at = {
-      job,
-      command,
-      env,
-      exec: this.#options.config.exec,
-      reader: new SmallFileReader(),
-      identities: this.#identities,
-    };
+    const { exec } = this.#options.config;
+    const at = { job, command, env, exec, reader: new SmallFileReader(), identities: this.#identities };
     try {
       return ok(await applyContext(context, { ...at, leadBack: this.#leadBack(from, job) }, this.#isHere(from)));
     } catch (error) {

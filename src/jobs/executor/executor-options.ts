@@ -1,6 +1,6 @@
 // What `ExecutorService` needs from the rest of the daemon, and what it offers to job queries.
 import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/index.ts';
-import type { ExecutorInput } from '../rules/executor/executor-state.ts';
+import type { Verdict } from '../rules/executor/executor-state.ts';
 import type { Executor } from '../rules/executor/executor.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ClientEnvironment } from '../../protocol/job-spec.ts';
@@ -11,8 +11,6 @@ import type { AttemptJournal } from './attempt-journal.ts';
 import type { GroupItems } from './group-items.ts';
 import type { JobLinks } from '../job-links.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-
-export type Verdict = Extract<ExecutorInput, { kind: 'checked' }>['verdict'];
 
 export interface ExecutorServiceOptions extends ThisNode {
   readonly executor: Executor;

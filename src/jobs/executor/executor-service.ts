@@ -2,7 +2,7 @@
 // their streams, and writes the journal and the audit log. A `durable` job runs in the background and outlives its
 // client. `workspaces` manages the trees, and a job `isShipped` if it runs in one. A `launcher`, such as Slurm's
 // `srun`, starts commands on another machine. `instance` is the id of the runner's process.
-import { groupsLeft, type JobTree, killTrees, type Runner } from '../../processes/index.ts';
+import { groupsLeft, type JobTree, killTrees, type RunHandlers, type Runner } from '../../processes/index.ts';
 import {
   attemptKey,
   type AttemptKey,
@@ -17,7 +17,7 @@ import {
   type Result,
   unreachable,
 } from '../../util/index.ts';
-import { endedEntry, startedEntry, type AttemptFacts } from '../rules/executor/attempt-records.ts';
+import { type AttemptFacts, endedEntry, type KeptAttempt, startedEntry } from '../rules/executor/attempt-records.ts';
 import { RUNNER_SILENT } from '../rules/executor/admission.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import { whyNoInput } from '../../commands/rules/exec-policy.ts';
@@ -26,22 +26,20 @@ import { blockedPaths, blockedText } from '../../platform/user-files.ts';
 import { SHELL_COMMAND } from '../rules/run-object.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../protocol/job-record.ts';
 import type { AttemptSpec, Command } from '../../protocol/job-spec.ts';
-import { emptyResult, type ItemEnd, type JobMessage, type JobMessageOf, type RunResult } from '../../protocol/jobs.ts';
+import { emptyResult, type JobMessage, type JobMessageOf, type RunResult } from '../../protocol/jobs.ts';
 import type { AttemptEntry } from '../../protocol/journal-entries.ts';
-import { GroupItems, OUTCOME_CHARS_MAX, textOf } from './group-items.ts';
+import { type EndedBy, GroupItems, OUTCOME_CHARS_MAX, textOf } from './group-items.ts';
 import { MemoryWatch } from './memory-watch.ts';
 import { RunnerHeartbeat } from './runner-heartbeat.ts';
 import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
-import { streamsAreFree, ExecutorStreams, type JobLink } from './executor-streams.ts';
+import { ExecutorStreams, type JobLink, STREAMS_IN_USE, streamsAreFree } from './executor-streams.ts';
 import { AuditedRefusals } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import type { Applied } from '../../commands/index.ts';
 import { CallerContexts, NOTHING_APPLIED } from './caller-contexts.ts';
 import type { AttemptTrees } from '../../sync/index.ts';
-import { takeOverWorkspaces } from './take-over-trees.ts';
 import { type RunEffect, runRequestOf, environmentOf } from './run-request.ts';
-import { attachOrigin } from './attach-origin.ts';
 import { recordsOfAttempts, shownCommand } from './job-end.ts';
 
 /** How often attempts that are too old are dropped, besides at each attempt's end. */
@@ -85,12 +83,12 @@ export class ExecutorService implements ExecutorJobs {
     this.memory = new MemoryWatch(options.log);
     this.items = new GroupItems(options.attempts.records);
     this.#contexts = new CallerContexts(options);
-    this.#streams = new ExecutorStreams(options.log);
     this.#refusals = new AuditedRefusals(options.audit, nowMs);
     const { post } = options.loop.add<ExecutorInput, ExecutorEffect>(options.executor, { kind: 'timer' }, (effect) =>
       this.#carryOut(effect),
     );
     this.post = post;
+    this.#streams = new ExecutorStreams(options, post);
     this.#heartbeat = new RunnerHeartbeat(options.runner, (answers) => {
       this.post({ kind: 'runner_answers', answers });
       if (!answers) this.#endOverdue();
@@ -205,12 +203,8 @@ export class ExecutorService implements ExecutorJobs {
     const restored = attempts.records.restore(has, Date.now());
     for (const entry of restored.entries) this.#record(entry);
     for (const each of has) if (each.kind === 'ended') workspaces?.release(attemptKey(each));
-    this.post({
-      kind: 'restored',
-      attempts: restored.attempts,
-      given: restored.given,
-      isWhole: attempts.updateCompleteness(runner?.instance ?? null) && restored.isWhole,
-    });
+    const isWhole = attempts.updateCompleteness(runner?.instance ?? null) && restored.isWhole;
+    this.post({ kind: 'restored', attempts: restored.attempts, given: restored.given, isWhole });
     if (runner !== null) this.#takeOverAttempts(runner);
     this.#dropExpired();
   }
@@ -229,20 +223,25 @@ export class ExecutorService implements ExecutorJobs {
         if (known === undefined) runner.drop(key);
         continue;
       }
-      const by = known?.end === null ? { ...key, by: known.from } : null;
-      if (by !== null) {
-        this.#running.set(attemptName(key), key.job);
-        if (this.#startsChildren) this.memory.started(key, null);
+      if (known?.end !== null) {
+        this.#endStranger(runner, key);
+        continue;
       }
-      runner.adopt(key, {
-        onStarted: () => undefined,
-        onLastRuns: (ended, pid) => (by === null ? undefined : this.#onLastRuns(by, ended, pid)),
-        onEnded: (result) => (by === null ? forgetAt(runner, key) : this.#onRunnerEnded(by, result)),
-      });
-      if (by !== null) continue;
-      this.#options.log.warn('the runner has an attempt that is not in the journal: it is ended', { ...key });
-      runner.cancel(key.job, key.attempt);
+      const by = { ...key, by: known.from };
+      this.#running.set(attemptName(key), key.job);
+      if (this.#startsChildren) this.memory.started(key, null);
+      runner.adopt(key, { onStarted: () => undefined, ...this.#handlersOf(by) });
     }
+  }
+
+  #endStranger(runner: Runner, key: AttemptKey): void {
+    const forget = (): void => {
+      runner.acknowledge(key);
+      runner.drop(key);
+    };
+    runner.adopt(key, { onStarted: () => undefined, onEnded: forget });
+    this.#options.log.warn('the runner has an attempt that is not in the journal: it is ended', { ...key });
+    runner.cancel(key.job, key.attempt);
   }
 
   async close(): Promise<void> {
@@ -269,7 +268,7 @@ export class ExecutorService implements ExecutorJobs {
       case 'run':
         return this.#askToRun(effect);
       case 'attach':
-        return attachOrigin({ ...this.#options, streams: this.#streams, post: this.post }, effect);
+        return this.#streams.attach(effect);
       case 'detach':
         this.#record({ e: 'detached', ...attemptKey(effect) });
         this.#options.runner()?.detach(attemptKey(effect));
@@ -336,7 +335,7 @@ export class ExecutorService implements ExecutorJobs {
       return run(err(denied), 'denied');
     }
     if (start.spec.context === undefined) return run(ok(NOTHING_APPLIED));
-    void this.#contexts.apply(start, environmentOf(this.#options, effect, effect.cwd), from).then(run);
+    void this.#contexts.apply(effect, environmentOf(this.#options, effect, effect.cwd)).then(run);
   }
 
   /** Gives an attempt to the runner once the journal has it. @returns null, or why that is impossible */
@@ -348,26 +347,13 @@ export class ExecutorService implements ExecutorJobs {
     const runner = this.#options.runner();
     if (link === null || link.mux.isDead) return 'the link to the origin is down';
     if (runner === null) return 'the runner is starting again';
-    if (streams !== null && !streamsAreFree(link.mux, streams)) {
-      return 'the streams of the request are in use or too many';
-    }
-    const { durable, nesting } = spec;
+    if (streams !== null && !streamsAreFree(link.mux, streams)) return STREAMS_IN_USE;
+    const { durable, nesting, unrecorded } = spec;
     const command = textOf(spec.command);
     const listed = spec.shell === true ? SHELL_COMMAND : shownCommand(spec.command);
     const shown = { command: listed.slice(0, SHOWN_COMMAND_CHARS_MAX), cwd, instance: runner.instance };
-    const entry = {
-      job,
-      attempt,
-      mesh: this.#options.mesh().id,
-      from,
-      durable,
-      nesting,
-      grant,
-      reconnectMs: spec.reconnect_ms,
-      unrecorded: spec.unrecorded,
-      ...shown,
-      startedAtMs: Date.now(),
-    };
+    const given = { job, attempt, from, durable, nesting, grant, reconnectMs: spec.reconnect_ms };
+    const entry = { ...given, ...shown, mesh: this.#options.mesh().id, unrecorded, startedAtMs: Date.now() };
     // Without this entry a restart of this daemon would end the command. A job in the background must outlive that.
     if (!this.#record(startedEntry(entry)) && durable) {
       this.#options.attempts.records.withdraw({ job, attempt });
@@ -384,8 +370,7 @@ export class ExecutorService implements ExecutorJobs {
           this.#deadlines.set(attemptName(by), { job, attempt, kind: 'timeout', atMs: nowMs() + request.timeout_ms });
         this.post({ kind: 'started', job, attempt });
       },
-      onLastRuns: (ended, pid) => this.#onLastRuns(by, ended, pid),
-      onEnded: (result) => this.#onRunnerEnded(by, result),
+      ...this.#handlersOf(by),
     });
     const input = inputOf(spec);
     // The audit entry is written while the runner is already starting the command.
@@ -415,16 +400,20 @@ export class ExecutorService implements ExecutorJobs {
     this.#ended({ ...key, by }, { ...emptyResult({ kind, code: null, signal: null }), lost: true });
   }
 
-  #onLastRuns(by: EndedBy, ended: readonly ItemEnd[], pid?: number): void {
-    if (pid !== undefined) this.memory.leaderChanged(by, pid);
-    this.items.lastRuns(by, ended);
-    this.#send(by.by, { t: 'job.items', ...attemptKey(by), ended: [...ended] });
-  }
-
-  /** Called when the runner reports an end. If the attempt was ended without the runner, its end is known already. */
-  #onRunnerEnded(by: EndedBy, result: RunResult): void {
-    if (this.#endedAlone.delete(attemptName(by))) this.#options.runner()?.acknowledge(attemptKey(by));
-    else this.#ended(by, result);
+  /** What is done with the runner's reports about an attempt that has started. */
+  #handlersOf(by: EndedBy): Omit<RunHandlers, 'onStarted'> {
+    return {
+      onLastRuns: (ended, pid) => {
+        if (pid !== undefined) this.memory.leaderChanged(by, pid);
+        this.items.lastRuns(by, ended);
+        this.#send(by.by, { t: 'job.items', ...attemptKey(by), ended: [...ended] });
+      },
+      onEnded: (result) => {
+        // If the attempt was ended without the runner, its end is known already.
+        if (this.#endedAlone.delete(attemptName(by))) this.#options.runner()?.acknowledge(attemptKey(by));
+        else this.#ended(by, result);
+      },
+    };
   }
 
   /** Ends an attempt, after its changes were collected if it has a workspace. */
@@ -485,9 +474,26 @@ export class ExecutorService implements ExecutorJobs {
 const inputOf = ({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null =>
   terminal !== null ? 'terminal' : stdin ? 'stdin' : null;
 
-type EndedBy = AttemptKey & { readonly by: NodeId };
-
-function forgetAt(runner: Runner, key: AttemptKey): void {
-  runner.acknowledge(attemptKey(key));
-  runner.drop(attemptKey(key));
+/**
+ * After a restart, takes over the trees (`workspaces`) of running attempts, and collects the changes of ended ones.
+ * @param running the attempts that the journal lists as running
+ * @param kept the attempts that the runner still has
+ * @returns `kept` with the changes added, and the attempts in trees that the runner lost, with an unknown outcome
+ */
+async function takeOverWorkspaces(
+  running: readonly AttemptFacts[],
+  kept: readonly KeptAttempt[],
+  workspaces: AttemptTrees,
+): Promise<readonly KeptAttempt[]> {
+  const inTrees = running.filter(({ cwd }) => workspaces.isWithin(cwd));
+  await workspaces.restore(inTrees);
+  const all = new Map(kept.map((one) => [attemptName(one), one]));
+  for (const key of inTrees.map(attemptKey)) {
+    const known = all.get(attemptName(key));
+    if (known?.kind === 'running') continue;
+    const result = known?.result ?? emptyResult({ kind: 'unknown', message: 'the runner that ran it is gone' });
+    const changes = await workspaces.collect(key, result.outcome);
+    all.set(attemptName(key), { kind: 'ended', ...key, result: { ...result, changes } });
+  }
+  return [...all.values()];
 }

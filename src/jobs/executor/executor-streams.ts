@@ -1,23 +1,31 @@
 // Pipes an attempt's stdin, stdout and stderr between the runner and the origin. A `mux` carries many streams over one
 // connection, and a receiver grants credit for the bytes that it will take. If the link is lost, the attempt is
 // "parked": the runner keeps its output until the origin attaches again and says how much it has.
-import { type AttemptKey, attemptKey, attemptName, type Logger } from '../../util/index.ts';
-import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
+import { attemptKey, type AttemptKey, attemptName, type NodeId } from '../../util/index.ts';
+import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { RunHandlers, Runner, RunRequest } from '../../processes/index.ts';
 import type { JobMessageOf, RunResult, JobMessage } from '../../protocol/jobs.ts';
-import { joinStreams, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
+import {
+  type IncomingStream,
+  joinStreams,
+  type JointSink,
+  type JointSource,
+  STREAM_WINDOW_BYTES,
+  type StreamMux,
+} from '../../protocol/stream-mux.ts';
+import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long the last output of a cancelled attempt waits for its reader. The log keeps what is cut off. */
 const CANCELLED_DRAIN_MS = 1000;
+/** While the runner restarts, a reconnecting origin is retried at this interval, and finally gets no output. */
+const RUNNER_WAIT_MS = 250;
+const RUNNER_WAITS_MAX = 40;
+export const STREAMS_IN_USE = 'the streams of the request are in use or too many';
 
-type OriginStreams = NonNullable<JobMessageOf<'job.start'>['streams']>;
+type Start = JobMessageOf<'job.start'>;
+type OriginStreams = NonNullable<Start['streams']>;
 
 export type ResolvedRun = Omit<RunRequest, 'stdin_stream' | 'stdout_stream' | 'stderr_stream' | 'window_bytes'>;
-
-interface AttemptStreams {
-  /** Disconnects the attempt from its origin. Unless it is durable, unread output waits for `attachAttempt`. */
-  close(): void;
-}
 
 /**
  * Runs an attempt and joins its streams to the origin's, if that reads now. `onEnded` waits until the last output byte
@@ -30,7 +38,7 @@ export function runAttempt(
   run: ResolvedRun,
   start: { readonly streams: OriginStreams | null; readonly window_bytes: number },
   handlers: RunHandlers,
-): AttemptStreams {
+): JoinedStreams {
   let result: RunResult | null = null;
   const settle = (): void => {
     if (pipes.outputsOpen > 0 || result === null) return;
@@ -58,60 +66,14 @@ export function runAttempt(
   return pipes;
 }
 
-/**
- * Joins an attempt to the streams of an origin that came back, at its offsets. Close earlier streams first.
- * @param holds whether the command waits for this reader
- * @param handlers `onStdin` tells how much stdin had arrived (null: it is closed); `onOutputsClosed` comes once, when
- *   both outputs were handed over to their end, or the link was lost again
- */
-function attachAttempt(
-  origin: StreamMux,
-  runner: Runner,
-  attach: JobMessageOf<'job.attach'>,
-  streams: OriginStreams,
-  holds: boolean,
-  handlers: { readonly onStdin: (offset: number | null) => void; readonly onOutputsClosed: () => void },
-): AttemptStreams {
-  const key = attemptKey(attach);
-  let reported = false;
-  const pipes = new JoinedStreams(origin, runner, key, () => {
-    if (reported || pipes.outputsOpen > 0) return;
-    reported = true;
-    handlers.onOutputsClosed();
-  });
-  const how = { ...key, holds, follow: true, window_bytes: STREAM_WINDOW_BYTES } as const;
-  // Both are open before either is read: the first may end at once.
-  const stdout = pipes.joinOutput(streams.stdout, attach.window_bytes);
-  const stderr = pipes.joinOutput(streams.stderr, attach.window_bytes);
-  const read = (stream: 'stdout' | 'stderr', offset: number, streamId: number): void =>
-    runner.read({ ...how, stream, offset, stream_id: streamId }, (end) => {
-      if (!end.ok) pipes.giveUp(streamId);
-    });
-  read('stdout', attach.stdout_offset, stdout);
-  read('stderr', attach.stderr_offset, stderr);
-  if (streams.stdin !== null) {
-    const stdin = pipes.joinStdin(streams.stdin);
-    runner.resumeStdin(key, stdin, (from) => {
-      if (from === null) pipes.giveUp(stdin);
-      handlers.onStdin(from);
-    });
-  }
-  return pipes;
-}
-
-interface StreamPair {
-  readonly abort: () => void;
-  readonly runnerStream: number;
-  readonly isOutput: boolean;
-}
-
 /** The streams of one attempt between its runner and its origin. */
-class JoinedStreams implements AttemptStreams {
+class JoinedStreams {
   outputsOpen = 0;
   readonly #origin: StreamMux;
   readonly #runner: Runner;
   readonly #name: AttemptKey;
-  readonly #open = new Set<StreamPair>();
+  /** What aborts each open pair of streams, by the id of the runner's stream. */
+  readonly #open = new Map<number, () => void>();
   readonly #onOutputClosed: () => void;
 
   constructor(origin: StreamMux, runner: Runner, name: AttemptKey, onOutputClosed: () => void) {
@@ -125,76 +87,49 @@ class JoinedStreams implements AttemptStreams {
   joinOutput(originStream: number, creditBytes: number): number {
     const id = this.#runner.mux.nextId();
     this.outputsOpen += 1;
-    this.#join(
-      true,
-      { mux: this.#runner.mux, id, grantedBytes: STREAM_WINDOW_BYTES },
-      { mux: this.#origin, id: originStream, creditBytes },
-    );
+    const from = { mux: this.#runner.mux, id, grantedBytes: STREAM_WINDOW_BYTES };
+    this.#join(id, from, { mux: this.#origin, id: originStream, creditBytes }, () => {
+      this.outputsOpen -= 1;
+      this.#onOutputClosed();
+    });
     return id;
   }
 
   joinStdin(originStream: number): number {
     const id = this.#runner.mux.nextId();
-    const { incoming } = this.#join(
-      false,
-      { mux: this.#origin, id: originStream, grantedBytes: 0 },
-      { mux: this.#runner.mux, id, creditBytes: 0 },
-    );
-    incoming.grant(STREAM_WINDOW_BYTES);
+    const from = { mux: this.#origin, id: originStream, grantedBytes: 0 };
+    this.#join(id, from, { mux: this.#runner.mux, id, creditBytes: 0 }).grant(STREAM_WINDOW_BYTES);
     return id;
   }
 
   giveUp(runnerStream: number): void {
-    for (const pair of this.#open) if (pair.runnerStream === runnerStream) this.#abort(pair);
+    this.#open.get(runnerStream)?.();
   }
 
+  /** Disconnects the attempt from its origin. Unless it is durable, unread output waits until that attaches again. */
   close(): void {
     if (this.#open.size === 0) return;
     this.#runner.park(this.#name);
-    for (const pair of this.#open) this.#abort(pair);
+    for (const abort of this.#open.values()) abort();
   }
 
   /** Connects a stream of the runner with one of the origin. If the link is lost, the runner keeps the output. */
-  #join(
-    isOutput: boolean,
-    from: Parameters<typeof joinStreams>[0],
-    to: Parameters<typeof joinStreams>[1],
-  ): ReturnType<typeof joinStreams> {
-    let closed = false;
-    const pair: StreamPair = {
-      isOutput,
-      runnerStream: isOutput ? from.id : to.id,
-      abort: () => {
-        ends.incoming.abort();
-        ends.outgoing.abort();
-      },
+  #join(runnerStream: number, from: JointSource, to: JointSink, onClosed?: () => void): IncomingStream {
+    const closed = (): void => {
+      this.#open.delete(runnerStream);
+      onClosed?.();
     };
-    const ends = joinStreams(
-      from,
-      to,
-      () => {
-        closed = true;
-        this.#closed(pair);
-      },
+    // The entry comes first, since streams of a dead link are closed while they are joined.
+    this.#open.set(runnerStream, () => {
+      incoming.abort();
+      outgoing.abort();
+      closed();
+    });
+    const { incoming, outgoing } = joinStreams(from, to, closed, () => {
       // A lost link does not mean that the reader or writer at its other end has gone.
-      () => {
-        if (this.#origin.isDead) this.#runner.park(this.#name);
-      },
-    );
-    if (!closed) this.#open.add(pair);
-    return ends;
-  }
-
-  #abort(pair: StreamPair): void {
-    pair.abort();
-    this.#closed(pair);
-  }
-
-  #closed(pair: StreamPair): void {
-    this.#open.delete(pair);
-    if (!pair.isOutput) return;
-    this.outputsOpen -= 1;
-    this.#onOutputClosed();
+      if (this.#origin.isDead) this.#runner.park(this.#name);
+    });
+    return incoming;
   }
 }
 
@@ -214,59 +149,87 @@ export interface JobLink {
 
 interface Joined {
   readonly link: JobLink;
-  streams: AttemptStreams | null;
+  streams: JoinedStreams | null;
   /** True while earlier output is being sent again. `ended` is sent after it. */
   isDraining: boolean;
   ended: JobMessage | null;
 }
 
 type Attach = Extract<ExecutorEffect, { kind: 'attach' }>;
+type Parts = ThisNode & { readonly jobLinks: { origin(node: NodeId): JobLink | null } };
 
 /** Connects the stdin and output of each attempt on this node with its origin, over one link at a time. */
 export class ExecutorStreams {
-  readonly #log: Logger;
+  readonly #node: Parts;
+  readonly #post: (input: ExecutorInput) => void;
   readonly #joined = new Map<string, Joined>();
 
-  constructor(log: Logger) {
-    this.#log = log;
+  constructor(node: Parts, post: (input: ExecutorInput) => void) {
+    this.#node = node;
+    this.#post = post;
   }
 
   /** Runs an attempt. `onEnded` waits until its origin has been handed all of the output, or their link is gone. */
-  run(
-    link: JobLink,
-    runner: Runner,
-    request: ResolvedRun,
-    start: JobMessageOf<'job.start'>,
-    handlers: RunHandlers,
-  ): void {
+  run(link: JobLink, runner: Runner, request: ResolvedRun, start: Start, handlers: RunHandlers): void {
     const joined: Joined = { link, streams: null, isDraining: false, ended: null };
     this.#joined.set(attemptName(request), joined);
     joined.streams = runAttempt(link.mux, runner, request, start, handlers);
   }
 
-  /** Joins an attempt to its origin's new link. `onReady` comes once. @returns false if the streams can't be opened */
-  attach(effect: Attach, link: JobLink, runner: Runner | null, onReady: (stdinOffset: number) => void): boolean {
-    const { attach, isRunning, isDurable } = effect;
-    const { streams } = attach;
-    this.close(attach);
-    if (streams === null) {
-      onReady(0);
-      return true;
+  /** Joins an attempt to its origin's new link, and posts `attach_ready`. While the runner restarts, tries later. */
+  attach(effect: Attach, triesLeft = RUNNER_WAITS_MAX): void {
+    const { streams } = effect.attach;
+    const key = attemptKey(effect.attach);
+    const link = this.#node.jobLinks.origin(effect.from);
+    if (link === null) return;
+    const runner = this.#node.runner();
+    if (runner === null && streams !== null && triesLeft > 0) {
+      setTimeout(() => {
+        if (!link.mux.isDead) this.attach(effect, triesLeft - 1);
+      }, RUNNER_WAIT_MS);
+      return;
     }
-    if (!streamsAreFree(link.mux, streams)) return false;
-    if (runner === null) {
-      refuseStreams(link.mux, streams);
-      onReady(0);
-      return true;
+    this.close(key);
+    if (streams === null) return this.#attached(key);
+    if (!streamsAreFree(link.mux, streams)) {
+      this.#node.log.warn('an origin named streams that are in use', { ...key, origin: effect.from });
+      link.send({ t: 'job.gone', ...key, instance: runner?.instance ?? '', kind: 'unknown', message: STREAMS_IN_USE });
+      return;
     }
-    const joined: Joined = { link, streams: null, isDraining: true, ended: null };
-    this.#joined.set(attemptName(attach), joined);
-    joined.streams = attachAttempt(link.mux, runner, attach, streams, isRunning && !isDurable, {
-      onStdin: (offset) => onReady(offset ?? 0),
-      onOutputsClosed: () => this.#earlierOutputSent(joined),
+    if (runner !== null) return this.#resume(effect, streams, link, runner);
+    refuseStreams(link.mux, streams);
+    this.#attached(key);
+  }
+
+  /** Sends the output from the origin's offsets on, and lets stdin go on. */
+  #resume({ attach, isRunning, isDurable }: Attach, streams: OriginStreams, link: JobLink, runner: Runner): void {
+    const key = attemptKey(attach);
+    const pipes = new JoinedStreams(link.mux, runner, key, () => {
+      if (pipes.outputsOpen === 0) this.#earlierOutputSent(joined);
     });
-    if (streams.stdin === null) onReady(0);
-    return true;
+    const joined: Joined = { link, streams: pipes, isDraining: true, ended: null };
+    this.#joined.set(attemptName(key), joined);
+    // With `holds`, the command waits for this reader.
+    const how = { ...key, holds: isRunning && !isDurable, follow: true, window_bytes: STREAM_WINDOW_BYTES };
+    // Both are open before either is read: the first may end at once.
+    const stdout = pipes.joinOutput(streams.stdout, attach.window_bytes);
+    const stderr = pipes.joinOutput(streams.stderr, attach.window_bytes);
+    const read = (stream: 'stdout' | 'stderr', offset: number, streamId: number): void =>
+      runner.read({ ...how, stream, offset, stream_id: streamId }, (end) => {
+        if (!end.ok) pipes.giveUp(streamId);
+      });
+    read('stdout', attach.stdout_offset, stdout);
+    read('stderr', attach.stderr_offset, stderr);
+    if (streams.stdin === null) return this.#attached(key);
+    const stdin = pipes.joinStdin(streams.stdin);
+    runner.resumeStdin(key, stdin, (offset) => {
+      if (offset === null) pipes.giveUp(stdin);
+      this.#attached(key, offset ?? 0);
+    });
+  }
+
+  #attached(key: AttemptKey, stdinOffset = 0): void {
+    this.#post({ kind: 'attach_ready', ...key, stdinOffset });
   }
 
   /** Disconnects an attempt from its origin. Unread output stays in the log. */
@@ -286,7 +249,7 @@ export class ExecutorStreams {
     this.#joined.delete(attemptName(message));
     if (joined?.link.mux.isDead === true) return;
     const sent = link?.send(message) ?? false;
-    if (!sent) this.#log.debug('not told: no link', { job: message.job });
+    if (!sent) this.#node.log.debug('not told: no link', { job: message.job });
   }
 
   /** Forgets the streams of lost links, so that their attempts can be joined to other links. */

@@ -11,7 +11,7 @@ import type { Config } from '../../settings/config-schema.ts';
 
 export const OUTCOME_CHARS_MAX = 200;
 
-type Ending = AttemptKey & { readonly by: NodeId };
+export type EndedBy = AttemptKey & { readonly by: NodeId };
 
 /** Where the output of an item lies in the log of its group. `until` is absent for the last item. */
 export interface ItemOutput {
@@ -50,7 +50,7 @@ export const textOf = (command: Command): string =>
 
 type Start = Required<Pick<AuditEntry, 'command' | 'cwd' | 'user'>>;
 
-const endEntry = (by: Ending, { outcome, duration_ms: ms }: ItemEnd): AuditEntry => ({
+const endEntry = (by: EndedBy, { outcome, duration_ms: ms }: ItemEnd): AuditEntry => ({
   event: 'end',
   ...by,
   outcome: JSON.stringify(outcome).slice(0, OUTCOME_CHARS_MAX),
@@ -70,10 +70,8 @@ export class GroupItems {
   }
 
   started(key: AttemptKey, commands: readonly Command[], where: Omit<Start, 'command'>): void {
-    this.#starts.set(
-      attemptName(key),
-      commands.map((command) => ({ command: textOf(command), ...where })),
-    );
+    const starts = commands.map((command) => ({ command: textOf(command), ...where }));
+    this.#starts.set(attemptName(key), starts);
   }
 
   lastRuns(key: AttemptKey, ended: readonly ItemEnd[]): void {
@@ -81,7 +79,7 @@ export class GroupItems {
   }
 
   /** Call this at the end of any attempt. @returns its entries for the audit log, with those of each item */
-  ended(by: Ending, result: RunResult): AuditEntry[] {
+  ended(by: EndedBy, result: RunResult): AuditEntry[] {
     const starts = this.#starts.get(attemptName(by));
     this.#starts.delete(attemptName(by));
     this.#ended.delete(attemptName(by));

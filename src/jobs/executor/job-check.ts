@@ -11,9 +11,9 @@ import type { Requirements } from '../../protocol/job-spec.ts';
 import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import { groupRefusals } from './group-items.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
-import type { Verdict } from './executor-options.ts';
 import { maySet, otherSettings } from '../../commands/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
+import type { Verdict } from '../rules/executor/executor-state.ts';
 
 const TOOL_PREFIX = 'tool:';
 const SETTINGS_REMEDY = 'make that file alike on both nodes, or run the command with --local';
@@ -32,6 +32,7 @@ export async function checkJob(
   link: { readonly protocol?: number } | null = null,
 ): Promise<Verdict> {
   const reasons: Reason[] = [];
+  const { exec } = context.config;
   const own = from === context.self();
   if (!own) {
     if (context.daemon.isGoingDown) {
@@ -41,17 +42,15 @@ export async function checkJob(
     const refusal = whyNotAccepted(context, from);
     if (refusal !== null) return { ok: false, reasons: [refusal] };
     if (context.drain.isDrained) return { ok: false, reasons: [drainedReason(null)] };
-    const verdicts = (reserve.group?.commands ?? [reserve.command]).map((one) =>
-      checkExecPolicy(one, context.config.exec),
-    );
+    const verdicts = (reserve.group?.commands ?? [reserve.command]).map((one) => checkExecPolicy(one, exec));
     reasons.push(...verdicts.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
-    const left = (reserve.variables ?? []).filter((name) => !maySet(name, context.config.exec));
+    const left = (reserve.variables ?? []).filter((name) => !maySet(name, exec));
     if (left.length > 0) {
       reasons.push({ code: 'not_accepted', text: `lets nobody else set ${namesOf(left)} (exec.env_allow)` });
     }
   }
   reasons.push(...context.launcher.refusals(reserve));
-  if (reserve.group !== undefined) reasons.push(...groupRefusals(context.config.exec, context.launcher));
+  if (reserve.group !== undefined) reasons.push(...groupRefusals(exec, context.launcher));
   const required = requiredTools(reserve.requires);
   const wanted = [...reserve.tools, ...required];
   if (!own && !reserve.dry_run) await context.probe.refreshManagers();
@@ -75,11 +74,9 @@ export async function checkJob(
   if (reserve.workspace && !own) return reasons.length > 0 ? { ok: false, reasons } : { ok: true, cwd: '', ...found };
   const directory = await context.directories.resolve(reserve.cwd, !own && reserve.explicit);
   if (!directory.ok) reasons.push({ code: directory.code, text: directory.message });
-  else if (!own && !isBelow(context.config.exec.cwd_root, directory.cwd)) {
-    reasons.push({
-      code: 'cwd_not_allowed',
-      text: `runs commands only in or below ${context.config.exec.cwd_root}, not in ${directory.cwd}`,
-    });
+  else if (!own && !isBelow(exec.cwd_root, directory.cwd)) {
+    const text = `runs commands only in or below ${exec.cwd_root}, not in ${directory.cwd}`;
+    reasons.push({ code: 'cwd_not_allowed', text });
   }
   if (reasons.length > 0 || !directory.ok) return { ok: false, reasons };
   return { ok: true, cwd: directory.cwd, isOtherDirectory: directory.isOtherDirectory === true, ...found };

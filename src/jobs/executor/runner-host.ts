@@ -13,20 +13,13 @@ export interface RunnerHostOptions extends ThisNode {
   readonly onLost: (message: string) => void;
 }
 
-/** Acknowledges attempts that a new runner inherited from a dead one. Their ends have been reported already. */
-function acknowledgeKept(runner: Runner): void {
-  for (const name of runner.kept) {
-    runner.adopt(name, { onStarted: () => undefined, onEnded: () => runner.acknowledge(name) });
-  }
-}
-
 /** Starts the runner (the separate process that owns all commands), and restarts it if it dies. */
 export class RunnerHost {
   readonly #options: RunnerHostOptions;
   #runner: RunnerClient | null = null;
   #stopped = false;
   #failures = 0;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
 
   constructor(options: RunnerHostOptions) {
     this.#options = options;
@@ -67,7 +60,7 @@ export class RunnerHost {
   /** Ends every process tree, then the runner. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    clearTimeout(this.#timer);
     await this.#runner?.close();
     this.#runner = null;
   }
@@ -75,7 +68,7 @@ export class RunnerHost {
   /** Leaves the runner and its attempts to the next daemon. */
   release(): void {
     this.#stopped = true;
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    clearTimeout(this.#timer);
     this.#runner?.release();
     this.#runner = null;
   }
@@ -83,7 +76,10 @@ export class RunnerHost {
   async #replaceRunner(): Promise<void> {
     try {
       const runner = await this.#connect();
-      if (runner !== null) acknowledgeKept(runner);
+      // The new runner inherits the attempts of the dead one, whose ends have been reported already.
+      for (const name of runner?.kept ?? []) {
+        runner?.adopt(name, { onStarted: () => undefined, onEnded: () => runner.acknowledge(name) });
+      }
     } catch (error) {
       this.#options.log.error('the runner cannot be started', { error: messageOf(error) });
       if (!this.#stopped) this.#restartWithBackoff();
@@ -93,8 +89,6 @@ export class RunnerHost {
   #restartWithBackoff(): void {
     const waitMs = Math.min(RESTART_MAX_MS, RESTART_MIN_MS * 2 ** Math.min(this.#failures, 10));
     this.#failures += 1;
-    this.#timer = setTimeout(() => {
-      void this.#replaceRunner();
-    }, waitMs);
+    this.#timer = setTimeout(() => void this.#replaceRunner(), waitMs);
   }
 }

@@ -1,6 +1,6 @@
 import { assert, type AttemptKey, type NodeId, RecentMap } from '../../../util/index.ts';
-import type { AttemptTable } from './attempt-table.ts';
-import type { ExecutorInput, Grant } from './executor-state.ts';
+import type { AttemptOf, AttemptTable } from './attempt-table.ts';
+import type { Grant, Verdict } from './executor-state.ts';
 import { usableMemory, shortOfMemory } from './available-memory.ts';
 import { grantOf, ownsSlot, Reservations } from './reservations.ts';
 import type { WaitsFor } from './waiting-origins.ts';
@@ -9,56 +9,48 @@ import { requirementReasons } from '../scheduling/requirements.ts';
 import type { Facts, Load } from '../../../protocol/facts.ts';
 import { type JobMessageOf, type Reason, SLOTLESS_MAX } from '../../../protocol/jobs.ts';
 
-/** What this node gives to others (`share.*` in config.toml); its own jobs may always have all of it. */
-export interface SharePolicy {
-  readonly onBattery: boolean;
-  readonly yieldToOwner: boolean;
-}
-
 export interface AdmissionOptions {
   readonly self: () => NodeId;
   readonly facts: () => Facts;
   readonly load: () => Load;
-  readonly share: SharePolicy;
+  /** What this node gives to others (`share.*` in config.toml); its own jobs may always have all of it. */
+  readonly share: { readonly onBattery: boolean; readonly yieldToOwner: boolean };
   /** Bytes of memory that the processes of an attempt take now; 0 if unknown, as without this function. */
   readonly memoryOf?: (attempt: AttemptKey) => number;
 }
 
 export type Admitted =
   | { readonly ok: true; readonly grant: Grant }
-  | {
-      readonly ok: false;
-      readonly reasons: readonly Reason[];
-      /** Null if waiting does not help. */
-      readonly waitsFor: WaitsFor | null;
-    };
+  /** `waitsFor` is null if waiting does not help. */
+  | { readonly ok: false; readonly reasons: readonly Reason[]; readonly waitsFor: WaitsFor | null };
+
+const full = (text: string, waitsFor: WaitsFor): Admitted => ({
+  ok: false,
+  reasons: [reasonOf('full', text)],
+  waitsFor,
+});
 
 export const RUNNER_SILENT = 'does not answer where it runs commands: that process is stopped, or waits for a disk';
-
-type Verdict = Extract<ExecutorInput, { kind: 'checked' }>['verdict'];
 
 /** Decides which jobs get a slot of this machine. Other nodes get only what the machine's owner leaves them. */
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #reservations: Reservations;
   readonly #owner = new OwnerShare();
-  readonly #wasters = new LeaseWasters();
-  #slots: number;
+  /** When the last unused leases of each origin expired. A broken or hostile one could otherwise block all slots. */
+  readonly #wastedAtMs = new RecentMap<NodeId, readonly number[]>(WASTERS_MAX);
+  slots: number;
   /** While this is false no slot is free: a runner that does not answer could keep a command, and run it much later. */
   runnerAnswers = true;
 
   constructor(options: AdmissionOptions, table: AttemptTable, slots: number) {
     this.#options = options;
     this.#reservations = new Reservations(table);
-    this.#slots = slots;
-  }
-
-  set slots(slots: number) {
-    this.#slots = slots;
+    this.slots = slots;
   }
 
   get slotsFree(): number {
-    return this.runnerAnswers ? Math.max(0, this.#slots - this.#reservations.slotsTaken) : 0;
+    return this.runnerAnswers ? Math.max(0, this.slots - this.#reservations.slotsTaken) : 0;
   }
 
   /** Free slots that an origin may have now. With `null`: those that any other node than this one may have. */
@@ -80,11 +72,11 @@ export class Admission {
   }
 
   wasted(origin: NodeId, nowMs: number): void {
-    this.#wasters.noteExpired(origin, nowMs);
+    this.#wastedAtMs.set(origin, [...(this.#wastedAtMs.get(origin) ?? []), nowMs].slice(-WASTED_LEASES_MAX));
   }
 
   isYielding(nowMs: number): boolean {
-    return this.#slotsForOthers(nowMs) < this.#slots;
+    return this.#slotsForOthers(nowMs) < this.slots;
   }
 
   /** Notes that an attempt has ended, whose load still shows for a moment. A nested job that uses its slot keeps it. */
@@ -94,23 +86,17 @@ export class Admission {
   }
 
   /** Decides whether a job gets a slot now, without taking it. `keptForOthers`: slots promised to other origins. */
-  decide(
-    from: NodeId,
-    reserve: JobMessageOf<'job.reserve'>,
-    verdict: Verdict,
-    keptForOthers: number,
-    nowMs: number,
-  ): Admitted {
+  decide({ from, reserve }: AttemptOf<'checking'>, verdict: Verdict, keptForOthers: number, nowMs: number): Admitted {
     const facts = this.#options.facts();
     const reasons = [...this.#batteryReasons(from, facts), ...this.#requirementReasons(reserve, verdict, facts)];
     if (!verdict.ok || reasons.length > 0) {
       return { ok: false, reasons: verdict.ok ? reasons : [...verdict.reasons, ...reasons], waitsFor: null };
     }
-    if (!this.runnerAnswers) return { ok: false, reasons: [reasonOf('full', RUNNER_SILENT)], waitsFor: 'slot' };
+    if (!this.runnerAnswers) return full(RUNNER_SILENT, 'slot');
     const self = this.#options.self();
-    if (from !== self && this.#wasters.has(from, nowMs) && this.#reservations.hasLease(from)) {
-      const text = `has one slot at a time for a node that let ${WASTED_LEASES_MAX} go unused`;
-      return { ok: false, reasons: [reasonOf('full', text)], waitsFor: 'resources' };
+    const wasted = this.#wastedAtMs.get(from)?.filter((atMs) => atMs > nowMs - WASTED_FOR_MS) ?? [];
+    if (from !== self && wasted.length >= WASTED_LEASES_MAX && this.#reservations.hasLease(from)) {
+      return full(`has one slot at a time for a node that let ${WASTED_LEASES_MAX} go unused`, 'resources');
     }
     const hasSlot = this.slotsFreeFor(from, nowMs) - keptForOthers > 0;
     const shortage = this.#reservations.shortage(reserve, null, facts) ?? this.#memoryShortage(reserve);
@@ -118,24 +104,23 @@ export class Admission {
     if (isSlotless && shortage === null) return this.#admit({ ...grantOf(reserve, null), slotless: true });
     if (hasSlot && shortage === null) return this.#admit(grantOf(reserve, null));
     const lender = this.#reservations.lenderFor(reserve, from, self);
-    const shortageWithLender = lender === null ? shortage : this.#reservations.shortage(reserve, lender, facts);
-    if (lender !== null && shortageWithLender === null) return this.#admit(grantOf(reserve, lender));
-    if (hasSlot || isSlotless || lender !== null) {
-      return { ok: false, reasons: [reasonOf('full', shortageWithLender ?? '')], waitsFor: 'resources' };
+    if (lender !== null && lender !== 'lent') {
+      const stillShort = this.#reservations.shortage(reserve, lender, facts);
+      return stillShort === null ? this.#admit(grantOf(reserve, lender)) : full(stillShort, 'resources');
     }
-    const waitsFor = this.#reservations.isLent(reserve, from, self) ? 'lent' : 'slot';
-    return { ok: false, reasons: [reasonOf('full', this.#whyNoSlot(from, nowMs))], waitsFor };
+    if (hasSlot || isSlotless) return full(shortage ?? '', 'resources');
+    return full(this.#whyNoSlot(from, nowMs), lender ?? 'slot');
   }
 
   /** A node with 0 slots takes no job at all. A job that reserves cpus or memory always needs a slot. */
   #fitsBesideSlots({ slotless, requires }: JobMessageOf<'job.reserve'>): boolean {
     if (slotless !== true || requires.cpus !== null || requires.memory_bytes !== null) return false;
-    return this.#slots > 0 && this.#reservations.slotlessTaken < SLOTLESS_MAX;
+    return this.slots > 0 && this.#reservations.slotlessTaken < SLOTLESS_MAX;
   }
 
   /** Throws if the grant needs a slot of its own and none is free (rule E1 of `Executor`). */
   #admit(grant: Grant): Admitted {
-    const isWithin = !ownsSlot(grant) || this.#reservations.slotsTaken < this.#slots;
+    const isWithin = !ownsSlot(grant) || this.#reservations.slotsTaken < this.slots;
     assert(isWithin, 'a lease was granted without a free slot');
     return { ok: true, grant };
   }
@@ -162,17 +147,17 @@ export class Admission {
   }
 
   #whyNoSlot(from: NodeId, nowMs: number): string {
-    const taken = `${this.#reservations.slotsTaken} of ${this.#slots} taken`;
+    const taken = `${this.#reservations.slotsTaken} of ${this.slots} taken`;
     if (this.slotsFree === 0 || from === this.#options.self()) return `has no free slot: ${taken}`;
     const left = this.#slotsForOthers(nowMs);
-    if (left === this.#slots) return `has no free slot that is not promised to another node: ${taken}`;
-    return `is busy with work outside of meshwork, so it gives other nodes only ${left} of its ${this.#slots} slots (share.yield_to_owner)`;
+    if (left === this.slots) return `has no free slot that is not promised to another node: ${taken}`;
+    return `is busy with work outside of meshwork, so it gives other nodes only ${left} of its ${this.slots} slots (share.yield_to_owner)`;
   }
 
   /** How many slots other nodes may have in all, counting those that they have now. */
   #slotsForOthers(nowMs: number): number {
-    if (!this.#options.share.yieldToOwner || this.#slots === 0) return this.#slots;
-    const machine = { slots: this.#slots, cores: this.#options.facts().cores };
+    if (!this.#options.share.yieldToOwner || this.slots === 0) return this.slots;
+    const machine = { slots: this.slots, cores: this.#options.facts().cores };
     return this.#owner.slotsForOthers(machine, this.#options.load(), this.#reservations.coresInUse, nowMs);
   }
 }
@@ -181,21 +166,6 @@ export class Admission {
 export const WASTED_LEASES_MAX = 3;
 export const WASTED_FOR_MS = 60_000;
 const WASTERS_MAX = 1024;
-
-/** Tracks origins that let leases expire unused. A broken or hostile origin could otherwise block all slots. */
-export class LeaseWasters {
-  readonly #expiredAtMs = new RecentMap<NodeId, readonly number[]>(WASTERS_MAX);
-
-  noteExpired(origin: NodeId, nowMs: number): void {
-    const before = this.#expiredAtMs.get(origin) ?? [];
-    this.#expiredAtMs.set(origin, [...before, nowMs].slice(-WASTED_LEASES_MAX));
-  }
-
-  has(origin: NodeId, nowMs: number): boolean {
-    const [first, ...rest] = this.#expiredAtMs.get(origin) ?? [];
-    return first !== undefined && rest.length + 1 >= WASTED_LEASES_MAX && first > nowMs - WASTED_FOR_MS;
-  }
-}
 
 /** Below this much waiting for the CPU (PSI `some avg10`, percent) there is enough for the owner and for others. */
 const OWNER_PSI_PERCENT_MIN = 10;

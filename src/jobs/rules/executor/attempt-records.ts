@@ -4,18 +4,16 @@ import {
   attemptName,
   type JobId,
   type MeshId,
-  type NodeId,
   RecentMap,
   unreachable,
 } from '../../../util/index.ts';
 import type { AttemptEntry } from '../../../protocol/journal-entries.ts';
 import { attemptResultSchema, emptyResult } from '../../../protocol/jobs.ts';
-import type { AttemptResult, GivenAttempt, RestoredAttempt } from './executor-state.ts';
+import type { AttemptResult, GivenAttempt, RestoredAttempt, RunState } from './executor-state.ts';
 
 export const DROPPED_MAX = 10_000;
 
 export interface AttemptFacts extends GivenAttempt {
-  readonly from: NodeId;
   /** The mesh in which the job was submitted. The first release stored none; see `assignMissingMesh`. */
   readonly mesh?: MeshId | undefined;
   readonly cwd: string;
@@ -37,8 +35,7 @@ export interface KeepBounds {
 }
 
 /** An attempt that the runner kept while no daemon ran: the HeldAttempt of src/processes/runner-client.ts. */
-export type KeptAttempt = AttemptKey &
-  ({ readonly kind: 'running' } | { readonly kind: 'ended'; readonly result: AttemptResult });
+export type KeptAttempt = AttemptKey & RunState;
 
 export interface Restored {
   readonly attempts: readonly RestoredAttempt[];
@@ -91,14 +88,16 @@ export class AttemptRecords {
         if (known?.end !== null) return;
         this.#running.delete(name);
         this.#put({ ...known, end: { result: attemptResultSchema.parse(entry), atMs: entry.at_ms, acked: false } });
-        this.#keptBytes += this.#bytesOnDisk(entry.stdout_bytes + entry.stderr_bytes);
+        this.#keptBytes += this.#bytesOnDisk(entry);
         return;
       case 'acked':
-        if (known?.end !== null && known?.end !== undefined)
-          this.#put({ ...known, end: { ...known.end, acked: true } });
+        if (known?.end) this.#put({ ...known, end: { ...known.end, acked: true } });
         return;
       case 'dropped':
-        this.#drop(entry, known);
+        if (known?.end === null) return;
+        this.#ended.delete(name);
+        this.#keptBytes -= this.#bytesOnDisk(known?.end.result);
+        this.#dropped.set(entry.job, entry);
         return;
       default:
         unreachable(entry);
@@ -128,11 +127,10 @@ export class AttemptRecords {
     const due: AttemptFacts[] = [];
     let [bytes, count] = [this.#keptBytes, this.#ended.size];
     for (const attempt of this.#ended.values()) {
-      const end = attempt.end ?? { atMs: nowWallMs };
-      const isOld = nowWallMs - end.atMs > this.#bounds.ageMsMax;
+      const isOld = nowWallMs - (attempt.end?.atMs ?? nowWallMs) > this.#bounds.ageMsMax;
       if (!isOld && bytes <= this.#bounds.bytesMax && count <= this.#bounds.attemptsMax) break;
       due.push(attempt);
-      bytes -= this.#bytesOfAttempt(attempt);
+      bytes -= this.#bytesOnDisk(attempt.end?.result);
       count -= 1;
     }
     return due;
@@ -159,18 +157,16 @@ export class AttemptRecords {
     });
     const strangers = runner.filter((attempt) => this.get(attempt) === undefined);
     for (const entry of entries) this.apply(entry);
-    const ended = [...this.#ended.values()];
+    const attempts: RestoredAttempt[] = this.running.map((facts) => ({ ...givenAttemptOf(facts), kind: 'running' }));
+    const acked: AttemptKey[] = [];
+    for (const facts of this.#ended.values()) {
+      if (facts.end?.acked === false)
+        attempts.push({ ...givenAttemptOf(facts), kind: 'ended', result: facts.end.result });
+      else acked.push(facts);
+    }
     return {
-      attempts: [
-        ...[...this.#running.values()].map((attempt) => ({ ...givenAttemptOf(attempt), kind: 'running' as const })),
-        ...ended.flatMap((attempt) => {
-          if (attempt.end === null || attempt.end.acked) return [];
-          return [{ ...givenAttemptOf(attempt), kind: 'ended' as const, result: attempt.end.result }];
-        }),
-      ],
-      given: [...ended.filter(({ end }) => end?.acked === true), ...strangers, ...this.#droppedAttempts()].map(
-        attemptKey,
-      ),
+      attempts,
+      given: [...acked, ...strangers, ...this.#droppedAttempts()].map(attemptKey),
       isWhole: this.#dropped.size < DROPPED_MAX,
       entries,
       strangers,
@@ -188,22 +184,8 @@ export class AttemptRecords {
     (attempt.end === null ? this.#running : this.#ended).set(attemptName(attempt), attempt);
   }
 
-  /** Removes an ended attempt, and remembers when. Does nothing while the attempt runs. */
-  #drop(entry: EntryOf<'dropped'>, known: AttemptFacts | undefined): void {
-    if (known?.end === null) return;
-    if (known !== undefined) {
-      this.#ended.delete(attemptName(entry));
-      this.#keptBytes -= this.#bytesOfAttempt(known);
-    }
-    this.#dropped.set(entry.job, entry);
-  }
-
-  #bytesOfAttempt({ end }: AttemptFacts): number {
-    return end === null ? 0 : this.#bytesOnDisk(end.result.stdout_bytes + end.result.stderr_bytes);
-  }
-
-  #bytesOnDisk(outputBytes: number): number {
-    return Math.min(outputBytes, this.#bounds.logBytesMax);
+  #bytesOnDisk(result: AttemptResult | undefined): number {
+    return result === undefined ? 0 : Math.min(result.stdout_bytes + result.stderr_bytes, this.#bounds.logBytesMax);
   }
 }
 
@@ -226,35 +208,18 @@ function givenAttemptOf({ job, attempt, from, durable, nesting, grant, reconnect
 type EntryOf<E extends AttemptEntry['e']> = Extract<AttemptEntry, { e: E }>;
 
 function factsOf(entry: EntryOf<'started'>): AttemptFacts {
-  const { job, attempt, mesh, from, durable, cwd, command, instance, nesting, cpus, parent, lender, slotless } = entry;
-  const grant = {
-    cpus,
-    memoryBytes: entry.memory_bytes,
-    parent,
-    ancestors: entry.ancestors,
-    locks: entry.locks,
-    lender,
-    slotless,
-  };
-  const shown = { cwd, command, instance, startedAtMs: entry.at_ms, unrecorded: entry.unrecorded };
-  return { job, attempt, mesh, from, durable, nesting, grant, reconnectMs: entry.reconnect_ms, ...shown, end: null };
+  const { e: _started, at_ms: startedAtMs, reconnect_ms: reconnectMs, ...fields } = entry;
+  const { cpus, memory_bytes: memoryBytes, parent, ancestors, locks, lender, slotless, ...facts } = fields;
+  const grant = { cpus, memoryBytes, parent, ancestors, locks, lender, slotless };
+  return { ...facts, grant, reconnectMs, startedAtMs, end: null };
 }
 
 export function startedEntry(facts: Omit<AttemptFacts, 'end'>): EntryOf<'started'> {
   const { job, attempt, mesh, from, durable, cwd, command, instance, nesting } = facts;
   const { cpus, memoryBytes, parent, ancestors, locks, lender, slotless } = facts.grant;
-  const rest = {
-    cpus,
-    memory_bytes: memoryBytes,
-    parent,
-    ancestors,
-    locks,
-    lender,
-    slotless,
-    at_ms: facts.startedAtMs,
-  };
-  const asked = { reconnect_ms: facts.reconnectMs, unrecorded: facts.unrecorded };
-  return { e: 'started', job, attempt, mesh, from, durable, cwd, command, instance, nesting, ...rest, ...asked };
+  const grant = { cpus, memory_bytes: memoryBytes, parent, ancestors, locks, lender, slotless };
+  const rest = { at_ms: facts.startedAtMs, reconnect_ms: facts.reconnectMs, unrecorded: facts.unrecorded };
+  return { e: 'started', job, attempt, mesh, from, durable, cwd, command, instance, nesting, ...grant, ...rest };
 }
 
 export const endedEntry = (key: AttemptKey, result: AttemptResult, atMs: number): EntryOf<'ended'> => ({

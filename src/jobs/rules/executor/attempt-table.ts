@@ -1,8 +1,9 @@
 // An attempt must never run twice, so the executor also remembers attempts that are over: as "given" if a runner got
 // the command, or as "unused" if none did. Only of an unused one may it tell the origin that nothing ran.
-import { type AttemptKey, attemptName, type JobId, type LeaseId, type NodeId, RecentMap } from '../../../util/index.ts';
+import { type AttemptKey, attemptName, type LeaseId, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
-import type { AttemptResult, GivenAttempt, Grant, RestoredAttempt } from './executor-state.ts';
+import type { AttemptResult, GivenAttempt, Grant, Place, RestoredAttempt } from './executor-state.ts';
+import type { LeaseKey } from '../../../sync/rules/sync-events.ts';
 
 /** Ended attempts whose results are kept until they are acknowledged. Beyond that the oldest are dropped. */
 export const ENDED_ATTEMPTS_MAX = 4096;
@@ -15,21 +16,16 @@ type OriginLink =
   | { readonly kind: 'attaching' }
   | { readonly kind: 'down'; readonly sinceMs: number };
 
+interface Requested extends AttemptKey {
+  readonly from: NodeId;
+  readonly reserve: JobMessageOf<'job.reserve'>;
+}
+
 export type Attempt =
-  | (AttemptKey & {
-      readonly kind: 'checking';
-      readonly from: NodeId;
-      readonly reserve: JobMessageOf<'job.reserve'>;
-    })
-  | (AttemptKey & {
+  | (Requested & { readonly kind: 'checking' })
+  | (Requested & {
       readonly kind: 'leased';
-      readonly from: NodeId;
-      readonly reserve: JobMessageOf<'job.reserve'>;
-      /** Where the command will run. If files are sent, this is right only once they are in place. */
-      readonly cwd: string;
-      /** Nothing proves that `cwd` has the same files as the submitter's directory. */
-      readonly isOtherDirectory: boolean;
-      readonly differs: readonly string[];
+      readonly place: Place;
       readonly lease: LeaseId;
       readonly expiresAtMs: number;
       /** The project's files are in place, or none are sent. */
@@ -48,10 +44,12 @@ export type Attempt =
   | (GivenAttempt & { readonly kind: 'ended'; readonly link: OriginLink; readonly result: AttemptResult });
 
 export type AttemptOf<K extends Attempt['kind']> = Extract<Attempt, { kind: K }>;
+export type Holder = AttemptOf<'leased' | 'running'>;
+type Live = Exclude<Attempt, { kind: 'ended' }>;
 
 /** The state of every attempt at this executor, from any origin. Slots and the _MAX constants bound its size. */
 export class AttemptTable {
-  readonly #live = new Map<string, Exclude<Attempt, { kind: 'ended' }>>();
+  readonly #live = new Map<string, Live>();
   readonly #ended = new Map<string, AttemptOf<'ended'>>();
   /** Attempts that a runner got and that are over. Only their names are still known. */
   readonly #given = new RecentMap<string, true>(REMEMBERED_ATTEMPTS_MAX);
@@ -120,50 +118,28 @@ export class AttemptTable {
     return true;
   }
 
-  isRunningForOther(job: JobId, notFrom: NodeId): boolean {
-    return this.running().some((attempt) => attempt.job === job && attempt.from !== notFrom);
+  /** The attempt with this lease; null if there is none or the lease has expired. */
+  leaseOf(key: LeaseKey, nowMs: number): AttemptOf<'leased'> | null {
+    const known = this.get(key);
+    return known?.kind === 'leased' && known.lease === key.lease && known.expiresAtMs > nowMs ? known : null;
   }
 
   from(peer: NodeId): Attempt[] {
     return [...this.#live.values(), ...this.#ended.values()].filter((attempt) => attempt.from === peer);
   }
 
-  running(): AttemptOf<'running'>[] {
-    return [...this.#live.values()].filter((attempt) => attempt.kind === 'running');
+  all<K extends 'checking' | 'leased' | 'running'>(kind: K): AttemptOf<K>[] {
+    return [...this.#live.values()].filter((attempt): attempt is Live & AttemptOf<K> => attempt.kind === kind);
   }
 
   /** The admitted attempts. Each has its own slot, uses its lender's slot, or runs beside the slots. */
-  holding(): (AttemptOf<'leased'> | AttemptOf<'running'>)[] {
+  holding(): Holder[] {
     return [...this.#live.values()].filter((attempt) => attempt.kind !== 'checking');
-  }
-
-  leased(): AttemptOf<'leased'>[] {
-    return [...this.#live.values()].filter((attempt) => attempt.kind === 'leased');
-  }
-
-  get checkingCount(): number {
-    return this.#count('checking');
-  }
-
-  checkingFrom(peer: NodeId): number {
-    let count = 0;
-    for (const { kind, from } of this.#live.values()) if (kind === 'checking' && from === peer) count++;
-    return count;
-  }
-
-  get runningCount(): number {
-    return this.#count('running');
-  }
-
-  #count(kind: 'checking' | 'running'): number {
-    let count = 0;
-    for (const attempt of this.#live.values()) if (attempt.kind === kind) count++;
-    return count;
   }
 }
 
 /** When a lease expires, or a foreground attempt is ended because its origin stays away; infinite if never. */
-export function dueMs(attempt: AttemptOf<'leased'> | AttemptOf<'running'>, reconnectMs: number): number {
+export function dueMs(attempt: Holder, reconnectMs: number): number {
   if (attempt.kind === 'leased') return attempt.expiresAtMs;
   const { link, durable, killed } = attempt;
   if (link.kind !== 'down' || durable || killed) return Number.POSITIVE_INFINITY;

@@ -1,34 +1,23 @@
-import { attemptKey, type AttemptKey, type NodeId } from '../../../util/index.ts';
+import { attemptKey, type AttemptKey, type LeaseId, type NodeId } from '../../../util/index.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import type { JobMessage, Reason } from '../../../protocol/jobs.ts';
 import { boundedReasons } from '../../../protocol/refusal-reasons.ts';
 import { type AttemptOf } from './attempt-table.ts';
 import { LEASE_TTL_MS } from './leases.ts';
-import type { ExecutorEffect } from './executor-state.ts';
-
-interface NodeStatus {
-  readonly instance: () => string;
-  readonly load: () => Load;
-}
-
-interface Counts {
-  readonly jobsRunning: number;
-  readonly jobsSlotless: number;
-  slotsFreeFor(origin: NodeId, nowMs: number): number;
-}
+import type { ExecutorEffect, Place } from './executor-state.ts';
 
 /**
  * Collects the effects of one step of `Executor`, most of them messages to origins. `take` hands them out. `instance`
  * is the id of the runner's process, by which an origin notices that its attempt was lost with an earlier one.
  */
 export class ExecutorAnswers {
-  readonly #options: NodeStatus;
-  readonly #counts: Counts;
-  #effects: ExecutorEffect[] = [];
+  readonly #instance: () => string;
+  readonly #loadFor: (origin: NodeId, nowMs: number) => Load;
+  readonly #effects: ExecutorEffect[] = [];
 
-  constructor(options: NodeStatus, counts: Counts) {
-    this.#options = options;
-    this.#counts = counts;
+  constructor(instance: () => string, loadFor: (origin: NodeId, nowMs: number) => Load) {
+    this.#instance = instance;
+    this.#loadFor = loadFor;
   }
 
   push(effect: ExecutorEffect): void {
@@ -44,21 +33,23 @@ export class ExecutorAnswers {
   }
 
   slotFree(to: NodeId, nowMs: number): void {
-    this.send(to, { t: 'job.slot_free', load: this.#loadReportedTo(to, nowMs) });
+    this.send(to, { t: 'job.slot_free', load: this.#loadFor(to, nowMs) });
   }
 
-  reserved(leased: AttemptOf<'leased'>, nowMs: number): void {
-    const { lease, cwd, isOtherDirectory, differs, from } = leased;
-    const place = {
+  /** @param offer its `lease` is null in a dry run */
+  reserved(offer: AttemptKey & { from: NodeId; lease: LeaseId | null; place: Place }, nowMs: number): void {
+    const { cwd, isOtherDirectory = false, differs = [] } = offer.place;
+    this.send(offer.from, {
+      t: 'job.reserved',
+      ...attemptKey(offer),
+      lease: offer.lease,
       cwd,
       ...(isOtherDirectory ? { other_directory: true } : {}),
       ...(differs.length > 0 ? { differs: [...differs] } : {}),
-    };
-    this.send(from, { t: 'job.reserved', ...attemptKey(leased), lease, ...place, ...this.#leaseFields(from, nowMs) });
-  }
-
-  reservedInDryRun(to: NodeId, key: AttemptKey, cwd: string, nowMs: number): void {
-    this.send(to, { t: 'job.reserved', ...attemptKey(key), lease: null, cwd, ...this.#leaseFields(to, nowMs) });
+      instance: this.#instance(),
+      ttl_ms: LEASE_TTL_MS,
+      load: this.#loadFor(offer.from, nowMs),
+    });
   }
 
   /** Reports the end of a lease if files are sent for it. Otherwise nobody needs to know. */
@@ -68,7 +59,7 @@ export class ExecutorAnswers {
 
   /** @param full the node may have a slot later, and then sends `job.slot_free` to the origin */
   refused(to: NodeId, key: AttemptKey, reasons: readonly Reason[], full: boolean, nowMs: number): void {
-    const load = this.#loadReportedTo(to, nowMs);
+    const load = this.#loadFor(to, nowMs);
     this.send(to, { t: 'job.refused', ...attemptKey(key), reasons: boundedReasons(reasons), full, load });
   }
 
@@ -77,21 +68,10 @@ export class ExecutorAnswers {
   }
 
   gone(to: NodeId, key: AttemptKey, kind: 'not_started' | 'unknown', message: string): void {
-    this.send(to, { t: 'job.gone', ...attemptKey(key), instance: this.#options.instance(), kind, message });
+    this.send(to, { t: 'job.gone', ...attemptKey(key), instance: this.#instance(), kind, message });
   }
 
   ended({ from, result, ...attempt }: AttemptOf<'ended'>): void {
     this.send(from, { t: 'job.ended', ...attemptKey(attempt), changes: null, ...result });
-  }
-
-  #leaseFields(to: NodeId, nowMs: number) {
-    return { instance: this.#options.instance(), ttl_ms: LEASE_TTL_MS, load: this.#loadReportedTo(to, nowMs) };
-  }
-
-  /** This node's load. Its free slots are those that this origin may have. */
-  #loadReportedTo(origin: NodeId, nowMs: number): Load {
-    const { jobsRunning, jobsSlotless } = this.#counts;
-    const slotsFree = this.#counts.slotsFreeFor(origin, nowMs);
-    return { ...this.#options.load(), jobs_running: jobsRunning, jobs_slotless: jobsSlotless, slots_free: slotsFree };
   }
 }

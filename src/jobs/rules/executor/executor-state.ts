@@ -39,31 +39,26 @@ export interface GivenAttempt extends AttemptKey {
   readonly grant: Grant;
 }
 
-export type RestoredAttempt = GivenAttempt & ({ readonly kind: 'running' } | EndedWith);
-interface EndedWith {
-  readonly kind: 'ended';
-  readonly result: AttemptResult;
+export type RestoredAttempt = GivenAttempt & RunState;
+export type RunState = { readonly kind: 'running' } | { readonly kind: 'ended'; readonly result: AttemptResult };
+
+/** Where a command may run here, and what its origin is told about that. */
+export interface Place {
+  /** If files are sent, this is right only once they are in place. */
+  readonly cwd: string;
+  /** Nothing proves that `cwd` has the same files as the submitter's directory. */
+  readonly isOtherDirectory?: boolean;
+  readonly differs?: readonly string[];
 }
+
+export type Verdict =
+  /** `toolsFound`: required tools that the facts do not list and that are on the PATH of jobs. */
+  | (Place & { readonly ok: true; readonly toolsFound: readonly string[] })
+  | { readonly ok: false; readonly reasons: readonly Reason[] };
 
 export type ExecutorInput =
   | { readonly kind: 'message'; readonly from: NodeId; readonly message: JobMessage }
-  | {
-      readonly kind: 'checked';
-      readonly job: JobId;
-      readonly attempt: number;
-      readonly from: NodeId;
-      readonly verdict:
-        | {
-            readonly ok: true;
-            readonly cwd: string;
-            /** Nothing proves that `cwd` has the same files as the submitter's directory. */
-            readonly isOtherDirectory?: boolean;
-            readonly differs?: readonly string[];
-            /** Required tools that the facts do not list and that are on the PATH of jobs. */
-            readonly toolsFound: readonly string[];
-          }
-        | { readonly ok: false; readonly reasons: readonly Reason[] };
-    }
+  | (AttemptKey & { readonly kind: 'checked'; readonly from: NodeId; readonly verdict: Verdict })
   | { readonly kind: 'started'; readonly job: JobId; readonly attempt: number }
   | { readonly kind: 'ended'; readonly job: JobId; readonly attempt: number; readonly result: AttemptResult }
   | { readonly kind: 'not_run'; readonly job: JobId; readonly attempt: number; readonly reason: Reason }

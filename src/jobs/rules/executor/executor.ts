@@ -7,11 +7,11 @@ import {
   unreachable,
 } from '../../../util/index.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
-import { type Attempt, type AttemptOf, AttemptTable, dueMs } from './attempt-table.ts';
+import { type Attempt, type AttemptOf, AttemptTable, dueMs, type Holder } from './attempt-table.ts';
 import { ExecutorAnswers } from './executor-answers.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from './executor-state.ts';
-import type { LeaseKey } from '../../../sync/rules/sync-events.ts';
-import { Leases } from './leases.ts';
+import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
+import { newLease, obstacleTo, prolonged } from './leases.ts';
 import { Locks } from './locks.ts';
 import { WaitingOrigins } from './waiting-origins.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
@@ -23,6 +23,7 @@ import {
   type Reason,
   type StopSignal,
 } from '../../../protocol/jobs.ts';
+import type { Load } from '../../../protocol/facts.ts';
 
 /** How often free slots are recounted while the machine's owner is busy: no input says when that ends. */
 const OWNER_CHECK_MS = 1000;
@@ -52,7 +53,6 @@ export class Executor {
   readonly #waiters = new WaitingOrigins();
   readonly #locks = new Locks(this.#attempts);
   readonly #admission: Admission;
-  readonly #leases: Leases;
   readonly #answers: ExecutorAnswers;
   readonly #reconnectMs: number;
   #ownerCheckAtMs = Number.POSITIVE_INFINITY;
@@ -60,17 +60,16 @@ export class Executor {
   constructor(options: ExecutorOptions) {
     this.#options = options;
     this.#admission = new Admission(options, this.#attempts, options.slots);
-    this.#leases = new Leases(this.#attempts, options.newLeaseId);
-    this.#answers = new ExecutorAnswers(options, this);
+    this.#answers = new ExecutorAnswers(options.instance, (origin, nowMs) => this.#loadFor(origin, nowMs));
     this.#reconnectMs = options.reconnectMs ?? DEFAULT_TIMINGS.reconnectMs;
   }
 
   get jobsRunning(): number {
-    return this.#attempts.runningCount;
+    return this.#attempts.all('running').length;
   }
 
   get jobsSlotless(): number {
-    return this.#attempts.running().filter(({ grant }) => grant.slotless).length;
+    return this.#attempts.all('running').filter(({ grant }) => grant.slotless).length;
   }
 
   get worksForOthers(): boolean {
@@ -95,24 +94,23 @@ export class Executor {
   }
 
   nestingOf(job: JobId): number | null {
-    return this.#attempts.running().find((attempt) => attempt.job === job)?.nesting ?? null;
+    return this.#attempts.all('running').find((attempt) => attempt.job === job)?.nesting ?? null;
   }
 
   /** The jobs in which a running job is nested, the nearest first. */
   ancestorsOf(job: JobId): JobId[] {
-    const grant = this.#attempts.running().find((attempt) => attempt.job === job)?.grant;
+    const grant = this.#attempts.all('running').find((attempt) => attempt.job === job)?.grant;
     return grant?.parent == null ? [] : [grant.parent, ...(grant.ancestors ?? [])];
   }
 
   holdsLease(from: NodeId, key: LeaseKey, nowMs: number): boolean {
-    return this.#leases.findShipped(key, nowMs)?.from === from;
+    return this.#shippedLease(key, nowMs)?.from === from;
   }
 
   /** When to call `step` with `timer`; null if nothing is due. */
   nextDeadlineMs(): number | null {
-    let deadlineMs = Math.min(this.#waiters.nextDeadlineMs(), this.#ownerCheckAtMs);
-    for (const attempt of this.#attempts.holding())
-      deadlineMs = Math.min(deadlineMs, dueMs(attempt, this.#reconnectMs));
+    const dues = this.#attempts.holding().map((attempt) => dueMs(attempt, this.#reconnectMs));
+    const deadlineMs = Math.min(this.#waiters.nextDeadlineMs(), this.#ownerCheckAtMs, ...dues);
     return Number.isFinite(deadlineMs) ? deadlineMs : null;
   }
 
@@ -146,21 +144,22 @@ export class Executor {
         this.#admission.runnerAnswers = input.answers;
         return;
       case 'runner_lost':
-        return this.#onRunnerLost(input.message, nowMs);
+        for (const attempt of this.#attempts.all('running')) {
+          this.#onEnded(attempt, emptyResult({ kind: 'unknown', message: input.message }), nowMs);
+        }
+        return;
       case 'restored':
         for (const key of input.given) this.#attempts.remember(key);
         if (!input.isWhole) this.#attempts.markIncomplete();
         for (const attempt of input.attempts) this.#attempts.restore(attempt, nowMs);
         return;
       case 'cancel':
-        for (const attempt of this.#attempts.running()) if (attempt.job === input.job) this.#end(attempt, nowMs);
+        for (const attempt of this.#attempts.all('running')) if (attempt.job === input.job) this.#end(attempt, nowMs);
         return;
       case 'renew':
-        return this.#leases.renew(input, input.ttlMs, nowMs);
       case 'ready':
-        return this.#leases.ready(input, input.cwd, input.ttlMs, nowMs);
       case 'unlease':
-        return this.#onUnlease(input, input.wasted, nowMs);
+        return this.#onFiles(input, nowMs);
       case 'dropped':
         if (this.#attempts.get(input)?.kind === 'ended') this.#attempts.forgetEnded(input);
         return;
@@ -174,43 +173,15 @@ export class Executor {
 
   /** Messages come from origins, this node included. None can change an attempt of another origin. */
   #onMessage(from: NodeId, message: JobMessage, nowMs: number): void {
-    switch (message.t) {
-      case 'job.reserve':
-        return this.#onReserve(from, message, nowMs);
-      case 'job.start':
-        return this.#onStart(from, message, nowMs);
-      case 'job.attach':
-        return this.#onAttach(from, message, nowMs);
-      case 'job.release':
-      case 'job.cancel':
-      case 'job.detach':
-      case 'job.ack':
-      case 'job.resize': {
-        const attempt = this.#attempts.get(message);
-        if (attempt?.from === from) this.#onNotice(attempt, message, nowMs);
-        return;
-      }
-      case 'job.reserved':
-      case 'job.refused':
-      case 'job.started':
-      case 'job.items':
-      case 'job.not_started':
-      case 'job.ended':
-      case 'job.slot_free':
-      case 'job.attached':
-      case 'job.gone':
-        return;
-      default:
-        unreachable(message);
-    }
+    if (message.t === 'job.reserve') return this.#onReserve(from, message, nowMs);
+    if (message.t === 'job.start') return this.#onStart(from, message, nowMs);
+    if (message.t === 'job.attach') return this.#onAttach(from, message, nowMs);
+    const attempt = 'job' in message ? this.#attempts.get(message) : undefined;
+    if (attempt?.from === from) this.#onNotice(attempt, message, nowMs);
   }
 
   /** Handles a message from the attempt's origin that needs no answer. One that does not fit its state is ignored. */
-  #onNotice(
-    attempt: Attempt,
-    message: JobMessageOf<'job.release' | 'job.cancel' | 'job.detach' | 'job.ack' | 'job.resize'>,
-    nowMs: number,
-  ): void {
+  #onNotice(attempt: Attempt, message: JobMessage, nowMs: number): void {
     const key = attemptKey(attempt);
     switch (message.t) {
       case 'job.release':
@@ -230,9 +201,6 @@ export class Executor {
         return;
       case 'job.resize':
         if (attempt.kind === 'running') this.#answers.push({ kind: 'resize', ...key, size: message.size });
-        return;
-      default:
-        unreachable(message);
     }
   }
 
@@ -244,7 +212,7 @@ export class Executor {
     if (known !== undefined || this.#attempts.wasGiven(reserve)) {
       return this.#answers.refused(from, reserve, [reasonOf('other', 'has this attempt already')], false, nowMs);
     }
-    const earlier = this.#attempts.running().filter(({ job }) => job === reserve.job && !reserve.dry_run);
+    const earlier = this.#attempts.all('running').filter(({ job }) => job === reserve.job && !reserve.dry_run);
     if (earlier.some((attempt) => attempt.from === from)) {
       for (const attempt of earlier)
         if (attempt.from === from && attempt.attempt < reserve.attempt) this.#end(attempt, nowMs);
@@ -252,7 +220,8 @@ export class Executor {
       const reason = reasonOf('full', 'still runs another attempt of this job');
       return this.#answers.refused(from, reserve, [reason], true, nowMs);
     }
-    if (this.#attempts.checkingCount >= CHECKS_MAX || this.#attempts.checkingFrom(from) >= CHECKS_PER_ORIGIN_MAX) {
+    const checks = this.#attempts.all('checking');
+    if (checks.length >= CHECKS_MAX || checks.filter((one) => one.from === from).length >= CHECKS_PER_ORIGIN_MAX) {
       if (!reserve.dry_run) this.#waiters.add(from, 'slot');
       return this.#answers.refused(from, reserve, [reasonOf('full', 'is judging too many requests')], true, nowMs);
     }
@@ -268,7 +237,7 @@ export class Executor {
     if (checking?.kind !== 'checking' || checking.from !== from) return;
     const { reserve } = checking;
     this.#attempts.forgetChecked(checking);
-    const admitted = this.#admission.decide(from, reserve, verdict, this.#waiters.keptForOthers(from, nowMs), nowMs);
+    const admitted = this.#admission.decide(checking, verdict, this.#waiters.keptForOthers(from, nowMs), nowMs);
     if (!reserve.dry_run) this.#waiters.onDecided(from);
     // A reason for which waiting does not help comes before a lock, and a lock before a slot.
     const locked = admitted.ok || admitted.waitsFor !== null ? this.#locks.obstacle(from, reserve, nowMs) : null;
@@ -278,10 +247,15 @@ export class Executor {
       if (waitsFor !== null && !reserve.dry_run) this.#waiters.add(from, waitsFor);
       return this.#answers.refused(from, reserve, admitted.ok ? [] : admitted.reasons, waitsFor !== null, nowMs);
     }
-    if (reserve.dry_run) {
-      return this.#answers.reservedInDryRun(from, reserve, verdict.cwd, nowMs);
-    }
-    this.#answers.reserved(this.#leases.grant(from, reserve, verdict, admitted.grant, nowMs), nowMs);
+    const { cwd } = verdict;
+    if (reserve.dry_run) return this.#answers.reserved({ ...checking, lease: null, place: { cwd } }, nowMs);
+    const leased = newLease(
+      checking,
+      { lease: this.#options.newLeaseId(), place: verdict, grant: admitted.grant },
+      nowMs,
+    );
+    this.#attempts.put(leased);
+    this.#answers.reserved(leased, nowMs);
   }
 
   /** Starts an attempt that has a lease for this command, else answers `not_started`. Duplicates are ignored. */
@@ -289,20 +263,20 @@ export class Executor {
     const known = this.#attempts.get(start);
     if (known?.from === from && (known.kind === 'running' || known.kind === 'ended')) return;
     if (this.#attempts.wasGiven(start)) return;
-    const leased = this.#leases.find(start, nowMs);
+    const leased = this.#attempts.leaseOf(start, nowMs);
     if (leased?.from !== from) {
       return this.#answers.notStarted(from, start, reasonOf('other', 'has no such slot lease: it came too late'));
     }
-    const obstacle = this.#leases.obstacle(leased, start);
+    const obstacle = obstacleTo(start, leased, this.#attempts);
     if (obstacle !== null) {
       this.#end(leased, nowMs);
       return this.#answers.notStarted(from, start, obstacle);
     }
     const { durable, nesting, reconnect_ms: reconnectMs } = start.spec;
-    const { cwd, grant } = leased;
+    const { place, grant } = leased;
     const fresh = { isStarted: false, link: { kind: 'up' }, killed: false, reconnectMs } as const;
     this.#attempts.put({ ...attemptKey(start), kind: 'running', from, durable, nesting, grant, ...fresh });
-    this.#answers.push({ kind: 'run', from, start, cwd, grant, isShipped: leased.reserve.workspace });
+    this.#answers.push({ kind: 'run', from, start, cwd: place.cwd, grant, isShipped: leased.reserve.workspace });
   }
 
   /** Connects an origin with its attempt again, or says what is known of it. If it was not started, its lease ends. */
@@ -310,22 +284,12 @@ export class Executor {
     const known = this.#attempts.get(attach);
     if (known !== undefined && known.from !== from)
       return this.#answers.gone(from, attach, 'unknown', 'it is of another node');
-    switch (known?.kind) {
-      case 'running':
-      case 'ended': {
-        this.#attempts.put({ ...known, link: { kind: 'attaching' } });
-        const isRunning = known.kind === 'running';
-        return this.#answers.push({ kind: 'attach', from, attach, isRunning, isDurable: known.durable });
-      }
-      case 'checking':
-      case 'leased':
-        this.#end(known, nowMs);
-        break;
-      case undefined:
-        break;
-      default:
-        unreachable(known);
+    if (known?.kind === 'running' || known?.kind === 'ended') {
+      this.#attempts.put({ ...known, link: { kind: 'attaching' } });
+      const isRunning = known.kind === 'running';
+      return this.#answers.push({ kind: 'attach', from, attach, isRunning, isDurable: known.durable });
     }
+    if (known !== undefined) this.#end(known, nowMs);
     const isSame = attach.instance === this.#options.instance();
     if (isSame && this.#attempts.isProvablyUnused(attach)) {
       return this.#answers.gone(from, attach, 'not_started', 'it never came here');
@@ -389,16 +353,23 @@ export class Executor {
     }
   }
 
-  /** Ends a lease whose files will not come. `wasted`: its origin fell silent, which counts against that node. */
-  #onUnlease(key: LeaseKey, wasted: boolean, nowMs: number): void {
-    const leased = this.#leases.findShipped(key, nowMs);
+  /** Prolongs a lease whose files come, or ends one whose files will not. */
+  #onFiles(input: LeaseInput, nowMs: number): void {
+    const leased = this.#shippedLease(input, nowMs);
     if (leased === null) return;
-    if (wasted) this.#admission.wasted(leased.from, nowMs);
+    if (input.kind !== 'unlease') return this.#attempts.put(prolonged(leased, input, nowMs));
+    if (input.wasted) this.#admission.wasted(leased.from, nowMs);
     this.#end(leased, nowMs);
   }
 
+  /** The attempt with this valid lease, if files are sent for it. */
+  #shippedLease(key: LeaseKey, nowMs: number): AttemptOf<'leased'> | null {
+    const leased = this.#attempts.leaseOf(key, nowMs);
+    return leased?.reserve.workspace === true ? leased : null;
+  }
+
   /** Ends a lease that has expired, or an attempt whose origin has been away too long. */
-  #onDue(attempt: AttemptOf<'leased'> | AttemptOf<'running'>, nowMs: number): void {
+  #onDue(attempt: Holder, nowMs: number): void {
     if (dueMs(attempt, this.#reconnectMs) > nowMs) return;
     if (attempt.kind === 'leased' && !attempt.isRenewed) this.#admission.wasted(attempt.from, nowMs);
     const awayMs = attempt.kind === 'running' ? (attempt.reconnectMs ?? this.#reconnectMs) : undefined;
@@ -407,27 +378,19 @@ export class Executor {
 
   /** Frees the lease of an attempt, or kills its command if it runs. Its slot is free once that has ended. */
   #end(attempt: Attempt, nowMs: number, signal: StopSignal = 'SIGTERM', awayMs?: number): void {
-    switch (attempt.kind) {
-      case 'checking':
-        return this.#attempts.forgetUnused(attempt);
-      case 'leased':
-        this.#attempts.forgetUnused(attempt);
-        this.#answers.leaseEnded(attempt);
-        return this.#onSlotLeft(attempt, nowMs);
-      case 'running':
-        if (attempt.killed) return;
-        this.#attempts.put({ ...attempt, killed: true });
-        this.#answers.push({ kind: 'kill', ...attemptKey(attempt), signal, awayMs });
-        return;
-      case 'ended':
-        return;
-      default:
-        unreachable(attempt);
+    if (attempt.kind === 'checking') this.#attempts.forgetUnused(attempt);
+    else if (attempt.kind === 'leased') {
+      this.#attempts.forgetUnused(attempt);
+      this.#answers.leaseEnded(attempt);
+      this.#onSlotLeft(attempt, nowMs);
+    } else if (attempt.kind === 'running' && !attempt.killed) {
+      this.#attempts.put({ ...attempt, killed: true });
+      this.#answers.push({ kind: 'kill', ...attemptKey(attempt), signal, awayMs });
     }
   }
 
   /** The attempt has left its slot, which is free or back with the lender. Tells origins that wait for a lent one. */
-  #onSlotLeft(attempt: AttemptOf<'leased'> | AttemptOf<'running'>, nowMs: number): void {
+  #onSlotLeft(attempt: Holder, nowMs: number): void {
     const { grant } = attempt;
     if (attempt.kind === 'running') this.#admission.ended(grant, attempt, nowMs);
     this.#waiters.onReleased();
@@ -446,11 +409,11 @@ export class Executor {
     if (isYielding) this.#ownerCheckAtMs = nowMs + OWNER_CHECK_MS;
   }
 
-  #onRunnerLost(message: string, nowMs: number): void {
-    const result = emptyResult({ kind: 'unknown', message });
-    for (const attempt of this.#attempts.running()) {
-      this.#onEnded(attempt, result, nowMs);
-    }
+  /** This node's load. Its free slots are those that this origin may have. */
+  #loadFor(origin: NodeId, nowMs: number): Load {
+    const jobs = { jobs_running: this.jobsRunning, jobs_slotless: this.jobsSlotless };
+    const slotsFree = this.slotsFreeFor(origin, nowMs);
+    return { ...this.#options.load(), ...jobs, slots_free: slotsFree };
   }
 }
 

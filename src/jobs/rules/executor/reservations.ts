@@ -5,11 +5,10 @@ import { type AttemptKey, attemptKey, attemptName, formatSize, type JobId, type 
 import type { Facts } from '../../../protocol/facts.ts';
 import { NESTING_MAX } from '../../../protocol/job-spec.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
-import { type AttemptOf, type AttemptTable } from './attempt-table.ts';
+import type { AttemptOf, AttemptTable, Holder } from './attempt-table.ts';
 import type { Grant } from './executor-state.ts';
 import type { MemoryUse } from './available-memory.ts';
 
-type Holder = AttemptOf<'leased'> | AttemptOf<'running'>;
 type Reserve = JobMessageOf<'job.reserve'>;
 
 interface Share {
@@ -41,15 +40,10 @@ export class Reservations {
     return this.#table.holding().filter(({ grant, from }) => ownsSlot(grant) && from !== self).length;
   }
 
-  hasLease(origin: NodeId): boolean {
-    return this.#table.leased().some(({ from }) => from === origin);
-  }
-
   /** Cores that the jobs in slots are assumed to use: one each, or what they reserved. */
   get coresInUse(): number {
-    let cores = 0;
-    for (const { grant } of this.#table.running()) if (ownsSlot(grant)) cores += Math.max(1, grant.cpus);
-    return cores;
+    const inSlots = this.#table.all('running').filter(({ grant }) => ownsSlot(grant));
+    return inSlots.reduce((cores, { grant }) => cores + Math.max(1, grant.cpus), 0);
   }
 
   /** What a nested job may use of its lender is counted once. */
@@ -70,20 +64,15 @@ export class Reservations {
     });
   }
 
-  /** The parent's attempt, if it runs here and may lend its slot to the job. It lends to one job at a time. */
-  lenderFor(reserve: Reserve, from: NodeId, self: NodeId): AttemptKey | null {
-    if (reserve.parent === null) return null;
-    const lender = this.#parentOf(reserve.parent, from, self);
-    if (lender === undefined || this.#borrowerOf(lender) !== undefined) return null;
-    if (this.#lendersAbove(lender) >= NESTING_MAX) return null;
-    return attemptKey(lender);
-  }
-
-  /** Whether the parent runs here but has lent its slot already. It gets the slot back when the borrower ends. */
-  isLent(reserve: Reserve, from: NodeId, self: NodeId): boolean {
-    if (reserve.parent === null) return false;
-    const lender = this.#parentOf(reserve.parent, from, self);
-    return lender !== undefined && this.#borrowerOf(lender) !== undefined;
+  /**
+   * The parent's attempt, if it runs here and may lend its slot to the job. It lends to one job at a time: `lent` means
+   * that it has lent its slot already, and gets it back when the borrower ends.
+   */
+  lenderFor({ parent }: Reserve, from: NodeId, self: NodeId): AttemptKey | 'lent' | null {
+    const lender = parent === null ? undefined : this.#parentOf(parent, from, self);
+    if (lender === undefined) return null;
+    if (this.#borrowerOf(lender) !== undefined) return 'lent';
+    return this.#lendersAbove(lender) >= NESTING_MAX ? null : attemptKey(lender);
   }
 
   /** Why the cpus or memory that a job needs beyond those of its lender are not free, for people; null if they are. */
@@ -103,6 +92,10 @@ export class Reservations {
     return null;
   }
 
+  hasLease(origin: NodeId): boolean {
+    return this.#table.all('leased').some(({ from }) => from === origin);
+  }
+
   /** The lender has ended. A job that borrowed its slot now has that slot as its own. */
   onLenderEnded(lender: AttemptKey): void {
     const borrower = this.#borrowerOf(lender);
@@ -114,7 +107,7 @@ export class Reservations {
    * slot, its nearest ancestor with a slot takes its place, since that ancestor waits for both jobs.
    */
   #parentOf(parent: JobId, from: NodeId, self: NodeId, depth = 1): AttemptOf<'running'> | undefined {
-    const found = this.#table.running().find((one) => one.job === parent && (one.from === from || from === self));
+    const found = this.#table.all('running').find((one) => one.job === parent && (one.from === from || from === self));
     if (found?.grant.slotless !== true) return found;
     const above = found.grant.parent;
     return above === null || depth >= NESTING_MAX ? undefined : this.#parentOf(above, found.from, self, depth + 1);
@@ -141,10 +134,7 @@ export class Reservations {
     if (attempt?.kind !== 'running') return NOTHING;
     const { grant } = attempt;
     const above = this.#coverOf(grant.lender);
-    return {
-      cpus: Math.max(grant.cpus, above.cpus),
-      memoryBytes: Math.max(grant.memoryBytes, above.memoryBytes),
-    };
+    return { cpus: Math.max(grant.cpus, above.cpus), memoryBytes: Math.max(grant.memoryBytes, above.memoryBytes) };
   }
 }
 

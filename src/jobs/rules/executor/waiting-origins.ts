@@ -61,9 +61,7 @@ export class WaitingOrigins {
   }
 
   keptForOthers(origin: NodeId, nowMs: number): number {
-    let count = 0;
-    for (const [other, untilMs] of this.#notifiedUntilMs) if (other !== origin && untilMs > nowMs) count++;
-    return count;
+    return [...this.#notifiedUntilMs].filter(([other, untilMs]) => other !== origin && untilMs > nowMs).length;
   }
 
   /** Chooses the origins to tell now, at most one for each free slot not kept for another. They wait no longer. */
