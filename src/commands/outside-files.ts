@@ -112,10 +112,8 @@ export async function whatItChanges(
 ): Promise<ReasonToStay | null> {
   const texts: string[] = [];
   for (const [access, verb] of VERBS) {
-    const found = await filesOutside(
-      place,
-      files.filter((file) => file.access === access),
-    );
+    const changed = files.filter((file) => file.access === access);
+    const found = await filesOutside(place, changed);
     if (found.length > 0) texts.push(`${verb} ${namesOf(found)}`);
   }
   if (texts.length > 0) return tie(`it ${texts.join(' and ')}, outside the project`, theirOwn);
@@ -127,11 +125,8 @@ export async function whatItChanges(
   }
   const unsure = files.filter(({ access, path }) => access === 'name' && isSystemPath(path));
   const named = await filesOutside(place, unsure);
-  if (named.length > 0)
-    return tie(
-      `it may change ${namesOf(named)}, outside the project`,
-      (node) => `on ${node} these are the files of ${node}`,
-    );
+  const maybeTheirs = (node: string): string => `on ${node} these are the files of ${node}`;
+  if (named.length > 0) return tie(`it may change ${namesOf(named)}, outside the project`, maybeTheirs);
   const unknown = files.find((file) => isChange(file) && file.path.startsWith(UNKNOWN));
   if (unknown === undefined) return doubt === null ? null : tie(doubt, null);
   const text = `it changes a path that is known only when it runs (${shownWord(unknown)})`;
@@ -152,11 +147,8 @@ export const lacking = (reason: StaysHere | null): ReasonToStay | null =>
   reason && { reason, there: (node) => `on ${node} that is something else, or missing` };
 
 /** The warnings for a user who has named a node for a command that would otherwise have stayed here. */
-export function noticesThere(
-  tied: ReasonToStay | null,
-  { installer }: Pick<LineNeeds, 'installer'>,
-  node: string,
-): string[] {
+export function noticesThere(tied: ReasonToStay | null, needs: Pick<LineNeeds, 'installer'>, node: string): string[] {
+  const { installer } = needs;
   const reported = tied?.there ? [`${tied.reason.text}: ${tied.there(node)}`] : [];
   if (installer === null || tied?.there === theirOwn) return reported;
   return [...reported, `what ${escapeControls(installer)} installs outside the project stays there: ${theirOwn(node)}`];

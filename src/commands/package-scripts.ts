@@ -10,10 +10,7 @@ import { SmallFileReader } from '../platform/small-file-reader.ts';
 const LEVELS_UP_MAX = 32;
 
 /** The scripts of the nearest package.json at or above `folder`, by name. */
-export async function readScripts(
-  folder: string,
-  reader = new SmallFileReader(),
-): Promise<Readonly<Record<string, string>>> {
+export async function readScripts(folder: string, reader = new SmallFileReader()): Promise<Record<string, string>> {
   for (const here of withParents(folder).slice(0, LEVELS_UP_MAX)) {
     const manifest = await reader.text(join(here, 'package.json'));
     if (manifest !== null) return scriptsOf(manifest);

@@ -18,6 +18,7 @@ import { runProgram } from '../../platform/run-program.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import { identitySchema, type JobContext } from '../../protocol/job-spec.ts';
 import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { withParents } from '../../platform/with-parents.ts';
 
 type Identity = NonNullable<JobContext['identity']>;
 type Variables = Readonly<Record<string, string>>;
@@ -79,7 +80,7 @@ export async function identityOf(env: Variables, cwd: string, reader: SmallFileR
   const settings = await settingsIn(files, env['HOME'] ?? '', reader);
   const ofAnyFile = identityIn(settings);
   if (ofAnyFile === undefined || !isConditional(settings)) return ofAnyFile;
-  const above = cwd.split('/').map((_, at, parts) => parts.slice(0, at + 1).join('/'));
+  const above = withParents(cwd);
   const ofRepository = above.flatMap((folder) => [`${folder}/.git/HEAD`, `${folder}/.git/config`]);
   const state = [cwd, settings, await Promise.all(ofRepository.map(async (file) => reader.text(file)))];
   const key = createHash('sha256').update(JSON.stringify(state)).digest('hex');
@@ -178,7 +179,6 @@ export class IdentityFiles {
     }
     if (!this.#isForOtherAccount) return true;
     for (const folder of [this.#folder, dirname(this.#folder)]) chmodSync(folder, 0o711);
-    const parts = this.#folder.split('/');
-    return parts.every((_, at) => (statSync(`${parts.slice(0, at + 1).join('/')}/`).mode & OTHERS_MAY_PASS) !== 0);
+    return withParents(this.#folder).every((folder) => (statSync(folder).mode & OTHERS_MAY_PASS) !== 0);
   }
 }

@@ -1,20 +1,13 @@
 // Extracts the goals from command lines of build tools (make, Gradle, Maven, sbt), for matching by class patterns.
-import { type CommandArg, lookup, type Operands, operandsOf } from '../../settings/rules/command-pattern.ts';
+import { type CommandArg, type Operands, operandsOf } from '../../settings/rules/command-pattern.ts';
+import { byNames } from './word-lists.ts';
 
 /** Returns the other names by which a class pattern may refer to a goal. */
 type NamesOf = (goal: string) => readonly string[];
 
-const asTyped: NamesOf = () => [];
-
 /** Tools whose operands are goals of equal rank, so that `make all install` also counts as `make install`. */
-const GOAL_TOOLS: ReadonlyMap<string, NamesOf> = lookup<NamesOf>({
-  make: asTyped,
-  ninja: asTyped,
-  rake: asTyped,
-  just: asTyped,
-  task: asTyped,
-  ant: asTyped,
-  'idf.py': asTyped,
+const GOAL_TOOLS: ReadonlyMap<string, NamesOf> = byNames<NamesOf>({
+  'make ninja rake just task ant idf.py': () => [],
   gradle: gradleTask,
   mvn: mavenGoal,
   sbt: sbtTasks,

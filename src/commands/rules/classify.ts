@@ -3,19 +3,19 @@
 import { assert, bounded, err, ok, type Result } from '../../util/index.ts';
 import {
   canonicalName,
+  type CommandArg,
+  type CommandClass,
+  type CommandPattern,
   type Operands,
   operandsOf,
   parsePattern,
   patternMatches,
-  type CommandArg,
-  type CommandClass,
-  type CommandPattern,
 } from '../../settings/rules/command-pattern.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
 import { goalsOf } from './build-goals.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { asksForHelpOrVersion, RUNNERS, type Verdict } from './inner-commands.ts';
-import { walkCommand, type Invocation, type Typed, typedIn, type Walk, type WalkContext } from './command-walk.ts';
+import { type Invocation, type Typed, typedIn, type Walk, walkCommand, type WalkContext } from './command-walk.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
 import { scriptCallOf, servesByName } from './package-runner.ts';
 import { isContainerTool, makesImages, type Purpose, purposeOf, purposeOfAll } from './purpose.ts';
@@ -84,13 +84,8 @@ function patternsIn(text: string, tool = ''): string[] {
 }
 
 function readBuiltIn(tool?: string): PatternTable {
-  const { bound, heavy, other, light } = defaultClassTexts;
-  const table = compilePatterns({
-    bound: patternsIn(bound, tool),
-    heavy: patternsIn(heavy, tool),
-    other: patternsIn(other, tool),
-    light: patternsIn(light, tool),
-  });
+  const byClass = CLASS_ORDER.map((name) => [name, patternsIn(defaultClassTexts[name], tool)] as const);
+  const table = compilePatterns(Object.fromEntries(byClass));
   assert(table.ok, 'a built-in pattern is none');
   return table.value;
 }
@@ -134,9 +129,7 @@ function mostSpecificMatch(patterns: readonly ClassedPattern[], forms: readonly 
   return best === null ? null : { class: best.class, pattern: best.pattern.source.replace(/ \$$/, '') };
 }
 
-export function isStricter(a: CommandClass, b: CommandClass): boolean {
-  return CLASS_ORDER.indexOf(a) < CLASS_ORDER.indexOf(b);
-}
+const isStricter = (a: CommandClass, b: CommandClass): boolean => CLASS_ORDER.indexOf(a) < CLASS_ORDER.indexOf(b);
 
 export const CLASS_REASON_CHARS_MAX = 200;
 
@@ -188,9 +181,9 @@ export function classify(command: Command, context: ClassContext): Classificatio
 
 function purposeOfWalk({ invocations }: Walk, { lists }: ClassContext): Purpose {
   const working = invocations.filter((one) => (classifyInvocation(one, lists, false)?.class ?? 'light') !== 'light');
-  return purposeOfAll(
-    working.map((one) => purposeOf(one, matchClass(lists.builtIn, one.name, one.args)?.pattern ?? null)),
-  );
+  const patternOf = ({ name, args }: Invocation): string | null =>
+    matchClass(lists.builtIn, name, args)?.pattern ?? null;
+  return purposeOfAll(working.map((one) => purposeOf(one, patternOf(one))));
 }
 
 function containersOf({ invocations, unseen }: Walk, { lists }: ClassContext): Containers | null {
@@ -213,10 +206,8 @@ export const classOf = (command: Command, context: ClassContext): CommandClass =
 
 function classifyWalk(command: Command, context: ClassContext): { readonly walk: Walk; readonly verdict: Verdict } {
   const { lists, isAttended = false } = context;
-  const walk = walkCommand(command, {
-    ...context,
-    settled: (name, args) => matchClass(lists.settings, name, args) !== null,
-  });
+  const settled: WalkContext['settled'] = (name, args) => matchClass(lists.settings, name, args) !== null;
+  const walk = walkCommand(command, { ...context, settled });
   let verdict: Verdict | null = null;
   for (const invocation of walk.invocations) {
     const next = classifyInvocation(invocation, lists, isAttended);
@@ -226,7 +217,7 @@ function classifyWalk(command: Command, context: ClassContext): { readonly walk:
   return { walk, verdict: stricterIfUnread(verdict ?? { class: 'light', reason: 'it runs no command' }, walk) };
 }
 
-function stricterIfUnread(verdict: Verdict, walk: { readonly incomplete: boolean; readonly unseen: boolean }): Verdict {
+function stricterIfUnread(verdict: Verdict, walk: Walk): Verdict {
   if (walk.unseen && verdict.class !== 'bound') {
     return { class: 'bound', reason: 'it runs more commands, or deeper ones, than are looked at: bound' };
   }
@@ -286,9 +277,7 @@ function watchesAtTerminal(name: string, args: readonly CommandArg[]): boolean {
   return !runsOnce && operands[0] !== 'run' && operands[0] !== 'list';
 }
 
-function watches(name: string, args: readonly CommandArg[]): boolean {
-  return operandsOf(name, args).options.has('--watch');
-}
+const watches = (name: string, args: readonly CommandArg[]): boolean => operandsOf(name, args).options.has('--watch');
 
 /** Makes one short line without control characters, because the text holds words of the command. */
 function shorten(text: string): string {

@@ -1,18 +1,18 @@
 // Walks a shell line without running it, and lists the commands in it with their folders and variables. The walk
 // follows wrappers, functions, `bash -c` and package scripts.
-import { canonicalName, baseName, type CommandArg } from '../../settings/rules/command-pattern.ts';
+import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import {
-  forEachChild,
   type Assignment,
   type Command as SimpleCommand,
+  forEachChild,
   type ParsedScript,
   type RedirectOperator,
   type SyntaxNode,
   type Word,
 } from 'unbash';
 import type { Command } from '../../protocol/job-spec.ts';
-import { classOfScriptName, quoteWord, scriptCallOf, type ScriptCall } from './package-runner.ts';
-import { seeThroughWrappers, NOTHING, SHELLS, type Input, type InnerCommands, type Verdict } from './inner-commands.ts';
+import { classOfScriptName, quoteWord, type ScriptCall, scriptCallOf } from './package-runner.ts';
+import { type InnerCommands, type Input, NOTHING, seeThroughWrappers, SHELLS, type Verdict } from './inner-commands.ts';
 import { hasParenthesisAfter, parseShellLine, readWord } from './shell-line.ts';
 import {
   assigned,
@@ -22,6 +22,7 @@ import {
   few,
   FILLED_IN,
   type Known,
+  literal,
   NAMES,
   type Paths,
   pathsOf,
@@ -49,10 +50,12 @@ const LINE_CHARS_MAX = 131_072;
 const VARIABLES_MAX = 64;
 const VARIABLE_CHARS_MAX = 256;
 
+type Argv = readonly CommandArg[];
+
 export interface Invocation {
   readonly name: string;
-  readonly argv: readonly CommandArg[];
-  readonly args: readonly CommandArg[];
+  readonly argv: Argv;
+  readonly args: Argv;
   readonly onPath: boolean;
   /** It may come from node_modules, a virtualenv or the like, so PATH need not have it. */
   readonly privatePath: boolean;
@@ -108,7 +111,7 @@ export interface WalkContext {
   readonly scriptsAt?: (directory: string, name: string) => string | null;
   readonly env?: Readonly<Record<string, string>>;
   /** Whether a setting decides the class of the command, so that its package script need not be read. */
-  readonly settled?: (name: string, args: readonly CommandArg[]) => boolean;
+  readonly settled?: (name: string, args: Argv) => boolean;
 }
 
 /** A function that the line defines, with the text that the positions in its body refer to. */
@@ -183,7 +186,6 @@ const fork = (scope: Scope): Scope => ({
 const define = ({ functions, source }: Scope, name: string, body: SyntaxNode): void =>
   void functions.set(name, { ...functions.get(name), body, source });
 
-const literal = (text: string): CommandArg => ({ text, dynamic: false });
 const NO_INPUT: Input = { piped: false, hereDoc: null };
 
 class Walker implements Walk {
@@ -211,46 +213,40 @@ class Walker implements Walk {
 
   /** Follows a node of the syntax tree to the commands below it. Substitutions come before the command around them. */
   private followNode(node: SyntaxNode, scope: Scope): void {
-    if (this.level >= TREE_LEVELS_MAX) {
-      this.unseen = true;
-      return;
-    }
     this.level += 1;
+    if (this.level > TREE_LEVELS_MAX) this.unseen = true;
+    else this.followByType(node, scope);
+    this.level -= 1;
+  }
+
+  private followByType(node: SyntaxNode, scope: Scope): void {
     switch (node.type) {
       case 'Command':
-        this.followCommand(node, scope);
-        break;
+        return this.followCommand(node, scope);
       case 'Pipeline':
-        this.followPipeline(node.commands, scope);
-        break;
+        return this.followPipeline(node.commands, scope);
       case 'Function':
         if (scope.functions.size >= FUNCTIONS_MAX) this.unseen = true;
         else define(scope, node.name.value, node.body);
         // The parameters are not known yet. `followCall` follows the body again with those of each call.
-        this.followChildren(node, withParameters(scope, ANY_NAMES));
-        break;
+        return this.followChildren(node, withParameters(scope, ANY_NAMES));
       case 'Subshell':
-        this.followChildren(node, fork(scope));
-        break;
+        return this.followChildren(node, fork(scope));
       case 'Redirected':
         // The shell opens redirections before it runs a `cd` within.
         for (const redirect of node.redirects) this.followNode(redirect, scope);
-        this.followNode(node.command, withInput(scope, node.redirects));
-        break;
+        return this.followNode(node.command, withInput(scope, node.redirects));
       case 'Script':
         this.incomplete ||= node.errors !== undefined;
-        this.followChildren(node, node.source === undefined ? scope : { ...scope, source: node.source });
-        break;
+        return this.followChildren(node, node.source === undefined ? scope : { ...scope, source: node.source });
       case 'CommandExpansion':
       case 'ProcessSubstitution':
       case 'ArithmeticCommandExpansion':
-        this.followChildren(node, { ...fork(scope), piped: false });
-        break;
+        return this.followChildren(node, { ...fork(scope), piped: false });
       default:
         this.noteWords(node, scope);
-        this.followChildren(node, scope);
+        return this.followChildren(node, scope);
     }
-    this.level -= 1;
   }
 
   private noteWords(node: SyntaxNode, scope: Scope): void {
@@ -309,11 +305,10 @@ class Walker implements Walk {
     if (assignments.length > 0) scope.assigned = before;
   }
 
-  followArgv(words: readonly CommandArg[], scope: Scope, input: Input, mayBeFunction = true): void {
+  followArgv(words: Argv, scope: Scope, input: Input, mayBeFunction = true): void {
     const argv = expandFirst(words, scope);
     const first = argv[0];
-    if (first === undefined || first.text === '') return;
-    if (this.isTooDeep(scope)) return;
+    if (first === undefined || first.text === '' || this.isTooDeep(scope)) return;
     const name = baseName(first.text);
     const args = name === 'kill' ? argv.slice(1).map((arg) => ownProcess(arg, scope)) : argv.slice(1);
     if (mayBeFunction && scope.functions.has(first.text)) return this.followCall(argv, scope);
@@ -333,7 +328,7 @@ class Walker implements Walk {
   }
 
   /** Follows a function's body with the arguments of a call. After CALLS_MAX calls, only the arguments are noted. */
-  private followCall(argv: readonly CommandArg[], scope: Scope): void {
+  private followCall(argv: Argv, scope: Scope): void {
     const { directory, folders, active: scripts } = scope;
     const words = withFed(argv, scope.fed);
     const called = scope.functions.get(argv[0]?.text ?? '');
@@ -358,12 +353,7 @@ class Walker implements Walk {
     return true;
   }
 
-  private addInvocation(
-    argv: readonly CommandArg[],
-    scope: Scope,
-    insight: InnerCommands,
-    hereDoc: string | null = null,
-  ): void {
+  private addInvocation(argv: Argv, scope: Scope, insight: InnerCommands, hereDoc: string | null = null): void {
     const path = argv[0]?.text ?? '';
     const name = baseName(path);
     this.invocations.push({
@@ -385,7 +375,7 @@ class Walker implements Walk {
   }
 
   /** Adds a command whose name is known only when it runs, such as `$X`. */
-  private addUnknown(argv: readonly CommandArg[], scope: Scope): void {
+  private addUnknown(argv: Argv, scope: Scope): void {
     const reason = `\`${argv[0]?.text ?? ''}\` is known only when it runs: other`;
     const first = { ...argv[0], written: argv[0]?.text ?? '', text: './unknown', dynamic: true };
     this.addInvocation([first, ...argv.slice(1)], scope, { ...NOTHING, verdict: { class: 'other', reason } });
@@ -404,9 +394,7 @@ class Walker implements Walk {
       fed: insight.parameters !== undefined && fed?.token === null ? null : fed,
     };
     if (SHELLS.has(name)) for (const [own, { exported }] of scope.functions) if (!exported) inner.functions.delete(own);
-    for (const argv of insight.argvs) {
-      this.followArgv(argv, inner, NO_INPUT, CALLS_FUNCTIONS.has(name));
-    }
+    for (const argv of insight.argvs) this.followArgv(argv, inner, NO_INPUT, CALLS_FUNCTIONS.has(name));
     for (const line of insight.lines) {
       if (this.isTooDeep(inner)) return;
       this.followLine(line, inner);
@@ -414,7 +402,7 @@ class Walker implements Walk {
   }
 
   /** Follows a package script with its pre and post scripts. An unknown one is classified by name, or as a program. */
-  private followScript(call: ScriptCall, argv: readonly CommandArg[], scope: Scope): void {
+  private followScript(call: ScriptCall, argv: Argv, scope: Scope): void {
     const settled = this.context.settled?.(baseName(argv[0]?.text ?? ''), argv.slice(1)) === true;
     if (settled) return this.addInvocation(argv, scope, NOTHING);
     const text = this.scriptText(call, scope);
@@ -423,8 +411,7 @@ class Walker implements Walk {
       // No such script is known. A word like `jest` may then be an executable of node_modules.
       this.addInvocation(argv, scope, { ...NOTHING, transparent: call.orExecutable });
       const inner = { ...fork(scope), depth: scope.depth + 1, privatePath: true, via: scope.via ?? call.label };
-      this.followArgv([literal(call.name), ...call.args], inner, NO_INPUT);
-      return;
+      return this.followArgv([literal(call.name), ...call.args], inner, NO_INPUT);
     }
     if (text === null) {
       const reason = `\`${call.label}\` is ${byName}, by the script's name`;
@@ -444,8 +431,7 @@ class Walker implements Walk {
     const lines = [this.scriptText({ ...call, name: `pre${call.name}` }, scope)];
     lines.push([text, ...call.args.map((arg) => quoteWord(arg.text))].join(' '));
     lines.push(this.scriptText({ ...call, name: `post${call.name}` }, scope));
-    for (const line of lines) {
-      if (line === null) continue;
+    for (const line of lines.filter((one) => one !== null)) {
       if (this.scriptsLeft <= 0 || this.isTooDeep(inner)) {
         this.unseen = true;
         return;
@@ -463,13 +449,10 @@ class Walker implements Walk {
   }
 
   /** Follows the scripts that npm-run-all and its short forms name. A pattern with `*` is classified by its name. */
-  private followScriptNames(args: readonly CommandArg[], scope: Scope): void {
+  private followScriptNames(args: Argv, scope: Scope): void {
     const inner: Scope = { ...fork(scope), depth: scope.depth + 1 };
-    for (const { text } of args) {
-      if (text.startsWith('-')) continue;
-      const name = text.split(' ', 1)[0] ?? text;
-      this.followArgv(['npm', 'run', name].map(literal), inner, NO_INPUT);
-    }
+    const names = args.flatMap(({ text }) => (text.startsWith('-') ? [] : text.split(' ', 1)));
+    for (const name of names) this.followArgv(['npm', 'run', name].map(literal), inner, NO_INPUT);
   }
 }
 
@@ -509,7 +492,7 @@ function addValue({ values }: Scope, name: string, paths: Paths): void {
 const PARAMETERS_MAX = 9;
 const ANY_NAMES = Array.from({ length: PARAMETERS_MAX + 1 }, () => ({ ...literal(''), paths: NAMES }));
 
-function withParameters(scope: Scope, words: readonly CommandArg[]): Scope {
+function withParameters(scope: Scope, words: Argv): Scope {
   const inner = fork(scope);
   const { values } = inner;
   const all = words.slice(0, PARAMETERS_MAX + 1).map(pathsOf);
@@ -539,7 +522,7 @@ const VARIABLE_NAME = /^[A-Za-z_]/;
 const WHOLE_VARIABLE = /^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})$/;
 
 /** `CC=gcc; $CC x.c` runs gcc: a variable that holds plain text is replaced, and split into words. */
-function expandFirst(words: readonly CommandArg[], scope: Scope): readonly CommandArg[] {
+function expandFirst(words: Argv, scope: Scope): Argv {
   const [first, ...rest] = words;
   const value = first === undefined ? undefined : variableValue(first, scope);
   if (value === undefined || value === LAST_BACKGROUND) return words;
@@ -547,7 +530,7 @@ function expandFirst(words: readonly CommandArg[], scope: Scope): readonly Comma
   return [...split.map((text) => ({ ...literal(text), written: first?.text ?? '' })), ...rest];
 }
 
-function applyBuiltin(name: string, args: readonly CommandArg[], scope: Scope): void {
+function applyBuiltin(name: string, args: Argv, scope: Scope): void {
   if (name === 'cd' || name === 'pushd' || name === 'popd') {
     const to = args.find((arg) => !/^-./.test(arg.text)) ?? { text: '~', dynamic: name !== 'cd' };
     const before = scope.values.get('OLDPWD') ?? UNKNOWN;

@@ -1,3 +1,4 @@
+import { phrasesIn as list } from './word-lists.ts';
 /**
  * The built-in class lists: word-prefix patterns (see CommandPattern) by class. `[classes]` of config.toml has the same
  * shape and wins over them.
@@ -7,8 +8,6 @@
  * - `docker ps` and the like are bound, because elsewhere they show another machine's state.
  * - Small changes of files (`mkdir`, `rm`, `cp`) are light, so that they stay here.
  */
-
-const list = (text: string): string[] => text.split(/[,\n]/).flatMap((part) => part.trim() || []);
 
 const of = (tool: string, text: string): string[] => list(text).map((word) => `${tool} ${word}`);
 
@@ -110,10 +109,8 @@ const bound = [
   ...of('npm', 'access, org, team, profile, hook, star, unstar, shrinkwrap, cache, pkg set, audit fix, set'),
   'yarn $',
   ...of('yarn', 'install, add, remove, up, upgrade, upgrade-interactive, link, unlink, global, publish, login, logout'),
-  ...of(
-    'yarn',
-    'npm publish, npm login, set, plugin, dedupe, rebuild, version, import, init, create, cache, config set',
-  ),
+  ...of('yarn', 'npm publish, npm login, set, plugin, dedupe, rebuild'),
+  ...of('yarn', 'version, import, init, create, cache, config set'),
   ...of('yarn', 'workspaces focus, unplug, patch, patch-commit, self-update, policies'),
   ...of('pnpm', 'install*, i, it, ci, clean-install, ic, approve-builds, self-update, runtime, patch-commit, cache'),
   ...of('pnpm', 'add, remove, rm, uninstall, un, update, up, upgrade, link, ln, unlink, publish, import'),
@@ -126,10 +123,8 @@ const bound = [
   ...list('flutter pub, dart pub, stack install, stack setup, stack upgrade, cabal install, cabal update'),
   ...list('conan install, vcpkg install, nimble install, shards install, elm install, spago install, rush install'),
   ...of('mix', 'deps.get, deps.update, deps.clean, local.hex, local.rebar, archive.install, escript.install'),
-  ...of(
-    'dotnet',
-    'restore, ef, publish -p:PublishProfile, nuget push, nuget delete, tool, workload, dev-certs, user-secrets',
-  ),
+  ...of('dotnet', 'restore, ef, publish -p:PublishProfile, nuget push'),
+  ...of('dotnet', 'nuget delete, tool, workload, dev-certs, user-secrets'),
   ...of('make', 'install*, uninstall*, deploy*, undeploy*, publish*, release*, upload*, push*, docker*'),
   ...of('make', 'stop, up, down'),
   ...list('ninja install*, ninja uninstall, cmake --install, meson install, setup.py, stow, update-initramfs'),
@@ -139,10 +134,8 @@ const bound = [
   ...of('mvn', 'spring-boot:start, spring-boot:stop, spring-boot:build-image*, jetty:*, tomcat*'),
   ...of('mvn', 'quarkus:run, quarkus:test, liberty:*, wildfly:*, payara-micro:*, cargo:*, mn:run'),
   ...of('mvn', 'jib:*, docker:*, k8s:*, oc:*, appengine:*, azure-*, heroku:*, flyway:*, liquibase:*'),
-  ...of(
-    'gradle',
-    'publish*, install*, uninstall*, release, releaseSonatype*, closeAndRelease*, closeSonatype*, upload*',
-  ),
+  ...of('gradle', 'publish*, install*, uninstall*, release'),
+  ...of('gradle', 'releaseSonatype*, closeAndRelease*, closeSonatype*, upload*'),
   ...of('gradle', 'deploy*, connected*, jib*, docker*, bootBuildImage, composeUp, composeDown, flyway*, liquibase*'),
   ...of('gradle', 'run, runIde, runServer, runClient, bootTestRun, appRun, appStart, jettyRun, tomcatRun'),
   ...of('gradle', 'quarkusRun, jsBrowserRun, wasmJsBrowserRun'),
@@ -208,14 +201,10 @@ const heavy = [
     mvn, mvn jib:buildTar, gradle, gradle installDist, gradle installShadowDist, gradle installBootDist
     gradle jibBuildTar, ant, sbt, mill, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     xcodebuild, nix build, nix-build, nix flake check, nix fmt, devenv test, pnpm pack, npm pack, yarn pack, earthly, please build, redo`),
-  ...of(
-    'cargo',
-    'build, b, test, t, check, c, clippy, bench, doc, d, rustc, rustdoc, fix, fmt, nextest, miri, package',
-  ),
-  ...of(
-    'cargo',
-    'llvm-cov, tarpaulin, audit, deny, udeps, hack, machete, mutants, expand, bloat, cross, zigbuild, insta',
-  ),
+  ...of('cargo', 'build, b, test, t, check, c, clippy, bench'),
+  ...of('cargo', 'doc, d, rustc, rustdoc, fix, fmt, nextest, miri, package'),
+  ...of('cargo', 'llvm-cov, tarpaulin, audit, deny, udeps, hack'),
+  ...of('cargo', 'machete, mutants, expand, bloat, cross, zigbuild, insta'),
   ...of('cargo', 'flamegraph, criterion, make, xtask, fuzz, semver-checks, lipo, ndk, component, geiger, outdated'),
   ...of('go', 'build, test, vet, generate, fmt, fix'),
   ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
@@ -260,9 +249,8 @@ const heavy = [
   ...list(`vitest bench, locust, asv, k6, artillery, autocannon, wrk, ab, hey, hyperfine, criterion, perf, benchmark
     meson compile, meson setup, gcovr, lcov, genhtml`),
   // several packages at once
-  ...list(
-    'turbo, turbo run, turbo build, turbo test, turbo lint, nx, nx run, nx run-many, nx affected, nx build, nx test',
-  ),
+  ...list('turbo, turbo run, turbo build, turbo test, turbo lint'),
+  ...list('nx, nx run, nx run-many, nx affected, nx build, nx test'),
   ...list('nx lint, lerna run, lage, rush build, rush rebuild, rush test, wireit, moon run, moon check, moon ci'),
   // bulk file work
   ...list(`7z, 7za, 7zz, 7zr, rar, unrar, mksquashfs, unsquashfs, genisoimage, mkisofs, xorriso, ffmpeg
@@ -290,29 +278,21 @@ const light = [
     dig, nslookup, host, ping, traceroute, ffprobe, identify, mediainfo, zcat, zless, zgrep, bzcat, xzcat, zstdcat, unzip -l
     unzip -Z, zipinfo, tar -t, tar -tf, tar -tvf, tar -tzf, tar -tzvf, tar t, tar tf, tar tvf, tar tzf, tar tzvf, tar --list
     node -v, node --version, npm -v, java -version, go version, rustc -V, cargo -V, python -V, ruby -v, perl -v, php -v`),
-  ...of(
-    'git',
-    'status, log, diff, show, blame, annotate, grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file',
-  ),
+  ...of('git', 'status, log, diff, show, blame, annotate'),
+  ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
   ...of('git', 'shortlog, reflog, name-rev, merge-base, for-each-ref, show-ref, show-branch, check-ignore, check-attr'),
   ...of('git', 'count-objects, var, version, help, whatchanged, diff-tree, diff-index, diff-files, range-diff, cherry'),
   ...of('git', 'branch $, branch --list, branch -l, branch --show-current, branch --contains, branch --merged'),
   ...of('git', 'branch --no-merged, tag $, tag -l, tag --list, tag --contains, tag --points-at, remote $, remote -v'),
   ...of('git', 'remote get-url, stash list, stash show, config --get, config --get-all, config --list, config -l'),
-  ...of(
-    'git',
-    'config get, config list, worktree list, submodule status, notes show, notes list, symbolic-ref --short',
-  ),
-  ...of(
-    'git',
-    '$, --version, verify-commit, verify-tag, column, get-tar-commit-id, bisect log, bisect view, hash-object',
-  ),
+  ...of('git', 'config get, config list, worktree list'),
+  ...of('git', 'submodule status, notes show, notes list, symbolic-ref --short'),
+  ...of('git', '$, --version, verify-commit, verify-tag'),
+  ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
   ...of('npm', 'ls, list, ll, la, view, info, show, v, outdated, search, whoami, ping, root, prefix, bin, help, why'),
-  ...of(
-    'npm',
-    'explain, config get, config list, config ls, get, pkg get, query, fund, docs, run $, help-search, diff',
-  ),
+  ...of('npm', 'explain, config get, config list, config ls, get, pkg get'),
+  ...of('npm', 'query, fund, docs, run $, help-search, diff'),
   ...of('yarn', 'list, info, why, outdated, versions, licenses, config get, config list, bin, help, --version'),
   ...of('pnpm', 'ls, list, ll, why, outdated, root, bin, licenses, config get, config list, help, run $'),
   ...list('bun pm ls, bun pm bin, bun pm cache, bun --version, bun outdated, bun why'),
@@ -324,9 +304,8 @@ const light = [
   ...of('rustup', 'show, which, doc'),
   ...list('dotnet --info, dotnet --list-sdks, dotnet --list-runtimes, swift --version, terraform version, make -n'),
   ...list('make --dry-run, nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls'),
-  ...list(
-    'tsc --version, tsc -v, tsc --showConfig, tsc --init, node --check, eslint --print-config, jest --showConfig',
-  ),
+  ...of('tsc', '--version, -v, --showConfig, --init'),
+  ...list('node --check, eslint --print-config, jest --showConfig'),
 ];
 
 /** Known programs of no other class: nobody can tell what they will run, or they change the project a little. */
@@ -340,12 +319,7 @@ const other = [
     volta run, op run, pipx run, uv tool run, hatch env run, mise run, mise r, mise tasks run, mvn exec:*, corepack pnpm, corepack yarn, corepack npm, prisma, prisma generate, ng, rails`),
 ];
 
-export const defaultClassPatterns: Readonly<Record<'bound' | 'heavy' | 'other' | 'light', readonly string[]>> = {
-  bound,
-  heavy,
-  other,
-  light,
-};
+export const defaultClassPatterns = { bound, heavy, other, light } as const;
 
 const asText = (patterns: readonly string[]): string => `\n${patterns.join('\n')}\n`;
 

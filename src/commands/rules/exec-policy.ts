@@ -1,16 +1,15 @@
-import { err, ok, type Result, unreachable } from '../../util/index.ts';
+import { err, ok, type Result } from '../../util/index.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import type { Reason } from '../../protocol/jobs.ts';
 import {
   canonicalName,
+  type CommandPattern,
   operandsOf,
   parsePattern,
   patternMatches,
-  type CommandArg,
-  type CommandPattern,
 } from '../../settings/rules/command-pattern.ts';
 import { asksForHelpOrVersion, seeThroughWrappers, SHELLS } from './inner-commands.ts';
-import { walkCommand, type Invocation, type Walk } from './command-walk.ts';
+import { type Invocation, type Walk, walkCommand } from './command-walk.ts';
 import { goalsOf } from './build-goals.ts';
 import { isPlainCommand } from './shell-line.ts';
 
@@ -39,14 +38,7 @@ export function checkExecPolicy(command: Command, policy: ExecPolicy): Result<nu
   const walk = walkCommand(command, { scripts: () => null });
   const denied = deniedBy(walk, policy.deny);
   if (denied !== null) return denied;
-  switch (policy.mode) {
-    case 'shell':
-      return ok(null);
-    case 'commands':
-      return checkPlainCommand(command, walk, policy.allow);
-    default:
-      return unreachable(policy.mode);
-  }
+  return policy.mode === 'shell' ? ok(null) : checkPlainCommand(command, walk, policy.allow);
 }
 
 /** Why a command must not get piped input on a node with this `exec.deny`; null if it may. */
@@ -69,15 +61,15 @@ const refuse = (code: Reason['code'], text: string): Result<never, Reason> =>
 function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | null {
   if (deny.length === 0) return null;
   if (walk.unseen) return refuse('denied', 'it is nested too deeply to hold against exec.deny');
-  const byName = new Map<string, CommandPattern[]>();
+  const all: CommandPattern[] = [];
   for (const source of deny) {
     const pattern = parsePattern(source);
     if (!pattern.ok) return refuse('denied', `exec.deny of this node holds no pattern: ${pattern.error}`);
-    byName.set(pattern.value.name, [...(byName.get(pattern.value.name) ?? []), pattern.value]);
+    all.push(pattern.value);
   }
   for (const { name, args } of walk.invocations) {
     const canonical = canonicalName(name);
-    const patterns = [...(byName.get(name) ?? []), ...(canonical === name ? [] : (byName.get(canonical) ?? []))];
+    const patterns = [...new Set([name, canonical])].flatMap((one) => all.filter((pattern) => pattern.name === one));
     if (patterns.length === 0) continue;
     const forms = [operandsOf(canonical, args), ...goalsOf(canonical, args).flat()];
     const found = patterns.find((pattern) => forms.some((form) => patternMatches(pattern, form)));
@@ -105,7 +97,5 @@ function checkPlainCommand(command: Command, walk: Walk, allow: readonly string[
   return refuse('denied', `\`${missing.argv[0]?.text ?? ''}\` is not on exec.allow of this node`);
 }
 
-function startsWith(invocation: Invocation, words: readonly string[]): boolean {
-  const argv: readonly CommandArg[] = invocation.argv;
-  return words.length > 0 && words.every((word, i) => argv[i]?.text === word);
-}
+const startsWith = ({ argv }: Invocation, words: readonly string[]): boolean =>
+  words.length > 0 && words.every((word, i) => argv[i]?.text === word);

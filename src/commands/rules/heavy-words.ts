@@ -14,10 +14,9 @@ export interface HeavyWords {
 /** Collects words from the built-in lists, so that a hook need not parse lines that can't be heavy by them. */
 export function heavyWords(): HeavyWords {
   const programs = new Set([...RUNNERS.keys(), ...scriptRunners(), ...taskRunners()]);
-  const patterns = defaultClassPatterns.heavy.flatMap((source) => {
-    const pattern = parsePattern(source);
-    return pattern.ok ? [pattern.value] : [];
-  });
+  const patterns = defaultClassPatterns.heavy
+    .map(parsePattern)
+    .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
   for (const { name, weight } of patterns) if (weight === 1) programs.add(name);
   const tools = new Set(['node']);
   // `node --run SCRIPT` is in none of the lists.

@@ -1,13 +1,9 @@
 // Finds the commands that another command runs: through a wrapper, a shell, an interpreter, `find -exec` and so on.
-import {
-  type CommandArg,
-  type CommandClass,
-  canonicalName,
-  lookup,
-  operandsOf,
-} from '../../settings/rules/command-pattern.ts';
+import { canonicalName, type CommandArg, type CommandClass, operandsOf } from '../../settings/rules/command-pattern.ts';
 import { classOfScriptName } from './package-runner.ts';
 import { PARALLEL, plainName, unwrap, wrapperOf } from './wrappers.ts';
+import { byNames, wordSet } from './word-lists.ts';
+import { literal } from './word-paths.ts';
 
 /** A class that follows from the words of a command rather than from the lists, with its reason for people. */
 export interface Verdict {
@@ -48,17 +44,20 @@ export interface Input {
 export const SHELLS = new Set(['sh', 'bash', 'zsh', 'dash', 'ksh', 'ash', 'fish', 'mksh', 'rbash']);
 const INTERPRETERS = new Set(['python', 'node', 'ruby', 'perl', 'php', 'deno', 'bun']);
 const FETCHERS = new Set(['curl', 'wget', 'http', 'https', 'xh', 'httpie']);
-const FINDERS: ReadonlyMap<string, ReadonlySet<string>> = lookup({
-  find: new Set(['-exec', '-execdir', '-ok', '-okdir']),
-  fd: new Set(['-x', '--exec', '-X', '--exec-batch']),
-  fdfind: new Set(['-x', '--exec', '-X', '--exec-batch']),
+const FINDERS = byNames({
+  find: wordSet('-exec -execdir -ok -okdir'),
+  'fd fdfind': wordSet('-x --exec -X --exec-batch'),
 });
+
+const bound = (reason: string): Verdict => ({ class: 'bound', reason });
 
 /** Finds the commands that a command wraps, interprets or starts, or else the class that its words tell. */
 export function seeThroughWrappers(name: string, args: readonly CommandArg[], input: Input): InnerCommands {
   if (name === 'parallel' || name === 'env_parallel' || name === 'sem') return unwrapParallel(name, args);
   const wrapped = wrapperOf(name, args);
-  if (wrapped !== null && !isQuery(name, args)) {
+  // `command -v x` only says where x is.
+  const isQuery = name === 'command' && /^-[pvV]*[vV]/.test(args[0]?.text ?? '');
+  if (wrapped !== null && !isQuery) {
     const { wrapper, key } = wrapped;
     const { argv, lines, assigned } = unwrap(wrapper, args.slice(wrapped.from));
     if (argv.length > 0 || lines.length > 0) {
@@ -78,15 +77,9 @@ export function seeThroughWrappers(name: string, args: readonly CommandArg[], in
   if (SHELLS.has(canonical)) return unwrapShell(name, args, input);
   const finder = FINDERS.get(canonical);
   if (finder !== undefined) return { ...NOTHING, argvs: executedBy(finder, args), label: name };
-  if (INTERPRETERS.has(canonical) && !isTaskOf(canonical, args)) return unwrapInterpreter(canonical, args, input);
+  const isDenoTask = canonical === 'deno' && args[0]?.text === 'task';
+  if (INTERPRETERS.has(canonical) && !isDenoTask) return unwrapInterpreter(canonical, args, input);
   return { ...NOTHING, verdict: ownVerdict(canonical, args) };
-}
-
-const isTaskOf = (name: string, args: readonly CommandArg[]): boolean => name === 'deno' && args[0]?.text === 'task';
-
-/** `command -v x` only says where x is. */
-function isQuery(name: string, args: readonly CommandArg[]): boolean {
-  return name === 'command' && /^-[pvV]*[vV]/.test(args[0]?.text ?? '');
 }
 
 /** In `hatch run docs:serve` the word may be a task of the project. Classifies it by name; null if that fails. */
@@ -105,7 +98,7 @@ function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommand
   const { argv } = unwrap(PARALLEL, own);
   const options = own.slice(0, own.length - argv.length);
   if (options.some(({ text }) => REMOTE_OPTION.test(text))) {
-    return { ...NOTHING, verdict: { class: 'bound', reason: `\`${name}\` runs it on other machines by ssh: bound` } };
+    return { ...NOTHING, verdict: bound(`\`${name}\` runs it on other machines by ssh: bound`) };
   }
   const found = { ...NOTHING, label: name, transparent: true };
   if (options.some(({ text }) => text === '-q' || text === '--quote')) return { ...found, argvs: [argv] };
@@ -134,9 +127,8 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
     if (/^-[A-Za-z]*s[A-Za-z]*$/.test(text) || text === '-') break;
     if (/^[-+]/.test(text)) continue;
     // A script file. The lists may know its name (`deploy.sh`), but PATH is not searched for it.
-    const script = args.slice(i);
     if (text.startsWith('<(')) return { ...NOTHING, verdict: unseenProgram(name) };
-    return { ...NOTHING, argvs: [asPath(script)], label: name, transparent: true };
+    return { ...NOTHING, argvs: [asPath(args.slice(i))], label: name, transparent: true };
   }
   if (input.hereDoc !== null) return { ...NOTHING, lines: [input.hereDoc], label: name, transparent: true };
   return { ...NOTHING, verdict: pipedProgramVerdict(name, input) };
@@ -145,10 +137,8 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
 /** A shell line that begins with a substitution, as in `sh -c "$(curl …)"`. */
 const UNSEEN_PROGRAM = /^\s*(?:\$\(…\)|`…`)/;
 
-const unseenProgram = (name: string): Verdict => ({
-  class: 'bound',
-  reason: `\`${name}\` runs a program that another command writes, unseen: bound`,
-});
+const unseenProgram = (name: string): Verdict =>
+  bound(`\`${name}\` runs a program that another command writes, unseen: bound`);
 
 function asPath(argv: readonly CommandArg[]): readonly CommandArg[] {
   const [first, ...rest] = argv;
@@ -182,18 +172,12 @@ const DEVICE_SCRIPT = /(?:^|\/)((?:idf|esptool|espefuse)\.py)$/;
 
 /** Finds a tool that an interpreter only starts, as `python -m pytest` does. A program from a pipe is bound. */
 function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Input): InnerCommands {
+  const startsTool = { ...NOTHING, label: name, privatePath: true, transparent: true };
   let i = 0;
   for (; i < args.length; i++) {
     const text = args[i]?.text ?? '';
-    if (name === 'python' && text === '-m' && i + 1 < args.length) {
-      return {
-        ...NOTHING,
-        argvs: [args.slice(i + 1)],
-        label: `python -m ${args[i + 1]?.text ?? ''}`,
-        privatePath: true,
-        transparent: true,
-      };
-    }
+    if (name === 'python' && text === '-m' && i + 1 < args.length)
+      return { ...startsTool, argvs: [args.slice(i + 1)], label: `python -m ${args[i + 1]?.text ?? ''}` };
     if (/^-[ecprR]$|^--(?:eval|print|test|run|watch|check|version|help)\b/.test(text)) return NOTHING;
     if (!text.startsWith('-') || text === '-') break;
     if (/^-[WXI]$|^--(?:require|import|loader)$/.test(text)) i += 1;
@@ -201,11 +185,7 @@ function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Inp
   const program = args[i];
   if (program === undefined || program.text === '-') return { ...NOTHING, verdict: pipedProgramVerdict(name, input) };
   const installed = (INSTALLED.exec(program.text) ?? DEVICE_SCRIPT.exec(program.text))?.[1];
-  if (installed !== undefined) {
-    const argv = [{ text: installed, dynamic: false }, ...args.slice(i + 1)];
-    return { ...NOTHING, argvs: [argv], label: name, transparent: true, privatePath: true };
-  }
-  return NOTHING;
+  return installed === undefined ? NOTHING : { ...startsTool, argvs: [[literal(installed), ...args.slice(i + 1)]] };
 }
 
 /** Targets of `kill` that the line itself started: a job, the last background process, the shell. */
@@ -215,18 +195,11 @@ const LOCAL_URL =
   /^(?:[a-z+]+:\/\/)?(?:[^/@\s]*@)?(?:localhost|[\w.-]+\.localhost|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])(?::\d+)?(?:[/?#]|$)/i;
 
 /** Tools that test in a browser, with the subcommand that does so; null if no subcommand is needed. */
-const BROWSER_TESTS: ReadonlyMap<string, string | null> = lookup({
+const BROWSER_TESTS: ReadonlyMap<string, string | null> = byNames({
   playwright: 'test',
-  cypress: 'run',
-  karma: 'run',
+  'cypress karma': 'run',
   ng: 'e2e',
-  'test-storybook': null,
-  testcafe: null,
-  nightwatch: null,
-  wdio: null,
-  wtr: null,
-  'web-test-runner': null,
-  'lost-pixel': null,
+  'test-storybook testcafe nightwatch wdio wtr web-test-runner lost-pixel': null,
 });
 const BROWSER_OPTION = /^--browser(?!=false$)/;
 const MAY_USE_BROWSER = new Set(['vitest', 'pytest']);
@@ -239,7 +212,7 @@ function browserVerdict(name: string, args: readonly CommandArg[]): Verdict | nu
       ? MAY_USE_BROWSER.has(name) && args.some(({ text }) => BROWSER_OPTION.test(text))
       : wanted === null || operandsOf(name, args).operands[0] === wanted;
   const reason = `\`${name}\` needs a browser, which another node may lack: bound`;
-  return isMeant ? { class: 'bound', reason } : null;
+  return isMeant ? bound(reason) : null;
 }
 
 /** Build tools whose targets follow an option, and the targets that act on this machine or on an attached device. */
@@ -252,17 +225,15 @@ function ownVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
   if (asksForHelpOrVersion(args)) return null;
   if (FETCHERS.has(name)) {
     const local = args.find((arg) => LOCAL_URL.test(arg.text) || /^:\d/.test(arg.text));
-    return local === undefined
-      ? null
-      : { class: 'bound', reason: `\`${name} ${local.text}\` speaks to a server of this machine: bound` };
+    return local === undefined ? null : bound(`\`${name} ${local.text}\` speaks to a server of this machine: bound`);
   }
   if (TAKE_TARGETS.has(name)) {
     const target = BOUND_TARGET.exec(args.map(({ text }) => ` ${text}`).join(''))?.[1];
-    return target === undefined ? null : { class: 'bound', reason: `\`${name} --target ${target}\` is bound` };
+    return target === undefined ? null : bound(`\`${name} --target ${target}\` is bound`);
   }
   if (name === 'rsync') {
     const remote = args.find((arg) => /^[^/\s-][^/\s]*:|^rsync:\/\//.test(arg.text));
-    return remote === undefined ? null : { class: 'bound', reason: '`rsync` with another machine is bound' };
+    return remote === undefined ? null : bound('`rsync` with another machine is bound');
   }
   if (RUNNERS.has(name)) return runnerVerdict(name, args);
   if (name === 'kill') {
@@ -274,19 +245,9 @@ function ownVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
 }
 
 /** Tools that run named goals from a file of the project, with the subcommands that take such names. */
-export const RUNNERS: ReadonlyMap<string, readonly string[]> = lookup({
-  turbo: [],
-  nx: [],
-  lerna: ['run'],
-  moon: ['run'],
-  lage: [],
-  just: [],
-  task: [],
-  rake: [],
-  mage: [],
-  poe: [],
-  tox: [],
-  nox: [],
+export const RUNNERS: ReadonlyMap<string, readonly string[]> = byNames({
+  'turbo nx lage just task rake mage poe tox nox': [],
+  'lerna moon': ['run'],
   deno: ['task'],
   composer: ['run', 'run-script'],
 });
@@ -295,12 +256,10 @@ export const RUNNERS: ReadonlyMap<string, readonly string[]> = lookup({
 function runnerVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
   const end = args.findIndex(({ text }) => text === '--');
   // Goals may also come as `nox --session=docs` or `tox -e lint,docs`.
-  const words = args.slice(0, end < 0 ? undefined : end).flatMap(({ text, dynamic }) =>
-    text
-      .replace(/^--sessions?=/, '')
-      .split(',')
-      .map((part) => ({ text: part, dynamic })),
-  );
+  const words = args.slice(0, end < 0 ? undefined : end).flatMap(({ text, dynamic }) => {
+    const parts = text.replace(/^--sessions?=/, '').split(',');
+    return parts.map((part) => ({ text: part, dynamic }));
+  });
   const { operands } = operandsOf(name, words);
   const subcommands = RUNNERS.get(name) ?? [];
   if (subcommands.length > 0 && !subcommands.includes(operands[0] ?? '')) return null;

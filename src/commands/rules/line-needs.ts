@@ -15,7 +15,7 @@ import {
   TOOLS,
   UTILITIES,
 } from './program-files.ts';
-import { FILLED_IN, type Paths, pathsOf, placesFrom, startsOfFind, withFed } from './word-paths.ts';
+import { FILLED_IN, literal, type Paths, pathsOf, placesFrom, startsOfFind, withFed } from './word-paths.ts';
 
 export interface NamedFile {
   /**
@@ -96,7 +96,6 @@ function useOfOther(other: OtherWord): Use[] {
   return [{ word, folders, role: place === 'argument' ? 'name' : place.includes('>') ? 'write' : 'read' }];
 }
 
-const plain = (text: string): CommandArg => ({ text, dynamic: false });
 const after = (word: CommandArg, chars: number): CommandArg => ({
   ...word,
   text: word.text.slice(chars),
@@ -119,7 +118,7 @@ function assignmentOf(word: CommandArg): Omit<Use, 'folders'> {
 }
 
 const ANY_PROGRAM: Program = { operands: 'name*' };
-const HERE = plain('.');
+const HERE = literal('.');
 /** Every node has these folders, and only the line itself learns the name of what `mktemp` makes in them. */
 const IN_TEMPORARY_FOLDER = /^(?:--tmpdir=)?(?:(?:\/var)?\/tmp|\$TMPDIR|\$\{TMPDIR[^}]*\})(?:\/[^/]*)?$/;
 
@@ -133,14 +132,11 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   const itself = argv.slice(0, 1).filter(({ text }) => text.includes('/'));
   const uses = itself.map((word): Use => ({ word, role: 'search', folders }));
   if (name === 'find') return [...uses, ...usesOfFind(args, folders)];
-  if (name === 'cd' && args.length === 0) return [{ word: plain(FILLED_IN.home), role: 'search', folders }];
+  if (name === 'cd' && args.length === 0) return [{ word: literal(FILLED_IN.home), role: 'search', folders }];
   if (name === 'mktemp' && args.some(({ text }) => IN_TEMPORARY_FOLDER.test(text))) return uses;
   const isUtility = UTILITIES.has(name);
-  const { program, operands, values } = sortWords(
-    args,
-    UTILITIES.get(name) ?? TOOLS.get(name) ?? ANY_PROGRAM,
-    isUtility,
-  );
+  const entry = UTILITIES.get(name) ?? TOOLS.get(name) ?? ANY_PROGRAM;
+  const { program, operands, values } = sortWords(args, entry, isUtility);
   const moves = values.filter(({ role }) => role === 'folder').map(({ word }) => word);
   const moved = moves.reduce((from, word) => placesFrom(from, pathsOf(word)), folders);
   const here = moves.at(-1) ?? HERE;
@@ -149,7 +145,7 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   // `ln -s a b` writes into its working directory only if `b` is missing.
   const isHereWritten = program.operands.endsWith('here') && !(name === 'ln' && operands.length > 1);
   if (isUtility ? isHereWritten : !transparent) uses.push(worksHere);
-  if (hereDoc !== null && program.code !== undefined) uses.push({ word: plain(hereDoc), role: 'code', folders });
+  if (hereDoc !== null && program.code !== undefined) uses.push({ word: literal(hereDoc), role: 'code', folders });
   return [
     ...uses,
     ...values.filter(({ role }) => role !== 'folder').map((use) => ({ ...use, folders: isUtility ? folders : moved })),
@@ -163,7 +159,7 @@ function withDashes(args: readonly CommandArg[]): readonly CommandArg[] {
   if (first === undefined || !/^[A-Za-z]+$/.test(first.text)) return args;
   const options = first.text
     .split('')
-    .flatMap((letter) => [plain(`-${letter}`), ...rest.splice(0, /[fCTXbgI]/.test(letter) ? 1 : 0)]);
+    .flatMap((letter) => [literal(`-${letter}`), ...rest.splice(0, /[fCTXbgI]/.test(letter) ? 1 : 0)]);
   return [...options, ...rest];
 }
 

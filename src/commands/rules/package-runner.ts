@@ -1,5 +1,7 @@
 // Recognises calls of package scripts, such as `npm run build`, and guesses a script's class from its name.
-import { lookup, operandsOf, type CommandArg, type CommandClass } from '../../settings/rules/command-pattern.ts';
+import { type CommandArg, type CommandClass, lookup, operandsOf } from '../../settings/rules/command-pattern.ts';
+import { wordSet } from './word-lists.ts';
+import { quoted } from '../../util/index.ts';
 
 export interface ScriptCall {
   /** As typed, for people: `npm run build`. */
@@ -18,22 +20,16 @@ const LIFECYCLE = new Set(['test', 'start', 'stop', 'restart']);
 
 /** Subcommands of each manager, which are never a script's name. */
 const OWN_WORDS: ReadonlyMap<string, ReadonlySet<string>> = lookup({
-  yarn: new Set(
-    `add audit autoclean bin cache check config constraints create dedupe dlx exec explain generate-lock-entry global help
+  yarn: wordSet(`add audit autoclean bin cache check config constraints create dedupe dlx exec explain generate-lock-entry global help
     import info init install licenses link list login logout node npm outdated owner pack patch plugin policies publish
     rebuild remove search set stage tag team unlink unplug up upgrade upgrade-interactive version versions why
-    workspace workspaces`.split(/\s+/),
-  ),
-  pnpm: new Set(
-    `add approve-builds audit bin catalog cat-file cat-index ci clean-install config create dedupe deploy dlx doctor env exec fetch find-hash help i ic import
+    workspace workspaces`),
+  pnpm: wordSet(`add approve-builds audit bin catalog cat-file cat-index ci clean-install config create dedupe deploy dlx doctor env exec fetch find-hash help i ic import
     init install install-clean install-test it licenses link list ll ln login logout ls outdated pack patch patch-commit patch-remove
     prune publish rb rebuild recursive remove rm root runtime self-update server setup store un uninstall unlink up update
-    upgrade why`.split(/\s+/),
-  ),
-  bun: new Set(
-    `a add audit build c ci create exec help i info init install link outdated patch pm publish remove repl rm test unlink
-    update upgrade why x`.split(/\s+/),
-  ),
+    upgrade why`),
+  bun: wordSet(`a add audit build c ci create exec help i info init install link outdated patch pm publish remove repl rm test unlink
+    update upgrade why x`),
 });
 
 const ELSEWHERE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookup({
@@ -58,17 +54,14 @@ export function scriptCallOf(name: string, args: readonly CommandArg[]): ScriptC
     elsewhere: moved,
     orExecutable,
   });
-  const word = operands[0] ?? '';
-  const second = operands[1] ?? '';
+  const [word = '', second = ''] = operands;
   if (NPM_RUN.has(word)) {
     if (second === '' || (name === 'bun' && /[./]/.test(second))) return null;
     return call(second, `${name} run ${second}`, name === 'bun' || name === 'yarn');
   }
-  if (name === 'npm') {
-    if (NPM_TEST.has(word)) return { ...call(word, `npm ${word}`), name: 'test' };
-    return LIFECYCLE.has(word) ? call(word, `npm ${word}`) : null;
-  }
-  if (name === 'pnpm' && NPM_TEST.has(word)) return { ...call(word, `pnpm ${word}`), name: 'test' };
+  if ((name === 'npm' || name === 'pnpm') && NPM_TEST.has(word))
+    return { ...call(word, `${name} ${word}`), name: 'test' };
+  if (name === 'npm') return LIFECYCLE.has(word) ? call(word, `npm ${word}`) : null;
   if (name === 'pnpm' && (word === 'recursive' || word === 'm') && second !== '') {
     const script = NPM_RUN.has(second) ? (operands[2] ?? '') : second;
     return call(script, `pnpm -r ${script}`, false, true);
@@ -100,25 +93,12 @@ function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
   return dashes < 0 ? rest : [...rest.slice(0, dashes), ...rest.slice(dashes + 1)];
 }
 
-const LIVE_NAMES: ReadonlySet<string> = new Set('dev develop start serve server watch preview storybook'.split(' '));
-
-const NAMES: readonly (readonly [CommandClass, ReadonlySet<string>])[] = [
-  [
-    'bound',
-    new Set([
-      ...LIVE_NAMES,
-      ...`deploy publish release up down stop restart install migrate seed prepare postinstall preinstall test-storybook
-      open studio ios android electron docker`.split(/\s+/),
-    ]),
-  ],
-  [
-    'heavy',
-    new Set(
-      `build test tests lint typecheck type-check types check compile bench benchmark coverage cover cov format fmt ci
-      unit integration e2e bundle spec verify validate all build-all test-all dist`.split(/\s+/),
-    ),
-  ],
-];
+const LIVE_NAMES = wordSet('dev develop start serve server watch preview storybook');
+/** These are bound, as the live ones are. */
+const BOUND_NAMES = wordSet(`deploy publish release up down stop restart install migrate seed prepare postinstall
+  preinstall test-storybook open studio ios android electron docker`);
+const HEAVY_NAMES = wordSet(`build test tests lint typecheck type-check types check compile bench benchmark coverage
+  cover cov format fmt ci unit integration e2e bundle spec verify validate all build-all test-all dist`);
 
 export const scriptRunners = (): readonly string[] => ['npm', 'run-s', 'run-p', 'npm-run-all', ...OWN_WORDS.keys()];
 
@@ -132,20 +112,18 @@ const partsOf = (name: string): string[] =>
 export function servesByName(name: string): boolean {
   const parts = partsOf(name);
   if (parts.includes('watch') || parts.includes('serve')) return true;
-  return parts.some((part) => LIVE_NAMES.has(part)) && parts.every(isNoOtherGoal);
+  return (
+    parts.some((part) => LIVE_NAMES.has(part)) && !parts.some((part) => BOUND_NAMES.has(part) || HEAVY_NAMES.has(part))
+  );
 }
-
-const isNoOtherGoal = (part: string): boolean => LIVE_NAMES.has(part) || NAMES.every(([, names]) => !names.has(part));
 
 /** Guesses the class of a script from its name: `dev` and `test:watch` are bound, `build` and `test` heavy. */
 export function classOfScriptName(name: string): CommandClass {
   const parts = partsOf(name);
-  for (const [known, names] of NAMES) {
-    if (parts.some((part) => names.has(part))) return known;
-  }
-  return 'other';
+  if (parts.some((part) => LIVE_NAMES.has(part) || BOUND_NAMES.has(part))) return 'bound';
+  return parts.some((part) => HEAVY_NAMES.has(part)) ? 'heavy' : 'other';
 }
 
 export function quoteWord(text: string): string {
-  return /^[A-Za-z0-9_@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+  return /^[A-Za-z0-9_@%+=:,./-]+$/.test(text) ? text : quoted(text);
 }

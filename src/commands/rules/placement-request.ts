@@ -52,10 +52,8 @@ export interface PlacementRequest {
 export const isChosen = ({ target, mustLeave }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
   target.kind === 'node' || mustLeave === 'requirement';
 
-export const whatKeepsHere = ({
-  workspace,
-  staysHere,
-}: Pick<PlacementRequest, 'workspace' | 'staysHere'>): StaysHere | null => workspace?.staysHere ?? staysHere ?? null;
+export const whatKeepsHere = (request: Pick<PlacementRequest, 'workspace' | 'staysHere'>): StaysHere | null =>
+  request.workspace?.staysHere ?? request.staysHere ?? null;
 
 /** The tools of a request that a node with these facts need not have. */
 export const sparedTools = ({ platformTools = [] }: PlacementRequest, here: Facts, there: Facts): readonly string[] =>

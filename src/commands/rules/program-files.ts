@@ -1,4 +1,5 @@
 // Tables that say what each program does with the paths among its words.
+import { byNames, wordSet } from './word-lists.ts';
 /**
  * What a program does with a path. Some values need explaining:
  * - `search`: the program reads the path. The word may also be a pattern, so it counts only if the file exists;
@@ -25,17 +26,13 @@ export interface Program extends Partial<Readonly<Record<Role, string>>> {
   readonly with?: Readonly<Record<string, Partial<Program>>>;
 }
 
-const words = (text: string): string[] => text.trim().split(/\s+/);
-const table = (entries: Readonly<Record<string, Program>>): ReadonlyMap<string, Program> =>
-  new Map(Object.entries(entries).flatMap(([names, one]) => words(names).map((name) => [name, one] as const)));
-
 const READS = { operands: 'read*' } as const;
 const WRITES = { operands: 'write*' } as const;
 const TARGET = '-t --target --target-directory';
 const SEARCH = { operands: 'text search*', instead: '-e -f --regexp --file --files', read: '-f --file' } as const;
 
 /** Programs that touch only what their words name. Their short options may stand together, as in `-rf`. */
-export const UTILITIES: ReadonlyMap<string, Program> = table({
+export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
   [`echo printf expr tr basename dirname seq sleep true false : set shopt unset shift read exit return wait kill trap
     eval ulimit umask date uname hostname whoami id nproc pwd which type command hash alias printenv ps pgrep getconf
     popd`]: {
@@ -165,7 +162,7 @@ export const UTILITIES: ReadonlyMap<string, Program> = table({
 const CHANGES_TO = '-C --directory';
 
 /** Programs that also write into their working directory. An unlisted program counts as such, with operands `name*`. */
-export const TOOLS: ReadonlyMap<string, Program> = table({
+export const TOOLS: ReadonlyMap<string, Program> = byNames<Program>({
   'gcc g++ cc c++ clang clang++ cpp gfortran nvcc as ld nasm rustc': {
     ...READS,
     write: '-MF',
@@ -199,12 +196,10 @@ export const TOOLS: ReadonlyMap<string, Program> = table({
 /** Options that mean the same to all programs that have them. The one-letter options don't apply to UTILITIES. */
 export const COMMON_OPTIONS: readonly (readonly [RegExp, Role])[] = [
   [/^-o$/, 'write'],
+  [/^--?(?:out(?:put)?(?:-?(?:dir(?:ectory)?|file|path|folder|base))?)$/i, 'write'],
+  [/^--?(?:dest(?:ination)?(?:-?dir)?|(?:exec-)?prefix)$/i, 'write'],
   [
-    /^--?(?:out(?:put)?(?:-?(?:dir(?:ectory)?|file|path|folder|base))?|dest(?:ination)?(?:-?dir)?|(?:exec-)?prefix)$/i,
-    'write',
-  ],
-  [
-    /^--?(?:(?:target|build|install|dist|artifact|bin|lib|declaration|coverage|report)-?(?:dir(?:ectory)?|path))$/i,
+    /^--?(?:target|build|install|dist|artifact|bin|lib|declaration|coverage|report)-?(?:dir(?:ectory)?|path)$/i,
     'write',
   ],
   [/^--?(?:log-?file|junit-?xml|(?:cover|cpu|mem)profile)$/i, 'write'],
@@ -213,12 +208,11 @@ export const COMMON_OPTIONS: readonly (readonly [RegExp, Role])[] = [
 ];
 
 /** Variables that tell a tool where to put what it makes. */
-export const OUTPUT_VARIABLES: ReadonlySet<string> = new Set(
-  words(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
+export const OUTPUT_VARIABLES: ReadonlySet<string> =
+  wordSet(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
     BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR KBUILD_OUTPUT GOBIN CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR
     CARGO_BUILD_BUILD_DIR CARGO_INSTALL_ROOT CMAKE_INSTALL_PREFIX PIP_TARGET PIP_PREFIX UV_PROJECT_ENVIRONMENT
-    COVERAGE_FILE PLATFORMIO_BUILD_DIR`),
-);
+    COVERAGE_FILE PLATFORMIO_BUILD_DIR`);
 
 /** A variable that the line itself sets is meant for this very command, so names like these count as outputs, too. */
 export const LIKE_OUTPUT =

@@ -3,6 +3,7 @@ import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.
 import type { Invocation } from './command-walk.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
 import { scriptCallOf } from './package-runner.ts';
+import { wordSet } from './word-lists.ts';
 
 /**
  * What a command is run for, which decides whether it may go to a node whose products can't come home. A `check` is run
@@ -10,20 +11,18 @@ import { scriptCallOf } from './package-runner.ts';
  */
 export type Purpose = 'check' | 'build' | 'other';
 
-const words = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/));
-
 /** These make machine code, or the state of a build tool, whatever their operands are called. */
 const COMPILERS =
-  words(`gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc rustc swiftc ghc
+  wordSet(`gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc rustc swiftc ghc
   ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
   node-gyp cmake-js napi prebuildify maturin`);
 /** These build, unless all the goals that they are given are checks. */
-const GOAL_BUILDERS = words('make ninja samu scons waf b2 just task');
+const GOAL_BUILDERS = wordSet('make ninja samu scons waf b2 just task');
 /** These build, unless their subcommand is a check. */
-const BUILDERS = words('meson bazel bazelisk buck buck2 xmake xcodebuild');
+const BUILDERS = wordSet('meson bazel bazelisk buck buck2 xmake xcodebuild');
 /** These build if their subcommand is one of BUILDING. */
-const TOOLCHAINS = words('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
-const BUILDING = words('build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish');
+const TOOLCHAINS = wordSet('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
+const BUILDING = wordSet('build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish');
 const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
 
 const CHECK_NAME =
@@ -58,7 +57,7 @@ export function purposeOf({ name, args, argv, scripts }: Invocation, pattern: st
 }
 
 /** Their first operand says what they do: a subcommand, a task or a script. That of `tar` or `gzip` is only data. */
-const TASK_TAKERS = words(`node python ruby perl php deno bun tsx mvn gradle ant sbt mill lein mix rake flutter dart
+const TASK_TAKERS = wordSet(`node python ruby perl php deno bun tsx mvn gradle ant sbt mill lein mix rake flutter dart
   hatch rye rails turbo nx rush composer manage.py`);
 const takesTasks = (tool: string): boolean => TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
 
@@ -82,7 +81,7 @@ export function purposeOfAll(parts: readonly Purpose[]): Purpose {
 }
 
 const CONTAINER_TOOLS = new Set([...CONTAINER_CLIENTS, 'buildah']);
-const MAKES_IMAGES = words('build buildx bud bake pull load import commit tag up');
+const MAKES_IMAGES = wordSet('build buildx bud bake pull load import commit tag up');
 
 export const isContainerTool = ({ name }: Invocation): boolean => CONTAINER_TOOLS.has(canonicalName(name));
 

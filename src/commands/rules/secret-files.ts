@@ -1,6 +1,7 @@
 // Recognises untracked files that look like secrets; tracked ones are in every clone. Paths are bytes (TreePath).
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, isUtf8 } from '../../util/index.ts';
+import { wordSet } from './word-lists.ts';
 
 const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn|mobileprovision)$/;
 /** ssh-keygen(1)'s names; the public half ends in .pub. */
@@ -10,22 +11,8 @@ const ENV_FILE = /^\.env(?:rc)?(?:[._-].+)?$|^[^/]+\.env$/;
 const TEMPLATE = /[._-](?:examples?|sample|template|tmpl|dist|defaults?|schema)$/;
 const ACCOUNT_FILE =
   /^(?:(?:client[_-]?secrets?|service[_-]?account|credentials?|secrets?|serviceaccountkey)(?:[._-][^/]*)?|[^/]*[_-](?:credentials?|service[_-]?account)(?:[._-][^/]*)?)\.(?:json|ya?ml|toml|ini)$/;
-const NAMES: ReadonlySet<string> = new Set([
-  '.netrc',
-  '_netrc',
-  '.pypirc',
-  '.pgpass',
-  '.my.cnf',
-  '.git-credentials',
-  '.htpasswd',
-  '.dockercfg',
-  '.vault-token',
-  '.terraformrc',
-  'terraform.tfvars',
-  'terraform.tfstate',
-  'kubeconfig',
-  'master.key',
-]);
+const NAMES = wordSet(`.netrc _netrc .pypirc .pgpass .my.cnf .git-credentials .htpasswd .dockercfg .vault-token
+  .terraformrc terraform.tfvars terraform.tfstate kubeconfig master.key`);
 const LONG_NAME = /(?:^|\/)\.(?:docker\/config\.json|aws\/credentials|kube\/config|cargo\/credentials(?:\.toml)?)$/i;
 /** Keys and certificates share this ending, so the content decides. */
 const MAYBE_KEY = /\.pem$/;
@@ -34,14 +21,7 @@ const PRIVATE_KEY = /-----BEGIN [A-Z0-9 ]*PRIVATE KEY/;
 const FIXTURES =
   /(?:^|\/)(?:__tests__|__fixtures__|tests?|testing|testdata|test[-_]data|specs?|fixtures?|mocks?|examples?|samples?)\//i;
 /** Settings of package managers, which are secret only if they hold a token or a password. */
-const MAYBE_SECRET: ReadonlySet<string> = new Set([
-  '.npmrc',
-  '.yarnrc.yml',
-  '.yarnrc',
-  'pip.conf',
-  'nuget.config',
-  '.bowerrc',
-]);
+const MAYBE_SECRET = wordSet('.npmrc .yarnrc.yml .yarnrc pip.conf nuget.config .bowerrc');
 const TOKEN =
   /(?:_auth(?:token)?|_password|npmauthtoken|npmauthident|\btoken|\bpassword|cleartextpassword)\s*["']?\s*[:=]\s*["']?\S|:\/\/[^\s/@]+:[^\s/@]+@/i;
 /** `token=${NAME}` takes the value from the environment, so it holds no secret. */

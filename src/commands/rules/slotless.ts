@@ -15,15 +15,10 @@ const BACKGROUND = /(?<![&|<>])&(?![&>])/;
  * cpus or memory.
  */
 export function isSlotless(
-  {
-    command,
-    terminal,
-    batch,
-    requires,
-    serves,
-  }: Pick<JobSpec, 'serves' | 'command' | 'terminal' | 'batch' | 'requires'>,
+  spec: Pick<JobSpec, 'serves' | 'command' | 'terminal' | 'batch' | 'requires'>,
   classified: Pick<Classification, 'class' | 'invocations' | 'servesOrWatches'>,
 ): boolean {
+  const { command, terminal, batch, requires, serves } = spec;
   if (serves !== undefined) return true;
   if (batch !== undefined || requires.cpus !== null || requires.memory_bytes !== null) return false;
   const { invocations } = classified;

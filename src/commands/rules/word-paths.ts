@@ -1,7 +1,8 @@
 // Works out what a shell may make of a word, as far as that tells where a path leads.
 import type { Assignment, ParameterExpansionPart, SyntaxNode, Word, WordPart } from 'unbash';
-import { baseName, type CommandArg, lookup } from '../../settings/rules/command-pattern.ts';
+import { baseName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import { readWord } from './shell-line.ts';
+import { byNames } from './word-lists.ts';
 
 /** Marks in `CommandArg.paths` for what a shell fills in. Words never hold a NUL, so they can't contain a mark. */
 export const FILLED_IN = {
@@ -36,6 +37,8 @@ export interface Known {
   readonly callerHas: (name: string) => string | undefined;
 }
 
+/** A word that a shell leaves as it is. */
+export const literal = (text: string): CommandArg => ({ text, dynamic: false });
 export const pathsOf = ({ text, paths }: CommandArg): Paths => paths ?? [text];
 
 const isAnchored = (path: string): boolean => /^(?:\/|\0[~.t?])/.test(path);
@@ -166,38 +169,34 @@ const searched: Printer = (args, known) => {
 export function startsOfFind(args: readonly CommandArg[]): readonly CommandArg[] {
   const words = args.filter(({ text }) => !/^-[HLPEXsx]$/.test(text));
   const end = words.findIndex(({ text }) => /^[-(!]/.test(text));
-  return end === 0 || words.length === 0 ? [{ text: '.', dynamic: false }] : words.slice(0, end < 0 ? undefined : end);
+  return end === 0 || words.length === 0 ? [literal('.')] : words.slice(0, end < 0 ? undefined : end);
 }
 
-const PRINTERS: ReadonlyMap<string, Printer> = new Map(
-  [
-    ...lookup<Printer>({
-      'date basename seq nproc uname arch hostname whoami id wc expr uuidgen': () => NAMES,
-      mktemp: () => [FILLED_IN.temporary],
-      'which command': () => [`/${FILLED_IN.names}/${FILLED_IN.names}`],
-      pwd: (_, { folders }) => folders,
-      'echo realpath readlink': operandPaths,
-      printf: (args) => operandPaths(args).map((path) => path.replaceAll(/%[\d.-]*\w|\\./g, FILLED_IN.names)),
-      dirname: (args) => operandPaths(args).map((path) => (staysBelow(path) ? FILLED_IN.names : `${path}/..`)),
-      'ls fd fdfind': listed,
-      'grep egrep rg': searched,
-      find: (args) => startsOfFind(args).flatMap((start) => joined([pathsOf(start), [`/${FILLED_IN.names}`]])),
-      'sort uniq head tail tac shuf cat': (args, { stream }) =>
-        args.every(({ text }) => /^-|^\d+$/.test(text)) ? stream : UNKNOWN,
-      go: (args, { callerHas }) =>
-        operandPaths(args).join(' ') === 'env GOPATH'
-          ? [(callerHas('GOPATH') ?? `${FILLED_IN.home}/go`) + FILLED_IN.ofCaller]
-          : UNKNOWN,
-      git: (args) => {
-        const words = args.map(({ text }) => text).join(' ');
-        if (words === 'rev-parse --show-toplevel') return [FILLED_IN.start];
-        return /^(?:ls-files|describe|branch|rev-parse (?!.*-(?:dir|path)))|--name-only|^grep -\w*l/.test(words)
-          ? NAMES
-          : UNKNOWN;
-      },
-    }),
-  ].flatMap(([names, printer]) => names.split(' ').map((name) => [name, printer] as const)),
-);
+const GIT_PRINTS_NAMES = /^(?:ls-files|describe|branch|rev-parse (?!.*-(?:dir|path)))|--name-only|^grep -\w*l/;
+
+const PRINTERS = byNames<Printer>({
+  'date basename seq nproc uname arch hostname whoami id wc expr uuidgen': () => NAMES,
+  mktemp: () => [FILLED_IN.temporary],
+  'which command': () => [`/${FILLED_IN.names}/${FILLED_IN.names}`],
+  pwd: (_, { folders }) => folders,
+  'echo realpath readlink': operandPaths,
+  printf: (args) => operandPaths(args).map((path) => path.replaceAll(/%[\d.-]*\w|\\./g, FILLED_IN.names)),
+  dirname: (args) => operandPaths(args).map((path) => (staysBelow(path) ? FILLED_IN.names : `${path}/..`)),
+  'ls fd fdfind': listed,
+  'grep egrep rg': searched,
+  find: (args) => startsOfFind(args).flatMap((start) => joined([pathsOf(start), [`/${FILLED_IN.names}`]])),
+  'sort uniq head tail tac shuf cat': (args, { stream }) =>
+    args.every(({ text }) => /^-|^\d+$/.test(text)) ? stream : UNKNOWN,
+  go: (args, { callerHas }) =>
+    operandPaths(args).join(' ') === 'env GOPATH'
+      ? [(callerHas('GOPATH') ?? `${FILLED_IN.home}/go`) + FILLED_IN.ofCaller]
+      : UNKNOWN,
+  git: (args) => {
+    const words = args.map(({ text }) => text).join(' ');
+    if (words === 'rev-parse --show-toplevel') return [FILLED_IN.start];
+    return GIT_PRINTS_NAMES.test(words) ? NAMES : UNKNOWN;
+  },
+});
 
 const printedByProgram = (name: string, args: readonly CommandArg[], known: Known): Paths =>
   few(PRINTERS.get(name)?.(args, known) ?? UNKNOWN);

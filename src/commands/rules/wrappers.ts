@@ -1,6 +1,7 @@
 // Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This file lists them.
-import { splitAtEquals, unreachable } from '../../util/index.ts';
+import { splitAtEquals } from '../../util/index.ts';
 import { type CommandArg, nextOperand } from '../../settings/rules/command-pattern.ts';
+import { byNames, phrasesIn, wordSet } from './word-lists.ts';
 
 /** Describes a command that runs another one, as `timeout` does, so that `unwrap` finds the inner command. */
 export interface Wrapper {
@@ -50,139 +51,96 @@ export const PARALLEL: Wrapper = {
     --compress-program --decompress-program --filter --group-by --template --tmpl -S --sshlogin --slf --sshloginfile`,
 };
 
-const WRAPPERS: ReadonlyMap<string, Wrapper> = new Map<string, Wrapper>([
-  ['env', { valued: '-u --unset -C --chdir -a --argv0', lineOptions: '-S --split-string', assignments: true }],
-  ['time', { valued: '-f --format -o --output' }],
-  ['nice', { valued: '-n --adjustment' }],
-  ['ionice', { valued: '-c --class -n --classdata -p' }],
-  ['chrt', { operands: 1 }],
-  ['taskset', { operands: 1 }],
-  ['numactl', { valued: '-N -m -C -i -l' }],
-  ['nohup', {}],
-  ['setsid', {}],
-  ['stdbuf', { valued: '-i -o -e --input --output --error' }],
-  ['timeout', { valued: '-k --kill-after -s --signal', operands: 1 }],
-  ['command', {}],
-  ['builtin', {}],
-  ['exec', { valued: '-a' }],
-  ['eval', { lines: 'joined' }],
-  ['trap', { lines: 'first' }],
-  [
-    'xargs',
-    {
-      valued: `-I -J -R -S -n -P -L -d -a -E -s --max-args --max-procs --max-lines --delimiter --arg-file --max-chars
+const BY_NAMES: Readonly<Record<string, Wrapper>> = {
+  env: { valued: '-u --unset -C --chdir -a --argv0', lineOptions: '-S --split-string', assignments: true },
+  time: { valued: '-f --format -o --output' },
+  nice: { valued: '-n --adjustment' },
+  ionice: { valued: '-c --class -n --classdata -p' },
+  'chrt, taskset, aws-vault exec': { operands: 1 },
+  numactl: { valued: '-N -m -C -i -l' },
+  [`nohup, setsid, command, builtin, unbuffer, chronic, arch, entr, fakeroot
+    bwrap, unshare, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, dotnet exec, git bisect run`]: {},
+  stdbuf: { valued: '-i -o -e --input --output --error' },
+  timeout: { valued: '-k --kill-after -s --signal', operands: 1 },
+  exec: { valued: '-a' },
+  eval: { lines: 'joined' },
+  trap: { lines: 'first' },
+  xargs: {
+    valued: `-I -J -R -S -n -P -L -d -a -E -s --max-args --max-procs --max-lines --delimiter --arg-file --max-chars
         --process-slot-var`,
-      lines: 'joined',
-    },
-  ],
-  ['watch', { valued: '-n --interval -q --equexit', lines: 'joined' }],
-  ['flock', { valued: '-w --timeout -E --conflict-exit-code', lineOptions: '-c --command', operands: 1 }],
-  ['caffeinate', { valued: '-t -w' }],
-  ['unbuffer', {}],
-  ['chronic', {}],
-  ['arch', {}],
-  ['script', { valued: '-I -O -B -T -t', lineOptions: '-c --command' }],
-  ['entr', {}],
-  ['xcrun', { valued: '-sdk --sdk -toolchain --toolchain' }],
-  ['systemd-run', { valued: '-p --property --unit --slice -t -u', assignments: false }],
-  ['sudo', { valued: SUDO, assignments: true }],
-  ['doas', { valued: '-u -C' }],
-  ['pkexec', { valued: '--user' }],
-  ['su', { valued: '-s --shell -g -G -w', lineOptions: '-c --command', operands: 1 }],
-  ['runuser', { valued: '-u --user -s -g -G -w', lineOptions: '-c --command' }],
-  ['chroot', { valued: '--userspec --groups', operands: 1 }],
-  ['fakeroot', {}],
-  ['proot', { valued: '-r -b -w' }],
-  ['bwrap', {}],
-  ['unshare', {}],
-  ['strace', { valued: '-o -e -p -s -u -E -P' }],
-  ['ltrace', { valued: '-o -e -p -s -u' }],
-  ['valgrind', {}],
-  ['perf stat', { valued: '-e -o -r -C -p' }],
-  ['perf record', { valued: '-e -o -F -C -p -c' }],
-  ['hyperfine', { valued: '-w -r -m -M -s -p -c -n --warmup --runs --prepare --setup --export-json', lines: 'each' }],
-  ['ccache', {}],
-  ['sccache', {}],
-  ['distcc', {}],
-  ['bear', { valued: '--output -o' }],
-  ['scan-build', { valued: '-o' }],
-  ['xvfb-run', { valued: '-s -n -e -f --server-args' }],
-  ['dbus-run-session', {}],
-  ['firejail', {}],
-  ['cross-env', { assignments: true }],
-  ['cross-env-shell', { assignments: true, lines: 'joined' }],
-  ['env-cmd', { valued: '-f --file -e --environments -r --rc-file' }],
-  ['dotenv', { valued: '-e -c -v -p' }],
-  ['dotenvx run', { valued: '-f --env-file -e --env' }],
-  ['doppler run', { valued: '-p -c --project --config' }],
-  ['op run', { valued: '--env-file' }],
-  ['infisical run', { valued: '--env --path' }],
-  ['aws-vault exec', { operands: 1 }],
-  ['direnv exec', { operands: 1, privatePath: true }],
-  ['mise exec', { ...OWN_TOOLS, operands: ANY, lineOptions: '-c --command' }],
-  ['mise x', { ...OWN_TOOLS, operands: ANY, lineOptions: '-c --command' }],
-  ['mise run', { ...TASKS, ...OWN_TOOLS }],
-  ['mise r', { ...TASKS, ...OWN_TOOLS }],
-  ['mise tasks run', { ...TASKS, ...OWN_TOOLS }],
-  ['asdf exec', { privatePath: true }],
-  ['rustup run', { operands: 1, privatePath: true }],
-  ['pyenv exec', { privatePath: true }],
-  ['rbenv exec', { privatePath: true }],
-  ['nodenv exec', { privatePath: true }],
-  ['volta run', { valued: '--node --npm --yarn --pnpm', privatePath: true }],
-  ['fnm exec', { valued: '--using', privatePath: true }],
-  ['nvm exec', { mayNameVersion: true, privatePath: true }],
-  ['corepack', { privatePath: true }],
-  ['bundle exec', { privatePath: true }],
-  ['poetry run', TASKS],
-  ['pipenv run', TASKS],
-  ['pdm run', { ...TASKS, valued: '-p --project' }],
-  ['hatch run', { ...TASKS, mayNameVersion: true, valued: '-e --env' }],
-  ['hatch env run', { ...TASKS, valued: '-e --env' }],
-  ['rye run', TASKS],
-  ['pixi run', { ...TASKS, ...OWN_TOOLS, valued: '-e --environment --manifest-path' }],
-  ['devbox run', { ...TASKS, ...OWN_TOOLS, valued: '-c --config -e --env --env-file --environment' }],
-  ['uv run', { ...UV_RUN, commandOptions: '-m --module', runsTasks: true }],
-  ['uvx', UV_RUN],
-  ['uv tool run', UV_RUN],
-  ['pipx run', { valued: '--spec --python --with --index-url -i --pip-args', privatePath: true }],
-  ['conda run', CONDA_RUN],
-  ['mamba run', CONDA_RUN],
-  ['micromamba run', CONDA_RUN],
-  ['nix develop', { ...OWN_TOOLS, commandOptions: '-c --command', operands: ANY }],
-  ['nix shell', { ...OWN_TOOLS, commandOptions: '-c --command', operands: ANY }],
-  ['nix run', { ...TASKS, ...OWN_TOOLS }],
-  ['nix-shell', { ...OWN_TOOLS, lineOptions: '--run --command', operands: ANY }],
-  ['guix shell', { ...OWN_TOOLS, operands: ANY }],
-  ['flox activate', { ...OWN_TOOLS, lineOptions: '-c --command', operands: ANY }],
-  ['devenv shell', OWN_TOOLS],
-  ['npx', NPM_EXEC],
-  ['pnpx', { valued: '--package', privatePath: true }],
-  ['bunx', { valued: '--package', privatePath: true }],
-  ['npm exec', NPM_EXEC],
-  ['npm x', NPM_EXEC],
-  ['pnpm exec', { privatePath: true }],
-  ['pnpm dlx', { valued: '--package', privatePath: true }],
-  ['yarn exec', { privatePath: true }],
-  ['yarn dlx', { valued: '-p --package', privatePath: true }],
-  ['bun x', { privatePath: true }],
-  ['dotnet exec', {}],
-  [
-    'concurrently',
-    { valued: '-n --names -c --prefix-colors -p --prefix -s --success', lines: 'each', privatePath: true },
-  ],
-  ['git bisect run', {}],
-  ['cargo watch', { lineOptions: '-s --shell' }],
-]);
+    lines: 'joined',
+  },
+  watch: { valued: '-n --interval -q --equexit', lines: 'joined' },
+  flock: { valued: '-w --timeout -E --conflict-exit-code', lineOptions: '-c --command', operands: 1 },
+  caffeinate: { valued: '-t -w' },
+  script: { valued: '-I -O -B -T -t', lineOptions: '-c --command' },
+  xcrun: { valued: '-sdk --sdk -toolchain --toolchain' },
+  'systemd-run': { valued: '-p --property --unit --slice -t -u', assignments: false },
+  sudo: { valued: SUDO, assignments: true },
+  doas: { valued: '-u -C' },
+  pkexec: { valued: '--user' },
+  su: { valued: '-s --shell -g -G -w', lineOptions: '-c --command', operands: 1 },
+  runuser: { valued: '-u --user -s -g -G -w', lineOptions: '-c --command' },
+  chroot: { valued: '--userspec --groups', operands: 1 },
+  proot: { valued: '-r -b -w' },
+  strace: { valued: '-o -e -p -s -u -E -P' },
+  ltrace: { valued: '-o -e -p -s -u' },
+  'perf stat': { valued: '-e -o -r -C -p' },
+  'perf record': { valued: '-e -o -F -C -p -c' },
+  hyperfine: { valued: '-w -r -m -M -s -p -c -n --warmup --runs --prepare --setup --export-json', lines: 'each' },
+  bear: { valued: '--output -o' },
+  'scan-build': { valued: '-o' },
+  'xvfb-run': { valued: '-s -n -e -f --server-args' },
+  'cross-env': { assignments: true },
+  'cross-env-shell': { assignments: true, lines: 'joined' },
+  'env-cmd': { valued: '-f --file -e --environments -r --rc-file' },
+  dotenv: { valued: '-e -c -v -p' },
+  'dotenvx run': { valued: '-f --env-file -e --env' },
+  'doppler run': { valued: '-p -c --project --config' },
+  'op run': { valued: '--env-file' },
+  'infisical run': { valued: '--env --path' },
+  'direnv exec, rustup run': { operands: 1, privatePath: true },
+  'mise exec, mise x': { ...OWN_TOOLS, operands: ANY, lineOptions: '-c --command' },
+  'mise run, mise r, mise tasks run, nix run': { ...TASKS, ...OWN_TOOLS },
+  'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, pnpm exec, yarn exec, bun x': {
+    privatePath: true,
+  },
+  'volta run': { valued: '--node --npm --yarn --pnpm', privatePath: true },
+  'fnm exec': { valued: '--using', privatePath: true },
+  'nvm exec': { mayNameVersion: true, privatePath: true },
+  'poetry run, pipenv run, rye run': TASKS,
+  'pdm run': { ...TASKS, valued: '-p --project' },
+  'hatch run': { ...TASKS, mayNameVersion: true, valued: '-e --env' },
+  'hatch env run': { ...TASKS, valued: '-e --env' },
+  'pixi run': { ...TASKS, ...OWN_TOOLS, valued: '-e --environment --manifest-path' },
+  'devbox run': { ...TASKS, ...OWN_TOOLS, valued: '-c --config -e --env --env-file --environment' },
+  'uv run': { ...UV_RUN, commandOptions: '-m --module', runsTasks: true },
+  'uvx, uv tool run': UV_RUN,
+  'pipx run': { valued: '--spec --python --with --index-url -i --pip-args', privatePath: true },
+  'conda run, mamba run, micromamba run': CONDA_RUN,
+  'nix develop, nix shell': { ...OWN_TOOLS, commandOptions: '-c --command', operands: ANY },
+  'nix-shell': { ...OWN_TOOLS, lineOptions: '--run --command', operands: ANY },
+  'guix shell': { ...OWN_TOOLS, operands: ANY },
+  'flox activate': { ...OWN_TOOLS, lineOptions: '-c --command', operands: ANY },
+  'devenv shell': OWN_TOOLS,
+  'npx, npm exec, npm x': NPM_EXEC,
+  'pnpx, bunx, pnpm dlx': { valued: '--package', privatePath: true },
+  'yarn dlx': { valued: '-p --package', privatePath: true },
+  concurrently: { valued: '-n --names -c --prefix-colors -p --prefix -s --success', lines: 'each', privatePath: true },
+  'cargo watch': { lineOptions: '-s --shell' },
+};
+const WRAPPERS = byNames(BY_NAMES, phrasesIn);
 
-export const taskRunners = (): readonly string[] =>
-  [...WRAPPERS].flatMap(([key, { runsTasks }]) => (runsTasks === true ? (key.split(' ')[0] ?? []) : []));
+const programsThat = (trait: keyof Wrapper): readonly string[] =>
+  [...WRAPPERS].flatMap(([key, wrapper]) => (wrapper[trait] === true ? (key.split(' ')[0] ?? []) : []));
+
+export const taskRunners = (): readonly string[] => programsThat('runsTasks');
 
 /** Programs that find the inner command in a project's own folders, as `npx` does. */
-export const projectLaunchers = (): readonly string[] =>
-  [...WRAPPERS].flatMap(([key, { privatePath }]) => (privatePath === true ? (key.split(' ')[0] ?? []) : []));
+export const projectLaunchers = (): readonly string[] => programsThat('privatePath');
 
 const WRAPPER_WORDS_MAX = 3;
+const TOOL_IN_PACKAGE = /^(?:(?:nixpkgs|\.)#|[\w.-]+:)?(?:@[^/@]+\/)?([^/@#:=<>~![]+)(?:[@=<>~![][^/]*)?$/;
 
 /** Looks up a wrapper such as `uv run`, and where in `args` the words after it begin. Null for other commands. */
 export function wrapperOf(
@@ -205,11 +163,8 @@ export function wrapperOf(
 /** Replaces a package by the tool in its name: `vitest@3`, `@biomejs/biome`, `nixpkgs#shellcheck`, `py312:pytest`. */
 export function plainName(argv: readonly CommandArg[]): readonly CommandArg[] {
   const [first, ...rest] = argv;
-  const match = /^(?:(?:nixpkgs|\.)#|[\w.-]+:)?(?:@[^/@]+\/)?([^/@#:=<>~![]+)(?:[@=<>~![][^/]*)?$/.exec(
-    first?.text ?? '',
-  );
-  if (first === undefined || match === null) return argv;
-  return [{ text: match[1] ?? first.text, dynamic: first.dynamic }, ...rest];
+  const name = TOOL_IN_PACKAGE.exec(first?.text ?? '')?.[1];
+  return first === undefined || name === undefined ? argv : [{ text: name, dynamic: first.dynamic }, ...rest];
 }
 
 /** The inner command as an argv or as shell lines. Both are empty if the wrapper was given no command. */
@@ -223,53 +178,35 @@ const ASSIGNMENT = /^([A-Za-z_][A-Za-z0-9_]*)=/;
 
 /** Finds the inner command. `args` are the words after the wrapper's name. */
 export function unwrap(wrapper: Wrapper, args: readonly CommandArg[]): Unwrapped {
-  const valued = new Set((wrapper.valued ?? '').split(/\s+/));
-  const lineOptions = new Set((wrapper.lineOptions ?? '').split(/\s+/));
-  const commandOptions = new Set((wrapper.commandOptions ?? '').split(/\s+/));
+  const valued = wordSet(wrapper.valued ?? '');
+  const lineOptions = wordSet(wrapper.lineOptions ?? '');
+  const commandOptions = wordSet(wrapper.commandOptions ?? '');
   const lines: string[] = [];
   const assigned: string[] = [];
+  const isKnown = (name: string): boolean => valued.has(name) || lineOptions.has(name) || commandOptions.has(name);
+  const commandAt = (at: number): Unwrapped => ({ ...innerCommandOf(wrapper, args.slice(at), lines), assigned });
   let left = wrapper.operands ?? 0;
-  let i = 0;
-  for (; i < args.length; i++) {
+  for (let i = 0; i < args.length; i++) {
     const text = args[i]?.text ?? '';
-    if (text === '--') {
-      i += 1;
-      break;
-    }
+    if (text === '--') return commandAt(i + 1);
     if (text.startsWith('-') && text.length > 1) {
-      const [option, value] = optionOf(text, (name) =>
-        [valued, lineOptions, commandOptions].some((options) => options.has(name)),
-      );
-      if (commandOptions.has(option)) {
-        i += 1;
-        break;
-      }
+      const [option, value] = optionOf(text, isKnown);
+      if (commandOptions.has(option)) return commandAt(i + 1);
       if (lineOptions.has(option)) lines.push(value ?? args[(i += 1)]?.text ?? '');
       else if (valued.has(option) && value === undefined) i += 1;
     } else if (wrapper.assignments === true && ASSIGNMENT.test(text)) assigned.push(splitAtEquals(text)[0]);
     else if (left > 0) left -= 1;
-    else if (wrapper.mayNameVersion === true && VERSION.test(text)) continue;
-    else break;
+    else if (wrapper.mayNameVersion !== true || !VERSION.test(text)) return commandAt(i);
   }
-  return { ...innerCommandOf(wrapper, args.slice(i), lines), assigned };
+  return commandAt(args.length);
 }
 
 function innerCommandOf(wrapper: Wrapper, rest: readonly CommandArg[], lines: string[]): Omit<Unwrapped, 'assigned'> {
-  const only = rest.length === 1 ? rest[0] : undefined;
-  switch (wrapper.lines) {
-    case 'joined':
-      // One word is a shell line. Several words stay an argv, which gives the same class.
-      if (only !== undefined) return { argv: [], lines: [...lines, only.text] };
-      return { argv: rest, lines };
-    case 'each':
-      return { argv: [], lines: [...lines, ...rest.map((word) => word.text)] };
-    case 'first':
-      return { argv: [], lines: rest[0] === undefined ? lines : [...lines, rest[0].text] };
-    case undefined:
-      return { argv: lines.length > 0 ? [] : rest, lines };
-    default:
-      return unreachable(wrapper.lines);
-  }
+  if (wrapper.lines === undefined) return { argv: lines.length > 0 ? [] : rest, lines };
+  // One word is a shell line. Several words stay an argv, which gives the same class.
+  if (wrapper.lines === 'joined' && rest.length !== 1) return { argv: rest, lines };
+  const own = wrapper.lines === 'first' ? rest.slice(0, 1) : rest;
+  return { argv: [], lines: [...lines, ...own.map(({ text }) => text)] };
 }
 
 const VERSION = /^v?\d+(?:\.\d+)*$|^\+\w+=/;

@@ -30,10 +30,8 @@ export async function toolsAsCalled(
   const { env, cwd } = caller;
   // An empty entry of PATH means the current directory. For its hooks, git adds a folder with a copy of itself.
   const path = env['PATH']?.split(':').flatMap((entry) => (entry === env['GIT_EXEC_PATH'] ? [] : resolve(cwd, entry)));
-  const found = await probe.toolsOf(
-    wanted,
-    path === undefined ? caller : { ...caller, env: { ...env, PATH: path.join(':') } },
-  );
+  const withPath = path === undefined ? caller : { ...caller, env: { ...env, PATH: path.join(':') } };
+  const found = await probe.toolsOf(wanted, withPath);
   const versionsHere = Object.fromEntries([...found].map(([name, { version }]) => [name, version]));
   // A shell that the command starts, as xargs and parallel do, finds the caller's exported functions, too.
   const functions = exportedFunctions(env);
@@ -51,12 +49,12 @@ export async function toolsAsCalled(
     }
   }
   // A user who has switched to another version than the project pins, as by `nvm use`, wants that version.
-  const overruled = [...found].flatMap(([name, { path: file, version }]) =>
-    OF_A_MANAGER.test(file ?? '') &&
-    !pinSatisfied((Object.hasOwn(caller.pins, name) && caller.pins[name]) || '', version, name)
-      ? familyOf(name)
-      : [],
-  );
+  const pinOf = (name: string): string => (Object.hasOwn(caller.pins, name) && caller.pins[name]) || '';
+  const overruled = [...found]
+    .filter(
+      ([name, { path: file, version }]) => OF_A_MANAGER.test(file ?? '') && !pinSatisfied(pinOf(name), version, name),
+    )
+    .map(([name]) => familyOf(name));
   const pins = Object.entries(caller.pins).filter(([name]) => !overruled.includes(familyOf(name)));
   return { tools: [...needed], toolsHere: [...found.keys()], versionsHere, pins: Object.fromEntries(pins) };
 }

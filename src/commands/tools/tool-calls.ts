@@ -1,6 +1,6 @@
 // Lists the programs that a command runs, by also reading the makefiles and shell scripts that it calls.
 import { homedir } from 'node:os';
-import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { RecentMap } from '../../util/index.ts';
 import { SHELLS } from '../rules/inner-commands.ts';
 import { canonicalName, type CommandArg, operandsOf } from '../../settings/rules/command-pattern.ts';
@@ -78,9 +78,8 @@ export async function callsOf(
     if (source === null || inner === null) continue;
     followed.add(source.key);
     const within = { from: folder, inherited: { ...variables, ...inner.exported } };
-    waiting.push(
-      ...inner.invocations.slice(0, CALLS_MAX - waiting.length).map((one) => ({ invocation: one, ...within })),
-    );
+    for (const one of inner.invocations.slice(0, CALLS_MAX - waiting.length))
+      waiting.push({ invocation: one, ...within });
   }
   return calls;
 }
@@ -101,16 +100,14 @@ function callOf(invocation: Invocation, from: string, inherited: Variables, home
     ([variable, value]) => [variable, value.replaceAll(/\0./g, (mark) => marks[mark] ?? '${UNKNOWN}')] as const,
   );
   const variables = { ...inherited, ...Object.fromEntries(own) };
-  const taken = new Set([
-    ...given.map(([variable]) => variable),
-    ...(/^\$\{?(\w+)/.exec(argv[0]?.written ?? '')?.slice(1) ?? []),
-  ]);
+  const ofProgram = /^\$\{?(\w+)/.exec(argv[0]?.written ?? '')?.slice(1) ?? [];
+  const taken = new Set([...given.map(([variable]) => variable), ...ofProgram]);
   return { name, program, words, operands: operandsOf(program, args).operands, folder, invocation, variables, taken };
 }
 
 export function directoryFrom(cwd: string, named: string): string {
   if (named === '~' || named.startsWith('~/')) return join(homedir(), named.slice(1));
-  return isAbsolute(named) ? resolve(named) : resolve(cwd, named);
+  return resolve(cwd, named);
 }
 
 function apart(arg: CommandArg): CommandArg[] {
@@ -138,10 +135,8 @@ interface Source {
 }
 
 /** The makefile or shell script that a call runs; null if it runs none. */
-async function sourceOf(
-  { program, words, operands, folder, invocation }: ToolCall,
-  reader: SmallFileReader,
-): Promise<Source | null> {
+async function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source | null> {
+  const { program, words, operands, folder, invocation } = call;
   if (program === 'make') {
     const named = valueOf(words, MANIFEST_OPTION);
     const read = (names: readonly string[]) => Promise.all(names.map((name) => reader.text(resolve(folder, name))));
@@ -162,12 +157,8 @@ async function sourceOf(
   return { key: `${folder} ${path}`, text: text.replaceAll(SCRIPT_FOLDER, () => own), goals: null };
 }
 
-async function follow(
-  { key, text, goals }: Source,
-  folder: string,
-  reader: SmallFileReader,
-  all: Variables,
-): Promise<Followed> {
+async function follow(source: Source, folder: string, reader: SmallFileReader, all: Variables): Promise<Followed> {
+  const { key, text, goals } = source;
   const scripts = /\b(?:p?npm|yarn|bun)\b/.test(text) ? await readScripts(folder, reader) : {};
   const env = Object.fromEntries(Object.entries(all).filter(([name]) => text.includes(name)));
   const of = text + JSON.stringify([scripts, env]);

@@ -19,6 +19,8 @@ import { filesOutside, type Place, type ReasonToStay } from '../outside-files.ts
 import type { ToolCall } from './tool-calls.ts';
 import { STORES, type Surroundings } from './tool-stores.ts';
 
+type Manifests = NonNullable<ToolReads['manifests']>;
+
 const MANIFESTS_MAX = 256;
 const TEXTS_MAX = 3;
 const LEADS_OUT = /^\/|(?:^|\/)\.\.(?:\/|$)/;
@@ -28,15 +30,11 @@ export interface Caller extends Pick<Surroundings, 'reader' | 'env' | 'machine'>
 }
 
 /** Finds what ties a command here: files outside of the project that its words name, and what its tools need. */
-export async function whatIsOutside(
-  place: Place,
-  files: readonly NamedFile[],
-  caller: Caller,
-): Promise<StaysHere | null> {
+export async function whatIsOutside(place: Place, files: readonly NamedFile[], by: Caller): Promise<StaysHere | null> {
   const named = await filesOutside(place, files);
   const texts = named.length > 0 ? [`it names ${namesOf(named)}, outside the project`] : [];
-  texts.push(...(await toolNeeds(place, caller)));
-  if (texts.length === 0) texts.push(...(await foldersOutside(place, caller)));
+  texts.push(...(await toolNeeds(place, by)));
+  if (texts.length === 0) texts.push(...(await foldersOutside(place, by)));
   return texts.length === 0 ? null : { code: 'files', text: texts.join('; ') };
 }
 
@@ -57,10 +55,8 @@ export function whatLocks({ calls }: Caller): ReasonToStay | null {
 /** A recipe or a script may go to another folder, and run a tool there. */
 async function foldersOutside(place: Place, { calls }: Caller): Promise<string[]> {
   const tools = calls.filter(({ program, folder }) => folder !== place.cwd && readsOf(program).length > 0);
-  const found = await filesOutside(
-    place,
-    tools.map(({ folder }) => ({ path: relative(place.cwd, folder), access: 'search' })),
-  );
+  const folders = tools.map(({ folder }): NamedFile => ({ path: relative(place.cwd, folder), access: 'search' }));
+  const found = await filesOutside(place, folders);
   return found.length === 0 ? [] : [`it runs a tool in ${namesOf([...new Set(found)])}, outside the project`];
 }
 
@@ -74,7 +70,7 @@ async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }:
     readsText: ({ name }, path) => `${name} reads ${relative(cwd, path)}, outside the project`,
     agentText: (what) => (env['SSH_AUTH_SOCK'] ? `${what}, with a key in the ssh agent of this machine` : null),
   };
-  const manifests = new ManifestWalk({ roots, cwd }, around);
+  const followManifest = manifestWalk({ roots, cwd }, around);
   const seen = new Set<string>();
   const checks: Promise<string | null>[] = [];
   for (const call of calls) {
@@ -86,7 +82,7 @@ async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }:
     for (const { above = [], manifests: named = {}, store } of readsOf(call.program, call.operands[0])) {
       checks.push(...above.map((search) => foundAbove(search, call, around)));
       for (const folder of withParents(call.folder).filter(isInProject)) {
-        checks.push(...Object.entries(named).map(([name, one]) => manifests.follow(folder, name, one, named)));
+        checks.push(...Object.entries(named).map(([name, one]) => followManifest(folder, name, one, named)));
       }
       if (store !== undefined) checks.push(STORES[store](call, around));
     }
@@ -94,10 +90,8 @@ async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }:
   const texts = (await Promise.all(checks)).filter((text) => text !== null);
   // Several tools may read the same file.
   const distinct = new Map(texts.toReversed().map((text) => [text.replace(/^\S+ reads /, ''), text]));
-  return [...distinct.values()]
-    .toReversed()
-    .slice(0, TEXTS_MAX)
-    .map((text) => escapeControls(text));
+  const first = [...distinct.values()].toReversed().slice(0, TEXTS_MAX);
+  return first.map((text) => escapeControls(text));
 }
 
 /** Searches as the tool does. A file counts unless the project has one just like it, as a linked work tree has. */
@@ -127,36 +121,26 @@ async function foundAbove(search: Search, call: ToolCall, around: Surroundings):
 }
 
 /** Reads each manifest once, and those that it leads to in the project, such as the members of a workspace. */
-class ManifestWalk {
-  readonly #place: Place;
-  readonly #around: Surroundings;
-  readonly #seen = new Set<string>();
-
-  constructor(place: Place, around: Surroundings) {
-    this.#place = place;
-    this.#around = around;
-  }
-
+function manifestWalk(project: Place, { reader, isInProject, agentText }: Surroundings) {
+  const seen = new Set<string>();
   /** @returns the first thing that these manifests need and that is not synced; null if there is none */
-  async follow(
+  return async function follow(
     folder: string,
     name: string,
     manifest: Manifest,
-    all: NonNullable<ToolReads['manifests']>,
+    all: Manifests,
   ): Promise<string | null> {
-    const { reader, isInProject, agentText } = this.#around;
     const file = join(folder, name);
     const text = await reader.text(file);
-    if (text === null || this.#seen.has(file) || this.#seen.size >= MANIFESTS_MAX) return null;
-    this.#seen.add(file);
-    const shown = relative(this.#place.cwd, file);
+    if (text === null || seen.has(file) || seen.size >= MANIFESTS_MAX) return null;
+    seen.add(file);
+    const shown = relative(project.cwd, file);
     const paths = pathsIn(manifest, text).slice(0, MANIFESTS_MAX);
     // `../packages/*` stands for its folder.
     const leading = paths.map((path) => path.replace(/\/[^/]*\*.*$/, '')).filter((path) => LEADS_OUT.test(path));
-    const files = leading.flatMap((path) =>
-      withEndings(path, name).map((one) => ({ path: one, access: 'search' as const })),
-    );
-    const outside = await filesOutside({ ...this.#place, cwd: folder }, files);
+    const named = leading.flatMap((path) => withEndings(path, name));
+    const files = named.map((path): NamedFile => ({ path, access: 'search' }));
+    const outside = await filesOutside({ ...project, cwd: folder }, files);
     if (outside.length > 0) return `${shown} names ${namesOf(outside)}, outside the project`;
     const agent = agentText(`${shown} names a git repository by ssh`);
     if (agent !== null && manifest.ssh?.test(text) === true) return agent;
@@ -167,14 +151,12 @@ class ManifestWalk {
       const places = path.endsWith('/*')
         ? (await reader.names(dirname(place))).map((one) => join(dirname(place), one))
         : [place];
-      const next = places
-        .slice(0, MANIFESTS_MAX)
-        .map((one) => this.follow(one, leadsTo, all[leadsTo] ?? manifest, all));
+      const next = places.slice(0, MANIFESTS_MAX).map((one) => follow(one, leadsTo, all[leadsTo] ?? manifest, all));
       const itself = manifest.namesFiles ? withEndings(place, name) : [];
-      return Promise.all([...next, ...itself.map((one) => this.follow(dirname(one), basename(one), manifest, all))]);
+      return Promise.all([...next, ...itself.map((one) => follow(dirname(one), basename(one), manifest, all))]);
     });
     return (await Promise.all(inner)).flat().find((found) => found !== null) ?? null;
-  }
+  };
 }
 
 /** `extends` of a tsconfig.json may leave out the ending. */

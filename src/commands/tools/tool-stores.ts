@@ -53,9 +53,8 @@ async function modulesBySsh({ folder }: ToolCall, { reader, env, isInProject, ag
   const valueOf = (name: string): string => env[name] ?? new RegExp(`^${name}=(.*)`, 'm').exec(ofGo)?.[1] ?? '';
   const patterns = valueOf('GOPROXY').startsWith('direct') ? '*' : valueOf('GONOPROXY') || valueOf('GOPRIVATE');
   const direct = patterns.match(/[^,]+/g)?.map((pattern) => pattern.replace(/\*.*/, '')) ?? [];
-  const manifests = withParents(folder)
-    .filter(isInProject)
-    .map((above) => reader.text(join(above, 'go.mod')));
+  const folders = withParents(folder).filter(isInProject);
+  const manifests = folders.map((above) => reader.text(join(above, 'go.mod')));
   const required = (await Promise.all(manifests)).join('\n').match(/(?<!\S)\S+(?= v\d)/g) ?? [];
   const isFetched = (path: string): boolean =>
     [hosts, direct].every((starts) => starts.some((one) => path.startsWith(one)));
@@ -132,10 +131,8 @@ async function mavenArtefacts(call: ToolCall, around: Surroundings): Promise<str
     const blocks = pom.split(/<(?:dependency|parent|plugin|extension|path)>/).slice(1);
     return blocks.map((block) => {
       const [head = ''] = block.split(/<\/(?:dependency|parent|plugin|extension|path)>|<(?:exclusions|configuration)>/);
-      const [group = '', name = '', version = ''] = ['groupId', 'artifactId', 'version'].map((tag) =>
-        filled(tagIn(head, tag)),
-      );
-      return { group, name, version };
+      const valueOf = (tag: string): string => filled(tagIn(head, tag));
+      return { group: valueOf('groupId'), name: valueOf('artifactId'), version: valueOf('version') };
     });
   });
   const needed = artefacts.filter(({ name }) => !built.has(name));
@@ -148,11 +145,8 @@ async function gradleArtefacts(call: ToolCall, around: Surroundings): Promise<st
     (await Promise.all(folders.flatMap((folder) => names.map((name) => reader.text(join(folder, name)))))).join('\n');
   const folders = withParents(call.folder).filter(isInProject);
   const settings = await textsIn(folders, ['settings.gradle', 'settings.gradle.kts']);
-  const included =
-    settings
-      .match(/^[ \t]*include\b(?:\s*\([^)]*|.*)/gm)
-      ?.join('')
-      .match(/(?<=["']:?)\w[\w:.-]*(?=["'])/g) ?? [];
+  const includes = settings.match(/^[ \t]*include\b(?:\s*\([^)]*|.*)/gm)?.join('') ?? '';
+  const included = includes.match(/(?<=["']:?)\w[\w:.-]*(?=["'])/g) ?? [];
   const parts = included.slice(0, MODULES_MAX).flatMap((name) => folders.map((one) => join(one, ...name.split(':'))));
   const builds = await textsIn([...folders, ...parts], ['build.gradle', 'build.gradle.kts']);
   if (!/^(?:(?!\/\/).)*\bmavenLocal\b/m.test(`${settings}\n${builds}`)) return null;
@@ -163,17 +157,12 @@ async function gradleArtefacts(call: ToolCall, around: Surroundings): Promise<st
 }
 
 /** Names the first artefact that was installed on this machine, or is a snapshot: another node may have an older one. */
-async function installedHere(
-  call: ToolCall,
-  around: Surroundings,
-  artefacts: readonly Artefact[],
-): Promise<string | null> {
+async function installedHere(call: ToolCall, around: Surroundings, artefacts: Artefact[]): Promise<string | null> {
   const { reader, env, isInProject } = around;
   const files = [`${env['HOME']}/.mavenrc`, `${call.folder}/.mvn/maven.config`, `${call.folder}/.mvn/jvm.config`];
   const variables = ['MAVEN_ARGS', 'MAVEN_OPTS', 'JAVA_TOOL_OPTIONS'].map((name) => env[name]);
-  const options = [...call.words, ...variables, ...(await Promise.all(files.map((file) => reader.text(file))))].join(
-    ' ',
-  );
+  const texts = await Promise.all(files.map((file) => reader.text(file)));
+  const options = [...call.words, ...variables, ...texts].join(' ');
   const optionOf = (name: string): string | undefined =>
     new RegExp(`-D${name}=["']?([^\\s"']+)`).exec(options)?.[1]?.replace(/^\$\{?HOME\}?/, env['HOME'] ?? '');
   // Java takes the home from the account, and some of its builds from HOME.

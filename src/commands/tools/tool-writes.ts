@@ -7,7 +7,7 @@ import { toolsOf } from '../rules/tools/needed-tools.ts';
 import { type Choice, COMPILERS, OWN_FOLDER, readsOf, valuesIn } from '../rules/tools/tool-reads.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { withParents } from '../../platform/with-parents.ts';
-import { type SmallFileReader, realPlace } from '../../platform/small-file-reader.ts';
+import { realPlace, type SmallFileReader } from '../../platform/small-file-reader.ts';
 import { placesOf } from './user-settings.ts';
 import { changing, type Place, type ReasonToStay, whatItChanges } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
@@ -29,6 +29,9 @@ interface Asked {
   readonly roots: readonly string[];
 }
 
+type Calls = Omit<Asked, 'roots'> & { readonly calls: readonly ToolCall[] };
+type IsSet = (variable: string) => boolean;
+
 interface Chosen {
   readonly value: string;
   /** The name of the variable, or the absolute path of the file, that gave the value. Empty for a default. */
@@ -40,10 +43,7 @@ interface Chosen {
 const isIn = (roots: readonly string[], path: string): boolean => roots.some((root) => isAtOrBelow(root, path));
 
 /** Finds what a command changes outside the project through its tools' settings, its makefiles and its scripts. */
-export async function whatToolsChange(
-  place: Place,
-  { calls, reader, env }: Omit<Asked, 'roots'> & { readonly calls: readonly ToolCall[] },
-): Promise<ReasonToStay | null> {
+export async function whatToolsChange(place: Place, { calls, reader, env }: Calls): Promise<ReasonToStay | null> {
   const texts = await outputsOutside(calls, place.cwd, { reader, env, roots: place.roots });
   if (texts.length > 0) return changing(texts.slice(0, TEXTS_MAX).join('; '));
   const files = calls.flatMap(({ folder, changes = [] }) => {
@@ -108,7 +108,7 @@ export interface Programs {
  * node of any platform gets the `named` variables. No node gets another variable whose value is the same as in `login`.
  */
 export async function programsChosen(
-  { calls, ...asked }: Omit<Asked, 'roots'> & { readonly calls: readonly ToolCall[] },
+  { calls, ...asked }: Calls,
   root: string,
   { named, login }: Readonly<Record<'named' | 'login', Variables>>,
 ): Promise<Programs> {
@@ -144,12 +144,7 @@ function programsIn(value: string): string[] {
   return [...toolsOf(invocations), ...paths];
 }
 
-async function chosenFor(
-  choice: Choice,
-  call: ToolCall,
-  asked: Asked,
-  isSet: (name: string) => boolean,
-): Promise<Chosen[]> {
+async function chosenFor(choice: Choice, call: ToolCall, asked: Asked, isSet: IsSet): Promise<Chosen[]> {
   const { when, needs, option, variables, otherwise } = choice;
   const words = call.words.join(' ');
   if (when?.test(words) === false || option?.test(words) === true) return [];
@@ -171,11 +166,8 @@ async function chosenFor(
  * Reads a choice from the nearest settings file. A tool that also has user settings reads on until it finds a value: in
  * all folders above, and then in the user's files.
  */
-async function inFiles(
-  choice: Choice,
-  { folder, words: all }: ToolCall,
-  { reader, env, roots }: Asked,
-): Promise<Chosen[]> {
+async function inFiles(choice: Choice, { folder, words: all }: ToolCall, asked: Asked): Promise<Chosen[]> {
+  const { reader, env, roots } = asked;
   const { files = '', fileOption, user, finds, inherits, members } = choice;
   if (finds === undefined) return [];
   const [names, words] = [files.match(/\S+/g) ?? [], all.join(' ')];
@@ -209,10 +201,8 @@ async function inFiles(
   if (given !== undefined) return at(resolve(folder, given));
   for (const above of withParents(folder).filter((one) => user !== undefined || isIn(roots, one))) {
     for (const name of names) {
-      const found = await read(
-        name.split('+').map((one) => join(above, one)),
-        above,
-      );
+      const paths = name.split('+').map((one) => join(above, one));
+      const found = await read(paths, above);
       if (found !== null && (found.length > 0 || user === undefined)) return found;
     }
   }

@@ -1,7 +1,7 @@
 // Compares the settings that tools have in the submitter's home with those in the executor's. Only hashes are sent.
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
-import { namesOf } from '../../util/index.ts';
+import { isTable, namesOf } from '../../util/index.ts';
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { TOOL_READS } from '../rules/tools/tool-reads.ts';
 import type { UserSettings } from '../rules/tools/tool-settings.ts';
@@ -64,7 +64,7 @@ export function settingsIn({ form, counts }: UserSettings, text: string, whose: 
 /** Dotted keys with their values. Empty if the text is no TOML, of which the tool itself then complains. */
 function tomlEntries(text: string): (readonly [string, string])[] {
   const flat = (value: unknown, path: readonly string[]): (readonly [string, string])[] =>
-    typeof value === 'object' && value !== null && !Array.isArray(value)
+    isTable(value)
       ? Object.entries(value).flatMap(([key, inner]) => flat(inner, [...path, key]))
       : [[path.join('.'), JSON.stringify(value)]];
   try {
@@ -75,17 +75,13 @@ function tomlEntries(text: string): (readonly [string, string])[] {
   }
 }
 
-export async function readSettings(
-  settings: UserSettings,
-  whose: Subject,
-  reader: SmallFileReader,
-): Promise<ToolSettings> {
-  const places = placesOf(settings, whose.env);
+export async function readSettings(of: UserSettings, whose: Subject, reader: SmallFileReader): Promise<ToolSettings> {
+  const places = placesOf(of, whose.env);
   const texts = await Promise.all(places.map((place) => reader.text(place)));
   const at = texts.findIndex((text) => text !== null);
   const isCut = at >= 0 && (await reader.isCut(places[at] ?? ''));
-  const hashes = isCut ? new Map([[UNREAD, '']]) : settingsIn(settings, texts[at] ?? '', whose);
-  const all = { file: settings.places[0], words: [...whose.words], hashes: Object.fromEntries(hashes) };
+  const hashes = isCut ? new Map([[UNREAD, '']]) : settingsIn(of, texts[at] ?? '', whose);
+  const all = { file: of.places[0], words: [...whose.words], hashes: Object.fromEntries(hashes) };
   return whose.isForOlder === true ? settingsForOlder(all) : all;
 }
 

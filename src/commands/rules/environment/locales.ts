@@ -1,4 +1,6 @@
 // Replaces a submitter's locale by one that the executor has.
+import type { ClientEnvironment as Variables } from '../../../protocol/job-spec.ts';
+
 const LOCALE_VARIABLE =
   /^(?:LANG|LC_(?:ALL|CTYPE|COLLATE|MESSAGES|MONETARY|NUMERIC|TIME|ADDRESS|IDENTIFICATION|MEASUREMENT|NAME|PAPER|TELEPHONE))$/;
 const UTF8 = /(?:^|\.)utf-?8(?:@|$)/i;
@@ -24,14 +26,7 @@ export function usableLocale(wanted: string, present: readonly string[]): string
 }
 
 /** Replaces the locales that the machine lacks, except in the variables that are named in `kept`. */
-export const withUsableLocales = (
-  env: Readonly<Record<string, string>>,
-  present: readonly string[],
-  kept: readonly string[] = [],
-): Record<string, string> =>
-  Object.fromEntries(
-    Object.entries(env).map(([name, value]) => [
-      name,
-      isLocaleVariable(name) && !kept.includes(name) ? usableLocale(value, present) : value,
-    ]),
-  );
+export function withUsableLocales(env: Variables, present: readonly string[], kept: readonly string[] = []): Variables {
+  const names = Object.keys(env).filter((name) => isLocaleVariable(name) && !kept.includes(name));
+  return { ...env, ...Object.fromEntries(names.map((name) => [name, usableLocale(env[name] ?? '', present)])) };
+}

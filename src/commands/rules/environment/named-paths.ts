@@ -24,15 +24,11 @@ export function findOutsidePath(value: string, { roots, topNames }: PathContext)
   let isInProject = false;
   for (const { 0: path, index } of value.matchAll(PATH)) {
     // The root may hold characters that end a path elsewhere, such as a space, so it is compared as a whole.
-    if (
-      roots.some(
-        (root) => value.startsWith(root, index) && !leadsUp(path) && ENDS_PATH.test(value.charAt(index + root.length)),
-      )
-    ) {
-      isInProject = true;
-    } else if (topNames.has(path.split('/')[1] ?? '') && (leadsUp(path) || !isSystemPath(path))) {
+    const isAtRoot = (root: string): boolean =>
+      value.startsWith(root, index) && ENDS_PATH.test(value.charAt(index + root.length));
+    if (!leadsUp(path) && roots.some(isAtRoot)) isInProject = true;
+    else if (topNames.has(path.split('/')[1] ?? '') && (leadsUp(path) || !isSystemPath(path)))
       return { outside: path, isInProject };
-    }
   }
   return { outside: null, isInProject };
 }

@@ -15,7 +15,7 @@ import {
 import { isSystemPath } from '../system-paths.ts';
 import type { SecretDecision } from '../secret-files.ts';
 import { isProxy, isProxyOnThisMachine } from './local-ports.ts';
-import { type PathContext, findOutsidePath, translated } from './named-paths.ts';
+import { findOutsidePath, type OutsidePath, type PathContext, translated } from './named-paths.ts';
 import {
   describesMachine,
   fitsOnePlatform,
@@ -110,11 +110,7 @@ export function passOn(submitter: Submitter): PassedOn {
   return { roots, everywhere, inProject, path, outside, secrets, tooMuch, ofPlatform, ofMachine };
 }
 
-interface SentValue {
-  readonly value: string | null;
-  readonly outside: string | null;
-  readonly isInProject: boolean;
-}
+type SentValue = OutsidePath & { readonly value: string | null };
 
 /** Removes entries outside project and system folders from a path list. Other values are sent whole or not at all. */
 function withoutOutsidePaths(name: string, value: string, ground: PathContext): SentValue {
@@ -191,12 +187,9 @@ export function noticesOf(
     outside.filter(({ name }) => isSent(name) === ofSent).map(({ name, path }) => `${name} (${path})`);
   const isPlain = [...outside.map(({ name }) => name), ...secrets, ...ofPlatform].every((name) => ENV_NAME.test(name));
   const option = isPlain ? '`--env NAME`' : '`--env NAME` (for a name such as a.b: `env a.b=VALUE` in the command)';
-  const notSent = (
-    why: string,
-    names: readonly string[],
-    remedy = `; ${option} sends one all the same`,
-    shownMax?: number,
-  ): string[] => (names.length === 0 ? [] : [`variables not sent, since ${why}: ${brief(names, shownMax)}${remedy}`]);
+  const byOption = `; ${option} sends one all the same`;
+  const notSent = (why: string, names: readonly string[], remedy = byOption, shownMax?: number): string[] =>
+    names.length === 0 ? [] : [`variables not sent, since ${why}: ${brief(names, shownMax)}${remedy}`];
   const shortened = `variables sent without their entries outside the project: ${brief(placesOf(true))}; ${option} sends one whole`;
   const plain = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
   const consent = `; \`${ownCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command`;

@@ -1,6 +1,7 @@
 // Finds the exported bash functions that a command calls.
 import { exportedFunctions, type Functions } from '../../../protocol/inherited-variables.ts';
 import type { ClientEnvironment, Command } from '../../../protocol/job-spec.ts';
+import { quoted } from '../../../util/index.ts';
 
 const textOf = (command: Command): string => (command.kind === 'line' ? command.line : command.argv.join(' '));
 
@@ -25,7 +26,6 @@ export function namedFunctions(command: Command, functions: Functions): Function
 export function withDefinitions(command: Command, variables: ClientEnvironment | null): Command {
   const named = Object.entries(namedFunctions(command, exportedFunctions(variables ?? {})));
   if (named.length === 0) return command;
-  const quoted = (word: string): string => `'${word.replaceAll("'", String.raw`'\''`)}'`;
   // An argv always starts a program, never a function. But that program may be a shell that calls functions.
   const line = command.kind === 'line' ? command.line : `env ${command.argv.map(quoted).join(' ')}`;
   const definitions = named.map(([name, body]) => `${name} ${body}\nexport -f ${name}`);

@@ -1,6 +1,7 @@
 // Compares versions (docs/placement.md) as tools print them: `v20.11.1`, `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
 import { toolOfPlugin } from '../../../util/index.ts';
 import { lookup } from '../../../settings/rules/command-pattern.ts';
+import { byNames } from '../word-lists.ts';
 
 /** Only the major versions of these are compared, because their minor releases promise to be compatible. */
 const MAJOR_ONLY = new Set(['node', 'nodejs', 'npm', 'npx', 'corepack', 'java', 'javac', 'jar']);
@@ -28,25 +29,30 @@ export interface PinFile {
   readonly text: string;
 }
 
+/** A tool and the prefix of its version; null if the text pins none. */
+type Pin = readonly [tool: string, version: string | null];
+
+const CHANNEL = /^\s*channel\s*=\s*["']([^"']*)["']/m;
+
 /** The files that `projectPins` reads. Among those of one folder, the first that pins a tool wins. */
-export const PIN_FILES = [
-  '.nvmrc',
-  '.node-version',
-  'rust-toolchain.toml',
-  'rust-toolchain',
-  '.python-version',
-  '.java-version',
-  '.ruby-version',
-  '.go-version',
-  'mise.toml',
-  '.mise.toml',
-  '.tool-versions',
-] as const;
+const PIN_READERS = byNames<(text: string) => Pin[]>({
+  '.nvmrc .node-version': (text) => pinsOf('node', firstLine(text)),
+  'rust-toolchain.toml': (text) => pinsOf('rustc', CHANNEL.exec(text)?.[1] ?? ''),
+  'rust-toolchain': (text) => pinsOf('rustc', CHANNEL.exec(text)?.[1] ?? firstLine(text)),
+  '.python-version': (text) => pinsOf('python', firstLine(text)),
+  '.java-version': (text) => pinsOf('java', firstLine(text)),
+  '.ruby-version': (text) => pinsOf('ruby', firstLine(text).replace(/^ruby-/, '')),
+  '.go-version': (text) => pinsOf('go', firstLine(text)),
+  'mise.toml .mise.toml': misePins,
+  '.tool-versions': (text) => text.split('\n').flatMap(asdfPins),
+});
+export const PIN_FILES: readonly string[] = [...PIN_READERS.keys()];
 
 const PIN_FILE_CHARS_MAX = 65_536;
 const PINS_MAX = 64;
 
-const RUST_TOOLS = ['rustc', 'cargo'];
+/** A pin of the first tool holds for the second, too. */
+const ALSO_PINNED = lookup({ rustc: 'cargo', python: 'python3' });
 
 /**
  * The versions a project pins, as prefixes by tool: `{node: '20.11', rustc: '1.79.0', cargo: '1.79.0'}`. `lts/iron`
@@ -55,44 +61,19 @@ const RUST_TOOLS = ['rustc', 'cargo'];
  */
 export function projectPins(files: readonly PinFile[]): Record<string, string> {
   const pins = new Map<string, string>();
-  const pin = (tool: string, version: string | null): void => {
+  const found = files.flatMap(({ name, text }) => PIN_READERS.get(name)?.(text.slice(0, PIN_FILE_CHARS_MAX)) ?? []);
+  for (const [tool, version] of found)
     if (version !== null && !pins.has(tool) && pins.size < PINS_MAX) pins.set(tool, version);
-  };
-  for (const { name, text } of files) {
-    const known = PIN_FILES.find((one) => one === name);
-    if (known !== undefined)
-      for (const [tool, version] of pinsOf(known, text.slice(0, PIN_FILE_CHARS_MAX))) pin(tool, version);
-  }
   return Object.fromEntries(pins);
 }
 
-function pinsOf(name: (typeof PIN_FILES)[number], text: string): (readonly [string, string | null])[] {
-  switch (name) {
-    case '.nvmrc':
-    case '.node-version':
-      return [['node', nodePrefix(firstLine(text))]];
-    case 'rust-toolchain.toml':
-      return rustPins(/^\s*channel\s*=\s*["']([^"']*)["']/m.exec(text)?.[1] ?? '');
-    case 'rust-toolchain':
-      return rustPins(/^\s*channel\s*=\s*["']([^"']*)["']/m.exec(text)?.[1] ?? firstLine(text));
-    case '.python-version':
-      return pythonPins(firstLine(text));
-    case '.java-version':
-      return [['java', javaPrefix(firstLine(text))]];
-    case '.ruby-version':
-      return [['ruby', prefix(firstLine(text).replace(/^ruby-/, ''))]];
-    case '.go-version':
-      return [['go', prefix(firstLine(text))]];
-    case 'mise.toml':
-    case '.mise.toml':
-      return misePins(text);
-    case '.tool-versions':
-      return text.split('\n').flatMap(asdfPins);
-  }
+function pinsOf(tool: string, version: string): Pin[] {
+  const pinned = tool === 'node' ? nodePrefix(version) : tool === 'java' ? javaPrefix(version) : prefix(version);
+  return [tool, ALSO_PINNED.get(tool) ?? []].flat().map((name) => [name, pinned]);
 }
 
 /** In the section `[tools]`, a version may be `"22"`, the first of `["22", "20"]`, or `{ version = "22" }`. */
-function misePins(text: string): (readonly [string, string | null])[] {
+function misePins(text: string): Pin[] {
   const section = /^\[tools\][^]*?(?=^\[|(?![^]))/m.exec(text)?.[0] ?? '';
   const tools = section.matchAll(
     /^[ \t]*["']?(?:core:)?([\w-]+)["']?\s*=\s*(?:\[\s*|\{.*\bversion\s*=\s*)?["']([^"'\s]+)/gm,
@@ -101,14 +82,9 @@ function misePins(text: string): (readonly [string, string | null])[] {
 }
 
 /** In `nodejs 20.11.1 18.0.0` the first version counts. The others are fallbacks. */
-function asdfPins(line: string): (readonly [string, string | null])[] {
+function asdfPins(line: string): Pin[] {
   const [plugin = '', version = ''] = line.replace(/#.*/, '').trim().split(/\s+/);
-  if (plugin === '' || version === '') return [];
-  const tool = toolOfPlugin(plugin);
-  if (tool === 'node') return [['node', nodePrefix(version)]];
-  if (tool === 'java') return [['java', javaPrefix(version)]];
-  if (tool === 'python') return pythonPins(version);
-  return tool === 'rustc' ? rustPins(version) : [[tool, prefix(version)]];
+  return plugin === '' || version === '' ? [] : pinsOf(toolOfPlugin(plugin), version);
 }
 
 const firstLine = (text: string): string =>
@@ -117,9 +93,7 @@ const firstLine = (text: string): string =>
     .map((line) => line.replace(/#.*/, '').trim())
     .find((line) => line !== '') ?? '';
 
-function prefix(version: string): string | null {
-  return /^v?(\d+(?:\.\d+)*)/.exec(version)?.[1] ?? null;
-}
+const prefix = (version: string): string | null => /^v?(\d+(?:\.\d+)*)/.exec(version)?.[1] ?? null;
 
 /** Names of Node.js long-term releases: nodejs.org/en/about/previous-releases. */
 const NODE_LTS: ReadonlyMap<string, string> = lookup({
@@ -151,22 +125,8 @@ function nodePrefix(version: string): string | null {
 }
 
 /** Accepts `temurin-17.0.9+9`, `17` and `1.8`. */
-function javaPrefix(version: string): string | null {
-  const numbers = versionNumbers('java', version.replace(/^[a-z][a-z-]*-(?=\d)/i, ''));
-  return numbers === null ? null : numbers.join('.');
-}
-
-function rustPins(channel: string): (readonly [string, string | null])[] {
-  return RUST_TOOLS.map((tool) => [tool, prefix(channel)]);
-}
-
-function pythonPins(version: string): (readonly [string, string | null])[] {
-  const found = prefix(version);
-  return [
-    ['python', found],
-    ['python3', found],
-  ];
-}
+const javaPrefix = (version: string): string | null =>
+  versionNumbers('java', version.replace(/^[a-z][a-z-]*-(?=\d)/i, ''))?.join('.') ?? null;
 
 /** Whether a version begins with the numbers of a pin: `20` allows 20.11.1. '' is unknown, and allowed. */
 export function pinSatisfied(pin: string, version: string, tool = ''): boolean {

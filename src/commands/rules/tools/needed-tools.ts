@@ -1,40 +1,30 @@
 // Lists the executables that a node must have on its PATH to run a command line.
-import { canonicalName, lookup } from '../../../settings/rules/command-pattern.ts';
+import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../command-walk.ts';
+import { byNames, wordSet } from '../word-lists.ts';
 
 /** If a line needs more tools, only the first ones are required of a node. */
 export const REQUIRED_TOOLS_MAX = 32;
 const TOOL_CHARS_MAX = 64;
 
 /** Shell builtins, which need no executable: POSIX 2.14 and bash(1) SHELL BUILTIN COMMANDS. */
-const BUILTINS = new Set(
-  `. : [ alias bg bind break builtin caller cd command compgen complete compopt continue declare dirs disown echo enable
+const BUILTINS =
+  wordSet(`. : [ alias bg bind break builtin caller cd command compgen complete compopt continue declare dirs disown echo enable
   eval exec exit export false fc fg getopts hash help history jobs kill let local logout mapfile popd printf pushd pwd
   read readarray readonly return set shift shopt source suspend test time times trap true type typeset ulimit umask
-  unalias unset wait [[ ((`.split(/\s+/),
-);
+  unalias unset wait [[ ((`);
 
-const IMPLIED: ReadonlyMap<string, readonly string[]> = lookup({
-  npm: ['node'],
-  npx: ['node'],
-  yarn: ['node'],
-  pnpm: ['node'],
-  pnpx: ['node'],
-  corepack: ['node'],
-  gradle: ['java'],
-  mvn: ['java'],
-  sbt: ['java'],
-  ant: ['java'],
-  lein: ['java'],
+const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
+  'npm npx yarn pnpm pnpx corepack': ['node'],
+  'gradle mvn sbt ant lein': ['java'],
   bunx: ['bun'],
   uvx: ['uv'],
 });
 
 /** Tools that never come from node_modules or a virtualenv, so PATH must have them for package scripts, too. */
-const NEVER_PRIVATE = new Set(
-  `make cmake ninja cargo rustc go gcc g++ cc c++ clang clang++ java javac mvn gradle dotnet docker podman git bash
-  ffmpeg ruby php node npm npx yarn pnpm`.split(/\s+/),
-);
+const NEVER_PRIVATE =
+  wordSet(`make cmake ninja cargo rustc go gcc g++ cc c++ clang clang++ java javac mvn gradle dotnet docker podman git bash
+  ffmpeg ruby php node npm npx yarn pnpm`);
 
 /** The executables that PATH must have for these commands, in the order met. */
 export function toolsOf(invocations: readonly Invocation[]): string[] {
