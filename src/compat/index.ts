@@ -8,7 +8,6 @@
 // Only `src/daemon` imports this folder, so it can go as a whole when those releases are no longer supported. It is
 // written to be right and short, not fast.
 
-export { Mirrors } from './executors/mirrors.ts';
 export { AllJobEnds } from './executors/old-ends.ts';
 export { OldStarts } from './executors/old-starts.ts';
 export { ShippedJobs } from './executors/shipped-jobs.ts';

@@ -32,23 +32,18 @@ export type OldTalk = (
  */
 export interface MirrorFiles {
   /** Runs a round with the mirror, and describes it as a manifest unless that round failed. */
-  fillMirror(
-    request: RoundRequest,
-    protocol: number,
-    onProgress: (progress: RoundProgress) => Promise<void>,
-  ): Promise<{ readonly outcome: RoundOutcome; readonly offer: Offer | null }>;
+  fillMirror(request: RoundRequest, protocol: number, onProgress: OnProgress): Promise<FilledMirror>;
   /** Passes on the objects that `want` names, as packs. */
-  sendMirror(
-    mirror: MirrorKey,
-    manifest: ManifestHash,
-    want: Uint8Array,
-    onPack: (pack: Uint8Array) => Promise<void>,
-  ): Promise<void>;
+  sendMirror(mirror: MirrorKey, manifest: ManifestHash, want: Uint8Array, onPack: OnPack): Promise<void>;
   /** Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted. */
   bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome>;
   /** Deletes mirrors unused since `mirrorsMs`, and spare ones and kept manifests that were last used before `sentMs`. */
   sweepMirrors(before: { readonly mirrorsMs: number; readonly sentMs: number }): Promise<void>;
 }
+
+export type OnProgress = (progress: RoundProgress) => Promise<void>;
+export type OnPack = (pack: Uint8Array) => Promise<void>;
+export type FilledMirror = { readonly outcome: RoundOutcome; readonly offer: Offer | null };
 
 /** Names the mirror for a node that may have a real tree by now, whose agreed state must stay as it is. */
 export const SPARE_MIRROR = 'spare';

@@ -3,11 +3,18 @@ import pino from 'pino';
 import { type LogFields, type Logger, RecentMap } from '../util/index.ts';
 import { RotatingFile } from '../platform/storage/rotating-file.ts';
 
+type Level = keyof Logger;
+
 function ignoreFailure(): void {}
+
+function loggerOf(write: (level: Level, message: string, fields?: LogFields) => void): Logger {
+  const at = (level: Level) => (message: string, fields?: LogFields) => write(level, message, fields);
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+}
 
 export interface DaemonLogOptions {
   readonly path: string;
-  readonly level: 'debug' | 'info' | 'warn' | 'error';
+  readonly level: Level;
   /** Size at which daemon.log becomes daemon.log.1; at most twice as much is on the disk. */
   readonly bytesMax: number;
   readonly alsoStderr: boolean;
@@ -20,25 +27,19 @@ export function openDaemonLog(options: DaemonLogOptions): { readonly log: Logger
   process.stderr.on('error', ignoreFailure);
   let broken = false;
   let closed = false;
-  const destination = {
-    write(line: string): void {
-      if (closed) return;
-      try {
-        file.append(Buffer.from(line));
-        broken = false;
-      } catch (error) {
-        if (!broken) process.stderr.write(`meshwork: ${options.path} can't be written: ${String(error)}\n`);
-        broken = true;
-      }
-      if (options.alsoStderr) process.stderr.write(line);
-    },
+  const write = (line: string): void => {
+    if (closed) return;
+    try {
+      file.append(Buffer.from(line));
+      broken = false;
+    } catch (error) {
+      if (!broken) process.stderr.write(`meshwork: ${options.path} can't be written: ${String(error)}\n`);
+      broken = true;
+    }
+    if (options.alsoStderr) process.stderr.write(line);
   };
-  const logger = pino({ level: options.level, base: null, timestamp: pino.stdTimeFunctions.isoTime }, destination);
-  const at =
-    (level: 'debug' | 'info' | 'warn' | 'error') =>
-    (message: string, fields?: LogFields): void =>
-      logger[level](fields ?? {}, message);
-  const all: Logger = { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+  const logger = pino({ level: options.level, base: null, timestamp: pino.stdTimeFunctions.isoTime }, { write });
+  const all = loggerOf((level, message, fields = {}) => logger[level](fields, message));
   const { log, flush } = limitLog(all, () => performance.now());
   return {
     log,
@@ -56,8 +57,6 @@ export const LOG_LINES_PER_WINDOW_MAX = 10;
 export const LOG_WINDOW_MS = 10_000;
 export const LOG_KINDS_MAX = 1024;
 
-type Level = keyof Logger;
-
 interface Kind {
   readonly level: Level;
   sinceMs: number;
@@ -69,39 +68,22 @@ interface Kind {
 export function limitLog(log: Logger, nowMs: () => number): { readonly log: Logger; flush(): void } {
   const kinds = new RecentMap<string, Kind>(LOG_KINDS_MAX);
 
-  const kindOf = (level: Level, message: string, fields: LogFields | undefined): Kind => {
+  const limited = loggerOf((level, message, fields) => {
     const key = `${message}\n${fields?.['peer'] ?? ''}`;
-    const kind = kinds.get(key) ?? { level, sinceMs: nowMs(), lines: 0, suppressed: 0 };
-    kinds.set(key, kind);
-    return kind;
+    const kind = kinds.use(key, () => ({ level, sinceMs: nowMs(), lines: 0, suppressed: 0 }));
+    if (nowMs() - kind.sinceMs >= LOG_WINDOW_MS) [kind.sinceMs, kind.lines] = [nowMs(), 0];
+    if (kind.lines >= LOG_LINES_PER_WINDOW_MAX) return void (kind.suppressed += 1);
+    kind.lines += 1;
+    const { suppressed } = kind;
+    kind.suppressed = 0;
+    log[level](message, suppressed === 0 ? fields : { ...fields, suppressed });
+  });
+  const flush = (): void => {
+    for (const [key, { level, suppressed }] of kinds) {
+      const [message = '', peer = ''] = key.split('\n');
+      if (suppressed > 0) log[level](message, { ...(peer === '' ? {} : { peer }), suppressed });
+    }
+    kinds.clear();
   };
-
-  const at =
-    (level: Level) =>
-    (message: string, fields?: LogFields): void => {
-      const kind = kindOf(level, message, fields);
-      if (nowMs() - kind.sinceMs >= LOG_WINDOW_MS) {
-        kind.sinceMs = nowMs();
-        kind.lines = 0;
-      }
-      if (kind.lines >= LOG_LINES_PER_WINDOW_MAX) {
-        kind.suppressed += 1;
-        return;
-      }
-      kind.lines += 1;
-      const { suppressed } = kind;
-      kind.suppressed = 0;
-      log[level](message, suppressed === 0 ? fields : { ...fields, suppressed });
-    };
-
-  return {
-    log: { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') },
-    flush: () => {
-      for (const [key, { level, suppressed }] of kinds) {
-        const [message = '', peer = ''] = key.split('\n');
-        if (suppressed > 0) log[level](message, { ...(peer === '' ? {} : { peer }), suppressed });
-      }
-      kinds.clear();
-    },
-  };
+  return { log: limited, flush };
 }

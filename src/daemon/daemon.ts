@@ -34,26 +34,23 @@ import { dieIfBlocked } from '../platform/user-files.ts';
 import { connectDaemon } from '../client/api-client.ts';
 import { HistoryStore, openLauncher } from '../jobs/index.ts';
 import { serveControl } from './control/server.ts';
-import { LocalNode, type Ending } from './local-node.ts';
-import { loadConfig, nodeName, type ConfigFlags } from '../settings/load-config.ts';
+import { type Ending, LocalNode } from './local-node.ts';
+import { type ConfigFlags, loadConfig, nodeName } from '../settings/load-config.ts';
 import { openDaemonLog } from './daemon-log.ts';
 import { ensureHome, type Home } from '../settings/home-paths.ts';
 import { givenName, keepHostName } from '../settings/host-name.ts';
 import { acquireLock } from '../settings/daemon-lock.ts';
+import type { NodeSetup } from './node-parts.ts';
 
 export interface DaemonFlags extends ConfigFlags {
   /** Started by `up`, which learns from stderr why a start failed. */
   readonly detached: boolean;
 }
 
-export interface DaemonOptions {
-  readonly home: Home;
+export interface DaemonOptions extends Pick<NodeSetup, 'home' | 'runnerPath' | 'mdnsWorkerUrl' | 'workspaceWorkerUrl'> {
   readonly flags: DaemonFlags;
   /** `flags` as words, for the daemon that takes over at `restart`. */
   readonly flagWords: readonly string[];
-  readonly runnerPath: string;
-  readonly mdnsWorkerUrl: URL;
-  readonly workspaceWorkerUrl: URL;
 }
 
 const EXIT_FAILED = 125;
@@ -114,18 +111,17 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const { config, warnings } = loadConfig(home.config, process.env, flags);
   const lists = classListsWith(config.classes);
   if (!lists.ok) throw new MeshError('bad_config', `${home.config}: classes: ${lists.error}; nothing was started`);
-  const { log, close: closeLog } = openDaemonLog({
-    path: home.daemonLog,
-    level: config.log.level,
-    bytesMax: config.log.bytes_max,
-    alsoStderr: !flags.detached,
-  });
+  const logging = { path: home.daemonLog, level: config.log.level, bytesMax: config.log.bytes_max };
+  const { log, close: closeLog } = openDaemonLog({ ...logging, alsoStderr: !flags.detached });
   if (flags.detached) leaveJobGroup(log);
   for (const folder of [home.jobs, home.workspaces]) mkdirSync(folder, { recursive: true, mode: 0o700 });
   const { bytes_max: bytesMax, segments: segmentsMax } = config.audit;
   const audit = openAuditLog(home.auditLog, { bytesMax, segmentsMax }, log);
   for (const warning of warnings) log.warn(warning);
-  logCrashes(log);
+  // A bug ends this daemon. Jobs belong to the runner, so they go on.
+  process.on('uncaughtExceptionMonitor', (error) =>
+    log.error('crashed', { error: messageOf(error), stack: error.stack }),
+  );
   const user = await resolveExecUser(config.exec.user, process.env);
   const login = await captureLoginEnvironment({ user, daemonEnv: process.env });
   if (login.warning !== null) log.warn('the login environment', { warning: login.warning });
@@ -139,28 +135,22 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   });
   const history = HistoryStore.open(home.history, () => node.id, log);
   const hostName = keepHostName(home);
+  const owner = user.own ? null : { uid: user.uid, gid: user.gid };
   const node = new LocalNode({
-    home,
+    ...options,
     config,
     lists: lists.value,
     log,
     audit,
     login,
-    user: user.own ? null : { uid: user.uid, gid: user.gid, groups: user.groups },
+    user: owner && { ...owner, groups: user.groups },
     ...openLauncher(config.exec, probe, { home, login, log }),
-    directories: new LocalDirectories({
-      home: login.home,
-      env: login.env,
-      user: user.own ? null : { uid: user.uid, gid: user.gid },
-    }),
+    directories: new LocalDirectories({ home: login.home, env: login.env, user: owner }),
     identity: await loadOrCreateIdentity(home.identity, Date.now()),
     name: (config.name || givenName(home)) ?? nodeName(config, hostName),
     random: seededRandom(randomInt(2 ** 32)),
     history,
     newLeaseId: () => base32(randomBytes(16)) as LeaseId,
-    runnerPath: options.runnerPath,
-    mdnsWorkerUrl: options.mdnsWorkerUrl,
-    workspaceWorkerUrl: options.workspaceWorkerUrl,
     startedWith: { flags: options.flagWords, detached: flags.detached },
   });
   try {
@@ -211,13 +201,6 @@ async function serveUntilAsked(node: LocalNode, { home, flags }: DaemonOptions, 
 function endSoon(code: number): void {
   process.once('exit', dieIfBlocked);
   setTimeout(() => process.exit(code), STOP_MS_MAX).unref();
-}
-
-/** Logs a bug that ends this daemon. Jobs belong to the runner, so they go on. */
-function logCrashes(log: Logger): void {
-  process.on('uncaughtExceptionMonitor', (error) =>
-    log.error('crashed', { error: messageOf(error), stack: error.stack }),
-  );
 }
 
 function firstStopSignal(): Promise<Ending> {

@@ -1,9 +1,9 @@
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { MeshError, type NodeId, ownCommand, unreachable } from '../util/index.ts';
+import { MeshError, type NodeId, ownCommand } from '../util/index.ts';
 import { quoteWord } from '../commands/rules/package-runner.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
-import { replaceFile, flushPath } from '../platform/replace-file.ts';
+import { flushPath, replaceFile } from '../platform/replace-file.ts';
 import type { ApiParams, DrainReport } from '../protocol/control-socket.ts';
 import type { DrainQuestion, JobAnswer } from '../protocol/job-query.ts';
 import { errorAnswer, errorOf, type PeerQuestions } from '../jobs/index.ts';
@@ -56,17 +56,11 @@ export class DrainControl {
 
   /** Drains or undrains this node for an admin, or says how many jobs that wait here could run only on a given node. */
   answer(from: NodeId, question: DrainQuestion): JobAnswer {
-    switch (question.kind) {
-      case 'drain':
-        if (this.#options.mesh().trust.members.get(from)?.roles.includes('admin') !== true) {
-          return errorAnswer('not_permitted', 'it does not know this node as an admin');
-        }
-        return { kind: 'drain', changed: this.#setDrained(question.drain, from) };
-      case 'stranded':
-        return { kind: 'stranded', jobs: this.#options.origin.strandedBy(question.node, nowMs()) };
-      default:
-        return unreachable(question);
-    }
+    const { origin, mesh } = this.#options;
+    if (question.kind === 'stranded') return { kind: 'stranded', jobs: origin.strandedBy(question.node, nowMs()) };
+    if (mesh().trust.members.get(from)?.roles.includes('admin') !== true)
+      return errorAnswer('not_permitted', 'it does not know this node as an admin');
+    return { kind: 'drain', changed: this.#setDrained(question.drain, from) };
   }
 
   /** @returns false if nothing had to be changed */

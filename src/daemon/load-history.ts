@@ -1,8 +1,9 @@
-import { closeSync, constants, openSync, readFileSync, writeSync } from 'node:fs';
+import { constants, openSync, readFileSync, writeSync } from 'node:fs';
 import { type Logger, messageOf, MS_PER_SECOND } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { LOAD_SAMPLE_S, LOAD_SAMPLES_MAX, type LoadSample } from '../protocol/job-query.ts';
 import type { Load } from '../protocol/load-fields.ts';
+import { closing } from '../platform/closing.ts';
 
 /** A sample is `u32 seconds since 1970 | u8 processor | u8 memory | u16 slots in use`, big endian. */
 const SAMPLE_BYTES = 8;
@@ -61,14 +62,10 @@ export class LoadHistory {
   write(): void {
     const offsets = this.#unwritten.splice(0);
     if (offsets.length === 0) return;
-    this.#orWarn(() => {
-      const fd = openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600);
-      try {
-        for (const offset of offsets) writeSync(fd, this.#ring, offset, SAMPLE_BYTES, offset);
-      } finally {
-        closeSync(fd);
-      }
-    });
+    const writeAll = (fd: number): void => {
+      for (const offset of offsets) writeSync(fd, this.#ring, offset, SAMPLE_BYTES, offset);
+    };
+    this.#orWarn(() => closing(openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600), writeAll));
   }
 
   #orWarn(act: () => unknown): void {

@@ -1,9 +1,9 @@
 import { offerFor } from '../client/split/offer.ts';
-import { isJobId, type JobId, MeshError, MS_PER_SECOND, type NodeId } from '../util/index.ts';
+import { isJobId, MeshError, MS_PER_SECOND, type NodeId } from '../util/index.ts';
 import { within } from '../platform/pause.ts';
 import { moveToPlainPath } from '../platform/plain-path.ts';
 import type { DetectedFacts } from '../platform/machine/machine-interface.ts';
-import { type ClientEnvironment, NESTING_MAX, type JobSpec } from '../protocol/job-spec.ts';
+import { type ClientEnvironment, type JobSpec, NESTING_MAX } from '../protocol/job-spec.ts';
 import { daemonRestarting } from '../client/connection.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { classOf, newJobId, unknownEnds } from '../jobs/index.ts';
@@ -14,7 +14,7 @@ import { slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { settingsOfEnv } from '../settings/daemon-flags.ts';
 import { homeNotice } from '../settings/home-permissions.ts';
-import { type NodeParts, type NodeSetup, joinParts } from './node-parts.ts';
+import { joinParts, type NodeParts, type NodeSetup } from './node-parts.ts';
 
 /** How long a daemon that ends waits for what its jobs changed in workspaces. */
 const COLLECT_MS_MAX = 8000;
@@ -114,12 +114,12 @@ export class LocalNode {
       doctor: () => findingsOf(this.#parts),
       settings: () => ({ ...state.settings(), ...startedWith }),
       explain: ({ spec }, _signal, environment, parent) =>
-        this.#explainPlacement(newJobId(), this.#cwdHere(parent, spec), environment),
+        this.#explainPlacement(this.#cwdHere(parent, spec), environment),
       split_offer: async ({ spec, took_ms: tookMs }, _signal, environment, parent) => {
         const here = this.#cwdHere(parent, spec);
         await history.learn(here.cwd);
         const lastMs = (history.estimate(here.cwd, here.command) ?? 0) * MS_PER_SECOND;
-        const explain = () => this.#explainPlacement(newJobId(), here, environment);
+        const explain = () => this.#explainPlacement(here, environment);
         return offerFor(here, tookMs, { home: this.#parts.home, lastMs, explain });
       },
       classify: ({ spec }, _signal, environment) => {
@@ -166,10 +166,7 @@ export class LocalNode {
       restart: () => this.#goDownForAnother(),
       ...new ProjectRequests(this.#parts).handlers,
       passing_project: (params, clientGone) => projects.passing.note(params, clientGone),
-      nesting: {
-        depthOf: (job) => this.#depthOf(job),
-        isWithin: (name, parent) => originJobs.isWithin(name, parent),
-      },
+      nesting: { depthOf: (job) => this.#depthOf(job), isWithin: (name, parent) => originJobs.isWithin(name, parent) },
     };
   }
 
@@ -186,7 +183,8 @@ export class LocalNode {
     return place === null ? spec : { ...spec, cwd: place.toTree(spec.cwd) };
   }
 
-  async #explainPlacement(job: JobId, spec: JobSpec, environment: ClientEnvironment | null) {
+  async #explainPlacement(spec: JobSpec, environment: ClientEnvironment | null) {
+    const job = newJobId();
     const { projects, explain } = this.#parts;
     try {
       const prepared = await this.#parts.prepare(job, spec, environment);

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { DAY_MS, HOUR_MS, type JobId, messageOf, type NodeId, unreachable } from '../util/index.ts';
+import { DAY_MS, HOUR_MS, type JobId, KeyedQueue, messageOf, type NodeId, unreachable } from '../util/index.ts';
 import type { PathViews } from '../processes/index.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
 import { whenAnswering } from '../platform/user-files.ts';
@@ -21,7 +21,7 @@ import {
   TreeSessions,
 } from '../sync/index.ts';
 import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
-import { AllJobEnds, type CompatFiles, Mirrors, OldOrigins, OldStarts, ShippedJobs } from '../compat/index.ts';
+import { AllJobEnds, type CompatFiles, OldOrigins, OldStarts, ShippedJobs } from '../compat/index.ts';
 import type { ExecutorService, OriginService, ProjectSync } from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import { nowMs } from '../platform/machine-loop.ts';
@@ -56,7 +56,7 @@ export class LocalProjects implements ProjectSync {
   readonly #jobs: TreeJobs;
   readonly #ticker: LiveRounds;
   readonly #oldOrigins: OldOrigins;
-  #sweepTimer: NodeJS.Timeout | null = null;
+  #sweepTimer: NodeJS.Timeout | undefined;
   #removedTimer: NodeJS.Timeout | undefined;
 
   constructor(options: LocalProjectsOptions) {
@@ -80,9 +80,10 @@ export class LocalProjects implements ProjectSync {
     const rounds = new RoundQueue({ ...shared, projects, tell: (job, text) => options.originJobs.tell(job, text) });
     this.passing = new TemporaryProjects({ ...shared, projects });
     this.#ticker = new LiveRounds({ ...shared, rounds });
-    const mirrors = new Mirrors({ ...shared, shipped: new ShippedJobs(join(home.workspaces, 'changes'), log) });
+    const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
+    const mirrors = { ...shared, shipped, turns: new KeyedQueue() };
     this.#oldStarts = new OldStarts(mirrors);
-    this.returns = new AllJobEnds({ ...shared, rounds, mirrors, starts: this.#oldStarts, projects });
+    this.returns = new AllJobEnds({ ...mirrors, rounds, starts: this.#oldStarts, projects });
     this.sync = new JobStarts({
       ...shared,
       projects,
@@ -150,7 +151,7 @@ export class LocalProjects implements ProjectSync {
   stop(): void {
     this.#ticker.stop();
     clearInterval(this.#removedTimer);
-    if (this.#sweepTimer !== null) clearTimeout(this.#sweepTimer);
+    clearTimeout(this.#sweepTimer);
   }
 
   receive(from: NodeId, message: TreeMessage): void {

@@ -1,13 +1,13 @@
 import { join } from 'node:path';
 import { DAY_MS, type LeaseId, messageOf, type NodeId, type Random, stackOf, VERSION } from '../util/index.ts';
 import {
+  type ChainedLog,
   Discovery,
   JoinAndLeave,
   type LoadedIdentity,
   Mesh,
   type MeshOptions,
   type MeshSeed,
-  type ChainedLog,
   type ThisNode,
 } from '../mesh/index.ts';
 import { PathViews } from '../processes/index.ts';
@@ -18,7 +18,7 @@ import { Origin } from '../jobs/rules/scheduling/origin.ts';
 import type { ToolRules } from '../commands/rules/placement-request.ts';
 import { haveOnePlatform } from '../protocol/facts.ts';
 import type { JobMessage } from '../protocol/jobs.ts';
-import { ExplainService, type ExplainBasis } from './control/explain.ts';
+import { type ExplainBasis, ExplainService } from './control/explain.ts';
 import {
   AttemptJournal,
   checkJob,
@@ -38,7 +38,7 @@ import {
 } from '../jobs/index.ts';
 import { DrainControl } from './drain-control.ts';
 import { UpgradeControl } from './upgrade-control.ts';
-import { DataLeftBehind } from './data-left-behind.ts';
+import { settleDataLeftBehind } from './data-left-behind.ts';
 import { LocalProjects } from './local-projects.ts';
 import { nodeViews, unheardMembers } from './node-views.ts';
 import type { ServerAccess } from '../commands/index.ts';
@@ -53,11 +53,11 @@ import type { CompatFiles } from '../compat/index.ts';
 
 const TOOL_RULES: ToolRules = { compatible, pinSatisfied, isCatalogued: (tool) => KNOWN_TOOLS.has(tool) };
 
+type Opened = 'home' | 'config' | 'log' | 'name' | 'login' | 'user' | 'probe' | 'launcher';
+
 /** What the daemon has opened and found out before it joins the parts of its node. */
-export interface NodeSetup extends Pick<ThisNode, 'home' | 'config' | 'log' | 'name' | 'login' | 'user'> {
+export interface NodeSetup extends Pick<ThisNode, Opened> {
   readonly audit: ChainedLog;
-  readonly probe: ThisNode['probe'];
-  readonly launcher: ThisNode['launcher'];
   readonly lists: ClassLists;
   readonly directories: LocalDirectories;
   readonly identity: LoadedIdentity;
@@ -122,8 +122,8 @@ export function joinParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodePa
   parts.state = new OwnLoad(parts);
   parts.drain = new DrainControl(parts);
   parts.upgrades = new UpgradeControl(parts);
-  const settleDataLeftBehind = (purge: boolean) => new DataLeftBehind(parts).settle(purge);
-  parts.control = new JoinAndLeave({ ...parts, startMesh: meshStarter(parts), settleDataLeftBehind });
+  const settle = (purge: boolean) => settleDataLeftBehind(parts, purge);
+  parts.control = new JoinAndLeave({ ...parts, startMesh: meshStarter(parts), settleDataLeftBehind: settle });
   parts.runnerHost = new RunnerHost({ ...parts, onLost: (message) => parts.executorJobs.runnerLost(message) });
   parts.jobLinks = new JobLinks(parts, (from, message) => receiveJobMessage(parts, from, message));
   parts.thread = new SyncThread({

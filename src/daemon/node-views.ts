@@ -1,9 +1,8 @@
 // Describes the nodes of the mesh for placement and for `meshwork status`.
 import { ID_CHARS_SHOWN, namesOf, type NodeId, olderNode } from '../util/index.ts';
 import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';
-import type { TrustSet } from '../mesh/rules/trust/trust-set.ts';
 import { isSshUrl } from '../platform/ssh.ts';
-import type { NodeReport, StatusReport, ReportedLoad, ReportedSpeed } from '../protocol/control-socket.ts';
+import type { NodeReport, ReportedLoad, ReportedSpeed, StatusReport } from '../protocol/control-socket.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { Away } from '../protocol/job-record.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
@@ -13,6 +12,8 @@ import type { LinkSpeed } from '../mesh/rules/link-meter.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { localNetworkAdvice, mayBeBarred, meansNoRoute } from '../platform/local-network-advice.ts';
 
+const ALWAYS_USABLE = { state: 'alive', reachable: true, ownPaths: true, acceptsOurs: true } as const;
+
 /** What placement sees of this node, and of every other one that was heard of. */
 export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, nowMs: number): NodeView[] {
   const { members } = mesh.trust;
@@ -20,21 +21,10 @@ export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, no
   const weMaySubmit = ourRoles.includes('submit');
   const others = mesh.members.filter(({ id }) => id !== self);
   return [
-    {
-      id: self,
-      name: facts.name,
-      isSelf: true,
-      facts,
-      load,
-      loadAtMs: nowMs,
-      state: 'alive',
-      reachable: true,
-      ownPaths: true,
-      acceptsOurs: true,
-    },
+    { id: self, name: facts.name, isSelf: true, facts, load, loadAtMs: nowMs, ...ALWAYS_USABLE },
     ...others.map((member): NodeView => ({
-      ...refusedSinceField(mesh.refusedSinceMs(member.id)),
-      ...mismatchField(mesh, member.id),
+      ...field('refusedSinceMs', mesh.refusedSinceMs(member.id)),
+      ...field('mismatch', mesh.mismatchOf(member.id)),
       ...stoppedField(mesh, member.id),
       id: member.id,
       name: member.facts.name,
@@ -56,10 +46,10 @@ export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, no
 export function unheardMembers(mesh: Mesh, self: NodeId): UnheardMember[] {
   const known = new Set<NodeId>([self, ...mesh.members.map(({ id }) => id)]);
   const unheard = [...mesh.trust.members.values()].filter(({ node }) => !known.has(node));
-  return unheard.map(({ node, name }) => ({
-    id: node,
-    name: name ?? node.slice(0, ID_CHARS_SHOWN),
-    ...mismatchField(mesh, node),
+  return unheard.map(({ node: id, name }) => ({
+    id,
+    name: name ?? id.slice(0, ID_CHARS_SHOWN),
+    ...field('mismatch', mesh.mismatchOf(id)),
   }));
 }
 
@@ -70,17 +60,11 @@ export const nodesWithNames = ({ mesh, self, name }: ThisNode) => [
   ...unheardMembers(mesh(), self()).map((member) => ({ ...member, state: 'dead' as const })),
 ];
 
-const refusedSinceField = (refusedSinceMs: number | null) => (refusedSinceMs === null ? {} : { refusedSinceMs });
-
-const awayField = (away: Away | undefined) => (away === undefined ? {} : { away });
+/** An object with this one field, or with none if the value is missing. */
+const field = <K extends string, V>(key: K, value: V | null | undefined) =>
+  (value === null || value === undefined ? {} : { [key]: value }) as Partial<Record<K, V>>;
 
 const stoppedField = ({ watch }: Mesh, id: NodeId) => (watch.hasStopped(id) ? { stopped: true as const } : {});
-
-/** The field `mismatch`: why this node has no common protocol with a member. No field if it has one. */
-const mismatchField = (mesh: Mesh, id: NodeId) => {
-  const mismatch = mesh.mismatchOf(id);
-  return mismatch === null ? {} : { mismatch };
-};
 
 /** What `status --json` prints (docs/cli.md). */
 export function statusReport(
@@ -90,34 +74,27 @@ export function statusReport(
   notices: readonly string[],
   nowMs: number,
 ): StatusReport {
-  const { trust } = mesh;
+  const others = mesh.members.filter(({ id }) => id !== self);
+  const addresses = mesh.addresses.map(formatHostPort);
+  const linkToSelf: LinkReport = { state: 'alive', reachable: true, age_ms: 0, addresses };
   const nodes = [
-    nodeReport({ id: self, name: own.facts.name }, own.facts, own.load, trust, mesh.ownPaths, {
-      state: 'alive',
-      reachable: true,
-      age_ms: 0,
-      addresses: mesh.addresses.map(formatHostPort),
-    }),
-    ...mesh.members
-      .filter(({ id }) => id !== self)
-      .map(({ id, facts, load, state, reachable, addresses, loadAtMs, heardAtMs }) =>
-        nodeReport({ id, name: facts.name }, facts, load, trust, mesh.links.get(id)?.ownPaths === true, {
-          state,
-          reachable,
-          age_ms: Math.max(0, Math.round(nowMs - (loadAtMs ?? heardAtMs))),
-          addresses: addresses.map(formatHostPort),
-          ...stoppedField(mesh, id),
-          ...awayField(own.away?.get(id)),
-          ...protocolField(mesh.links.get(id)?.protocol),
-          ...speedFields(mesh.links.speedOf(id)),
-          ...sshField(mesh.links.get(id)?.remoteAddress),
-        }),
-      ),
-    ...unheardMembers(mesh, self).map((unheard) =>
-      nodeReport(unheard, null, null, trust, false, { state: 'dead', reachable: false, age_ms: null, addresses: [] }),
+    nodeReport(mesh, { id: self, name: own.facts.name, ...own }, mesh.ownPaths, linkToSelf),
+    ...others.map(({ id, facts, load, state, reachable, ...member }) =>
+      nodeReport(mesh, { id, name: facts.name, facts, load }, mesh.links.get(id)?.ownPaths === true, {
+        state,
+        reachable,
+        age_ms: Math.max(0, Math.round(nowMs - (member.loadAtMs ?? member.heardAtMs))),
+        addresses: member.addresses.map(formatHostPort),
+        ...stoppedField(mesh, id),
+        ...field('away', own.away?.get(id)),
+        ...field('protocol', mesh.links.get(id)?.protocol),
+        ...speedFields(mesh.links.speedOf(id)),
+        ...sshField(mesh.links.get(id)?.remoteAddress),
+      }),
     ),
+    ...unheardMembers(mesh, self).map((one) => nodeReport(mesh, { ...one, facts: null, load: null }, false, NO_LINK)),
   ];
-  const taken = new Set(nodes.filter(({ reachable }) => reachable).flatMap(({ addresses }) => addresses));
+  const taken = new Set(nodes.filter(({ reachable }) => reachable).flatMap((node) => node.addresses));
   return {
     mesh_id: mesh.id,
     local_node: self,
@@ -130,7 +107,7 @@ export function statusReport(
         return older === null ? [] : `${node.name} ${older.found}. ${older.advice}`;
       }),
       ...sameNames(nodes.filter(({ state }) => state !== 'left')),
-      ...clusterNotices([{ ...own, reachable: true }, ...mesh.members.filter(({ id }) => id !== self)]),
+      ...clusterNotices([{ ...own, reachable: true }, ...others]),
       ...notices,
     ],
     nodes,
@@ -148,8 +125,6 @@ function localNetworkNotices({ watch, discovery }: Mesh, { os }: Facts, nodes: r
   return advice === null || names.length === 0 ? [] : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`];
 }
 
-const protocolField = (protocol: number | undefined) => (protocol === undefined ? {} : { protocol });
-
 /** A link's speed as `status` and `explain` report it. */
 export const speedFields = ({ rttMs, bytesPerS }: LinkSpeed): ReportedSpeed => ({
   ...(rttMs === undefined ? {} : { rtt_ms: Math.round(rttMs * 10) / 10 }),
@@ -159,15 +134,17 @@ export const speedFields = ({ rttMs, bytesPerS }: LinkSpeed): ReportedSpeed => (
 const sshField = (remoteAddress = ''): Pick<NodeReport, 'linked_through'> =>
   isSshUrl(remoteAddress) ? { linked_through: remoteAddress } : {};
 
-/** @param facts null if nothing was heard of the member */
-function nodeReport(
-  { id, name }: UnheardMember,
-  facts: Facts | null,
-  load: Load | null,
-  trust: TrustSet,
-  ownPaths: boolean,
-  link: Pick<NodeReport, 'state' | 'reachable' | 'age_ms' | 'addresses' | 'linked_through' | 'stopped' | 'away'>,
-): NodeReport {
+type LinkReport = Pick<
+  NodeReport,
+  'state' | 'reachable' | 'age_ms' | 'addresses' | 'linked_through' | 'stopped' | 'away'
+>;
+/** `facts` is null if nothing was heard of the member. */
+type Described = UnheardMember & { readonly facts: Facts | null; readonly load: Load | null };
+
+const NO_LINK: LinkReport = { state: 'dead', reachable: false, age_ms: null, addresses: [] };
+
+function nodeReport({ trust }: Mesh, node: Described, ownPaths: boolean, link: LinkReport): NodeReport {
+  const { id, name, facts, load } = node;
   return {
     id,
     name,
@@ -199,12 +176,8 @@ const reportedLoad = (load: Load | null): ReportedLoad =>
   ) as ReportedLoad;
 
 /** What a job can require of a node by `--need`: `tool:NAME`, `gpu` and `label:KEY=VALUE`. */
-function capabilitiesOf(facts: Facts): string[] {
-  return [
-    ...Object.keys(facts.tools)
-      .sort()
-      .map((tool) => `tool:${tool}`),
-    ...(facts.gpus.length > 0 ? ['gpu'] : []),
-    ...Object.entries(facts.labels).map(([key, value]) => `label:${key}=${value}`),
-  ];
+function capabilitiesOf({ tools, gpus, labels }: Facts): string[] {
+  const ofTools = Object.keys(tools).map((tool) => `tool:${tool}`);
+  const ofLabels = Object.entries(labels).map(([key, value]) => `label:${key}=${value}`);
+  return [...ofTools.sort(), ...(gpus.length > 0 ? ['gpu'] : []), ...ofLabels];
 }

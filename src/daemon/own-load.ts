@@ -30,6 +30,7 @@ const ADDRESSES_EVERY = 5;
 const SLEPT_MS = 10_000;
 
 interface Measured {
+  readonly atMs: number;
   readonly machine: MeasuredLoad;
   readonly hasCapacity: boolean;
 }
@@ -46,7 +47,6 @@ export class OwnLoad {
   #monotonicMs = nowMs();
   #samples = 0;
   #measured: Measured | null = null;
-  #measuredMs = 0;
 
   constructor(options: OwnStateOptions) {
     this.#options = options;
@@ -93,9 +93,8 @@ export class OwnLoad {
   }
 
   #measureLoadAndDiskSpace(): Measured {
-    if (this.#measured !== null && nowMs() - this.#measuredMs < MEASURED_MS_MAX) return this.#measured;
-    this.#measuredMs = nowMs();
-    this.#measured = { machine: this.#options.probe.sampleLoad(), hasCapacity: this.#hasDiskSpace() };
+    if (this.#measured === null || nowMs() - this.#measured.atMs >= MEASURED_MS_MAX)
+      this.#measured = { atMs: nowMs(), machine: this.#options.probe.sampleLoad(), hasCapacity: this.#hasDiskSpace() };
     return this.#measured;
   }
 
@@ -131,6 +130,7 @@ export class OwnLoad {
 
   settings(): SettingsReport {
     const { config, name } = this.#options;
+    const { timeout_s, wait_s, roots } = config.mcp;
     return {
       name,
       listen: formatHostPort(config.listen),
@@ -139,12 +139,7 @@ export class OwnLoad {
       notify: config.notify,
       slots: this.facts().slots,
       labels: config.labels,
-      mcp: {
-        timeout_s: config.mcp.timeout_s,
-        wait_s: config.mcp.wait_s,
-        roots: config.mcp.roots,
-        output_max_bytes: config.jobs.output_max_bytes,
-      },
+      mcp: { timeout_s, wait_s, roots, output_max_bytes: config.jobs.output_max_bytes },
     };
   }
 

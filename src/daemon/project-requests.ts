@@ -1,6 +1,7 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import {
   bytesOfText,
+  type ErrorCode,
   escapeControls,
   hasCode,
   type JobId,
@@ -40,6 +41,8 @@ export interface ProjectRequestsOptions extends ThisNode {
   readonly originJobs: Pick<OriginService, 'find' | 'noteApplied' | 'records'>;
 }
 
+const unchanged = (code: ErrorCode, why: string): MeshError => new MeshError(code, `${why}; nothing was changed`);
+
 type Taking = Omit<TakeRequest, 'scan' | 'paths'>;
 
 const namesNothing = (error: unknown): boolean => hasCode(error, 'nothing_to_apply') || hasCode(error, 'bad_argument');
@@ -52,10 +55,7 @@ export class ProjectRequests {
     this.#options = options;
   }
 
-  readonly handlers: Pick<
-    ApiHandlers,
-    'apply' | 'undo' | 'diff' | 'workspaces' | 'workspaces_rm' | 'secrets' | 'run_in_place' | 'unmark'
-  > = {
+  readonly handlers = {
     apply: (params, signal) => this.apply(params, signal),
     undo: (params) => this.undo(params),
     diff: (params) => this.diff(params),
@@ -71,7 +71,7 @@ export class ProjectRequests {
       this.#options.marks.unmark(id);
       return { unmarked: id };
     },
-  };
+  } satisfies Partial<ApiHandlers>;
 
   /** Applies changes of a job that were held back to its project here, after the round that the job may still lack. */
   async apply({ job: name, paths, cwd }: ApiParams<'apply'>, signal: AbortSignal): Promise<ApiResults['apply']> {
@@ -83,9 +83,8 @@ export class ProjectRequests {
     // A round for a job that still runs would bring its half-written files.
     const isRunning = this.#isUnfinished(job);
     if (!isRunning) signal.addEventListener('abort', giveUp);
-    const late = isRunning
-      ? null
-      : await returns.catchUp(job).finally(() => signal.removeEventListener('abort', giveUp));
+    const stopListening = (): void => signal.removeEventListener('abort', giveUp);
+    const late = isRunning ? null : await returns.catchUp(job).finally(stopListening);
     const came = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
     const followsRound = came.returned.length + came.deleted.length > 0;
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
@@ -93,7 +92,7 @@ export class ProjectRequests {
     const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
     // In a stored record, only this wording distinguishes lost changes from lost output.
     if (late === null && taken === null && error?.code === 'incomplete' && error.message.startsWith('what it changed'))
-      throw new MeshError('nothing_to_apply', `what job ${job} changed is not kept any more; nothing was changed`);
+      throw unchanged('nothing_to_apply', `what job ${job} changed is not kept any more`);
     // What the late round put on the shelf has been applied since, or is among the conflicts.
     const changes = taken === null ? came : joinedChanges({ ...came, held_back: [] }, taken.changes);
     if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.originJobs.noteApplied(job);
@@ -110,7 +109,7 @@ export class ProjectRequests {
     await this.#options.projects.followRenamed(cwd);
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)));
     const taken = await this.#take({ job, direction: 'undo' }, paths);
-    if (taken === null) throw new MeshError('nothing_to_apply', `${this.#whyNotShelved(job)}; nothing was changed`);
+    if (taken === null) throw unchanged('nothing_to_apply', `${this.#whyNotShelved(job)}`);
     return { job: this.#loneJobOf(job), ...taken };
   }
 
@@ -128,11 +127,8 @@ export class ProjectRequests {
       shelved === undefined
         ? { job, notices: [this.#whyNotShelved(job)], git: [], files: [], more: 0 }
         : await files.diff(shelved, offset);
-    return {
-      ...report,
-      job: this.#loneJobOf(report.job),
-      notices: [...(typeof late === 'string' ? [late] : []), ...report.notices],
-    };
+    const notices = [...(typeof late === 'string' ? [late] : []), ...report.notices];
+    return { ...report, job: this.#loneJobOf(report.job), notices };
   }
 
   /** Each call of an MCP tool is a batch. If that has a single command, its caller knows only the id of that job. */
@@ -193,17 +189,14 @@ export class ProjectRequests {
     const last = await files.lastShelved((found.ok ? found.value?.root : null) ?? cwd);
     if (last !== null) return last;
     const { root } = await this.#projectAround(cwd);
-    throw new MeshError(
-      'job_unknown',
-      `no command on another node has changed sources of ${root} lately; nothing was changed`,
-    );
+    throw unchanged('job_unknown', `no command on another node has changed sources of ${root} lately`);
   }
 
   async #projectAround(cwd: string): Promise<Project> {
     await whenAnswering(cwd);
     const found = await this.#options.files.findProject(cwd, null);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
-    if (found.value === null) throw new MeshError('no_project', `${cwd} lies in no project; nothing was changed`);
+    if (found.value === null) throw unchanged('no_project', `${cwd} lies in no project`);
     return found.value;
   }
 
@@ -236,10 +229,8 @@ export class ProjectRequests {
   }
 
   /** Shows or changes what was decided about a project's secrets. @param environment the submitter's variables */
-  async secrets(
-    { cwd, decision, files }: ApiParams<'secrets'>,
-    environment: ClientEnvironment | null = null,
-  ): Promise<ApiResults['secrets']> {
+  async secrets(params: ApiParams<'secrets'>, environment: ClientEnvironment | null): Promise<ApiResults['secrets']> {
+    const { cwd, decision, files } = params;
     const project = await this.#projectAround(cwd);
     const { secrets } = this.#options.projects;
     const meant = await Promise.all(files.map((name) => variableNamed(project, cwd, name)));
@@ -297,23 +288,17 @@ export class ProjectRequests {
 
   /** Which secrets of the project would be sent or not if these decisions held. */
   async #scanSecrets(project: Project, decided: ReadonlyMap<string, SecretDecision>) {
-    const scan = {
-      ...this.#options.projects.service.scanRequest(project, await settingsOf(project)),
-      secrets: Object.fromEntries(decided),
-    };
+    const request = this.#options.projects.service.scanRequest(project, await settingsOf(project));
+    const scan = { ...request, secrets: Object.fromEntries(decided) };
     const scanned = await this.#options.files.survey({ scan, isBusy: false, budget: null, warm: [] });
     if (!scanned.ok) {
       const notices = [`the project cannot be looked through: ${scanned.error.message}`];
       return { undecided: [], skipped: [], tracked: [], dependencies: [], notices };
     }
     const { undecided, withheld, tracked, dependencies } = scanned.value;
-    return {
-      undecided,
-      skipped: withheld.filter((path) => !undecided.includes(path)),
-      tracked,
-      dependencies: dependencies.map(({ folder }) => bytesOfText(folder)),
-      notices: [] as string[],
-    };
+    const skipped = withheld.filter((path) => !undecided.includes(path));
+    const folders = dependencies.map(({ folder }) => bytesOfText(folder));
+    return { undecided, skipped, tracked, dependencies: folders, notices: [] as string[] };
   }
 
   /** @throws MeshError unless the name means one job that was submitted here */
@@ -325,7 +310,7 @@ export class ProjectRequests {
     const [job, ...more] = found.map((one) => one.job);
     if (job === undefined) {
       const remedy = `changes are kept where the job was submitted; \`${ownCommand('jobs')}\` shows where that was`;
-      throw new MeshError('job_unknown', `no job ${name} was submitted here: ${remedy}; nothing was changed`);
+      throw unchanged('job_unknown', `no job ${name} was submitted here: ${remedy}`);
     }
     if (more.length > 0)
       throw new MeshError('job_ambiguous', `${more.length + 1} jobs begin with ${name}; give more of it`);
@@ -338,24 +323,18 @@ export class ProjectRequests {
 async function pathInProject({ job, project: { root } }: ShelvedJob, path: string): Promise<string> {
   const real = async (one: string): Promise<string> =>
     (await whenThere(userFiles.realpath(one), UNREADABLE)) ?? join(await real(dirname(one)), basename(one));
-  const below = [path, join(await real(dirname(path)), basename(path)), await real(path)].map((one) =>
-    relative(root, one),
-  );
-  const inside = below.find((one) => one !== '..' && !one.startsWith('../'));
+  const spellings = [path, join(await real(dirname(path)), basename(path)), await real(path)];
+  const inside = spellings.map((one) => relative(root, one)).find((one) => one !== '..' && !one.startsWith('../'));
   if (inside !== undefined) return bytesOfText(inside);
-  throw new MeshError(
-    'bad_argument',
-    `${path} does not lie in ${root}, the project of job ${job}; nothing was changed`,
-  );
+  throw unchanged('bad_argument', `${path} does not lie in ${root}, the project of job ${job}`);
 }
 
 /** The variable that a user means by `$NAME`, or by NAME in capitals if no file has that name; else null. */
 async function variableNamed({ root }: Project, cwd: string, name: string): Promise<string | null> {
   const variable = name.startsWith('$') ? name.slice(1) : name;
   if (!ENV_NAME.test(variable) || (variable === name && name !== name.toUpperCase())) return null;
-  return (await userFiles.exists(resolve(cwd, name))) || (await userFiles.exists(resolve(root, name)))
-    ? null
-    : variable;
+  const isFile = (await userFiles.exists(resolve(cwd, name))) || (await userFiles.exists(resolve(root, name)));
+  return isFile ? null : variable;
 }
 
 function whyTrackedAreSent(files: readonly string[]): string {
@@ -375,20 +354,13 @@ async function pathBelow({ root }: Project, cwd: string, file: string): Promise<
   const isFromRoot = !(await userFiles.exists(resolve(cwd, file))) && (await userFiles.exists(resolve(root, file)));
   const absolute = resolve(isFromRoot ? root : cwd, file);
   const below = relative(root, absolute);
-  if (below === '') {
-    throw new MeshError(
-      'bad_argument',
-      `${file} is the whole project: name files or folders in it; nothing was changed`,
-    );
-  }
-  if (below === '..' || below.startsWith('../')) {
-    throw new MeshError('bad_argument', `${file} does not lie in ${root}: decide there; nothing was changed`);
-  }
+  if (below === '') throw unchanged('bad_argument', `${file} is the whole project: name files or folders in it`);
+  if (below === '..' || below.startsWith('../'))
+    throw unchanged('bad_argument', `${file} does not lie in ${root}: decide there`);
   const isHere = await userFiles.exists(absolute);
   const isFolder = isHere ? (await userFiles.stat(absolute)).isDirectory() : file.endsWith('/');
-  if (isHere && isFolder && (await userFiles.lstat(absolute)).isSymbolicLink()) {
-    throw new MeshError('bad_argument', `${file} is a link to a folder: name that folder; nothing was changed`);
-  }
+  if (isHere && isFolder && (await userFiles.lstat(absolute)).isSymbolicLink())
+    throw unchanged('bad_argument', `${file} is a link to a folder: name that folder`);
   return `${bytesOfText(below)}${isFolder ? '/' : ''}`;
 }
 

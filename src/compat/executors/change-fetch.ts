@@ -1,5 +1,5 @@
 import { appendFileSync, renameSync, rmSync, statSync } from 'node:fs';
-import { attemptName, err, type JobId, type NodeId, ok, type Result } from '../../util/index.ts';
+import { type AttemptKey, attemptName, type NodeId } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
@@ -9,10 +9,9 @@ const LOOK_AGAIN_MS = 200;
 /** How often in a row the executor may end a read without any new byte. */
 const VAIN_READS_MAX = 8;
 
-export interface FetchRequest {
+export interface FetchRequest extends AttemptKey {
   readonly node: NodeId;
-  readonly job: JobId;
-  readonly attempt: number;
+  readonly signal: AbortSignal;
   readonly bytes: number;
   /** Path of the complete pack. Until then, its bytes are in a file beside it that ends in `.part`. */
   readonly path: string;
@@ -22,76 +21,65 @@ export interface FetchRequest {
 
 /** `gone`: the executor has deleted the pack. `away`: it is out of reach. `bad`: it sent less than it announced. */
 export interface FetchRefusal {
-  readonly kind: 'gone' | 'away' | 'bad';
+  readonly code: 'gone' | 'away' | 'bad';
   readonly message: string;
 }
 
+type Failed = TreeMessageOf<'ws.failed'>;
 /** How a read over one link ended. `cut_off`: the link was lost or silent, which says nothing about the pack. */
-type ReadEnd =
-  | { readonly kind: 'ended' | 'cut_off' }
-  | { readonly kind: 'refused'; readonly failed: TreeMessageOf<'ws.failed'> };
-
-interface Reading {
-  readonly node: NodeId;
-  fail(failed: TreeMessageOf<'ws.failed'>): void;
-}
+type ReadEnd = 'ended' | 'cut_off' | Failed;
 
 /** Fetches change packs from executors. An interrupted fetch goes on over the next link from the same offset. */
 export class ChangeFetch {
   readonly #link: (node: NodeId) => TreeLink | null;
-  readonly #readings = new Map<string, Reading>();
+  readonly #readings = new Map<string, { readonly node: NodeId; readonly fail: (failed: Failed) => void }>();
 
   constructor(link: (node: NodeId) => TreeLink | null) {
     this.#link = link;
   }
 
   /** Ends the running fetch, if there is one, that an executor has refused. */
-  failed(from: NodeId, message: TreeMessageOf<'ws.failed'>): void {
+  failed(from: NodeId, message: Failed): void {
     const reading = this.#readings.get(attemptName(message));
     if (reading?.node === from) reading.fail(message);
   }
 
-  /** Fetches the whole pack to `path`, or gives up. @throws a system error */
-  async fetch(request: FetchRequest, signal: AbortSignal): Promise<Result<null, FetchRefusal>> {
-    const { path, bytes, node, patienceMs } = request;
-    if (sizeOf(path) === bytes) return ok(null);
+  /** Fetches the whole pack to `path`. @returns why it gave up, or null @throws a system error */
+  async fetch(request: FetchRequest): Promise<FetchRefusal | null> {
+    const { path, bytes, node, patienceMs, signal } = request;
+    if (sizeOf(path) === bytes) return null;
     const part = `${path}.part`;
     if (sizeOf(part) > bytes) rmSync(part);
     let heardAtMs = performance.now();
     let vain = 0;
-    for (;;) {
-      const before = sizeOf(part);
-      if (before === bytes) {
-        renameSync(part, path);
-        return ok(null);
-      }
-      if (signal.aborted) return err({ kind: 'away', message: 'it was given up' });
+    for (let before = sizeOf(part); before !== bytes; before = sizeOf(part)) {
+      if (signal.aborted) return { code: 'away', message: 'it was given up' };
       const link = this.#link(node);
-      const end: ReadEnd = link === null ? { kind: 'cut_off' } : await this.#readOnce(request, link, part, signal);
-      if (end.kind === 'refused' && end.failed.code !== 'busy') {
-        const isGone = end.failed.code === 'expired';
-        return err({ kind: isGone ? 'gone' : 'bad', message: end.failed.message });
+      const end = link === null ? 'cut_off' : await this.#readOnce(request, link, part);
+      if (typeof end === 'object' && end.code !== 'busy')
+        return { code: end.code === 'expired' ? 'gone' : 'bad', message: end.message };
+      if (sizeOf(part) > before) {
+        [vain, heardAtMs] = [0, performance.now()];
+        continue;
       }
-      const isFurther = sizeOf(part) > before;
       // Only empty reads that the executor ended count against it. A lost link says nothing about the pack.
-      if (isFurther) vain = 0;
-      else if (end.kind === 'ended') vain += 1;
-      if (isFurther) heardAtMs = performance.now();
-      else if (performance.now() - heardAtMs > patienceMs)
-        return err({ kind: 'away', message: 'it cannot be reached' });
-      if (vain > VAIN_READS_MAX) return err({ kind: 'bad', message: 'it sends less than it said' });
-      if (!isFurther) await pause(LOOK_AGAIN_MS, signal);
+      if (end === 'ended') vain += 1;
+      if (performance.now() - heardAtMs > patienceMs) return { code: 'away', message: 'it cannot be reached' };
+      if (vain > VAIN_READS_MAX) return { code: 'bad', message: 'it sends less than it said' };
+      await pause(LOOK_AGAIN_MS, signal);
     }
+    renameSync(part, path);
+    return null;
   }
 
   /** Reads over one link until it ends, fails, or the pack is complete. */
-  async #readOnce(request: FetchRequest, link: TreeLink, part: string, signal: AbortSignal): Promise<ReadEnd> {
-    const { job, attempt, bytes, node } = request;
+  async #readOnce(request: FetchRequest, link: TreeLink, part: string): Promise<ReadEnd> {
+    const { job, attempt, bytes, node, signal } = request;
     let offset = sizeOf(part);
     const over = new AbortController();
     return new Promise<ReadEnd>((resolve, reject) => {
-      const giveUp = (): void => resolve({ kind: 'cut_off' });
-      const onEnd = (): void => resolve({ kind: 'ended' });
+      const giveUp = (): void => resolve('cut_off');
+      const onEnd = (): void => resolve('ended');
       // A connected executor that sends nothing must not hold up the job for ever.
       const silence = setTimeout(giveUp, request.patienceMs);
       const onData = (data: Uint8Array): void => {
@@ -110,7 +98,7 @@ export class ChangeFetch {
       const onAbort = (): unknown => setImmediate(() => (this.#link(node)?.mux === link.mux ? onEnd() : giveUp()));
       const stream = link.mux.nextId();
       const incoming = link.mux.openIncoming(stream, STREAM_WINDOW_BYTES, { onData, onEnd, onAbort });
-      this.#readings.set(attemptName(request), { node, fail: (failed) => resolve({ kind: 'refused', failed }) });
+      this.#readings.set(attemptName(request), { node, fail: resolve });
       signal.addEventListener('abort', giveUp, { signal: over.signal });
       over.signal.addEventListener('abort', () => {
         this.#readings.delete(attemptName(request));

@@ -1,5 +1,5 @@
-import { bytesOfText, type JobId, KeyedQueue, type Logger, type NodeId } from '../../util/index.ts';
-import { type RoundRequest, type TreeTerms } from '../../sync/thread/origin-interface.ts';
+import { bytesOfText, type JobId, type KeyedQueue, type Logger, type NodeId } from '../../util/index.ts';
+import type { RoundRequest, TreeTerms } from '../../sync/thread/origin-interface.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { ProjectRegistry } from '../../sync/origin/project-registry.ts';
 import { decisionsOf, isOldExecutor } from '../../sync/origin/project-parts.ts';
@@ -10,7 +10,9 @@ import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import type { ShippedJobs } from './shipped-jobs.ts';
 import { type MirrorFiles, SPARE_MIRROR } from '../thread-interface.ts';
 
-export interface MirrorsOptions {
+/** What the work on mirrors needs. A project has one mirror per old executor. */
+export interface Mirrors {
+  readonly turns: KeyedQueue;
   readonly files: MirrorFiles;
   readonly shipped: ShippedJobs;
   readonly jobs: TreeJobs;
@@ -22,45 +24,36 @@ export interface MirrorsOptions {
   readonly link: (node: NodeId) => TreeLink | null;
 }
 
-/** Queues the work on mirrors and builds the requests for their rounds. A project has one mirror per old executor. */
-export class Mirrors {
-  readonly options: MirrorsOptions;
-  readonly #turns = new KeyedQueue();
+/** Queues work on a mirror, so that it does not change while it is sent, and takes packs in their jobs' order. */
+export const inTurn = <T>({ turns }: Mirrors, { scan, node }: TreeTerms, work: () => Promise<T>): Promise<T> =>
+  turns.take(`${scan.project.key}.${node}`, work);
 
-  constructor(options: MirrorsOptions) {
-    this.options = options;
-  }
+/** Finds a job whose changes are still in a tree of that node, from before the node was downgraded. */
+export function strandedJob({ jobs }: Mirrors, { scan, node }: TreeTerms): JobId | null {
+  const own = jobs.all.filter(({ terms }) => terms.scan.project.key === scan.project.key && terms.node === node);
+  return own.find(({ returns, stage }) => returns && stage !== 'home')?.job ?? null;
+}
 
-  /** Queues work on a mirror, so that it does not change while it is sent, and takes packs in their jobs' order. */
-  inTurn<T>({ scan, node }: TreeTerms, work: () => Promise<T>): Promise<T> {
-    return this.#turns.take(`${scan.project.key}.${node}`, work);
-  }
-
-  /** Finds a job whose changes are still in a tree of that node, from before the node was downgraded. */
-  stranded({ scan, node }: TreeTerms): JobId | null {
-    const own = this.options.jobs.all.filter(
-      ({ terms }) => terms.scan.project.key === scan.project.key && terms.node === node,
-    );
-    return own.find(({ returns, stage }) => returns && stage !== 'home')?.job ?? null;
-  }
-
-  requestOf(terms: TreeTerms, jobs: Pick<RoundRequest, 'jobs' | 'starting'>): RoundRequest {
-    const { config, conflicts, secrets, registry } = this.options;
-    const { scan, node } = terms;
-    const link = this.options.link(node);
-    return {
-      ...terms,
-      ...jobs,
-      kind: 'full',
-      isPeriodic: false,
-      isThorough: true,
-      conflicts,
-      scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
-      tree: link !== null && isOldExecutor(link) && this.stranded(terms) === null ? SHARED_TREE : SPARE_MIRROR,
-      isFar: false,
-      newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
-      bytesMax: config.workspaces.quota_bytes,
-      shelfBytesMax: config.workspaces.shelf_bytes_max,
-    };
-  }
+export function requestOf(
+  mirrors: Mirrors,
+  terms: TreeTerms,
+  jobs: Pick<RoundRequest, 'jobs' | 'starting'>,
+): RoundRequest {
+  const { config, conflicts, secrets, registry } = mirrors;
+  const { scan, node } = terms;
+  const link = mirrors.link(node);
+  return {
+    ...terms,
+    ...jobs,
+    kind: 'full',
+    isPeriodic: false,
+    isThorough: true,
+    conflicts,
+    scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
+    tree: link !== null && isOldExecutor(link) && strandedJob(mirrors, terms) === null ? SHARED_TREE : SPARE_MIRROR,
+    isFar: false,
+    newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
+    bytesMax: config.workspaces.quota_bytes,
+    shelfBytesMax: config.workspaces.shelf_bytes_max,
+  };
 }

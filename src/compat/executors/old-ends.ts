@@ -16,28 +16,26 @@ import {
   JobEnds,
   lackedNotices,
   lateNotice,
-  RETRY_MS,
   lostNotice,
+  RETRY_MS,
   type Returned,
   whyCut,
 } from '../../sync/origin/job-ends.ts';
 import { type RoundQueue, unmatchedNotices } from '../../sync/origin/round-queue.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
-import type { TreeJobs } from '../../sync/origin/tree-jobs.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { ChangeFetch } from './change-fetch.ts';
-import type { Mirrors } from './mirrors.ts';
+import { ChangeFetch, type FetchRequest } from './change-fetch.ts';
+import { inTurn, type Mirrors, requestOf } from './mirrors.ts';
 import type { OldStarts } from './old-starts.ts';
-import type { ShippedJob } from './shipped-jobs.ts';
+import type { ShippedJob, ShippedJobs } from './shipped-jobs.ts';
+import type { FetchedPack } from '../thread-interface.ts';
 
 /** Manifests are kept this much longer, since each is written before the record of the job that needs it. */
 const SENT_KEPT_MS = 10 * 60_000;
 const ANY_SIZE = { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
 
-export interface OldEndsOptions {
+export interface OldEndsOptions extends Mirrors {
   readonly rounds: RoundQueue;
-  readonly jobs: TreeJobs;
-  readonly mirrors: Mirrors;
   readonly starts: OldStarts;
   readonly projects: Pick<ProjectService, 'scanRequest' | 'noteApplied'>;
   readonly isOpen: (job: JobId) => boolean;
@@ -46,28 +44,27 @@ export interface OldEndsOptions {
 /** `why` is for people. `gone`: the node has deleted the pack. */
 type Brought = RoundOutcome | { readonly code: 'away' | 'gone' | 'bad'; readonly why: string };
 
+type Bringing = Pick<FetchRequest, 'patienceMs' | 'signal'> & Pick<FetchedPack, 'isInOrder'>;
+
+const notBrought = (why: string): Brought => ({ code: 'bad', why: `it could not be brought here (${why})` });
+
 /**
  * Extends `JobEnds` to jobs that were sent as a manifest, by this release or an earlier one. Such a job leaves a change
  * pack on its executor. This class fetches the pack, and a round with the mirror applies it to the project.
  */
 export class AllJobEnds extends JobEnds {
   readonly #options: OldEndsOptions;
-  readonly #mirrors: Mirrors;
+  readonly #shipped: ShippedJobs;
   readonly #fetch: ChangeFetch;
-  readonly #waiting = new Map<JobId, AbortController>();
   /** Packs on their way home, so that all who wait for one share the work. */
-  readonly #bringing = new Map<JobId, Promise<Brought>>();
+  readonly #bringing = new Map<JobId, { readonly brought: Promise<Brought>; readonly control: AbortController }>();
   #sweptMs = nowMs();
 
   constructor(options: OldEndsOptions) {
     super(options.rounds, options.jobs);
     this.#options = options;
-    this.#mirrors = options.mirrors;
-    this.#fetch = new ChangeFetch(options.mirrors.options.link);
-  }
-
-  get #shipped(): Mirrors['options']['shipped'] {
-    return this.#mirrors.options.shipped;
+    this.#shipped = options.shipped;
+    this.#fetch = new ChangeFetch(options.link);
   }
 
   receive(from: NodeId, message: TreeMessage): void {
@@ -77,7 +74,7 @@ export class AllJobEnds extends JobEnds {
   /** Fetches held changes whose node is reachable now, such as those of an earlier release, and shelves them. */
   shelveHeld(): void {
     for (const shipped of this.#shipped.all) {
-      const isInReach = existsSync(this.#shipped.packOf(shipped)) || this.#mirrors.options.link(shipped.node) !== null;
+      const isInReach = existsSync(this.#shipped.packOf(shipped)) || this.#options.link(shipped.node) !== null;
       const isDue = shipped.held !== null && shipped.why_cut !== null && shipped.home === undefined;
       if (isDue && isInReach && !this.#options.isOpen(shipped.job)) void this.#bringLate(shipped, CHANGES_PATIENCE_MS);
     }
@@ -93,7 +90,7 @@ export class AllJobEnds extends JobEnds {
   }
 
   override giveUp(job: JobId): void {
-    this.#waiting.get(job)?.abort();
+    this.#bringing.get(job)?.control.abort();
     super.giveUp(job);
   }
 
@@ -103,38 +100,28 @@ export class AllJobEnds extends JobEnds {
     try {
       return shipped.home ?? (await this.#bringBack(shipped, ended));
     } catch (error) {
-      return {
-        changes: NO_CHANGES,
-        notices: [],
-        missing: heldNotice(shipped.job, shipped.node_name, messageOf(error)),
-      };
+      const missing = heldNotice(shipped.job, shipped.node_name, messageOf(error));
+      return { changes: NO_CHANGES, notices: [], missing };
     }
   }
 
   async #bringBack(shipped: ShippedJob, { changes: pack = null, outcome, isNodeDown }: JobEnd): Promise<Returned> {
     const { job, node_name: name, withheld, bound_here: boundHere, asked } = shipped;
     const terms = await this.#termsOf(shipped);
+    const changes = withLeftThere(NO_CHANGES, pack);
     const told = [
-      ...lackedNotices(
-        { withheld, boundHere, terms, namesBuild: false, changes: withLeftThere(NO_CHANGES, pack) },
-        outcome,
-      ),
+      ...lackedNotices({ withheld, boundHere, terms, namesBuild: false, changes }, outcome),
       ...(pack === null ? [] : unmatchedNotices({ asked, terms }, pack)),
     ];
     const isWhole = endedByItself(outcome);
     const problem = pack?.problem == null ? null : `${name}: ${pack.problem}`;
     if (pack !== null) this.#noteProducts(terms, shipped.outputs, pack);
-    const held =
-      terms.isSecondCopy && !isWhole
-        ? null
-        : this.#withPack(shipped, pack, isWhole ? null : whyCut(outcome, isNodeDown));
+    const why = isWhole ? null : whyCut(outcome, isNodeDown);
+    const held = terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, why);
     const brought = held === null ? null : await this.#bring(held, CHANGES_PATIENCE_MS, true);
     if (brought !== null && 'why' in brought) {
-      const missing =
-        brought.code === 'gone'
-          ? `what it changed on ${name} is lost: ${brought.why}`
-          : heldNotice(job, name, brought.why);
-      return { changes: withLeftThere(NO_CHANGES, pack), notices: told, missing };
+      const lost = `what it changed on ${name} is lost: ${brought.why}`;
+      return { changes, notices: told, missing: brought.code === 'gone' ? lost : heldNotice(job, name, brought.why) };
     }
     const home = {
       changes: withLeftThere(brought?.changes ?? NO_CHANGES, pack),
@@ -154,7 +141,7 @@ export class AllJobEnds extends JobEnds {
   override lost(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
     const shipped = this.#shipped.get(job);
     if (shipped?.node === node && shipped.returns) return [lostNotice(job, shipped.node_name, mayGoOn)];
-    const link = this.#mirrors.options.link(node);
+    const link = this.#options.link(node);
     const inTree = this.#options.jobs.attemptsOf(job).findLast(({ terms, returns }) => terms.node === node && returns);
     if (inTree === undefined || link === null || !isOldExecutor(link)) return super.lost(job, node, mayGoOn);
     return [heldNotice(job, inTree.terms.nodeName, goneBackText(inTree.terms.nodeName))];
@@ -175,22 +162,14 @@ export class AllJobEnds extends JobEnds {
     const shipped = this.#shipped.get(job);
     if (shipped === null || shipped.home !== undefined || !shipped.returns) return super.catchUp(job);
     const name = shipped.node_name;
-    if (shipped.held === null)
-      throw new MeshError(
-        'job_unreachable',
-        `what job ${job} changed on ${name} is not known here yet: ${name} tells it when it is back and the job has ended; nothing was changed`,
-      );
+    const unknown = `what job ${job} changed on ${name} is not known here yet: ${name} tells it when it is back and the job has ended`;
+    if (shipped.held === null) throw new MeshError('job_unreachable', `${unknown}; nothing was changed`);
     const brought = await this.#bringLate(shipped, APPLY_PATIENCE_MS);
     if (!('why' in brought) && brought.missing === null) return brought;
-    if ('why' in brought && brought.code === 'away')
-      throw new MeshError(
-        'job_unreachable',
-        `what job ${job} changed is on ${name}, which is unreachable; nothing was changed`,
-      );
-    throw new MeshError(
-      'io',
-      `what job ${job} changed on ${name} is not here: ${'why' in brought ? brought.why : brought.missing}`,
-    );
+    const away = `what job ${job} changed is on ${name}, which is unreachable; nothing was changed`;
+    if ('why' in brought && brought.code === 'away') throw new MeshError('job_unreachable', away);
+    const why = 'why' in brought ? brought.why : brought.missing;
+    throw new MeshError('io', `what job ${job} changed on ${name} is not here: ${why}`);
   }
 
   override sweep(beforeMs: number): void {
@@ -218,7 +197,7 @@ export class AllJobEnds extends JobEnds {
   async #bringLate(shipped: ShippedJob, patienceMs: number): Promise<Brought> {
     const brought = await this.#bring(shipped, patienceMs, false);
     if ('why' in brought)
-      this.#mirrors.options.log.warn('changes of a job are not here', { job: shipped.job, why: brought.why });
+      this.#options.log.warn('changes of a job are not here', { job: shipped.job, why: brought.why });
     if ('why' in brought ? brought.code === 'gone' : isAllHome(brought)) this.#forget(shipped);
     return brought;
   }
@@ -227,29 +206,24 @@ export class AllJobEnds extends JobEnds {
   #bring(shipped: ShippedJob, patienceMs: number, isInOrder: boolean): Promise<Brought> {
     const { job } = shipped;
     const known = this.#bringing.get(job);
-    if (known !== undefined) return known;
+    if (known !== undefined) return known.brought;
     const control = new AbortController();
     const work = async (): Promise<Brought> => {
       const terms = await this.#termsOf(shipped);
-      return this.#mirrors.inTurn(terms, () =>
-        this.#fetchAndUnpack(shipped, terms, { patienceMs, isInOrder }, control.signal),
-      );
+      const fetchAndUnpack = () =>
+        this.#fetchAndUnpack(shipped, terms, { patienceMs, isInOrder, signal: control.signal });
+      return inTurn(this.#options, terms, fetchAndUnpack);
     };
-    const bringing = work()
-      .catch((error: unknown): Brought => ({ code: 'bad', why: `it could not be brought here (${messageOf(error)})` }))
-      .finally(() => [this.#bringing, this.#waiting].map((map) => map.delete(job)));
-    this.#waiting.set(job, control);
-    this.#bringing.set(job, bringing);
-    return bringing;
+    const brought = work()
+      .catch((error: unknown) => notBrought(messageOf(error)))
+      .finally(() => this.#bringing.delete(job));
+    this.#bringing.set(job, { brought, control });
+    return brought;
   }
 
-  async #fetchAndUnpack(
-    shipped: ShippedJob,
-    terms: TreeTerms,
-    { patienceMs, isInOrder }: { readonly patienceMs: number; readonly isInOrder: boolean },
-    signal: AbortSignal,
-  ): Promise<Brought> {
-    const { files, config } = this.#mirrors.options;
+  async #fetchAndUnpack(shipped: ShippedJob, terms: TreeTerms, how: Bringing): Promise<Brought> {
+    const { patienceMs, isInOrder, signal } = how;
+    const { files, config } = this.#options;
     const { job, attempt, node, node_name: name, named, removed, cleared, outputs, base, manifest } = shipped;
     const { pack_bytes: bytes = 0, pack_sha256: sha256 = '' } = shipped.held ?? {};
     if (bytes > config.workspaces.quota_bytes)
@@ -257,31 +231,20 @@ export class AllJobEnds extends JobEnds {
     const path = this.#shipped.packOf(shipped);
     // An earlier release fetched a pack only to apply what of it needed no consent.
     const skipsIgnored = shipped.why_cut === undefined && existsSync(path);
-    const fetched = await this.#fetch.fetch({ node, job, attempt, bytes, path, patienceMs }, signal);
-    if (!fetched.ok) {
-      const { kind: code, message } = fetched.error;
-      return {
-        code,
-        why: code === 'away' ? 'that node is unreachable' : `${name} did not send them (${message})`,
-      };
+    const fetched = await this.#fetch.fetch({ node, job, attempt, bytes, path, patienceMs, signal });
+    if (fetched !== null) {
+      const { code, message } = fetched;
+      return { code, why: code === 'away' ? 'that node is unreachable' : `${name} did not send them (${message})` };
     }
     const why = shipped.why_cut === undefined ? 'an earlier release held it' : shipped.why_cut;
     const ran = { job, isLive: false, whyCut: why, sinceMs: shipped.scanned_ms, named, removed, cleared, outputs };
-    const request = this.#mirrors.requestOf(terms, {
-      jobs: [{ ...ran, stage: why === null ? 'done' : 'cut' }],
-      starting: [],
-    });
+    const stage = why === null ? 'done' : 'cut';
+    const request = requestOf(this.#options, terms, { jobs: [{ ...ran, stage }], starting: [] });
     const bases = base === undefined ? [manifest] : [base, manifest];
-    const outcome = await files.bringPack(request, {
-      path,
-      sha256,
-      bases,
-      isShared: shipped.shared,
-      isInOrder,
-      skipsIgnored,
-    });
+    const pack = { path, sha256, bases, isShared: shipped.shared, isInOrder, skipsIgnored };
+    const outcome = await files.bringPack(request, pack);
     this.#options.projects.noteApplied(shipped.project);
-    if (outcome.fault !== null) return { code: 'bad', why: `it could not be brought here (${outcome.fault.message})` };
+    if (outcome.fault !== null) return notBrought(outcome.fault.message);
     this.#letExecutorDelete(shipped);
     return outcome;
   }
@@ -290,16 +253,8 @@ export class AllJobEnds extends JobEnds {
   async #termsOf({ terms, project, node, node_name: nodeName, shared }: ShippedJob): Promise<TreeTerms> {
     if (terms !== undefined) return terms;
     const scan = this.#options.projects.scanRequest(project, await settingsOf(project));
-    return {
-      node,
-      tree: SHARED_TREE,
-      scan,
-      nodeName,
-      isSamePlace: true,
-      budget: shared ? ANY_SIZE : null,
-      prepared: [],
-      isSecondCopy: false,
-    };
+    const budget = shared ? ANY_SIZE : null;
+    return { node, tree: SHARED_TREE, scan, nodeName, isSamePlace: true, budget, prepared: [], isSecondCopy: false };
   }
 
   #forget(shipped: ShippedJob): void {
@@ -314,13 +269,13 @@ export class AllJobEnds extends JobEnds {
    * is sent after those manifests are placed that were made before. If it is lost, the executor drops the pack later.
    */
   #letExecutorDelete({ node, job, attempt }: ShippedJob): void {
-    const { link } = this.#mirrors.options;
+    const { link } = this.#options;
     void this.#options.starts.allPlaced(node).then(() => link(node)?.send({ t: 'ws.drop', job, attempt }));
   }
 
   /** A job may need any manifest that was sent after its own. One of an earlier release may need older ones, too. */
   #sweepFiles(mirrorsMs: number): void {
-    const { files, log } = this.#mirrors.options;
+    const { files, log } = this.#options;
     const needs = this.#shipped.all.map(({ terms, scanned_ms }) => (terms === undefined ? 0 : scanned_ms));
     const sentMs = this.#shipped.hasDamaged ? 0 : Math.min(Date.now(), ...needs) - SENT_KEPT_MS;
     this.#sweptMs = nowMs();
@@ -331,7 +286,7 @@ export class AllJobEnds extends JobEnds {
 
   /** Notes which products the job left on its node, and forgets earlier ones there that its outputs have fetched. */
   #noteProducts(terms: TreeTerms, outputs: readonly string[], { left_there: left }: ChangePack): void {
-    const { registry } = this.#mirrors.options;
+    const { registry } = this.#options;
     const earlier = registry.productsOn(terms.scan.project, terms.node);
     const globs = new OutputGlobs(outputs);
     // The odd name stands for any file in the folder.

@@ -1,4 +1,4 @@
-import { attemptName, MeshError, type NodeId } from '../../util/index.ts';
+import { attemptKey, attemptName, MeshError, type NodeId } from '../../util/index.ts';
 import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
 import type { RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
@@ -7,7 +7,7 @@ import type { TreeMessage, TreeMessageOf, WsOpen } from '../../protocol/sync/tre
 import { consentedPaths } from '../../sync/origin/consented-paths.ts';
 import type { OldStart, OldStarter } from '../../sync/origin/job-starts.ts';
 import { goneBackText, isOldExecutor } from '../../sync/origin/project-parts.ts';
-import type { Mirrors } from './mirrors.ts';
+import { inTurn, type Mirrors, requestOf, strandedJob } from './mirrors.ts';
 import type { Offer } from '../thread-interface.ts';
 
 /** How long a transfer may stall. It is bounded because the project's other jobs on that node wait for it. */
@@ -25,7 +25,7 @@ export class OldStarts implements OldStarter {
 
   async send(start: OldStart): Promise<void> {
     const { wish, terms, link, signal } = start;
-    const { files, shipped } = this.#mirrors.options;
+    const { files, shipped } = this.#mirrors;
     const session = new Session(start);
     const name = attemptName(wish);
     this.#sessions.set(name, session);
@@ -34,14 +34,14 @@ export class OldStarts implements OldStarter {
     const signs = setInterval(() => start.onProgress(null), SYNC_SIGN_MS).unref();
     const sending = async (): Promise<void> => {
       if (signal.aborted) return;
-      const request = this.#mirrors.requestOf(terms, { jobs: [], starting: [wish.job] });
+      const request = requestOf(this.#mirrors, terms, { jobs: [], starting: [wish.job] });
       const onProgress = async (progress: RoundProgress): Promise<void> => start.onProgress(progress);
       const { outcome, offer } = await files.fillMirror(request, link.protocol, onProgress);
       clearInterval(signs);
       if (signal.aborted) return;
       if (offer !== null) this.#remember(start, outcome, offer);
       signal.addEventListener('abort', () => shipped.forget(wish));
-      const stranded = this.#mirrors.stranded(terms);
+      const stranded = strandedJob(this.#mirrors, terms);
       const lacks =
         stranded === null ? [] : [`what job ${stranded} changed is missing, since ${goneBackText(terms.nodeName)}`];
       start.onFilled({ ...outcome, startNotices: [...lacks, ...outcome.startNotices] });
@@ -49,7 +49,7 @@ export class OldStarts implements OldStarter {
       const project = stranded === null ? wish.project : wish.project.split('').toReversed().join('');
       if (offer !== null) await this.#transfer(session, { ...start, wish: { ...wish, project } }, request, offer);
     };
-    await this.#mirrors.inTurn(terms, sending).finally(() => clearInterval(signs));
+    await inTurn(this.#mirrors, terms, sending).finally(() => clearInterval(signs));
   }
 
   receive(from: NodeId, message: TreeMessage): void {
@@ -65,11 +65,9 @@ export class OldStarts implements OldStarter {
 
   #remember({ wish, terms, spec, scanned, withheld }: OldStart, outcome: RoundOutcome, { manifest }: Offer): void {
     const { project, folder, outputs, settings } = scanned;
-    const { job, attempt, returns } = wish;
     const record = {
-      job,
-      attempt,
-      returns,
+      ...attemptKey(wish),
+      returns: wish.returns,
       project,
       manifest,
       withheld,
@@ -85,21 +83,19 @@ export class OldStarts implements OldStarter {
       ...consentedPaths(scanned.typed, project.root, folder),
       asked: outputs.slice(settings.outputs.length),
     };
-    this.#mirrors.options.shipped.save(record, spec.durable);
+    this.#mirrors.shipped.save(record, spec.durable);
   }
 
   async #transfer(session: Session, start: OldStart, request: RoundRequest, offer: Offer): Promise<void> {
     const { link, wish, scanned } = start;
     const { budget } = request;
-    const { manifest, files, bytes, rules, apart } = offer;
+    const { encoded, apart, ...described } = offer;
+    const { manifest } = described;
     const ignored = budget && { bytes_max: budget.bytesMax, files_max: budget.filesMax, apart: [...apart] };
     const open: WsOpen = {
       t: 'ws.open',
       ...wish,
-      manifest,
-      files,
-      bytes,
-      rules,
+      ...described,
       up: session.open(),
       is_git: scanned.project.kind === 'git',
       outputs: [...scanned.outputs],
@@ -108,12 +104,12 @@ export class OldStarts implements OldStarter {
     };
     link.send(open);
     const { base } = await session.until(() => session.base);
-    if (base !== manifest) await session.write('manifest', offer.encoded);
+    if (base !== manifest) await session.write('manifest', encoded);
     const wanted = await session.until(() => session.want);
     start.onWanted({ files: wanted.objects, bytes: wanted.bytes });
     if (wanted.objects > 0) {
       const want = new Uint8Array(Buffer.from(wanted.want, 'base64'));
-      await this.#mirrors.options.files.sendMirror(request, manifest, want, (pack) => session.write('pack', pack));
+      await this.#mirrors.files.sendMirror(request, manifest, want, (pack) => session.write('pack', pack));
       await session.write('end', new Uint8Array(0));
     }
     session.end();

@@ -1,6 +1,6 @@
 import { err, type NodeId, ok, type Result } from '../../util/index.ts';
 import type { TreeRefusal } from '../../sync/thread/executor-interface.ts';
-import { STREAM_CREDIT_BYTES_MAX, type IncomingStream, type StreamMux } from '../../protocol/stream-mux.ts';
+import { type IncomingStream, STREAM_CREDIT_BYTES_MAX, type StreamMux } from '../../protocol/stream-mux.ts';
 import { fileFrameReader, FRAME_HEAD_BYTES } from '../packs/workspace-frame.ts';
 import { MANIFEST_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 
@@ -32,7 +32,8 @@ export class FrameInbox {
   #hasManifest = false;
   /** The size of the pack that `next` returned last, with its head. Null until it has returned the manifest. */
   #usedBytes: number | null = null;
-  #failure: TreeRefusal | null = null;
+  /** Why nothing more will come; null while something may. */
+  failure: TreeRefusal | null = null;
   /** How long the sender was waited for, and how many bytes came then, since `#waitForMore` began to count. */
   #waitedMs = 0;
   #waitedBytes = 0;
@@ -62,7 +63,7 @@ export class FrameInbox {
   async next(): Promise<Result<Uint8Array | null, TreeRefusal>> {
     if (this.#usedBytes) this.#stream.consumed(this.#usedBytes);
     while (this.#frames.length === 0) {
-      if (this.#failure !== null) return err(this.#failure);
+      if (this.failure !== null) return err(this.failure);
       await this.#waitForMore();
     }
     const payload = this.#frames.shift() ?? null;
@@ -70,11 +71,6 @@ export class FrameInbox {
     if (this.#usedBytes === null) [this.#usedBytes, this.#waitedMs] = [0, 0];
     else this.#usedBytes = FRAME_HEAD_BYTES + (payload?.length ?? 0);
     return ok(payload);
-  }
-
-  /** Why nothing more will come; null while something may. */
-  get failure(): TreeRefusal | null {
-    return this.#failure;
   }
 
   /** Called when everything has come. The sender ends the stream; if it sends more instead, the stream is aborted. */
@@ -96,27 +92,22 @@ export class FrameInbox {
   async #waitForMore(): Promise<void> {
     const sinceMs = performance.now();
     const timer = setTimeout(() => this.#endIfSlow(), SLOW_MS_MAX - this.#waitedMs);
-    await new Promise<void>((resolve) => {
-      this.#wake = resolve;
-    });
+    await new Promise<void>((resolve) => (this.#wake = resolve));
     clearTimeout(timer);
     this.#waitedMs = Math.min(this.#waitedMs + performance.now() - sinceMs, SLOW_MS_MAX);
-    if (this.#waitedMs < SLOW_MS_MAX || this.#waitedBytes < SLOW_BYTES_MIN) return;
-    this.#waitedMs = 0;
-    this.#waitedBytes = 0;
+    if (this.#waitedMs >= SLOW_MS_MAX && this.#waitedBytes >= SLOW_BYTES_MIN)
+      [this.#waitedMs, this.#waitedBytes] = [0, 0];
   }
 
   #endIfSlow(): void {
     if (this.#waitedBytes >= SLOW_BYTES_MIN) return this.#wake();
-    const seconds = SLOW_MS_MAX / 1000;
     const what = this.#waitedBytes === 0 ? 'nothing' : `no more than ${this.#waitedBytes} bytes`;
-    const message = `${what} came within ${seconds} s; nothing has run`;
-    this.#abort({ code: 'expired', message });
+    this.#abort({ code: 'expired', message: `${what} came within ${SLOW_MS_MAX / 1000} s; nothing has run` });
   }
 
   #receive(bytes: Uint8Array): void {
     // After a failure the stream is aborted already, except after `finish`.
-    if (this.#failure !== null) return this.#stream.abort();
+    if (this.failure !== null) return this.#stream.abort();
     this.#waitedBytes += bytes.byteLength;
     // A manifest may be larger than the stream's window, so its credit returns as it arrives.
     if (!this.#hasManifest) this.#stream.consumed(bytes.byteLength);
@@ -149,7 +140,7 @@ export class FrameInbox {
   }
 
   #setFailure(why: TreeRefusal): void {
-    this.#failure ??= why;
+    this.failure ??= why;
     this.#wake();
   }
 }

@@ -34,9 +34,9 @@ export class OldOrigins {
     const link = this.#options.link(from);
     if (message.t === 'ws.fetch') return link === null ? undefined : this.packs.serve(from, message, link);
     this.packs.drop(from, message);
-    files.settleOld(from).catch((error: unknown) => {
+    const warn = (error: unknown): void =>
       log.warn('that changes arrived could not be noted', { error: messageOf(error) });
-    });
+    files.settleOld(from).catch(warn);
   }
 
   /** Opens the stream of a session. */

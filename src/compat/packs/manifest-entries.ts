@@ -14,20 +14,12 @@ export interface FileEntry {
   readonly chunks: readonly Chunk[] | null;
 }
 
-interface LinkEntry {
-  readonly kind: 'link';
-  readonly path: TreePath;
-  /** The target as the link has it, one character per byte. */
-  readonly target: string;
-}
-
-/** An empty folder. Other folders have no entry, since the paths below show them. */
-interface FolderEntry {
-  readonly kind: 'folder';
-  readonly path: TreePath;
-}
-
-export type ManifestEntry = FileEntry | LinkEntry | FolderEntry;
+export type ManifestEntry =
+  | FileEntry
+  /** The target is as the link has it, one character per byte. */
+  | { readonly kind: 'link'; readonly path: TreePath; readonly target: string }
+  /** An empty folder. Other folders have no entry, since the paths below show them. */
+  | { readonly kind: 'folder'; readonly path: TreePath };
 
 /** Lists a project's files for nodes of protocols 1 and 2. Entries are sorted by path, bytewise, and are unique. */
 export interface Manifest {

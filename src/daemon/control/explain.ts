@@ -21,6 +21,8 @@ const ASKED_MAX = 1024;
 /** How often to decide again while links to more nodes are expected. */
 const RECHECK_MS = 100;
 
+type Candidate = ExplainReport['candidates'][number];
+
 export interface ExplainBasis {
   readonly rules: ToolRules;
   readonly random: Random;
@@ -65,16 +67,9 @@ export class ExplainService {
   async #place(submission: Submission): Promise<Placement | null> {
     const request = submission.placement;
     const { rules, random, historyOf } = this.#basis;
-    const history = historyOf(submission);
+    const basis = { rules, random, history: historyOf(submission) };
     const decide = (refusals: ReadonlyMap<NodeId, readonly Reason[]>): Placement =>
-      place(request, {
-        nodes: this.#origin.candidates(),
-        unheard: this.#origin.unheard(),
-        rules,
-        random,
-        refusals,
-        history,
-      });
+      place(request, { ...basis, nodes: this.#origin.candidates(), unheard: this.#origin.unheard(), refusals });
     const isFinal = (placement: Placement): boolean =>
       placement.kind === 'candidates' || !this.#origin.mayChangeWithLinks(placement, nowMs());
     const first = decide(new Map());
@@ -94,12 +89,9 @@ export class ExplainService {
         const reasons = await this.#ask(id, submission);
         // A real job would not ask this node, so neither its silence nor an already known reason counts as a refusal.
         const known = first.rejected.find((node) => node.id === id)?.reasons ?? [];
-        keep(
-          id,
-          reasons.filter(
-            (reason) => reason.code !== 'unreachable' && !isKnownReason(reason, known) && !isNoMatter(reason),
-          ),
-        );
+        const counts = (reason: Reason): boolean =>
+          reason.code !== 'unreachable' && !isKnownReason(reason, known) && !isNoMatter(reason);
+        keep(id, reasons.filter(counts));
       }),
     ]);
     if (refusals.size === 0) return first;
@@ -118,11 +110,8 @@ export class ExplainService {
   }
 
   /** Asks a node by a dry run. @returns its reasons against the job, or its silence; empty if it would run the job */
-  async #ask(
-    node: NodeId,
-    submission: Submission,
-    { installed, spared }: Partial<RankedCandidate> = {},
-  ): Promise<readonly Reason[]> {
+  async #ask(node: NodeId, submission: Submission, ranked: Partial<RankedCandidate> = {}): Promise<readonly Reason[]> {
+    const { installed, spared } = ranked;
     if (this.#asked.size >= ASKED_MAX) return [{ code: 'other', text: 'too many questions at once' }];
     const key = `${submission.job} ${node}`;
     const giveUp = (): Reason[] => [{ code: 'unreachable', text: 'did not answer in time' }];
@@ -136,8 +125,10 @@ export class ExplainService {
 
 function reportOf(submission: PreparedJob, placement: Placement, nodes: readonly NodeView[]): ExplainReport {
   const { jobClass, classReason, tools, slotless } = submission.placement;
-  const chosen = placement.kind === 'candidates' ? placement.ordered[0] : undefined;
-  const able = placement.kind === 'candidates' ? placement.ordered.map(({ id }) => id) : [];
+  const found = placement.kind === 'candidates' ? placement : null;
+  const ordered = found?.ordered ?? [];
+  const [chosen] = ordered;
+  const able = ordered.map(({ id }) => id);
   return {
     notices: [...(submission.notices ?? []), ...clusterNotices(nodes.filter(({ id }) => able.includes(id)))],
     class: jobClass,
@@ -146,10 +137,9 @@ function reportOf(submission: PreparedJob, placement: Placement, nodes: readonly
     tools,
     would_run_on: chosen?.name ?? null,
     would_run_on_id: chosen?.id ?? null,
-    route: placement.kind === 'candidates' ? placement.route : '',
-    candidates:
-      placement.kind === 'candidates' ? placement.ordered.map((one) => candidateOf(one, one === chosen, nodes)) : [],
-    expected: placement.kind === 'candidates' ? expectedOf(placement.expected) : null,
+    route: found?.route ?? '',
+    candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
+    expected: found && expectedOf(found.expected),
     rejected: placement.rejected.map(({ id, name, reasons }) => ({ id, name, reasons })),
     ...(placement.kind === 'impossible' ? { error: { code: placement.code, message: placement.message } } : {}),
   };
@@ -160,22 +150,17 @@ function expectedOf({ hereS, source, memoryPeakBytes }: Expectation): ExplainRep
   return { seconds_here: hereS, source, ...memory };
 }
 
-function candidateOf(
-  candidate: RankedCandidate,
-  chosen: boolean,
-  nodes: readonly NodeView[],
-): ExplainReport['candidates'][number] {
-  const { finishS, queueWaitS, runS, syncS, syncBytes, rttS, slowness, slownessSource, usableMemoryBytes } =
-    candidate.score;
+function candidateOf({ id, name, score }: RankedCandidate, chosen: boolean, nodes: readonly NodeView[]): Candidate {
+  const { finishS, queueWaitS, runS, syncS, syncBytes, rttS, slowness, slownessSource, usableMemoryBytes } = score;
   return {
-    id: candidate.id,
-    name: candidate.name,
+    id,
+    name,
     score_s: finishS,
     terms: { queue_wait: queueWaitS, run: runS, sync: syncS, rtt: rttS },
     slowness,
     slowness_source: slownessSource,
     sync_bytes: syncBytes,
-    ...speedFields(nodes.find(({ id }) => id === candidate.id) ?? {}),
+    ...speedFields(nodes.find((node) => node.id === id) ?? {}),
     chosen,
     ...(usableMemoryBytes === null ? {} : { memory_room_bytes: usableMemoryBytes }),
   };

@@ -7,6 +7,7 @@ import {
   assert,
   errorCodeOf,
   isJobId,
+  isTable,
   type JobId,
   type Logger,
   MeshError,
@@ -17,13 +18,13 @@ import {
 import { groupIdOf } from '../../protocol/groups.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import {
-  apiHelloSchema,
-  apiRequestSchema,
   type ApiDaemonMessage,
   type ApiErrorBody,
   type ApiHello,
+  apiHelloSchema,
   type ApiParams,
   type ApiRequest,
+  apiRequestSchema,
   type ApiResults,
   type GroupEvent,
   type JobEvent,
@@ -42,6 +43,9 @@ const HELLO_TIMEOUT_MS = 5000;
 const REQUESTS_OPEN_MAX = 4096;
 const ISSUES_SHOWN_MAX = 3;
 
+type OnEvent = (event: JobEvent | GroupEvent) => void;
+type Issue = { readonly path: readonly PropertyKey[]; readonly message: string };
+
 /** Methods without streams. A MeshError becomes the answer. `signal` is aborted when the client is gone. */
 type PlainHandlers = {
   readonly [M in PlainMethod]: (
@@ -57,7 +61,7 @@ export interface ApiHandlers extends PlainHandlers {
   submit(
     params: ApiParams<'submit'>,
     streams: ClientStreams,
-    onEvent: (event: JobEvent | GroupEvent) => void,
+    onEvent: OnEvent,
     parent: ParentJob | null,
     environment: ClientEnvironment | null,
   ): SubmittedJob;
@@ -65,7 +69,7 @@ export interface ApiHandlers extends PlainHandlers {
   attach(
     params: ApiParams<'attach'>,
     streams: ClientStreams,
-    onEvent: (event: JobEvent | GroupEvent) => void,
+    onEvent: OnEvent,
     environment: ClientEnvironment | null,
   ): SubmittedJob;
   /** Opens the stream before the first `await`, and ends it before the promise settles. */
@@ -90,15 +94,13 @@ export async function serveControl(
   log: Logger,
 ): Promise<ControlServer> {
   const sessions = new Set<ControlSession>();
+  const served = { version, home: dirname(socketPath), handlers, log };
   const server = createServer((socket) => {
     if (sessions.size >= CLIENTS_MAX) {
       log.warn('control client refused: too many', { clients: sessions.size });
-      socket.destroy();
-      return;
+      return void socket.destroy();
     }
-    const session = new ControlSession(socket, { version, home: dirname(socketPath) }, handlers, log, () =>
-      sessions.delete(session),
-    );
+    const session = new ControlSession(socket, served, () => sessions.delete(session));
     sessions.add(session);
   });
   // This process holds the daemon's lock, so a socket file that exists belongs to a dead daemon.
@@ -117,10 +119,7 @@ export async function serveControl(
   }
   server.on('error', (error) => log.error('control socket', { error: messageOf(error), code: systemCodeOf(error) }));
   let allGone: Promise<void> | null = null;
-  const stopListening = (): Promise<void> =>
-    (allGone ??= new Promise((resolve) => {
-      server.close(() => resolve());
-    }));
+  const stopListening = (): Promise<void> => (allGone ??= new Promise((resolve) => void server.close(() => resolve())));
   return {
     stopListening,
     close: (comesBack) => {
@@ -134,14 +133,14 @@ export async function serveControl(
 interface ServedNode {
   readonly version: string;
   readonly home: string;
+  readonly handlers: ApiHandlers;
+  readonly log: Logger;
 }
 
 /** One client on the control socket: its greeting, its environment, its requests and the jobs that it follows. */
 class ControlSession {
   readonly #node: ServedNode;
   readonly #channel: FrameSocket;
-  readonly #handlers: ApiHandlers;
-  readonly #log: Logger;
   readonly #jobs = new Set<JobId>();
   readonly #gone = new AbortController();
   readonly #helloTimer: NodeJS.Timeout;
@@ -152,30 +151,22 @@ class ControlSession {
   /** The client's variables, shared by all its jobs. Null if it sent none: its release is older than that request. */
   #environment: ClientEnvironment | null = null;
 
-  constructor(socket: Socket, node: ServedNode, handlers: ApiHandlers, log: Logger, onGone: () => void) {
+  constructor(socket: Socket, node: ServedNode, onGone: () => void) {
     this.#node = node;
-    this.#handlers = handlers;
-    this.#log = log;
     // Each open request may add a listener; REQUESTS_OPEN_MAX bounds them.
     setMaxListeners(0, this.#gone.signal);
     this.#channel = new FrameSocket(socket, 'second', {
       onControl: (json) => this.#receiveText(json),
       onClose: () => {
         clearTimeout(this.#helloTimer);
-        for (const job of this.#jobs) handlers.clientGone(job);
+        for (const job of this.#jobs) node.handlers.clientGone(job);
         this.#gone.abort();
         onGone();
       },
     });
     this.#helloTimer = deadline(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
-    this.#send({
-      t: 'hello',
-      protocol: PROTOCOL_VERSION,
-      pid: process.pid,
-      version: node.version,
-      rounds: true,
-      locks: true,
-    });
+    const { version } = node;
+    this.#send({ t: 'hello', protocol: PROTOCOL_VERSION, pid: process.pid, version, rounds: true, locks: true });
   }
 
   /** Says goodbye, and closes the connection half a second later at the latest. */
@@ -199,7 +190,7 @@ class ControlSession {
   }
 
   #receive(raw: unknown): void {
-    const isHello = typeof raw === 'object' && raw !== null && 't' in raw && raw.t === 'hello';
+    const isHello = isTable(raw) && raw['t'] === 'hello';
     const parsed = (isHello ? apiHelloSchema : apiRequestSchema).safeParse(raw);
     if (!parsed.success) return this.#refuseMalformed(raw, parsed.error.issues);
     const message = parsed.data;
@@ -221,11 +212,8 @@ class ControlSession {
   }
 
   /** Answers a malformed request with its faults if it has an id; otherwise closes the connection. */
-  #refuseMalformed(
-    raw: unknown,
-    issues: readonly { readonly path: readonly PropertyKey[]; readonly message: string }[],
-  ): void {
-    const id = typeof raw === 'object' && raw !== null && 'id' in raw ? raw.id : null;
+  #refuseMalformed(raw: unknown, issues: readonly Issue[]): void {
+    const id = isTable(raw) ? raw['id'] : null;
     const shown = issues.slice(0, ISSUES_SHOWN_MAX).map((issue) => {
       const where = issue.path.filter((part) => part !== 'params' && part !== 'spec').join('.');
       return where === '' ? issue.message : `${where}: ${issue.message}`;
@@ -239,14 +227,14 @@ class ControlSession {
     if (this.#requestsOpen >= REQUESTS_OPEN_MAX && request.method !== 'cancel') {
       return { code: 'limit', message: `more than ${REQUESTS_OPEN_MAX} requests at once; nothing was run` };
     }
-    return refusalInsideJob(request, this.#parent, this.#handlers.nesting);
+    return refusalInsideJob(request, this.#parent, this.#node.handlers.nesting);
   }
 
   get #parent(): string | null {
     const job = this.#hello?.parent_job ?? null;
     // For an item of a group, the group holds the slot.
     const group = job !== null && isJobId(job) ? groupIdOf(job) : null;
-    return group !== null && this.#handlers.nesting.depthOf(group) !== null ? group : job;
+    return group !== null && this.#node.handlers.nesting.depthOf(group) !== null ? group : job;
   }
 
   async #serve(request: ApiRequest): Promise<void> {
@@ -254,69 +242,51 @@ class ControlSession {
       const result = await this.#call(request);
       this.#send({ t: 'response', id: request.id, ok: true, result });
     } catch (error) {
-      if (!(error instanceof MeshError)) {
-        this.#log.error('a control request failed', {
-          method: request.method,
-          error: messageOf(error),
-          stack: stackOf(error),
-        });
-      }
+      const fields = { method: request.method, error: messageOf(error), stack: stackOf(error) };
+      if (!(error instanceof MeshError)) this.#node.log.error('a control request failed', fields);
       const reported = fileFault(error, this.#node.home) ?? error;
-      const code = errorCodeOf(reported);
-      this.#answerError(request.id, { code, message: messageOf(reported) });
+      this.#answerError(request.id, { code: errorCodeOf(reported), message: messageOf(reported) });
     } finally {
       this.#requestsOpen -= 1;
     }
   }
 
   async #call(request: ApiRequest): Promise<unknown> {
+    const { handlers } = this.#node;
+    const onEvent: OnEvent = (event) => this.#send({ t: 'event', id: request.id, event });
     switch (request.method) {
       case 'environment':
         // Set before anything is awaited: the next request may be a submission that needs it.
         this.#environment = request.params.variables;
         return { taken: true } satisfies ApiResults['environment'];
-      case 'submit':
-        return this.#submit(request.id, request.params);
-      case 'attach':
-        return this.#attach(request.id, request.params);
-      case 'logs':
-        return this.#logs(request.params);
+      case 'submit': {
+        const client = this.#clientStreams(request.params.streams, request.params.window_bytes);
+        const parent = parentOf(this.#parent, handlers.nesting);
+        return this.#follow(handlers.submit(request.params, client, onEvent, parent, this.#environment));
+      }
+      case 'attach': {
+        const { stdin_stream: stdin = null, streams, window_bytes: windowBytes } = request.params;
+        const client = this.#clientStreams({ stdin, ...streams }, windowBytes);
+        return this.#follow(handlers.attach(request.params, client, onEvent, this.#environment));
+      }
+      case 'logs': {
+        const { stream_id: id, window_bytes: creditBytes } = request.params;
+        this.#requireFreeStreams([id]);
+        return handlers.logs(request.params, { mux: this.#channel.mux, id, creditBytes }, this.#gone.signal);
+      }
       default: {
         // The cast is needed because TypeScript can't match each handler to the parameters of its own method here.
-        const handler = this.#handlers[request.method] as (...args: readonly unknown[]) => unknown;
+        const handler = handlers[request.method] as (...args: readonly unknown[]) => unknown;
         return handler(request.params, this.#gone.signal, this.#environment, this.#parent);
       }
     }
-  }
-
-  #submit(id: number, params: ApiParams<'submit'>): Promise<unknown> {
-    const client = this.#clientStreams(params.streams, params.window_bytes);
-    const onEvent = (event: JobEvent | GroupEvent): void => this.#send({ t: 'event', id, event });
-    const parent = parentOf(this.#parent, this.#handlers.nesting);
-    return this.#follow(this.#handlers.submit(params, client, onEvent, parent, this.#environment));
-  }
-
-  #attach(id: number, params: ApiParams<'attach'>): Promise<unknown> {
-    const client = this.#clientStreams({ stdin: params.stdin_stream ?? null, ...params.streams }, params.window_bytes);
-    const onEvent = (event: JobEvent | GroupEvent): void => this.#send({ t: 'event', id, event });
-    return this.#follow(this.#handlers.attach(params, client, onEvent, this.#environment));
   }
 
   /** Waits for a job's result. If the connection closes before that, `handlers.clientGone` is called with its id. */
   async #follow({ job, result }: SubmittedJob): Promise<unknown> {
     assert(!this.#jobs.has(job), 'a client follows a job once');
     this.#jobs.add(job);
-    try {
-      return await result;
-    } finally {
-      this.#jobs.delete(job);
-    }
-  }
-
-  #logs(params: ApiParams<'logs'>): Promise<unknown> {
-    this.#requireFreeStreams([params.stream_id]);
-    const to = { mux: this.#channel.mux, id: params.stream_id, creditBytes: params.window_bytes };
-    return this.#handlers.logs(params, to, this.#gone.signal);
+    return result.finally(() => this.#jobs.delete(job));
   }
 
   #clientStreams(streams: ApiParams<'submit'>['streams'], windowBytes: number): ClientStreams {
@@ -336,7 +306,7 @@ class ControlSession {
   /** Sends a message. If an answer is too large for a frame, only its request fails. */
   #send(message: ApiDaemonMessage): void {
     if (this.#channel.closed || this.#channel.sendControl(message)) return;
-    this.#log.error('an answer is larger than a frame', { kind: message.t });
+    this.#node.log.error('an answer is larger than a frame', { kind: message.t });
     if (!('id' in message)) return this.#channel.close('a message larger than a frame');
     this.#answerError(message.id, { code: 'limit', message: `the answer is larger than ${FRAME_BYTES_MAX} bytes` });
   }
@@ -349,49 +319,35 @@ export interface NestedJobs {
   isWithin(name: string, parent: string): boolean;
 }
 
+const ONLY_ASKING = ['status', 'doctor', 'environment', 'explain', 'classify', 'split_offer', 'estimate'];
+const ABOUT_JOB = ['job', 'wait', 'logs', 'cancel', 'attach', 'detach', 'signal', 'resize', 'steer'] as const;
+
+const isAboutJob = (request: ApiRequest): request is Extract<ApiRequest, { method: (typeof ABOUT_JOB)[number] }> =>
+  ABOUT_JOB.some((method) => method === request.method);
+
 /**
  * Limits what a process inside a job may ask of the daemon; null: it may ask that. This prevents mistakes and is no
  * security boundary, since the client itself names its `parent`.
  */
-export function refusalInsideJob(request: ApiRequest, parent: string | null, nested: NestedJobs): ApiErrorBody | null {
+function refusalInsideJob(request: ApiRequest, parent: string | null, nested: NestedJobs): ApiErrorBody | null {
   const depth = parent === null ? null : nested.depthOf(parent);
   if (parent === null || depth === null) return null;
-  const notPermitted = (why: string): ApiErrorBody => ({
-    code: 'not_permitted',
-    message: `refused inside job ${parent}: ${why}; nothing was done`,
+  if (ONLY_ASKING.includes(request.method)) return null;
+  const refusal = (code: ApiErrorBody['code'], why: string) => ({
+    code,
+    message: `refused inside job ${parent}: ${why}`,
   });
-  switch (request.method) {
-    case 'status':
-    case 'doctor':
-    case 'environment':
-    case 'explain':
-    case 'classify':
-    case 'split_offer':
-    case 'estimate':
-      return null;
-    case 'submit': {
-      if (depth < NESTING_MAX) return null;
-      const message = `refused inside job ${parent}: it is ${depth} jobs deep, and jobs in jobs go ${NESTING_MAX} deep at most; nothing was run`;
-      return { code: 'nested_too_deep', message };
-    }
-    case 'job':
-    case 'wait':
-    case 'logs':
-    case 'cancel':
-    case 'attach':
-    case 'detach':
-    case 'signal':
-    case 'resize':
-    case 'steer':
-      if (nested.isWithin(request.params.job, parent)) return null;
-      return notPermitted('a job may follow and end only the jobs that it submitted');
-    default:
-      return notPermitted('a job cannot steer the mesh');
+  if (request.method === 'submit') {
+    const why = `it is ${depth} jobs deep, and jobs in jobs go ${NESTING_MAX} deep at most; nothing was run`;
+    return depth < NESTING_MAX ? null : refusal('nested_too_deep', why);
   }
+  if (!isAboutJob(request)) return refusal('not_permitted', 'a job cannot steer the mesh; nothing was done');
+  if (nested.isWithin(request.params.job, parent)) return null;
+  return refusal('not_permitted', 'a job may follow and end only the jobs that it submitted; nothing was done');
 }
 
 /** The parent of what a client submits, with the depth of the new job; null if the client runs in no known job. */
-export function parentOf(parent: string | null, nested: NestedJobs): ParentJob | null {
+function parentOf(parent: string | null, nested: NestedJobs): ParentJob | null {
   const depth = parent === null ? null : nested.depthOf(parent);
   return parent === null || depth === null ? null : { job: parent as JobId, depth: depth + 1 };
 }

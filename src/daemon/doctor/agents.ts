@@ -35,10 +35,8 @@ export async function claudeFinding(userHome: string, searchPath: string): Promi
   return well(NAME, 'has the MCP server meshwork');
 }
 
-async function missingToStart(
-  { command, args }: { readonly command?: unknown; readonly args?: unknown },
-  searchPath: string,
-): Promise<string | null> {
+async function missingToStart(server: Record<string, unknown>, searchPath: string): Promise<string | null> {
+  const { command, args } = server;
   if (typeof command !== 'string') return 'no command is given';
   if ((await findExecutable(command, searchPath)) === null) return `there is no program ${command}`;
   // As in `node /path/to/cli.js mcp`.

@@ -4,25 +4,18 @@ import type { Check } from '../../protocol/doctor.ts';
 export type Finding = Omit<Check, 'node'>;
 
 /** Turns a finding into a check of one node, with its keys in the order of docs/cli.md. */
-export const checkOf = (node: string, { name, ok, found, remedy }: Finding): Check => ({
-  name,
-  node,
-  ok,
-  found,
-  remedy,
-});
+export function checkOf(node: string, { name, ok, found, remedy }: Finding): Check {
+  return { name, node, ok, found, remedy };
+}
 
 export const well = (name: string, found: string): Finding => ({ name, ok: true, found, remedy: null });
 
 /** A finding that is no fault, but has a remedy that is worth applying. */
 export const advice = (name: string, found: string, remedy: string): Finding => ({ name, ok: true, found, remedy });
 
-export const fault = (name: string, found: string, remedy: string | null = null): Finding => ({
-  name,
-  ok: false,
-  found,
-  remedy,
-});
+export function fault(name: string, found: string, remedy: string | null = null): Finding {
+  return { name, ok: false, found, remedy };
+}
 
 /** Finds the command in a message that has one in backquotes, such as `meshwork restart`. */
 export const commandIn = (text: string): string | null => /`([^`]+)`/.exec(text)?.[1] ?? null;

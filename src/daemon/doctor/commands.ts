@@ -68,15 +68,16 @@ async function whyNoOwnPaths(home: Home): Promise<string | null> {
 /** Whether commands get control groups. Many systems give none to accounts without a login session: no fault. */
 export function controlGroupFinding(report: DoctorReport | null): Finding {
   const trouble = report === null ? groupsTrouble() : report.control_groups;
-  return trouble === null
-    ? well('control groups', 'each command gets one')
-    : well('control groups', `none (${trouble}): a process that hides from its command may outlive it`);
+  const without = `none (${trouble}): a process that hides from its command may outlive it`;
+  return well('control groups', trouble === null ? 'each command gets one' : without);
 }
+
+type TimedLogin = LoginEnvironment & { readonly tookMs: number };
 
 /** Checks the login environment that a daemon would get if it started now, and the git in it. */
 export async function loginFindings(execUser: string, report: DoctorReport | null): Promise<Finding[]> {
   const user = await resolveExecUser(execUser, process.env);
-  const capture = async (): Promise<LoginEnvironment & { readonly tookMs: number }> => {
+  const capture = async (): Promise<TimedLogin> => {
     const startMs = performance.now();
     const login = await captureLoginEnvironment({ user, daemonEnv: process.env });
     return { ...login, tookMs: performance.now() - startMs };
@@ -84,14 +85,11 @@ export async function loginFindings(execUser: string, report: DoctorReport | nul
   const first = await capture();
   // A slow first result is measured again, since the machine may have been busy with something else.
   const login = first.warning === null && first.tookMs > LOGIN_MS_MAX ? await capture() : first;
-  return [loginFinding(login, login.tookMs, report), await gitFinding(login.env)];
+  return [loginFinding(login, report), await gitFinding(login.env)];
 }
 
-function loginFinding(
-  { warning, printed = '', user }: LoginEnvironment,
-  tookMs: number,
-  report: DoctorReport | null,
-): Finding {
+function loginFinding(login: TimedLogin, report: DoctorReport | null): Finding {
+  const { warning, printed = '', user, tookMs } = login;
   const name = 'login environment';
   if (warning !== null) return fault(name, warning, ownCommand('restart'));
   if (report !== null && report.login !== null) {

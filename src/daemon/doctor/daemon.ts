@@ -28,14 +28,12 @@ export async function checkDaemon(home: Home): Promise<DaemonReport> {
   const { pid, version } = api.daemon;
   try {
     const report = await api.call('doctor', {});
-    if (version !== VERSION)
-      return { finding: fault(DAEMON, otherVersionText(version), ownCommand('restart')), api, report };
-    const other = `runs another build than this program (pid ${pid}): it was started before an upgrade, or from elsewhere`;
-    const finding =
-      report.program !== programHash()
-        ? fault(DAEMON, other, ownCommand('restart'))
-        : well(DAEMON, `runs, version ${version}, pid ${pid}`);
-    return { finding, api, report };
+    const otherVersion = `has version ${version}, and this program has ${VERSION}: it was started before an upgrade`;
+    const otherBuild = `runs another build than this program (pid ${pid}): it was started before an upgrade, or from elsewhere`;
+    if (version === VERSION && report.program === programHash())
+      return { finding: well(DAEMON, `runs, version ${version}, pid ${pid}`), api, report };
+    const found = version === VERSION ? otherBuild : otherVersion;
+    return { finding: fault(DAEMON, found, ownCommand('restart')), api, report };
   } catch (error) {
     const isOld = hasCode(error, 'protocol_mismatch');
     const found = isOld
@@ -44,9 +42,6 @@ export async function checkDaemon(home: Home): Promise<DaemonReport> {
     return { finding: fault(DAEMON, found, ownCommand('restart')), api, report: null };
   }
 }
-
-const otherVersionText = (version: string): string =>
-  `has version ${version}, and this program has ${VERSION}: it was started before an upgrade`;
 
 function connectFailure(home: Home, error: unknown): Finding {
   if (!hasCode(error, 'daemon_not_running')) {
@@ -60,10 +55,8 @@ function connectFailure(home: Home, error: unknown): Finding {
 }
 
 function lastStartFailure(home: Home): string | null {
-  const last = ifThere(() => readFileSync(home.startReport, 'utf8'), ['ENOENT', 'ENOTDIR'])
-    ?.trim()
-    .split('\n')
-    .at(-1);
+  const text = ifThere(() => readFileSync(home.startReport, 'utf8'), ['ENOENT', 'ENOTDIR']);
+  const last = text?.trim().split('\n').at(-1);
   if (last === undefined || last === '') return null;
   const entry = parseJson(last);
   return isTable(entry) && typeof entry['message'] === 'string' ? entry['message'] : last;

@@ -11,7 +11,7 @@ import { claudeFinding } from './agents.ts';
 import { advice, checkOf, commandIn, fault, type Finding, well } from './check.ts';
 import { clusterFinding } from './cluster.ts';
 import { controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
-import { type DaemonReport, checkDaemon, nodeVersionFinding } from './daemon.ts';
+import { checkDaemon, nodeVersionFinding } from './daemon.ts';
 import { multicastFinding, portFinding } from './network.ts';
 import { peerChecks } from './peers.ts';
 import { auditFinding, homeFindings, settingsFindings } from './stored-files.ts';
@@ -28,11 +28,7 @@ export async function examine(
   agents: () => Promise<readonly Finding[]>,
   trial: AbortSignal | null,
 ): Promise<readonly Check[]> {
-  const failedReport = (error: unknown): DaemonReport => ({
-    finding: failedCheck('daemon', error),
-    api: null,
-    report: null,
-  });
+  const failedReport = (error: unknown) => ({ finding: failedCheck('daemon', error), api: null, report: null });
   const { finding, api, report } = await checkDaemon(home).catch(failedReport);
   try {
     const settings = await settingsFindings(home);
@@ -93,12 +89,10 @@ function failedCheck(name: string, error: unknown): Finding {
 
 /** Addresses of `--peer` at which no member of the mesh answers. */
 const unansweredFindings = ({ unanswered, local_network: permission = null }: DoctorReport): readonly Finding[] =>
-  unanswered.map(({ address, message }) =>
-    fault(
-      'peer address',
-      `${address}, given by --peer or \`peers\` in config.toml, leads to no node of this mesh: ${message}${permission !== null && meansNoRoute(message) ? `. ${permission}` : ''}`,
-    ),
-  );
+  unanswered.map(({ address, message }) => {
+    const found = `${address}, given by --peer or \`peers\` in config.toml, leads to no node of this mesh: ${message}`;
+    return fault('peer address', permission !== null && meansNoRoute(message) ? `${found}. ${permission}` : found);
+  });
 
 const runnerFinding = ({ runner }: DoctorReport): Finding =>
   runner === null ? well('runner', 'answers') : fault('runner', runner, commandIn(runner));

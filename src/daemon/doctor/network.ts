@@ -25,29 +25,17 @@ export async function portFinding({ listen: { host, port }, peers }: DoctorRepor
 }
 
 function acceptsConnections(host: string, port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect({ host, port, timeout: ANSWER_MS_MAX });
-    const settle = (reached: boolean): void => {
-      socket.destroy();
-      resolve(reached);
-    };
-    socket.once('connect', () => settle(true));
-    socket.once('timeout', () => settle(false));
-    socket.once('error', () => settle(false));
-  });
+  const socket = connect({ host, port, timeout: ANSWER_MS_MAX });
+  return new Promise<boolean>((resolve) => {
+    socket.once('connect', () => resolve(true));
+    for (const failure of ['timeout', 'error']) socket.once(failure, () => resolve(false));
+  }).finally(() => socket.destroy());
 }
 
 export function multicastFinding({ mdns: { state, message }, local_network: advice = null }: DoctorReport): Finding {
-  switch (state) {
-    case 'off':
-      return well('multicast', 'mDNS is off: nodes are found by known addresses and --peer');
-    case 'starting':
-    case 'running':
-      return well('multicast', 'mDNS runs');
-    case 'failed': {
-      const permission = advice === null ? '' : `. ${advice}`;
-      const found = `mDNS does not work (${message}): nodes are found by known addresses and --peer alone${permission}`;
-      return fault('multicast', found, ownCommand('restart --no-mdns'));
-    }
-  }
+  if (state === 'off') return well('multicast', 'mDNS is off: nodes are found by known addresses and --peer');
+  if (state !== 'failed') return well('multicast', 'mDNS runs');
+  const permission = advice === null ? '' : `. ${advice}`;
+  const found = `mDNS does not work (${message}): nodes are found by known addresses and --peer alone${permission}`;
+  return fault('multicast', found, ownCommand('restart --no-mdns'));
 }

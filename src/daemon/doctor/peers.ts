@@ -1,5 +1,5 @@
 // `doctor`'s checks of each peer: link, version, clock, load, and whether it accepts jobs.
-import { formatDuration, isOlderVersion, messageOf, ownCommand, VERSION, olderNode } from '../../util/index.ts';
+import { formatDuration, isOlderVersion, messageOf, olderNode, ownCommand, VERSION } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
@@ -11,21 +11,11 @@ import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
 const CLOCK_MS_MAX = 5000;
 const ANSWERS_SHOWN_MAX = 4;
 /** Refusals that are not faults: the node's owner chose them, or they are temporary. */
-const NO_FAULTS: ReadonlySet<string> = new Set([
-  'not_accepted',
-  'exec_off',
-  'denied',
-  'draining',
-  'full',
-  'overloaded',
-  'memory',
-]);
+const NO_FAULTS = new Set(['not_accepted', 'exec_off', 'denied', 'draining', 'full', 'overloaded', 'memory']);
 
 /** Leaves out peers that have left the mesh. Of a peer without a link, only the link is checked. */
-export async function peerChecks(
-  api: ApiClient,
-  { peers, local_network: advice = null }: DoctorReport,
-): Promise<Check[]> {
+export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<Check[]> {
+  const { peers, local_network: advice = null } = report;
   const present = peers.filter(({ state }) => state !== 'left');
   const each = present.map(async (peer) => {
     const findings = [linkFinding(peer, advice)];
@@ -51,10 +41,8 @@ function linkFinding(peer: PeerFindings, advice: string | null): Finding {
   if (advice !== null && mayBeBarred(dials)) return fault('link', `${found}. If it is switched on, ${advice}`);
   // Only a machine that is awake refuses a connection.
   if (peer.stopped === true || kinds.has('refused')) return fault('link', found, `on ${name}: meshwork up`);
-  return fault(
-    'link',
-    `${found}. It may be asleep, switched off or on another network, and links by itself once it is back`,
-  );
+  const guess = 'It may be asleep, switched off or on another network, and links by itself once it is back';
+  return fault('link', `${found}. ${guess}`);
 }
 
 /** If the peer and this node have different releases, reports the older one as a fault, though they work together. */
@@ -76,13 +64,10 @@ function clockFinding({ clock_ahead_ms: aheadMs }: PeerFindings): Finding {
 }
 
 /** Being overloaded is no fault. */
-const loadFinding = ({ overloaded_ms: overloadedMs }: PeerFindings): Finding =>
-  well(
-    'load',
-    overloadedMs === null
-      ? 'is not overloaded'
-      : `has been overloaded for ${formatDuration(overloadedMs)}: it gets commands last`,
-  );
+function loadFinding({ overloaded_ms: overloadedMs }: PeerFindings): Finding {
+  if (overloadedMs === null) return well('load', 'is not overloaded');
+  return well('load', `has been overloaded for ${formatDuration(overloadedMs)}: it gets commands last`);
+}
 
 /** Asks whether the peer would run a command of this node; nothing runs. What its owner chose is no fault. */
 async function jobsFinding(api: ApiClient, { id }: PeerFindings): Promise<Finding> {
@@ -92,12 +77,10 @@ async function jobsFinding(api: ApiClient, { id }: PeerFindings): Promise<Findin
   return refusal.isFault ? fault('jobs', refusal.text, commandIn(refusal.text)) : well('jobs', refusal.text);
 }
 
+type Refusal = { readonly text: string; readonly isFault: boolean };
+
 /** Why a node would not take a job; null if it would. */
-export async function whyTakesNone(
-  api: ApiClient,
-  id: string,
-  spec: JobSpec,
-): Promise<{ readonly text: string; readonly isFault: boolean } | null> {
+export async function whyTakesNone(api: ApiClient, id: string, spec: JobSpec): Promise<Refusal | null> {
   const answer = await api.call('explain', { spec }).catch((error: unknown) => messageOf(error));
   if (typeof answer === 'string')
     return { text: `could not be asked whether it runs commands: ${answer}`, isFault: true };

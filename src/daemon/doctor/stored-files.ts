@@ -7,7 +7,7 @@ import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { readProjectSettings } from '../../sync/origin/project-settings.ts';
-import { type Config } from '../../settings/config-schema.ts';
+import type { Config } from '../../settings/config-schema.ts';
 import { loadConfig } from '../../settings/load-config.ts';
 import { homeRisk, riskNotice } from '../../settings/home-permissions.ts';
 import type { Home } from '../../settings/home-paths.ts';
@@ -16,10 +16,7 @@ import { verifyAudit } from '../../client/audit.ts';
 import { commandIn, fault, type Finding, well } from './check.ts';
 
 /** Checks config.toml, the environment and .meshwork.toml. `config` is null if no daemon can start with them. */
-export async function settingsFindings(home: Home): Promise<{
-  readonly config: Config | null;
-  readonly findings: readonly Finding[];
-}> {
+export async function settingsFindings(home: Home): Promise<{ config: Config | null; findings: Finding[] }> {
   const ofProject = await projectSettingsFaults();
   try {
     // Access is checked first: an error about the settings would wrongly make the user correct their content.
@@ -30,10 +27,8 @@ export async function settingsFindings(home: Home): Promise<{
   } catch (error) {
     const unread = fileFault(error, home.config)?.message ?? null;
     const found = `${unread ?? messageOf(error)}. A daemon that runs keeps its settings, and none can start with these`;
-    return {
-      config: null,
-      findings: [fault('settings', found, unread === null ? null : commandIn(unread)), ...ofProject],
-    };
+    const remedy = unread === null ? null : commandIn(unread);
+    return { config: null, findings: [fault('settings', found, remedy), ...ofProject] };
   }
 }
 
@@ -83,9 +78,6 @@ export async function auditFinding(home: Home, report: DoctorReport | null): Pro
   const rest = further === 0 ? '' : `, and ${further} more`;
   const found = `is not whole: ${first.found}${rest} (\`${ownCommand('audit verify')}\` tells more). Once you know why, begin a new one`;
   const aside = quoteWord(join(home.path, 'audit.old'));
-  return fault(
-    'audit log',
-    found,
-    `mkdir -p ${aside} && mv ${quoteWord(home.auditLog)}* ${aside} && ${ownCommand('restart')}`,
-  );
+  const remedy = `mkdir -p ${aside} && mv ${quoteWord(home.auditLog)}* ${aside} && ${ownCommand('restart')}`;
+  return fault('audit log', found, remedy);
 }

@@ -142,9 +142,7 @@ function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec)
       if (whenReady === 'cancel') job.cancel();
       else input.write(whenReady.keys);
     },
-    onStderr: (bytes) => {
-      stderr = Buffer.concat([stderr, bytes]);
-    },
+    onStderr: (bytes) => void (stderr = Buffer.concat([stderr, bytes])),
     onEvent: (event) => {
       if (event.kind === 'state') hasStarted = event.state !== 'queued';
     },

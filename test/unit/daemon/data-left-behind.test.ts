@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { MeshId, NodeId } from '../../../src/util/ids.ts';
-import { DataLeftBehind, type DataLeftBehindOptions } from '../../../src/daemon/data-left-behind.ts';
+import { type DataLeftBehindOptions, settleDataLeftBehind } from '../../../src/daemon/data-left-behind.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';
 import { fakeNode } from '../../fixtures/this-node.ts';
 
@@ -17,7 +17,7 @@ const ranOn = (node: NodeId) => jobRecord({ ...ended, mesh: MESH, origin_id: SEL
 function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
   const asked: NodeId[] = [];
   const mesh = { id: MESH, trust: { members: new Map([SELF, DESK, TOWER].map((id) => [id, {}])) } };
-  const settled = new DataLeftBehind({
+  const parts: DataLeftBehindOptions = {
     ...fakeNode({
       self: () => SELF,
       mesh: () => ({ ...mesh, links: { peers: [{ id: DESK }] } }),
@@ -35,13 +35,13 @@ function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
       },
     },
     ...options,
-  });
-  return { settled, asked };
+  };
+  return { settle: (purge: boolean) => settleDataLeftBehind(parts, purge), asked };
 }
 
 test('names what is here of others, and which members have something of this node', async () => {
-  const { settled, asked } = dataLeftBehind();
-  expect(await settled.settle(false)).toEqual([
+  const { settle, asked } = dataLeftBehind();
+  expect(await settle(false)).toEqual([
     'this node keeps files of a project of tower (2.0 KiB): `meshwork workspaces rm` removes them',
     'this node keeps the output of a command of others for 7 days at most (jobs.keep_days)',
     expect.stringMatching(/^desk, tower may keep files of this node's projects/),
@@ -50,8 +50,8 @@ test('names what is here of others, and which members have something of this nod
 });
 
 test('with --purge the others remove it, and who does not is named with the reason', async () => {
-  const { settled, asked } = dataLeftBehind();
-  expect(await settled.settle(true)).toEqual([
+  const { settle, asked } = dataLeftBehind();
+  expect(await settle(true)).toEqual([
     expect.stringMatching(/^removed from desk: /),
     expect.stringMatching(/^tower may keep .*: it is not reachable$/),
   ]);
@@ -61,9 +61,7 @@ test('with --purge the others remove it, and who does not is named with the reas
 test('says nothing where nothing is left, and keeps nobody where the disk fails', async () => {
   const none = { originJobs: { records: () => [] }, projects: { sentTo: [] }, executorJobs: { records: () => [] } };
   const empty = { list: async () => ({ workspaces: [] }) };
-  expect(await dataLeftBehind({ ...none, files: empty }).settled.settle(false)).toEqual([]);
+  expect(await dataLeftBehind({ ...none, files: empty }).settle(false)).toEqual([]);
   const broken = { list: () => Promise.reject(new Error('EIO')) };
-  expect(await dataLeftBehind({ files: broken }).settled.settle(false)).toEqual([
-    expect.stringMatching(/could not.*EIO/),
-  ]);
+  expect(await dataLeftBehind({ files: broken }).settle(false)).toEqual([expect.stringMatching(/could not.*EIO/)]);
 });

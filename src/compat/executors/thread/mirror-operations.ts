@@ -1,12 +1,7 @@
-import { closeSync, openSync, rmSync } from 'node:fs';
+import { openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { MeshError } from '../../../util/index.ts';
-import {
-  type Ask,
-  type RoundOutcome,
-  type RoundProgress,
-  type RoundRequest,
-} from '../../../sync/thread/origin-interface.ts';
+import type { Ask, RoundOutcome, RoundRequest } from '../../../sync/thread/origin-interface.ts';
 import type { Project } from '../../../sync/thread/executor-interface.ts';
 import type { ManifestHash } from '../../../protocol/sync/manifest.ts';
 import type { ProjectStore } from '../../../sync/round/project-store.ts';
@@ -19,9 +14,18 @@ import { packsOf } from './object-packs.ts';
 import { type MirrorParts, offerOf } from './offer.ts';
 import { removeOlder, SentStore } from './sent-store.ts';
 import { Unpacking } from './unpack.ts';
-import { type FetchedPack, type MirrorFiles, type MirrorKey, SPARE_MIRROR } from '../../thread-interface.ts';
+import {
+  type FetchedPack,
+  type FilledMirror,
+  type MirrorFiles,
+  type MirrorKey,
+  type OnPack,
+  type OnProgress,
+  SPARE_MIRROR,
+} from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 import type { Manifest } from '../../packs/manifest-entries.ts';
+import { closingAsync } from '../../../platform/closing.ts';
 
 type InTurn = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) => Promise<T>;
 
@@ -39,11 +43,7 @@ export class MirrorOperations implements MirrorFiles {
     this.#gitStates = new SentStore(settings.folder, 'sent-content');
   }
 
-  fillMirror(
-    request: RoundRequest,
-    protocol: number,
-    onProgress: (progress: RoundProgress) => Promise<void>,
-  ): ReturnType<MirrorFiles['fillMirror']> {
+  fillMirror(request: RoundRequest, protocol: number, onProgress: OnProgress): Promise<FilledMirror> {
     return this.#withMirror(request, async (parts) => {
       parts.store.touch();
       const outcome = await roundOf(parts, {}, onProgress);
@@ -51,12 +51,7 @@ export class MirrorOperations implements MirrorFiles {
     });
   }
 
-  async sendMirror(
-    key: MirrorKey,
-    hash: ManifestHash,
-    want: Uint8Array,
-    onPack: (pack: Uint8Array) => Promise<void>,
-  ): Promise<void> {
+  async sendMirror(key: MirrorKey, hash: ManifestHash, want: Uint8Array, onPack: OnPack): Promise<void> {
     const manifest = this.#manifests.manifest(hash);
     if (manifest === null) throw new MeshError('io', 'the list of files that was offered is not kept any more');
     for (const pack of packsOf(new Mirror(this.#settings, key), manifest, want)) await onPack(pack);
@@ -68,16 +63,14 @@ export class MirrorOperations implements MirrorFiles {
       // Without a manifest every file counts as new on both sides, so that nothing here is replaced.
       const base = pack.bases.flatMap((hash) => this.#manifests.manifest(hash) ?? [])[0] ?? { entries: [] };
       // The job may have been sent by an earlier release, or from another mirror.
-      if (
-        store.pair(request.node, request.tree).facts.identities?.there !== mirror.identity ||
-        !mirror.hasObjectsOf(base)
-      ) {
+      const isKnown = store.pair(request.node, request.tree).facts.identities?.there === mirror.identity;
+      if (!isKnown || !mirror.hasObjectsOf(base)) {
         const first = await roundOf(parts, { jobs: [] });
         if (first.fault !== null) return first;
       }
       // The commits on which the job built may be in no branch here any more, and then no round sends them.
       if (!mirror.hasObjectsOf(base)) await mirror.copyObjects(store.git, store.repositories ?? []);
-      const notices = await this.#unpack(parts, pack, base);
+      const notices = await unpack(parts, pack, base);
       const outcome = await roundOf(parts, {});
       return { ...outcome, notices: [...outcome.notices, ...notices] };
     });
@@ -86,25 +79,9 @@ export class MirrorOperations implements MirrorFiles {
   async sweepMirrors({ mirrorsMs, sentMs }: Parameters<MirrorFiles['sweepMirrors']>[0]): Promise<void> {
     const { folder } = this.#settings;
     removeOlder(mirrorsIn(folder), (name) => (name.endsWith(`.${SPARE_MIRROR}`) ? sentMs : mirrorsMs));
-    for (const store of [this.#manifests, this.#gitStates]) store.sweep(sentMs);
+    for (const store of [this.#manifests, this.#gitStates]) removeOlder(store.folder, () => sentMs);
     // Earlier releases remembered hashes of files there.
     if (sentMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });
-  }
-
-  async #unpack(parts: MirrorParts, pack: FetchedPack, base: Manifest): Promise<readonly string[]> {
-    const fd = openSync(pack.path, 'r');
-    try {
-      const file = await ChangePackFile.check(fd, pack.sha256, parts.request.bytesMax);
-      const unpacking = new Unpacking(parts, file, pack, base);
-      await unpacking.run();
-      return unpacking.notices;
-    } catch (error) {
-      // A power cut may have damaged it. The next try fetches it again.
-      if (error instanceof MalformedPack) rmSync(pack.path);
-      throw error;
-    } finally {
-      closeSync(fd);
-    }
   }
 
   #withMirror<T>(given: RoundRequest, work: (parts: MirrorParts) => Promise<T>): Promise<T> {
@@ -118,11 +95,26 @@ export class MirrorOperations implements MirrorFiles {
   }
 }
 
+/** @returns notices about what did not come back */
+async function unpack(parts: MirrorParts, pack: FetchedPack, base: Manifest): Promise<readonly string[]> {
+  try {
+    return await closingAsync(openSync(pack.path, 'r'), async (fd) => {
+      const file = await ChangePackFile.check(fd, pack.sha256, parts.request.bytesMax);
+      return new Unpacking(parts, file, pack, base).run();
+    });
+  } catch (error) {
+    // A power cut may have damaged it. The next try fetches it again.
+    if (error instanceof MalformedPack) rmSync(pack.path);
+    throw error;
+  }
+}
+
 async function roundOf(
-  { request, store, mirror }: MirrorParts,
+  parts: MirrorParts,
   change: Partial<RoundRequest>,
-  onProgress?: (progress: RoundProgress) => Promise<void>,
+  onProgress?: OnProgress,
 ): Promise<RoundOutcome> {
+  const { request, store, mirror } = parts;
   const ask: Ask = async (call, progress) => {
     if (progress !== null) await onProgress?.(progress);
     return mirror.answer(call);

@@ -23,6 +23,8 @@ import type { Manifest } from '../../packs/manifest-entries.ts';
 /** If a node damages `.git`, git must not take the project's files for a bare repository and obey their `config`. */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';
 
+export const GIT_FILE_MODE = 0o644;
+
 export interface MirrorSettings {
   /** MESHWORK_HOME/workspaces. */
   readonly folder: string;

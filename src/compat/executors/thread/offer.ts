@@ -37,15 +37,16 @@ import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { IGNORE_FILE } from '../../../sync/scan/path-classifier.ts';
 import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
 import type { ProjectStore } from '../../../sync/round/project-store.ts';
-import { isGitState, type Mirror } from './mirror.ts';
+import { GIT_FILE_MODE, isGitState, type Mirror } from './mirror.ts';
 import type { SentStore } from './sent-store.ts';
 import type { Offer } from '../../thread-interface.ts';
-import type { FileEntry, ManifestEntry } from '../../packs/manifest-entries.ts';
+import type { ManifestEntry } from '../../packs/manifest-entries.ts';
 import { closingAsync } from '../../../platform/closing.ts';
 
 /** Describes a mirror as old executors expect a project: as a manifest that has `.git` as files, and ignore rules. */
 
-const GIT_FILE_MODE = 0o644;
+/** The folders of git that a manifest names even if they are empty. */
+const GIT_FOLDER = /\/?\.git\/(?:objects(?:\/info|\/pack)?|refs(?:\/heads|\/tags)?|hooks|info|branches)$/;
 
 export interface MirrorParts {
   readonly request: RoundRequest;
@@ -54,8 +55,6 @@ export interface MirrorParts {
   readonly manifests: SentStore;
   readonly gitStates: SentStore;
 }
-
-type Content = Pick<FileEntry, 'hash' | 'size' | 'chunks'>;
 
 export async function offerOf(parts: MirrorParts, protocol: number): Promise<Offer> {
   const { request, store, mirror, manifests } = parts;
@@ -111,19 +110,15 @@ function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: Sc
 function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRules {
   const own = (folder: string, text: string): IgnoreRules[number] => ({ folder, text, source: 'project' });
   const paths = [...scan.entries.keys()];
+  const isPlain = (path: string): boolean =>
+    !rules.repositories.some(({ folder }) => folder === '' || path.startsWith(`${folder}/`));
+  const plainParts = rules.parts.filter(({ kind }) => kind === 'plain');
+  const besideRecipes = paths.filter((path) => excludesBeside(nameOf(path)) !== undefined && isPlain(path));
+  const ignoreFiles = paths.filter((path) => nameOf(path) === IGNORE_FILE);
   const all: IgnoreRules = [
-    ...rules.parts.flatMap(({ folder, kind }) =>
-      kind === 'plain' ? [own(folder, PLAIN_IGNORED + PLAIN_EXCLUDES)] : [],
-    ),
-    ...paths.flatMap((path) => {
-      const text = excludesBeside(nameOf(path)) ?? '';
-      const isPlain =
-        text !== '' && !rules.repositories.some(({ folder }) => folder === '' || path.startsWith(`${folder}/`));
-      return isPlain ? [own(folderOf(path), text)] : [];
-    }),
-    ...paths.flatMap((path) =>
-      nameOf(path) === IGNORE_FILE ? own(folderOf(path), unifiedText(readIgnoreFile(`${top}/${path}`))) : [],
-    ),
+    ...plainParts.map(({ folder }) => own(folder, PLAIN_IGNORED + PLAIN_EXCLUDES)),
+    ...besideRecipes.map((path) => own(folderOf(path), excludesBeside(nameOf(path)) ?? '')),
+    ...ignoreFiles.map((path) => own(folderOf(path), unifiedText(readIgnoreFile(`${top}/${path}`)))),
     own('', rules.exclude.join('\n')),
   ];
   const ofGit = rules.repositories.map(({ folder, excludes: text }) => ({ folder, text, source: 'exclude' as const }));
@@ -145,22 +140,24 @@ class Lister {
   async addFile(path: TreePath, mode: number, mtimeMs: number, hash: string | null): Promise<void> {
     const where = `${this.#parts.mirror.top}/${path}`;
     const stat = lstatOrNull(where);
-    if (stat === null) throw new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
+    const gone = (): MeshError => new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
+    if (stat === null) throw gone();
     const file = { kind: 'file', path, mode, mtimeMs } as const;
     if (this.#slice.isOver()) await this.#slice.pass();
     if (hash !== null && stat.size <= WHOLE_FILE_BYTES_MAX)
       return void this.entries.push({ ...file, size: stat.size, hash: hash as ObjectHash, chunks: null });
-    this.entries.push({ ...file, ...(await this.#read(where, path)) });
+    const open = openRegular(pathOf(where));
+    if (open === null) throw gone();
+    const chunker = open.stat.size > WHOLE_FILE_BYTES_MAX ? new ContentChunks() : null;
+    const content = await closingAsync(open, () => this.#slice.runInSlices(hashing(open.fd, chunker?.add)));
+    this.entries.push({ ...file, ...content, chunks: chunker?.finish() ?? null });
   }
 
   async addGit(folder: string): Promise<void> {
     const { mirror, gitStates } = this.#parts;
     for (const { name, kind } of listFolder(`${mirror.top}/${folder}`) ?? []) {
       const path = below(folder, name) as TreePath;
-      const isEmptyFolder = /\/?\.git\/(?:objects(?:\/info|\/pack)?|refs(?:\/heads|\/tags)?|hooks|info|branches)$/.test(
-        path,
-      );
-      if (kind === 'folder' && isEmptyFolder) this.entries.push({ kind, path });
+      if (kind === 'folder' && GIT_FOLDER.test(path)) this.entries.push({ kind, path });
       if (kind === 'folder') await this.addGit(path);
       if (kind !== 'file' || wrongWithPath(path) !== null) continue;
       const mtimeMs = Math.floor(lstatOrNull(`${mirror.top}/${path}`)?.mtimeMs ?? 0);
@@ -169,12 +166,8 @@ class Lister {
       else {
         const chunker = state.length > WHOLE_FILE_BYTES_MAX ? new ContentChunks() : null;
         chunker?.add(state);
-        const content = {
-          size: state.length,
-          hash: gitStates.keep(state) as ObjectHash,
-          chunks: chunker?.finish() ?? null,
-        };
-        this.entries.push({ kind, path, mode: GIT_FILE_MODE, mtimeMs, ...content });
+        const [hash, chunks] = [gitStates.keep(state) as ObjectHash, chunker?.finish() ?? null];
+        this.entries.push({ kind, path, mode: GIT_FILE_MODE, mtimeMs, size: state.length, hash, chunks });
       }
     }
   }
@@ -183,14 +176,5 @@ class Lister {
   finish(): ManifestEntry[] {
     const filled = new Set(this.entries.flatMap(({ path }) => foldersAbove(path)));
     return sortEntries(this.entries.filter(({ path }) => !filled.has(path)));
-  }
-
-  async #read(where: string, path: string): Promise<Content> {
-    const open = openRegular(pathOf(where));
-    if (open === null) throw new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
-    return closingAsync(open, async () => {
-      const chunks = open.stat.size > WHOLE_FILE_BYTES_MAX ? new ContentChunks() : null;
-      return { ...(await this.#slice.runInSlices(hashing(open.fd, chunks?.add))), chunks: chunks?.finish() ?? null };
-    });
   }
 }

@@ -11,25 +11,25 @@ import type { Manifest } from '../../packs/manifest-entries.ts';
  * `workspaces/sent-content`. Earlier releases filled both folders in the same way.
  */
 export class SentStore {
-  readonly #folder: string;
+  readonly folder: string;
 
   constructor(workspaces: string, name: 'sent' | 'sent-content') {
-    this.#folder = join(workspaces, name);
+    this.folder = join(workspaces, name);
   }
 
   /** @returns the hash */
   keep(content: Uint8Array): string {
     const hash = hashOf(content);
-    const path = join(this.#folder, hash);
+    const path = join(this.folder, hash);
     if (ifThere(() => utimesSync(path, new Date(), new Date())) !== null) return hash;
-    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+    mkdirSync(this.folder, { recursive: true, mode: 0o700 });
     replaceFile(path, content);
     return hash;
   }
 
   /** Null if it is missing or damaged. */
   read(hash: string): Buffer | null {
-    const content = ifThere(() => readFileSync(join(this.#folder, hash)));
+    const content = ifThere(() => readFileSync(join(this.folder, hash)));
     return content !== null && hashOf(content) === hash ? content : null;
   }
 
@@ -37,10 +37,6 @@ export class SentStore {
     const content = this.read(hash);
     const decoded = content === null ? null : decodeManifest(content);
     return decoded?.ok === true ? decoded.value : null;
-  }
-
-  sweep(beforeMs: number): void {
-    removeOlder(this.#folder, () => beforeMs);
   }
 }
 

@@ -31,7 +31,7 @@ import { describeFailure } from '../../../sync/repository/failure.ts';
 import type { Pair } from '../../../sync/round/project-store.ts';
 import { namesOfPaths } from '../../../sync/round/report.ts';
 import type { ChangePackFile } from './change-pack-file.ts';
-import { isGitState, plainConfig } from './mirror.ts';
+import { GIT_FILE_MODE, isGitState, plainConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
 import type { FetchedPack } from '../../thread-interface.ts';
 import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-entries.ts';
@@ -41,7 +41,6 @@ import { closing, closingAsync } from '../../../platform/closing.ts';
 const IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;
 /** Files of `.git` that are dropped without a notice. */
 const GIT_NOISE = /^(?:[A-Z_]+|logs\/.*|objects\/.*|description|hooks\/.*\.sample|info\/refs|rr-cache\/.*)$/;
-const GIT_FILE_MODE = 0o644;
 const OWNER_READS = 0o400;
 const STASH_REF = 'refs/stash';
 
@@ -51,7 +50,7 @@ const STASH_REF = 'refs/stash';
  * here meanwhile as a change, which it merges or keeps.
  */
 export class Unpacking {
-  readonly notices: string[] = [];
+  readonly #notices: string[] = [];
   readonly #parts: MirrorParts;
   readonly #pack: ChangePackFile;
   readonly #terms: FetchedPack;
@@ -74,23 +73,20 @@ export class Unpacking {
     this.#folders = new TreeFolders(parts.mirror.root, null);
   }
 
-  async run(): Promise<void> {
+  /** @returns notices about what did not come back */
+  async run(): Promise<readonly string[]> {
     const { list } = this.#pack;
     const skipped = new Set<string>(this.#terms.skipsIgnored ? list.ignored : []);
     const isDue = (path: string): boolean => !isWithin(path, skipped) || isProtected(path);
     const [changed, deleted] = [list.changed.filter(({ path }) => isDue(path)), list.deleted.filter(isDue)];
-    const isFile = (path: string): boolean => wrongWithFilePath(path) === null;
     await closingAsync(this.#folders, async () => {
       this.#removeOldOutputs();
-      await this.#takeFiles(
-        changed.filter(({ path }) => isFile(path)),
-        deleted.filter(isFile),
-      );
-      await this.#takeGit(
-        changed.filter(({ path }) => !isFile(path)),
-        deleted.filter((path) => !isFile(path)),
-      );
+      const files = changed.filter(({ path }) => isFile(path));
+      await this.#takeFiles(files, deleted.filter(isFile));
+      const ofGit = changed.filter(({ path }) => !isFile(path));
+      await this.#takeGit(ofGit, deleted.filter(isOfGit));
     });
+    return this.#notices;
   }
 
   /** Outputs are never agreed, so those of earlier jobs are still in the mirror. The executor may have deleted them. */
@@ -185,17 +181,14 @@ export class Unpacking {
     };
     const files = changed.filter((entry): entry is FileEntry => entry.kind === 'file' && isTaken(entry.path));
     const refused = changed.filter(isNews).filter(({ path }) => !isTaken(path) && !GIT_NOISE.test(insideOf(path)));
-    if (refused.length > 0) {
-      const names = namesOfPaths(refused.map(({ path }) => path));
-      this.notices.push(
-        `of .git only commits, refs, the index and harmless settings come back, so this did not: ${names}`,
-      );
-    }
+    const rule = 'of .git only commits, refs, the index and harmless settings come back';
+    if (refused.length > 0)
+      this.#notices.push(`${rule}, so this did not: ${namesOfPaths(refused.map(({ path }) => path))}`);
     // Objects are never deleted or replaced: other jobs may still need them, and the round checks those that it takes.
     const gone = deleted.filter((path) => isTaken(path) && isGitState(path));
     for (const file of files.filter(({ path }) => !isGitState(path) && this.#statAt(path) === undefined)) {
       if (this.#slice.isOver()) await this.#slice.pass();
-      this.#write(file.path, this.#pack.partsOf(file), GIT_FILE_MODE, null);
+      this.#write(file.path, this.#pack.partsOf(file));
     }
     const states = files.filter(({ path }) => isGitState(path));
     const repositoryOf = (path: string): string => splitAtGit(path)?.repository ?? '';
@@ -227,19 +220,18 @@ export class Unpacking {
       if (hash === sentHash) return [];
       const content = sentHash === null ? null : gitStates.read(sentHash);
       // A ref of which nothing is agreed counts as made on both sides, so both keep their commits.
-      const isNeeded = ['HEAD', 'index', 'config', STASH_REF].includes(insideOf(path));
-      if (content === null && sentHash !== null && isNeeded && insideOf(path) !== STASH_REF) unknown.add(path);
-      return content === null && isNeeded && (sentHash !== null || insideOf(path) !== 'index')
-        ? []
-        : [{ path, content }];
+      const inside = insideOf(path);
+      if (content !== null || !['HEAD', 'index', 'config', STASH_REF].includes(inside)) return [{ path, content }];
+      if (sentHash !== null && inside !== STASH_REF) unknown.add(path);
+      return sentHash === null && inside === 'index' ? [{ path, content }] : [];
     });
     const lost = [...unknown].filter((path) => paths.lastIndexOf(path) > 0);
-    if (lost.length > 0) this.notices.push(`${namesOfPaths(lost)} changed here since, and stayed as it is`);
+    if (lost.length > 0) this.#notices.push(`${namesOfPaths(lost)} changed here since, and stayed as it is`);
     if (olds.length === 0) return unknown;
     const before = await this.#gitStateOf(repository);
     for (const { path, content } of olds) {
       if (content === null) this.#remove(path);
-      else this.#write(path, [content], GIT_FILE_MODE, null);
+      else this.#write(path, [content]);
     }
     const after = await this.#gitStateOf(repository);
     const agreed = new AgreedStates(this.#pair.git);
@@ -261,25 +253,23 @@ export class Unpacking {
     const { mirror } = this.#parts;
     const { path } = file;
     const inside = insideOf(path);
-    if (inside !== 'config' && inside !== STASH_REF)
-      return this.#write(path, this.#pack.partsOf(file), GIT_FILE_MODE, null);
-    if (file.size > GIT_CONFIG_BYTES_MAX) return void this.notices.push(`${shownPath(path)} is too large to come back`);
+    if (inside !== 'config' && inside !== STASH_REF) return this.#write(path, this.#pack.partsOf(file));
+    if (file.size > GIT_CONFIG_BYTES_MAX)
+      return void this.#notices.push(`${shownPath(path)} is too large to come back`);
     const content = Buffer.concat([...this.#pack.partsOf(file)]);
     const text = content.toString('latin1');
     const textOf = (other: string): string => Buffer.from(mirror.gitState(other) ?? []).toString('latin1');
     if (inside === 'config') {
       const keys = refusedKeys(parseGitConfig(text)).filter((key) => key !== 'core.logallrefupdates');
-      if (keys.length > 0)
-        this.notices.push(
-          `only harmless settings of git come back: if you need it, change this in ${shownPath(path)}: ${namesOfPaths(keys)}`,
-        );
-      return this.#write(path, [plainConfig(content)], GIT_FILE_MODE, null);
+      const rule = 'only harmless settings of git come back: if you need it, change this';
+      if (keys.length > 0) this.#notices.push(`${rule} in ${shownPath(path)}: ${namesOfPaths(keys)}`);
+      return this.#write(path, [plainConfig(content)]);
     }
-    this.#write(path, [content], GIT_FILE_MODE, null);
+    this.#write(path, [content]);
     const [log, id] = [`${dotGit}/${STASH_LOG}`, text.trim()];
     if (this.#hasStashLog(dotGit) || textOf(log).includes(` ${id} `)) return;
     const line = `${'0'.repeat(id.length)} ${id} meshwork <meshwork@localhost> ${Math.floor(Date.now() / 1000)} +0000\tWIP\n`;
-    this.#write(log, [pathOf(textOf(log) + line)], GIT_FILE_MODE, null);
+    this.#write(log, [pathOf(textOf(log) + line)]);
   }
 
   /** Nodes of the first release neither get nor send the list of stashes, only the newest one. */
@@ -316,8 +306,8 @@ export class Unpacking {
     return where;
   }
 
-  /** @param mtimeMs null: now */
-  #write(path: string, parts: Iterable<Uint8Array>, mode: number, mtimeMs: number | null): void {
+  /** By default it writes a file of git. @param mtimeMs null: now */
+  #write(path: string, parts: Iterable<Uint8Array>, mode = GIT_FILE_MODE, mtimeMs: number | null = null): void {
     closing(openSync(this.#cleared(path), 'wx', 0o600), (fd) => {
       for (const part of parts) writeWhole(fd, part);
       fchmodSync(fd, mode | OWNER_READS);
@@ -326,6 +316,8 @@ export class Unpacking {
   }
 }
 
+const isFile = (path: string): boolean => wrongWithFilePath(path) === null;
+const isOfGit = (path: string): boolean => !isFile(path);
 const insideOf = (path: string): string => splitAtGit(path)?.inside ?? '';
 
 function isTaken(path: string): boolean {

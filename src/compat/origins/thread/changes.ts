@@ -7,7 +7,7 @@ import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { mayBeSince } from '../../../platform/disk-clock.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
 import { fitsStamp, FOLDER, GONE, type Ledger, type Row, stampOf } from './tree-state.ts';
-import { type Found, foldersAbove, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
+import { foldersAbove, type Found, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
 
 /** Temporary files, logs except that of stashes, and the list of refs that `git gc` makes for web servers. */
 const GIT_NOISE =
@@ -143,7 +143,8 @@ export class TreeChanges {
     const budget = { files: bring?.filesMax ?? -1, bytes: bring?.bytesMax ?? -1 };
     const groups = [...products].map(([top, all]) => {
       const isSent = ({ path }: Found): boolean => this.#ledger.rows.all.has(path);
-      const isLeftOut = (one: Found): boolean => isDependency(top) || this.#reader.isLeftOut(one.path, one.isEmpty);
+      const isLeftOut = (one: Found): boolean =>
+        isDependency(top) || this.#reader.matcher.isLeftOut(one.path, one.isEmpty);
       const free = all.filter((one) => isSent(one) || !isLeftOut(one));
       return { top, all, free, ...sizeOf(free) };
     });

@@ -102,9 +102,8 @@ class Collector {
   #withoutOpenFiles(changed: readonly Found[]): readonly Found[] {
     if (!this.#isShared) return changed;
     const root = bytesOfText(this.#collecting.ledger.tree.root);
-    const files = changed.flatMap((found) =>
-      found.stat.isFile() ? [{ found, path: `${root}/${found.path}`, stat: found.stat }] : [],
-    );
+    const regular = changed.filter(({ stat }) => stat.isFile());
+    const files = regular.map((found) => ({ found, path: `${root}/${found.path}`, stat: found.stat }));
     const open = new Set(system.openForWriting(files).map(({ found }) => found));
     return changed.filter((found) => !open.has(found));
   }
@@ -149,9 +148,8 @@ class Collector {
       const row = ledger.rows.get(entry.path);
       const hereMs = Math.floor(row?.stamp?.[1] ?? 0);
       if (entry.kind !== 'file' || hereMs <= entry.mtimeMs || row?.by !== undefined || isInGit(entry.path)) continue;
-      const stat = madeMs.some((ms) => ms >= entry.mtimeMs && ms < hereMs)
-        ? this.#reader.statAt(entry.path)
-        : undefined;
+      const isNewerThanProduct = madeMs.some((ms) => ms >= entry.mtimeMs && ms < hereMs);
+      const stat = isNewerThanProduct ? this.#reader.statAt(entry.path) : undefined;
       if (stat === undefined || !fitsStamp(row?.stamp, stat)) continue;
       await this.#add({ path: entry.path, stat, isEmpty: false });
       if (this.#reported.has(entry.path)) touched.push(entry.path);

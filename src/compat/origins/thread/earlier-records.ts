@@ -15,19 +15,15 @@ const RECORD_FILE = /^(?:manifest-[0-9a-f]{64}|state|told|clock|scratch)(?:\.tmp
 const STATE = { headBytes: 64, hashAt: 8, hashEnd: 40, timeAt: 48, rowBytes: 40, fieldBytes: 8 } as const;
 
 const slotSchema = z.object({ manifest: manifestHashSchema, rules: ignoreRulesSchema, isGit: z.boolean() });
-const stampSchema = z.tuple([z.number(), z.number(), z.number(), z.number()]);
+const toldFileSchema = z.object({
+  path: z.string(),
+  hash: z.string(),
+  stamp: z.tuple([z.number(), z.number(), z.number(), z.number()]),
+  by: z.string(),
+  earlier: z.array(z.string()).default([]),
+});
 const toldSchema = z.object({
-  files: z
-    .array(
-      z.object({
-        path: z.string(),
-        hash: z.string(),
-        stamp: stampSchema,
-        by: z.string(),
-        earlier: z.array(z.string()).default([]),
-      }),
-    )
-    .default([]),
+  files: z.array(toldFileSchema).default([]),
   deletedBy: z.record(z.string(), z.string()).default({}),
   ownNewestMs: z.number().default(0),
 });

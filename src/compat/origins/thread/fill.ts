@@ -9,7 +9,7 @@ import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
 import { noteSentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import type { Surroundings } from '../../../sync/trees/tree-server.ts';
 import { collisionIn, foldsNames, receivedManifest, Spool } from './object-spool.ts';
-import type { HashedManifest, Ledger } from './tree-state.ts';
+import type { Ledger } from './tree-state.ts';
 import { PlanPlacer } from './placing.ts';
 import { type Plan, type Planning, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
@@ -76,18 +76,13 @@ export async function fillTree(filling: Filling): Promise<Refused<null>> {
     }
     if (!frame.ok) return frame;
     if (spool.objects < wanted.length) return refused('not all was sent that was asked for');
-    return await withPlan((second, planning) => place(filling, manifest.value, second, planning, spool));
+    return await withPlan((second, planning) => place(filling, second, planning, spool));
   });
 }
 
-async function place(
-  { open, talk, trees, env }: Filling,
-  manifest: HashedManifest,
-  plan: Plan,
-  planning: Planning,
-  spool: Spool,
-): Promise<Refused<null>> {
-  const { ledger, isBusy } = planning;
+async function place(filling: Filling, plan: Plan, planning: Planning, spool: Spool): Promise<Refused<null>> {
+  const { open, talk, trees, env } = filling;
+  const { ledger, manifest, isBusy } = planning;
   const { tree } = ledger;
   const written = writtenBy(plan);
   for (const entry of written) {
@@ -99,15 +94,11 @@ async function place(
     const text = entry.size > GIT_CONFIG_BYTES_MAX ? null : Buffer.from(spool.read(entry)).toString('latin1');
     if (text === null || sanitiseGitConfig(text) !== text) return refused(`${path} has settings that do not travel`);
   }
-  noteSentSecrets(
-    tree,
-    written.map(({ path }) => path),
-  );
+  const paths = written.map(({ path }) => path);
+  noteSentSecrets(tree, paths);
   ledger.save();
   try {
-    await new PlanPlacer(planning, spool, trees.owner).place(plan, async (files) => {
-      await talk({ t: 'placed', files });
-    });
+    await new PlanPlacer(planning, spool, trees.owner).place(plan, (files) => talk({ t: 'placed', files }));
   } finally {
     ledger.rows.flush();
   }
@@ -117,10 +108,8 @@ async function place(
     await git.refresh(indexes.map(({ path }) => folderOf(folderOf(path))));
   }
   ledger.notePlaced(manifest);
-  ledger.save({
-    isBusy: true,
-    ...(isBusy ? { soleUser: undefined } : { soleUser: attemptName(open), sinceMs: Date.now() }),
-  });
+  const use = isBusy ? { soleUser: undefined } : { soleUser: attemptName(open), sinceMs: Date.now() };
+  ledger.save({ isBusy: true, ...use });
   tree.save();
   return ok(null);
 }

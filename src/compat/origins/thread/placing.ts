@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { MeshError } from '../../../util/index.ts';
 import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
-import { type Placing } from '../../../protocol/sync/tree-calls.ts';
+import type { Placing } from '../../../protocol/sync/tree-calls.ts';
 import { foldedPath, folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
@@ -13,7 +13,7 @@ import { FolderEndpoint } from '../../../sync/endpoint/folder-endpoint.ts';
 import { clearOn, placeOn, type WhyExpendable } from '../../../sync/endpoint/only-copy.ts';
 import type { Spool } from './object-spool.ts';
 import { ledgerFolderOf } from './tree-state.ts';
-import { foldersOf, type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
+import { type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
 import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
 import type { FileEntry } from '../../packs/manifest-entries.ts';
 import { closingAsync } from '../../../platform/closing.ts';
@@ -50,10 +50,10 @@ export class PlanPlacer {
   }
 
   /** @param onPlaced gets the number of files so far @throws MeshError `io` if a path can't be placed */
-  async place({ steps, deletions, rows }: Plan, onPlaced: (files: number) => Promise<void>): Promise<void> {
+  async place({ steps, deletions, rows }: Plan, onPlaced: (files: number) => Promise<unknown>): Promise<void> {
     const { ledger, manifest, reader, isBusy } = this.#planning;
     const timeOf = timesOf(steps, this.#planning);
-    const folders = foldersOf(manifest);
+    const folders = foldersAbove(manifest.entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)));
     if (!isBusy) await reader.unlockForGood(folders);
     await this.#delete(deletions, folders);
     for (const [path, row] of rows) ledger.rows.set(path, row);
@@ -65,9 +65,8 @@ export class PlanPlacer {
       await this.#place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0));
     }
     let done = 0;
-    for (const batch of batchesOf(steps, ({ entry, isWritten }) =>
-      entry.kind === 'file' && isWritten ? entry.size : 0,
-    )) {
+    const bytesOf = ({ entry, isWritten }: Step): number => (entry.kind === 'file' && isWritten ? entry.size : 0);
+    for (const batch of batchesOf(steps, bytesOf)) {
       await this.#placeBatch(batch, timeOf);
       await onPlaced((done += batch.length));
     }
@@ -170,11 +169,8 @@ export class PlanPlacer {
         return isWithin(path, apart) || reader.ignoredRootOf(path, isFolder) !== null;
       };
       const extras: string[] = [];
-      const found = await reader.walk(
-        '',
-        (folder) => !stays(folder, true),
-        (path) => void (folders.has(path) || path === '' || extras.push(path)),
-      );
+      const onUnreadable = (path: string): void => void (folders.has(path) || path === '' || extras.push(path));
+      const found = await reader.walk('', (folder) => !stays(folder, true), onUnreadable);
       const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
       const spelled = new Set([...wanted].map(foldedPath));
       const isWanted = (path: string, { ino }: Stats): boolean => {

@@ -2,9 +2,9 @@ import type { Stats } from 'node:fs';
 import { foldedPath, isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { CLOCKS_APART_MS } from '../../../platform/disk-clock.ts';
-import { contentOf, FOLDER, GONE, type Ledger, type Row, stampOf } from './tree-state.ts';
-import { foldersAbove, isInGit, type TreeReader } from './tree-reader.ts';
-import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-entries.ts';
+import { contentOf, FOLDER, GONE, type HashedManifest, type Ledger, type Row, stampOf } from './tree-state.ts';
+import { isInGit, type TreeReader } from './tree-reader.ts';
+import { type FileEntry, isSameContent, type ManifestEntry } from '../../packs/manifest-entries.ts';
 
 /**
  * Decides how a tree gets a manifest. An idle tree is made like it. In a busy one, only what the origin has changed is
@@ -35,7 +35,7 @@ export interface Plan {
 
 export interface Planning {
   readonly open: WsOpen;
-  readonly manifest: Manifest;
+  readonly manifest: HashedManifest;
   /** The manifest that was placed before, by path. */
   readonly before: ReadonlyMap<string, ManifestEntry>;
   readonly ledger: Ledger;
@@ -51,7 +51,7 @@ export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
 const mtimeOf = (entry: ManifestEntry): number => (entry.kind === 'file' ? entry.mtimeMs : 0);
 
 export async function planOf(planning: Planning): Promise<Plan> {
-  const { open, manifest, before, ledger, reader, isBusy } = planning;
+  const { manifest, before, ledger, reader, isBusy } = planning;
   const rows = new Map<string, Row | null>();
   const deletions = await deletionsOf(planning, rows);
   // Where names fold, a file that only gets another spelling is deleted first.
@@ -68,7 +68,7 @@ export async function planOf(planning: Planning): Promise<Plan> {
     const now = await reader.contentAt(path, stat, row, entry.kind === 'file' ? entry.size : -1);
     const isWritten = now !== content || respelled.has(foldedPath(path));
     if (isBusy && now !== content && row?.content === content) continue;
-    const keepsTime = !isWritten && (entry.kind !== 'file' || hasItsTime(entry, was, row, stat, open));
+    const keepsTime = !isWritten && (entry.kind !== 'file' || hasItsTime(entry, stat, planning));
     const hasMode = entry.kind !== 'file' || isInGit(path) || ((stat?.mode ?? 0) & 0o7777) === entry.mode;
     const isDisputed = isBusy && now !== content && now !== GONE && now !== row?.content;
     if (!keepsTime || !hasMode) steps.push({ entry, stat, isWritten, keepsTime, isDisputed });
@@ -78,15 +78,10 @@ export async function planOf(planning: Planning): Promise<Plan> {
 }
 
 /** Whether the file can keep its time. Origins of protocol 1 give returned files a new time, which is no change. */
-function hasItsTime(
-  { path, hash, mtimeMs }: FileEntry,
-  was: ManifestEntry | undefined,
-  row: Row | undefined,
-  stat: Stats | undefined,
-  { ignored }: WsOpen,
-): boolean {
+function hasItsTime({ path, hash, mtimeMs }: FileEntry, stat: Stats | undefined, planning: Planning): boolean {
+  const [was, row] = [planning.before.get(path), planning.ledger.rows.get(path)];
   if (isInGit(path) || Math.floor(stat?.mtimeMs ?? -1) === mtimeMs) return true;
-  if (ignored === undefined && row?.by !== undefined) return true;
+  if (planning.open.ignored === undefined && row?.by !== undefined) return true;
   return was?.kind === 'file' && was.hash === hash && was.mtimeMs === mtimeMs;
 }
 
@@ -125,20 +120,13 @@ export function timesOf(steps: readonly Step[], { open, before, ledger, reader, 
       : [],
   );
   const hasUnseenProducts = isBusy || (open.ignored === undefined && before.size > 0);
-  const firstMs = files
-    .filter(({ ownMs, hereMs }) => {
-      return hasUnseenProducts || ownMs <= Math.max(ledger.facts.leftMs, hereMs) || ownMs > nowMs + CLOCKS_APART_MS;
-    })
-    .reduce((least, { ownMs }) => Math.min(least, ownMs), Number.POSITIVE_INFINITY);
+  const mustBeRaised = ({ ownMs, hereMs }: (typeof files)[number]): boolean =>
+    hasUnseenProducts || ownMs <= Math.max(ledger.facts.leftMs, hereMs) || ownMs > nowMs + CLOCKS_APART_MS;
+  const firstMs = files.filter(mustBeRaised).reduce((least, { ownMs }) => Math.min(least, ownMs), Infinity);
   const late = files.filter(({ ownMs }) => ownMs >= firstMs);
   const order = [...new Set(late.map(({ ownMs }) => ownMs))].toSorted((one, other) => one - other);
   const ranks = new Map(order.map((ownMs, rank) => [ownMs, rank * Math.min(1, SPREAD_MS_MAX / order.length)]));
   const raised = new Map(late.map(({ path, ownMs }) => [path, nowMs + (ranks.get(ownMs) ?? 0)]));
   return ({ path, mtimeMs }: FileEntry): number =>
     raised.get(path) ?? (mtimeMs > nowMs + CLOCKS_APART_MS ? nowMs : mtimeMs);
-}
-
-/** All folders that a tree with this manifest has. */
-export function foldersOf({ entries }: Manifest): Set<string> {
-  return foldersAbove(entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)));
 }

@@ -49,14 +49,14 @@ export interface Found {
 export class TreeReader {
   readonly folders: TreeFolders;
   readonly turn = new TimeSlice();
-  readonly #matcher: IgnoreMatcher;
+  readonly matcher: IgnoreMatcher;
   /** By folder: its topmost ignored folder, or null. */
   readonly #tops = new Map<string, string | null>();
   #ignoreBytesLeft = IGNORE_FILES_BYTES_MAX;
 
   constructor(root: string, { isGit, rules }: Pick<OldJob, 'isGit' | 'rules'>) {
     this.folders = new TreeFolders(root, null);
-    this.#matcher = new IgnoreMatcher(isGit, rules);
+    this.matcher = new IgnoreMatcher(isGit, rules);
   }
 
   statAt(path: string): Stats | undefined {
@@ -88,11 +88,7 @@ export class TreeReader {
   ignoredRootOf(path: string, isFolder: boolean): string | null {
     if (isInGit(path)) return null;
     if (isFolder) return this.#topOfFolder(path);
-    return this.#topOfFolder(folderOf(path)) ?? (this.#matcher.isIgnored(path, false) ? '' : null);
-  }
-
-  isLeftOut(path: string, isFolder: boolean): boolean {
-    return this.#matcher.isLeftOut(path, isFolder);
+    return this.#topOfFolder(folderOf(path)) ?? (this.matcher.isIgnored(path, false) ? '' : null);
   }
 
   /**
@@ -151,9 +147,9 @@ export class TreeReader {
     const known = this.#tops.get(folder);
     if (known !== undefined) return known;
     let top = folder === '' ? null : this.#topOfFolder(folderOf(folder));
-    if (top === null && folder !== '' && this.#matcher.isIgnored(folder, true)) top = folder;
+    if (top === null && folder !== '' && this.matcher.isIgnored(folder, true)) top = folder;
     const text = top === null ? this.#gitignoreIn(folder) : '';
-    if (text !== '') this.#matcher.learnGitignore(folder, text);
+    if (text !== '') this.matcher.learnGitignore(folder, text);
     // A folder that a tool made for itself, such as a virtual environment, ignores all that is in it.
     const lines = patternLines(text);
     if (folder !== '' && lines.includes('*') && !lines.some((line) => line.startsWith('!'))) top = folder;
