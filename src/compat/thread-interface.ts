@@ -1,18 +1,11 @@
-import type { NodeId, Result } from '../util/index.ts';
+// What the main thread and the sync thread pass to each other in their work for nodes of protocols 1 and 2, which the
+// code calls old origins and old executors.
+
+import type { Result } from '../util/index.ts';
 import type { ManifestHash } from '../protocol/sync/manifest.ts';
 import type { WsOpen } from '../protocol/sync/tree-session.ts';
 import type { TreeRefusal } from '../sync/thread/executor-interface.ts';
 import type { RoundOutcome, RoundProgress, RoundRequest } from '../sync/thread/origin-interface.ts';
-
-/** What the sync thread does for nodes of protocols 1 and 2, which the code calls old origins and old executors. */
-export type CompatFiles = MirrorFiles & OldOriginFiles;
-
-export interface OldOriginFiles {
-  /** Gives the tree the files of an old origin's manifest. */
-  fillOld(id: string, open: WsOpen, talk: OldTalk): Promise<Result<null, TreeRefusal>>;
-  /** Call this when an old origin has dropped a change pack. */
-  settleOld(origin: NodeId): Promise<void>;
-}
 
 /** Below `MESHWORK_HOME/workspaces`: `<origin>/<attempt>.pack` holds what a job of an old origin changed. */
 export const CHANGE_PACKS_FOLDER = 'changes-for';
@@ -25,21 +18,6 @@ export type OldTalk = (
     | { readonly t: 'received'; readonly objects: number; readonly bytes: number }
     | { readonly t: 'placed'; readonly files: number },
 ) => Promise<Result<Uint8Array | null, TreeRefusal>>;
-
-/**
- * The work for executors that speak version 1 or 2 of the protocol and know no rounds. A mirror, which is a tree on this
- * machine, takes their part in rounds. Calls about one mirror must not overlap.
- */
-export interface MirrorFiles {
-  /** Runs a round with the mirror, and describes it as a manifest unless that round failed. */
-  fillMirror(request: RoundRequest, protocol: number, onProgress: OnProgress): Promise<FilledMirror>;
-  /** Passes on the objects that `want` names, as packs. */
-  sendMirror(mirror: MirrorKey, manifest: ManifestHash, want: Uint8Array, onPack: OnPack): Promise<void>;
-  /** Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted. */
-  bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome>;
-  /** Deletes mirrors unused since `mirrorsMs`, and spare ones and kept manifests that were last used before `sentMs`. */
-  sweepMirrors(before: { readonly mirrorsMs: number; readonly sentMs: number }): Promise<void>;
-}
 
 export type OnProgress = (progress: RoundProgress) => Promise<void>;
 export type OnPack = (pack: Uint8Array) => Promise<void>;

@@ -157,9 +157,8 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       if (required && failed.length > 0) return { refusals: [notLedBack(failed)] };
       const led = back.filter((port) => !failed.includes(port));
       const notices = led.length === 0 ? [] : [`leads its ${onLocalhost(led)} ${LED_BACK}`];
-      return {
-        notices: failed.length === 0 ? notices : [...notices, `${notLedBack(failed)}: the command misses your server`],
-      };
+      if (failed.length > 0) notices.push(`${notLedBack(failed)}: the command misses your server`);
+      return { notices };
     },
     async apply({ back, required }, { leadBack }) {
       const failed = (await leadBack?.(back)) ?? [];

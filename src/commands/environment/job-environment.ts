@@ -59,10 +59,8 @@ export const maySet = (name: string, rules: EnvironmentRules): boolean =>
 
 const isOfMeshwork = (name: string): boolean => name.startsWith('MESHWORK_');
 
-const meshworkVariables = ({ job, home }: JobPlace): Record<string, string> => ({
-  MESHWORK_JOB_ID: job,
-  ...(home === null ? {} : { MESHWORK_HOME: home }),
-});
+const meshworkVariables = ({ job, home }: JobPlace): Record<string, string> =>
+  home === null ? { MESHWORK_JOB_ID: job } : { MESHWORK_JOB_ID: job, MESHWORK_HOME: home };
 
 function allows(pattern: string, name: string, { mode }: EnvironmentRules): boolean {
   if (pattern === '*') return mode !== 'commands' || isInheritedVariable(name);

@@ -59,9 +59,8 @@ export function needsOf(walk: Walk): LineNeeds {
   const uses = invocations.flatMap((one) => usesOf(one, (word) => owners.get(word) === one));
   const all = [...uses, ...otherWords.flatMap(useOfOther)].flatMap(filesIn);
   const files = [...new Map(all.map((file) => [`${file.access} ${file.path}`, file])).values()];
-  const installer = invocations.find(({ name, args }) =>
-    INSTALLS.test([name, ...args.map(({ text }) => text)].join(' ')),
-  );
+  const lineOf = ({ name, args }: Invocation): string => [name, ...args.map(({ text }) => text)].join(' ');
+  const installer = invocations.find((one) => INSTALLS.test(lineOf(one)));
   return {
     files: files.filter(({ path }) => !STREAM.test(path)),
     tools: toolsOf(invocations),
@@ -261,11 +260,9 @@ const CHANGES_FILES =
 function filesIn({ word, role, folders }: Use): NamedFile[] {
   if (role === 'text' || role === 'folder' || word.text === '-') return [];
   const fileAt = (path: string, access: Access): NamedFile[] =>
-    placesFrom(folders, [path]).flatMap((place) =>
-      place.startsWith(FILLED_IN.temporary) && access !== 'owner'
-        ? []
-        : { path: shown(place), access, word: word.text },
-    );
+    placesFrom(folders, [path])
+      .filter((place) => !place.startsWith(FILLED_IN.temporary) || access === 'owner')
+      .map((place) => ({ path: shown(place), access, word: word.text }));
   if (role === 'code') {
     const access = CHANGES_FILES.test(word.text) ? 'name' : 'search';
     return (word.text.match(QUOTED_PATH) ?? []).flatMap((path) => fileAt(path.replace(/^~/, FILLED_IN.home), access));

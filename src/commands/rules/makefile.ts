@@ -53,11 +53,8 @@ class MakeVariables {
     const isSet = this.own.has(name) || Object.hasOwn(this.#env, name);
     // In `CC := ccache $(CC)`, `$(CC)` means the earlier value. OF_ENVIRONMENT keeps it from expanding to itself.
     const before = this.own.get(name) ?? `$(${OF_ENVIRONMENT}${name})`;
-    if (kind === '' || kind.startsWith(':') || !isSet)
-      this.own.set(
-        name,
-        SEARCH.exec(value)?.[1] ?? value.replace(/\s+#.*|\s+$/, '').replace(`$(${name})`, () => before),
-      );
+    const text = value.replace(/\s+#.*|\s+$/, '').replace(`$(${name})`, () => before);
+    if (kind === '' || kind.startsWith(':') || !isSet) this.own.set(name, SEARCH.exec(value)?.[1] ?? text);
     if (Object.hasOwn(this.#env, name)) this.exported.add(name);
   }
 

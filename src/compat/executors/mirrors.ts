@@ -8,7 +8,8 @@ import type { TreeJobs } from '../../sync/origin/tree-jobs.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import type { ShippedJobs } from './shipped-jobs.ts';
-import { type MirrorFiles, SPARE_MIRROR } from '../thread-interface.ts';
+import { SPARE_MIRROR } from '../thread-interface.ts';
+import type { MirrorFiles } from './thread/mirror-operations.ts';
 
 /** What the work on mirrors needs. A project has one mirror per old executor. */
 export interface Mirrors {

@@ -1,16 +1,19 @@
 import { join } from 'node:path';
-import { err, type Logger, messageOf, type NodeId, ok } from '../../util/index.ts';
-import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
+import { err, type Logger, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
+import { MANIFEST_BYTES_MAX, type TreeMessageOf, type WsOpen } from '../../protocol/sync/tree-session.ts';
 import type { Filler, Progress } from '../../sync/executor/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import { ChangePacks } from './change-packs.ts';
-import { type ArrivingManifests, FrameInbox } from './frame-inbox.ts';
-import { CHANGE_PACKS_FOLDER, type OldOriginFiles, type OldTalk } from '../thread-interface.ts';
+import { CHANGE_PACKS_FOLDER, type OldTalk } from '../thread-interface.ts';
+import type { OldOriginFiles } from './thread/old-trees.ts';
+import type { TreeRefusal } from '../../sync/thread/executor-interface.ts';
+import { type IncomingStream, STREAM_CREDIT_BYTES_MAX, type StreamMux } from '../../protocol/stream-mux.ts';
+import { fileFrameReader, FRAME_HEAD_BYTES } from '../packs/workspace-frame.ts';
 
 /** An origin gives up a session that shows no progress. So a session that waits for another reports a rising count. */
 const WAITING_SIGN_MS = 5000;
 
-export interface OldOriginsOptions {
+interface OldOriginsOptions {
   /** MESHWORK_HOME/workspaces. */
   readonly folder: string;
   readonly files: OldOriginFiles;
@@ -86,4 +89,145 @@ function talkOf(open: WsOpen, link: TreeLink, inbox: FrameInbox, onProgress: (pr
     link.send({ t: 'ws.want', job, attempt, want: Buffer.from(said.want).toString('base64'), objects, bytes });
     return objects === 0 ? ok(null) : inbox.next();
   };
+}
+
+/**
+ * An origin that sends fewer bytes than SLOW_BYTES_MIN within SLOW_MS_MAX, while this node waits for it, loses its
+ * slot, or one byte now and then would hold it for ever. The slowest link carries a hundred times as much.
+ */
+const SLOW_MS_MAX = 60_000;
+const SLOW_BYTES_MIN = 16 * 1024;
+/** How many frames may wait while the workspace thread is busy. Only very small frames reach this within one window. */
+const FRAMES_WAITING_MAX = 65_536;
+
+/** How many bytes of compressed manifests of one origin may be arriving at once: one of the largest size. */
+const MANIFESTS_OF_ORIGIN_BYTES_MAX = MANIFEST_BYTES_MAX + 1024 * 1024;
+/** How many of all origins together, so that one origin does not keep the others waiting. */
+const MANIFESTS_BYTES_MAX = 3 * MANIFESTS_OF_ORIGIN_BYTES_MAX;
+
+/** The manifests that all sessions are receiving. Each stays in memory until it is complete. */
+type ArrivingManifests = Map<FrameInbox, { readonly origin: NodeId; readonly bytes: number }>;
+
+/** Receives the frames of a session at the executor. The origin gets credit back for each pack that has been used. */
+class FrameInbox {
+  readonly #stream: IncomingStream;
+  readonly #origin: NodeId;
+  readonly #arriving: ArrivingManifests;
+  readonly #reader = fileFrameReader((bytes) => this.#reserve(bytes));
+  /** The payloads that have not been used yet. Null stands for the end. */
+  readonly #frames: (Uint8Array | null)[] = [];
+  #hasManifest = false;
+  /** The size of the pack that `next` returned last, with its head. Null until it has returned the manifest. */
+  #usedBytes: number | null = null;
+  /** Why nothing more will come; null while something may. */
+  failure: TreeRefusal | null = null;
+  /** How long the sender was waited for, and how many bytes came then, since `#waitForMore` began to count. */
+  #waitedMs = 0;
+  #waitedBytes = 0;
+  #wake: () => void = () => undefined;
+
+  /** Opens the stream without credit; the sender starts after `begin`. */
+  constructor(mux: StreamMux, id: number, origin: NodeId, arriving: ArrivingManifests) {
+    this.#origin = origin;
+    this.#arriving = arriving;
+    this.#stream = mux.openIncoming(id, 0, {
+      onData: (bytes) => this.#receive(bytes),
+      // A sender that is done says END in a frame first. If the stream ends without it, nothing more will come.
+      onEnd: () => this.#setFailure({ code: 'refused', message: 'the stream of files ended' }),
+      onAbort: () => this.#setFailure({ code: 'refused', message: 'the stream of files was cut off' }),
+    });
+  }
+
+  /** Lets the sender begin with its manifest. */
+  begin(): void {
+    this.#stream.grant(STREAM_CREDIT_BYTES_MAX);
+  }
+
+  /**
+   * Returns the manifest, then each pack, then null. The refusal is `expired` if hardly anything came for SLOW_MS_MAX,
+   * and `busy` if there is no room for the manifest.
+   */
+  async next(): Promise<Result<Uint8Array | null, TreeRefusal>> {
+    if (this.#usedBytes) this.#stream.consumed(this.#usedBytes);
+    while (this.#frames.length === 0) {
+      if (this.failure !== null) return err(this.failure);
+      await this.#waitForMore();
+    }
+    const payload = this.#frames.shift() ?? null;
+    // After the manifest, only the time spent waiting for packs counts.
+    if (this.#usedBytes === null) [this.#usedBytes, this.#waitedMs] = [0, 0];
+    else this.#usedBytes = FRAME_HEAD_BYTES + (payload?.length ?? 0);
+    return ok(payload);
+  }
+
+  /** Called when everything has come. The sender ends the stream; if it sends more instead, the stream is aborted. */
+  finish(): void {
+    this.#setFailure({ code: 'refused', message: 'nothing more was asked for' });
+    if (this.#frames.length > 0) this.#stream.abort();
+  }
+
+  close(why: string): void {
+    this.#abort({ code: 'refused', message: why });
+  }
+
+  /** Returns the room in memory, once the manifest was processed or dropped. */
+  free(): void {
+    this.#arriving.delete(this);
+  }
+
+  /** Resolves when something came, or when too little came for too long. */
+  async #waitForMore(): Promise<void> {
+    const sinceMs = performance.now();
+    const timer = setTimeout(() => this.#endIfSlow(), SLOW_MS_MAX - this.#waitedMs);
+    await new Promise<void>((resolve) => (this.#wake = resolve));
+    clearTimeout(timer);
+    this.#waitedMs = Math.min(this.#waitedMs + performance.now() - sinceMs, SLOW_MS_MAX);
+    if (this.#waitedMs >= SLOW_MS_MAX && this.#waitedBytes >= SLOW_BYTES_MIN)
+      [this.#waitedMs, this.#waitedBytes] = [0, 0];
+  }
+
+  #endIfSlow(): void {
+    if (this.#waitedBytes >= SLOW_BYTES_MIN) return this.#wake();
+    const what = this.#waitedBytes === 0 ? 'nothing' : `no more than ${this.#waitedBytes} bytes`;
+    this.#abort({ code: 'expired', message: `${what} came within ${SLOW_MS_MAX / 1000} s; nothing has run` });
+  }
+
+  #receive(bytes: Uint8Array): void {
+    // After a failure the stream is aborted already, except after `finish`.
+    if (this.failure !== null) return this.#stream.abort();
+    this.#waitedBytes += bytes.byteLength;
+    // A manifest may be larger than the stream's window, so its credit returns as it arrives.
+    if (!this.#hasManifest) this.#stream.consumed(bytes.byteLength);
+    const wrong = this.#reader.push(bytes, ({ kind }, payload) => {
+      this.#hasManifest = true;
+      this.#frames.push(kind === 'end' ? null : payload);
+      this.#wake();
+    });
+    if (wrong !== null) this.close(wrong);
+    else if (this.#frames.length > FRAMES_WAITING_MAX) this.close(`more than ${FRAMES_WAITING_MAX} packs at once`);
+  }
+
+  /** Takes room for the manifest. @returns why there is none, or null */
+  #reserve(bytes: number): string | null {
+    const all = [...this.#arriving.values()];
+    const own = all.filter(({ origin }) => origin === this.#origin);
+    const withThis = (others: typeof all): number => others.reduce((sum, other) => sum + other.bytes, bytes);
+    if (withThis(own) <= MANIFESTS_OF_ORIGIN_BYTES_MAX && withThis(all) <= MANIFESTS_BYTES_MAX) {
+      this.#arriving.set(this, { origin: this.#origin, bytes });
+      return null;
+    }
+    const message = 'too many large projects are on their way there; nothing has run';
+    this.#setFailure({ code: 'busy', message });
+    return message;
+  }
+
+  #abort(why: TreeRefusal): void {
+    this.#stream.abort();
+    this.#setFailure(why);
+  }
+
+  #setFailure(why: TreeRefusal): void {
+    this.failure ??= why;
+    this.#wake();
+  }
 }

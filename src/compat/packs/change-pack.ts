@@ -1,10 +1,9 @@
 import type { Result } from '../../util/index.ts';
 import { ByteReader, magic, Malformed, refusing } from './byte-codec.ts';
-import { encodeEntries, encodePaths, readEntries, readPaths } from './entry-codec.ts';
-import { type TreePath } from '../../protocol/sync/manifest.ts';
+import { encodeEntries, encodePaths, type ManifestEntry, readEntries, readPaths } from './manifest-codec.ts';
+import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { MANIFEST_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
-import type { ManifestEntry } from './manifest-entries.ts';
 
 /**
  * What a job changed in its tree, as one file. A path below a deleted one means that a file became a folder.

@@ -3,12 +3,19 @@ import * as fc from 'fast-check';
 import { resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
+  CHANGE_HEAD_BYTES,
   decodeChangeHead,
   decodeChangeList,
-  CHANGE_HEAD_BYTES,
   encodeChangeList,
 } from '../../../src/compat/packs/change-pack.ts';
-import { decodeManifest, encodeManifest, objectsOf, sortEntries } from '../../../src/compat/packs/manifest-codec.ts';
+import {
+  decodeManifest,
+  encodeManifest,
+  type Manifest,
+  type ManifestEntry,
+  objectsOf,
+  sortEntries,
+} from '../../../src/compat/packs/manifest-codec.ts';
 import type { ObjectHash, TreePath } from '../../../src/protocol/sync/manifest.ts';
 import {
   BLOCK_HEAD_BYTES,
@@ -20,7 +27,6 @@ import {
 import { anyCharacter } from '../../fixtures/any-text.ts';
 import { sized, soak } from '../../fixtures/soak.ts';
 import { sha256 } from '../../fixtures/sent-project.ts';
-import type { Manifest, ManifestEntry } from '../../../src/compat/packs/manifest-entries.ts';
 
 const RUNS = sized(10_000, 500);
 const hashOf = (byte: number): ObjectHash => byte.toString(16).padStart(2, '0').repeat(32) as ObjectHash;

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { machinesOf } from '../../../src/jobs/cluster/slurm-answers.ts';
 import { SlurmClient } from '../../../src/jobs/cluster/slurm-client.ts';
-import { srunWords, type JobNeeds } from '../../../src/jobs/cluster/srun-words.ts';
+import { type JobNeeds, srunWords } from '../../../src/jobs/cluster/srun-words.ts';
 import { slurmFinding } from '../../../src/daemon/doctor/cluster.ts';
 import type { Launchable } from '../../../src/processes/launcher-interface.ts';
 import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';

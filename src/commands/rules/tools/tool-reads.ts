@@ -7,6 +7,7 @@ import {
   OTHER_SETTINGS,
   type UserSettings,
 } from './tool-settings.ts';
+import { wordsIn } from '../word-lists.ts';
 
 /** What tools read, write and run besides what their words name (docs/placement.md, "What tools read besides"). */
 export interface ToolReads {
@@ -105,6 +106,10 @@ const MAKEFILE: Manifest = {
   paths: [/(?:^[-s]?include[ \t]+|[ \t=]-[CIL][ \t]*(?=\.\.\/\w|\$))([^\s#]+)/gm],
   namesFiles: true,
 };
+const TSCONFIG: Manifest = {
+  paths: [/"(\.\.\/[^"\n]+)"/g, /"(?:extends|path)"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g],
+  namesFiles: true,
+};
 const GRADLE: Manifest = { paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g] };
 const EDITORCONFIG: Search = { finds: named('.editorconfig'), until: { '.editorconfig': /^[ \t]*root\s*=\s*true/im } };
 const PYTEST_INI: Files = {
@@ -199,6 +204,10 @@ const TSC_FILES: Choice = {
   inherits: /"extends"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g,
   members: /"path"\s*:\s*"([^"\n]+)"/g,
 };
+
+const DOTNET_FILES = 'global.json Directory.Build.props Directory.Build.targets Directory.Packages.props';
+const GIT_FILTERS =
+  'lfs checkout restore switch reset stash merge pull rebase cherry-pick revert worktree archive add commit';
 
 export const TOOL_READS: readonly ToolReads[] = [
   ...Object.entries(OTHER_SETTINGS).map(([readBy, settings]) => ({ readBy, settings })),
@@ -320,12 +329,7 @@ export const TOOL_READS: readonly ToolReads[] = [
   {
     readBy: 'tsc vue-tsc tsx ts-node vite vitest jest esbuild bun',
     above: [nearest('tsconfig.json')],
-    manifests: Object.fromEntries(
-      ['tsconfig.json', 'tsconfig.build.json'].map((name) => [
-        name,
-        { paths: [/"(\.\.\/[^"\n]+)"/g, /"(?:extends|path)"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g], namesFiles: true },
-      ]),
-    ),
+    manifests: { 'tsconfig.json': TSCONFIG, 'tsconfig.build.json': TSCONFIG },
   },
   {
     readBy: 'eslint',
@@ -439,12 +443,7 @@ export const TOOL_READS: readonly ToolReads[] = [
   },
   {
     readBy: 'dotnet',
-    above: [
-      EDITORCONFIG,
-      ...'global.json Directory.Build.props Directory.Build.targets Directory.Packages.props'
-        .split(' ')
-        .map((name) => nearest(name)),
-    ],
+    above: [EDITORCONFIG, ...wordsIn(DOTNET_FILES).map((name) => nearest(name))],
     outputs: [{ files: 'Directory.Build.props', finds: /<(?:(?:Base)?OutputPath|OutDir|ArtifactsPath)>([^<]+)/g }],
   },
   {
@@ -456,12 +455,7 @@ export const TOOL_READS: readonly ToolReads[] = [
   },
   { readBy: 'rubocop', above: [nearest('.rubocop.yml')] },
   { readBy: 'git:submodule', manifests: { '.gitmodules': { ssh: sshAfter(/^[ \t]*url\s*=\s*/) } } },
-  {
-    readBy: 'lfs checkout restore switch reset stash merge pull rebase cherry-pick revert worktree archive add commit'
-      .replaceAll(/\S+/g, 'git:$&')
-      .concat(' git-lfs'),
-    store: 'lfs',
-  },
+  { readBy: `${GIT_FILTERS.replaceAll(/\S+/g, 'git:$&')} git-lfs`, store: 'lfs' },
 ];
 
 const BY_PROGRAM = new Map<string, ToolReads[]>();

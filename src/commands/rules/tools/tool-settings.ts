@@ -24,9 +24,8 @@ const blocks = pairs(/^([ \t]*)"?(?<key>[\w@/.-]+)[ \t"]*[=:]?(?<value>.*(?:\n\1
 const sections: UserSettings['form'] = (text) =>
   text.split(/^\[/m).flatMap((section) => {
     const [head = '', name = ''] = /^(.*)\].*/.exec(section) ?? [];
-    return blocks(section.slice(head.length)).map(
-      ([key, value]) => [`${name}.${key.replaceAll('_', '-')}`, value] as const,
-    );
+    const settings = blocks(section.slice(head.length));
+    return settings.map(([key, value]) => [`${name}.${key.replaceAll('_', '-')}`, value] as const);
   });
 export const withoutComments = (xml: string): string => xml.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
 
@@ -104,6 +103,7 @@ const inConfig = (file: string, ofMac: string): UserSettings['places'] => [
   `~/Library/${ofMac}/${file}`,
   `$XDG_CONFIG_HOME/${file}`,
 ];
+const UV = { form: 'toml', counts: allBut(/^(?:index-url|link-mode)$/) } as const;
 const PIP = { form: sections, counts: allBut(/\.(?:index(?:-url)?|disable-pip-version-check|root-.*-action)$/) };
 
 export const OTHER_SETTINGS: Readonly<Record<string, readonly UserSettings[]>> = {
@@ -112,13 +112,7 @@ export const OTHER_SETTINGS: Readonly<Record<string, readonly UserSettings[]>> =
     { ...PIP, places: ['~/.pip/pip.conf'] },
     { ...PIP, places: ['$PIP_CONFIG_FILE'] },
   ],
-  'uv uvx': [
-    {
-      places: ['~/.config/uv/uv.toml', '$XDG_CONFIG_HOME/uv/uv.toml'],
-      form: 'toml',
-      counts: allBut(/^(?:index-url|link-mode)$/),
-    },
-  ],
+  'uv uvx': [{ ...UV, places: ['~/.config/uv/uv.toml', '$XDG_CONFIG_HOME/uv/uv.toml'] }],
   pnpm: [{ ...NPM_SETTINGS, places: inConfig('pnpm/rc', 'Preferences') }],
   yarn: [
     { ...NPM_SETTINGS, places: ['~/.yarnrc'], form: blocks },

@@ -1,4 +1,4 @@
-import { openSync, rmSync } from 'node:fs';
+import { closeSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { MeshError } from '../../../util/index.ts';
 import type { Ask, RoundOutcome, RoundRequest } from '../../../sync/thread/origin-interface.ts';
@@ -8,29 +8,37 @@ import type { ProjectStore } from '../../../sync/round/project-store.ts';
 import { runRound } from '../../../sync/round/round.ts';
 import { keepWithinLimit } from '../../../sync/round/shelf-limit.ts';
 import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
-import { ChangePackFile, MalformedPack } from './change-pack-file.ts';
-import { Mirror, type MirrorSettings } from './mirror.ts';
-import { packsOf } from './object-packs.ts';
+import { ChangePackFile, MalformedPack, Unpacking } from './unpack.ts';
+import { isGitState, Mirror, type MirrorSettings } from './mirror.ts';
 import { type MirrorParts, offerOf } from './offer.ts';
 import { removeOlder, SentStore } from './sent-store.ts';
-import { Unpacking } from './unpack.ts';
 import {
   type FetchedPack,
   type FilledMirror,
-  type MirrorFiles,
   type MirrorKey,
   type OnPack,
   type OnProgress,
   SPARE_MIRROR,
 } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
-import type { Manifest } from '../../packs/manifest-entries.ts';
+import { decodeWant, type FileEntry, type Manifest, objectsOf } from '../../packs/manifest-codec.ts';
 import { closingAsync } from '../../../platform/closing.ts';
+import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/object-pack.ts';
+import { shownPath } from '../../../protocol/sync/tree-path.ts';
+import { pathOf } from '../../../sync/files/byte-files.ts';
+import { hashOf, openRegular } from '../../../sync/files/file-content.ts';
+import { readAt } from '../../../platform/file-bytes.ts';
+import { batchesOf } from '../../../sync/round/pipeline.ts';
 
 type InTurn = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) => Promise<T>;
 
-/** See `MirrorFiles`. */
-export class MirrorOperations implements MirrorFiles {
+export type MirrorFiles = Pick<MirrorOperations, keyof MirrorOperations>;
+
+/**
+ * The work for executors that know no rounds. A mirror, which is a tree on this machine, takes their part in rounds.
+ * Calls about one mirror must not overlap.
+ */
+export class MirrorOperations {
   readonly #settings: MirrorSettings;
   readonly #inTurn: InTurn;
   readonly #manifests: SentStore;
@@ -43,6 +51,7 @@ export class MirrorOperations implements MirrorFiles {
     this.#gitStates = new SentStore(settings.folder, 'sent-content');
   }
 
+  /** Runs a round with the mirror, and describes it as a manifest unless that round failed. */
   fillMirror(request: RoundRequest, protocol: number, onProgress: OnProgress): Promise<FilledMirror> {
     return this.#withMirror(request, async (parts) => {
       parts.store.touch();
@@ -51,12 +60,14 @@ export class MirrorOperations implements MirrorFiles {
     });
   }
 
+  /** Passes on the objects that `want` names, as packs. */
   async sendMirror(key: MirrorKey, hash: ManifestHash, want: Uint8Array, onPack: OnPack): Promise<void> {
     const manifest = this.#manifests.manifest(hash);
     if (manifest === null) throw new MeshError('io', 'the list of files that was offered is not kept any more');
     for (const pack of packsOf(new Mirror(this.#settings, key), manifest, want)) await onPack(pack);
   }
 
+  /** Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted. */
   bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome> {
     return this.#withMirror(request, async (parts) => {
       const { store, mirror } = parts;
@@ -76,7 +87,8 @@ export class MirrorOperations implements MirrorFiles {
     });
   }
 
-  async sweepMirrors({ mirrorsMs, sentMs }: Parameters<MirrorFiles['sweepMirrors']>[0]): Promise<void> {
+  /** Deletes mirrors unused since `mirrorsMs`, and spare ones and kept manifests that were last used before `sentMs`. */
+  async sweepMirrors({ mirrorsMs, sentMs }: { readonly mirrorsMs: number; readonly sentMs: number }): Promise<void> {
     const { folder } = this.#settings;
     removeOlder(mirrorsIn(folder), (name) => (name.endsWith(`.${SPARE_MIRROR}`) ? sentMs : mirrorsMs));
     for (const store of [this.#manifests, this.#gitStates]) removeOlder(store.folder, () => sentMs);
@@ -121,4 +133,37 @@ async function roundOf(
   };
   const outcome = await runRound(store, { ...request, isMirror: true, newerThere: [], ...change }, ask);
   return keepWithinLimit(store, request, outcome);
+}
+
+/** Yields the objects that an executor wants of a mirror, as packs of one block each. */
+function* packsOf(mirror: Mirror, { entries }: Manifest, want: Uint8Array): Generator<Uint8Array> {
+  const asked = decodeWant(want, objectsOf(entries));
+  if (asked === null) throw new MeshError('io', 'it wants contents that were not offered');
+  const wanted = new Set(asked.map(({ hash }) => hash));
+  const objects = function* (): Generator<PackedObject> {
+    for (const entry of entries) if (entry.kind === 'file') yield* wantedOf(mirror, entry, wanted);
+  };
+  for (const batch of batchesOf(objects(), ({ bytes }) => OBJECT_HEAD_BYTES + bytes.length)) yield encodeBlock(batch);
+}
+
+/** Yields the wanted objects of a file, and deletes them from `wanted`. */
+function* wantedOf(mirror: Mirror, entry: FileEntry, wanted: Set<string>): Generator<PackedObject> {
+  const objects = entry.chunks ?? [entry];
+  if (!objects.some(({ hash }) => wanted.has(hash))) return;
+  const state = isGitState(entry.path) ? mirror.gitState(entry.path) : null;
+  const fd = openRegular(pathOf(`${mirror.top}/${entry.path}`))?.fd ?? null;
+  try {
+    let offset = 0;
+    for (const { hash, size } of objects) {
+      const from = offset;
+      offset += size;
+      if (!wanted.delete(hash)) continue;
+      const bytes = state?.subarray(from, offset) ?? (fd === null ? null : readAt(fd, from, size));
+      if (bytes === null || hashOf(bytes) !== hash)
+        throw new MeshError('io', `${shownPath(entry.path)} changed while it was sent`);
+      yield { hash, bytes };
+    }
+  } finally {
+    if (fd !== null) closeSync(fd);
+  }
 }

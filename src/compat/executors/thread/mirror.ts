@@ -18,7 +18,7 @@ import { PRIVATE_FOLDER_MODE, Tree } from '../../../sync/trees/tree.ts';
 import { TreeRegistry } from '../../../sync/trees/tree-registry.ts';
 import type { MirrorKey } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
-import type { Manifest } from '../../packs/manifest-entries.ts';
+import type { Manifest } from '../../packs/manifest-codec.ts';
 
 /** If a node damages `.git`, git must not take the project's files for a bare repository and obey their `config`. */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';

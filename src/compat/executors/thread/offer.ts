@@ -4,7 +4,7 @@ import { excludesBeside, PLAIN_EXCLUDES, PLAIN_IGNORED } from '../../../sync/rul
 import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
 import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
-import { encodeManifest, sortEntries } from '../../packs/manifest-codec.ts';
+import { encodeManifest, type ManifestEntry, sortEntries } from '../../packs/manifest-codec.ts';
 import {
   MANIFEST_ENTRIES_MAX,
   type ManifestHash,
@@ -40,7 +40,6 @@ import type { ProjectStore } from '../../../sync/round/project-store.ts';
 import { GIT_FILE_MODE, isGitState, type Mirror } from './mirror.ts';
 import type { SentStore } from './sent-store.ts';
 import type { Offer } from '../../thread-interface.ts';
-import type { ManifestEntry } from '../../packs/manifest-entries.ts';
 import { closingAsync } from '../../../platform/closing.ts';
 
 /** Describes a mirror as old executors expect a project: as a manifest that has `.git` as files, and ignore rules. */

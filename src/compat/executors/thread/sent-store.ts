@@ -2,9 +2,8 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, utimesSync } fr
 import { join } from 'node:path';
 import { ifThere } from '../../../platform/if-there.ts';
 import { replaceFile } from '../../../platform/replace-file.ts';
-import { decodeManifest } from '../../packs/manifest-codec.ts';
+import { decodeManifest, type Manifest } from '../../packs/manifest-codec.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
-import type { Manifest } from '../../packs/manifest-entries.ts';
 
 /**
  * What was sent to old executors, by its hash: manifests in `workspaces/sent`, and the files with git's state in

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { fchmodSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
+import { fchmodSync, fstatSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { GIT_CONFIG_BYTES_MAX, parseGitConfig, refusedKeys } from '../../../protocol/sync/git-config.ts';
 import { deltaOf, type GitState, withDelta } from '../../../sync/rules/git-state.ts';
@@ -19,8 +19,8 @@ import {
   wrongWithPath,
 } from '../../../protocol/sync/tree-path.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
-import { hashOf, readRegular, secondsOf } from '../../../sync/files/file-content.ts';
-import { writeWhole } from '../../../platform/file-bytes.ts';
+import { hashing, hashOf, readRegular, secondsOf } from '../../../sync/files/file-content.ts';
+import { readAt, writeWhole } from '../../../platform/file-bytes.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
 import { at, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
@@ -30,12 +30,93 @@ import { AgreedStates } from '../../../sync/repository/agreed-states.ts';
 import { describeFailure } from '../../../sync/repository/failure.ts';
 import type { Pair } from '../../../sync/round/project-store.ts';
 import { namesOfPaths } from '../../../sync/round/report.ts';
-import type { ChangePackFile } from './change-pack-file.ts';
 import { GIT_FILE_MODE, isGitState, plainConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
 import type { FetchedPack } from '../../thread-interface.ts';
-import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-entries.ts';
+import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-codec.ts';
 import { closing, closingAsync } from '../../../platform/closing.ts';
+import { formatSize, MeshError, RecentMap, type Result } from '../../../util/index.ts';
+import { CHANGE_HEAD_BYTES, type ChangeList, decodeChangeHead, decodeChangeList } from '../../packs/change-pack.ts';
+import { BLOCK_HEAD_BYTES, blockBytes, decodePack } from '../../packs/object-pack.ts';
+import { PACK_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
+
+/** How many decoded blocks stay in memory, up to 2 MiB each. One block holds the contents of many small files. */
+const BLOCKS_KEPT_MAX = 12;
+
+export class MalformedPack extends MeshError {
+  constructor(what: string) {
+    super('io', `what came from there is malformed: ${what}`);
+  }
+}
+
+/** A change pack that came from an executor. All of it is checked before anything is used. */
+export class ChangePackFile {
+  readonly list: ChangeList;
+  readonly #fd: number;
+  /** Where the block of each object begins. */
+  readonly #offsets = new Map<string, number>();
+  readonly #blocks = new RecentMap<number, ReadonlyMap<string, Uint8Array>>(BLOCKS_KEPT_MAX);
+
+  private constructor(fd: number, list: ChangeList) {
+    this.#fd = fd;
+    this.list = list;
+  }
+
+  /** @param bytesMax for all files together: one object may be the content of many @throws MalformedPack */
+  static async check(fd: number, sha256: string, bytesMax: number): Promise<ChangePackFile> {
+    const turn = new TimeSlice();
+    if ((await turn.runInSlices(hashing(fd))).hash !== sha256)
+      throw new MalformedPack('it has another hash than was announced');
+    const listBytes = valueOf(decodeChangeHead(readAt(fd, 0, CHANGE_HEAD_BYTES)));
+    const pack = new ChangePackFile(fd, valueOf(decodeChangeList(readAt(fd, CHANGE_HEAD_BYTES, listBytes))));
+    const files = pack.list.changed.filter((entry) => entry.kind === 'file');
+    if (files.reduce((sum, { size }) => sum + size, 0) > bytesMax)
+      throw new MeshError('io', `its files have more than ${formatSize(bytesMax)} (workspaces.quota_bytes)`);
+    await turn.runInSlices(pack.#checking(CHANGE_HEAD_BYTES + listBytes, files));
+    return pack;
+  }
+
+  *partsOf(entry: FileEntry): Generator<Uint8Array> {
+    for (const { hash, size } of entry.size === 0 ? [] : (entry.chunks ?? [entry])) {
+      const offset = this.#offsets.get(hash);
+      const bytes = offset === undefined ? undefined : this.#blockAt(offset).get(hash);
+      if (bytes?.length !== size) throw new MalformedPack(`it lacks the content of ${shownPath(entry.path)}`);
+      yield bytes;
+    }
+  }
+
+  *#checking(from: number, files: readonly FileEntry[]): Generator<void, void> {
+    for (let start = from, { size } = fstatSync(this.#fd); start < size; start += this.#lengthAt(start)) {
+      for (const hash of this.#blockAt(start).keys()) this.#offsets.set(hash, start);
+      yield;
+    }
+    for (const file of files) {
+      const hash = createHash('sha256');
+      for (const part of this.partsOf(file)) yield void hash.update(part);
+      if (hash.digest('hex') !== file.hash) throw new MalformedPack(`${shownPath(file.path)} does not fit its hash`);
+    }
+  }
+
+  #lengthAt(offset: number): number {
+    const bytes = blockBytes(readAt(this.#fd, offset, BLOCK_HEAD_BYTES));
+    if (bytes === null || bytes > PACK_BYTES_MAX) throw new MalformedPack(`no block begins at byte ${offset}`);
+    return bytes;
+  }
+
+  #blockAt(offset: number): ReadonlyMap<string, Uint8Array> {
+    const known = this.#blocks.get(offset);
+    if (known !== undefined) return known;
+    const block = valueOf(decodePack(readAt(this.#fd, offset, this.#lengthAt(offset))));
+    const objects = new Map(block.map(({ hash, bytes }) => [hash, bytes]));
+    this.#blocks.set(offset, objects);
+    return objects;
+  }
+}
+
+function valueOf<T>(result: Result<T, string>): T {
+  if (!result.ok) throw new MalformedPack(result.error);
+  return result.value;
+}
 
 /** Accepted upper-case names in `.git`. Any other could be `config` or `commondir` on a disk that ignores case. */
 const IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;

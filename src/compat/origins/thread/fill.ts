@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { attemptName, err, KIB, ok, type Result } from '../../../util/index.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
 import type { TreeRefusal } from '../../../sync/thread/executor-interface.ts';
-import { encodeWant, objectsOf } from '../../packs/manifest-codec.ts';
+import { encodeWant, type FileEntry, objectsOf } from '../../packs/manifest-codec.ts';
 import { folderOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
@@ -14,7 +14,6 @@ import { PlanPlacer } from './placing.ts';
 import { type Plan, type Planning, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
 import type { OldTalk } from '../../thread-interface.ts';
-import type { FileEntry } from '../../packs/manifest-entries.ts';
 import { closingAsync } from '../../../platform/closing.ts';
 
 /** What a file or folder costs against the quota beside its content. */

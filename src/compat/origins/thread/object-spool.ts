@@ -1,7 +1,7 @@
 import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { err, ok, type Result } from '../../../util/index.ts';
-import { decodeManifest } from '../../packs/manifest-codec.ts';
+import { decodeManifest, type ManifestEntry } from '../../packs/manifest-codec.ts';
 import type { Chunk, ManifestHash } from '../../../protocol/sync/manifest.ts';
 import { decodePack, decompressed } from '../../packs/object-pack.ts';
 import { foldedPath, folderOf, shownPath } from '../../../protocol/sync/tree-path.ts';
@@ -10,7 +10,6 @@ import { hashOf } from '../../../sync/files/file-content.ts';
 import { readAt, writeWhole } from '../../../platform/file-bytes.ts';
 import type { HashedManifest } from './tree-state.ts';
 import { refusing } from '../../packs/byte-codec.ts';
-import type { ManifestEntry } from '../../packs/manifest-entries.ts';
 
 /** Checks what an old origin sends: a manifest, and packs with the contents that were asked for. */
 

@@ -12,7 +12,7 @@ import {
 } from '../../../util/index.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import type { OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
-import { type ExecutorFiles, attemptOf, ExecutorOperations } from '../../../sync/thread/executor-operations.ts';
+import { attemptOf, type ExecutorFiles, ExecutorOperations } from '../../../sync/thread/executor-operations.ts';
 import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../protocol/sync/changes.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
@@ -25,15 +25,18 @@ import { earlierNoteOf, hasEarlierRecords, removeEarlierRecords, takeOverEarlier
 import { fillTree } from './fill.ts';
 import { GONE, Ledger, ledgerFolderOf, packFileOf, readFacts, writeFacts } from './tree-state.ts';
 import { foldersAbove, TreeReader } from './tree-reader.ts';
-import { CHANGE_PACKS_FOLDER, type OldOriginFiles, type OldTalk } from '../../thread-interface.ts';
+import { CHANGE_PACKS_FOLDER, type OldTalk } from '../../thread-interface.ts';
 import { closingAsync } from '../../../platform/closing.ts';
 
+export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'>;
+
 /** Adds to an executor's operations those for old origins, and for trees that an earlier release has left here. */
-export class AllExecutorOperations extends ExecutorOperations implements OldOriginFiles, ExecutorFiles {
+export class AllExecutorOperations extends ExecutorOperations implements ExecutorFiles {
   protected override readonly earlier: EarlierUse = { newerIn: (tree, all) => this.#newerIn(tree, all), forget };
   /** A session waits for those before it, which mostly bring the same files. */
   readonly #fills = new KeyedQueue();
 
+  /** Gives the tree the files of an old origin's manifest. */
   async fillOld(id: string, open: WsOpen, talk: OldTalk): Promise<Result<null, TreeRefusal>> {
     const tree = this.treeOf(id);
     const around = { trees: this.trees, room: this.room, env: this.settings.env };
@@ -64,6 +67,7 @@ export class AllExecutorOperations extends ExecutorOperations implements OldOrig
     }
   }
 
+  /** Call this when an old origin has dropped a change pack. */
   async settleOld(origin: NodeId): Promise<void> {
     await this.#settleFetched(this.trees.all([origin]));
   }

@@ -15,7 +15,7 @@ import type { Spool } from './object-spool.ts';
 import { ledgerFolderOf } from './tree-state.ts';
 import { type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
 import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
-import type { FileEntry } from '../../packs/manifest-entries.ts';
+import type { FileEntry } from '../../packs/manifest-codec.ts';
 import { closingAsync } from '../../../platform/closing.ts';
 import { batchesOf } from '../../../sync/round/pipeline.ts';
 

@@ -4,7 +4,7 @@ import type { WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { CLOCKS_APART_MS } from '../../../platform/disk-clock.ts';
 import { contentOf, FOLDER, GONE, type HashedManifest, type Ledger, type Row, stampOf } from './tree-state.ts';
 import { isInGit, type TreeReader } from './tree-reader.ts';
-import { type FileEntry, isSameContent, type ManifestEntry } from '../../packs/manifest-entries.ts';
+import { type FileEntry, isSameContent, type ManifestEntry } from '../../packs/manifest-codec.ts';
 
 /**
  * Decides how a tree gets a manifest. An idle tree is made like it. In a busy one, only what the origin has changed is

@@ -11,9 +11,9 @@ import { isLocked, OWNER_ALL } from '../../../sync/files/folder-modes.ts';
 import { at, entriesIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
-import { patternLines } from '../../../sync/patterns/ignore-matcher.ts';
+import { patternLines, Patterns } from '../../../sync/patterns/ignore-matcher.ts';
 import { fitsStamp, FOLDER, GONE, type Row } from './tree-state.ts';
-import { IgnoreMatcher } from './ignore-matcher.ts';
+import type { IgnoreRules } from '../../../protocol/sync/tree-session.ts';
 
 /** All .gitignore files are read into memory. Those beyond this size in all don't count. */
 const IGNORE_FILES_BYTES_MAX = 4 * MIB;
@@ -162,5 +162,41 @@ export class TreeReader {
     const bytes = where === null ? null : ifThere(() => readRegular(where, this.#ignoreBytesLeft), UNSEEN);
     this.#ignoreBytesLeft -= bytes?.length ?? 0;
     return bytes?.toString('latin1') ?? '';
+  }
+}
+
+/** Decides which paths of a tree are ignored, by the rules that an old origin sent and the tree's .gitignore files. */
+export class IgnoreMatcher {
+  readonly #project = new Patterns();
+  /** By their top folders, the deepest first. A repository within another follows only its own rules. */
+  readonly #repositories: readonly (readonly [top: string, rules: Patterns])[];
+
+  /** @param isGit true if .gitignore files count @param rules what counts besides those files */
+  constructor(isGit: boolean, rules: IgnoreRules) {
+    const repositories = new Map(isGit ? [['', new Patterns()]] : []);
+    for (const { folder, text, source } of rules) {
+      if (source === 'project') this.#project.add(folder, text);
+      else repositories.set(folder, (repositories.get(folder) ?? new Patterns()).add(folder, text));
+    }
+    this.#repositories = [...repositories].toSorted(([one], [other]) => other.length - one.length);
+  }
+
+  /** Adds a .gitignore file that was found on the way. Call it before asking about anything in that folder. */
+  learnGitignore(folder: string, text: string): void {
+    this.#repositoryOf(`${folder}/`)?.add(folder, text);
+  }
+
+  /** True if git's rules or the project's own ignore the path or a folder above it. */
+  isIgnored(path: string, isFolder: boolean): boolean {
+    return this.isLeftOut(path, isFolder) || this.#repositoryOf(path)?.match(path, isFolder) === true;
+  }
+
+  /** True if the project's own rules leave the path out: .meshworkignore, options, defaults. */
+  isLeftOut(path: string, isFolder: boolean): boolean {
+    return this.#project.match(path, isFolder);
+  }
+
+  #repositoryOf(path: string): Patterns | undefined {
+    return this.#repositories.find(([top]) => top === '' || path.startsWith(`${top}/`))?.[1];
   }
 }

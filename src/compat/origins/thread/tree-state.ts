@@ -2,12 +2,11 @@ import { existsSync, mkdirSync, readFileSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { ifThere } from '../../../platform/if-there.ts';
-import { decodeManifest } from '../../packs/manifest-codec.ts';
+import { decodeManifest, type Manifest, type ManifestEntry } from '../../packs/manifest-codec.ts';
 import { type ManifestHash, manifestHashSchema } from '../../../protocol/sync/manifest.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, type Tree } from '../../../sync/trees/tree.ts';
-import type { Manifest, ManifestEntry } from '../../packs/manifest-entries.ts';
 
 /** If all four are the same, nobody has written to the file since. */
 export type Stamp = readonly [size: number, mtimeMs: number, ctimeMs: number, inode: number];

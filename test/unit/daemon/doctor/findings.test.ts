@@ -1,9 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ApiClient } from '../../../../src/client/api-client.ts';
-import { nodeVersionFinding } from '../../../../src/daemon/doctor/daemon.ts';
-import { adminFinding } from '../../../../src/daemon/doctor/doctor.ts';
-import { multicastFinding } from '../../../../src/daemon/doctor/network.ts';
-import { peerChecks } from '../../../../src/daemon/doctor/peers.ts';
+import { adminFinding, nodeVersionFinding } from '../../../../src/daemon/doctor/doctor.ts';
+import { multicastFinding, peerChecks } from '../../../../src/daemon/doctor/peers.ts';
 import { VERSION } from '../../../../src/util/version.ts';
 import type { ExplainReport } from '../../../../src/protocol/control-socket.ts';
 import type { DoctorReport, PeerFindings } from '../../../../src/protocol/doctor.ts';

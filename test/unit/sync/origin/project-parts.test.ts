@@ -11,7 +11,7 @@ import {
 } from '../../../../src/sync/origin/project-parts.ts';
 import type { Project } from '../../../../src/sync/thread/executor-interface.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { IgnoreMatcher } from '../../../../src/compat/origins/thread/ignore-matcher.ts';
+import { IgnoreMatcher } from '../../../../src/compat/origins/thread/tree-reader.ts';
 
 const temporary = temporaryFolders();
 
