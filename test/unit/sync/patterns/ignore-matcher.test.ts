@@ -1,6 +1,11 @@
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OutputGlobs } from '../../../../src/sync/patterns/output-globs.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { sized } from '../../../fixtures/soak.ts';
 import { IgnoreMatcher } from '../../../../src/compat/origins/thread/tree-reader.ts';
 
 const NAMES = [
