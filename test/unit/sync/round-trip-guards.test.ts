@@ -29,6 +29,9 @@ function lie<T>(mesh: RoundTrips, op: string, change: (value: T, body: Uint8Arra
   };
 }
 
+/** Beside a file of this size no contents come with the scan, so the round has to `read` them. */
+const LARGE_FILE = 'head -c 1100000 /dev/urandom > large';
+
 interface Listed {
   entries: [string, Record<string, unknown> | null][];
   repositories: string[];
@@ -208,7 +211,7 @@ describe('a node that answers wrongly', () => {
   it('gets no content in that does not fit its hash', async () => {
     const { root, mesh } = setUp();
     const { tree, end } = await mesh.begin(root);
-    sh(tree, 'echo new > f1');
+    sh(tree, `echo new > f1; ${LARGE_FILE}`);
     lie(mesh, 'read', (_, body) => body.fill(0x78));
     expect(await end()).toMatchObject({ hasPending: true, changes: { returned: [] } });
     expect(sh(root, 'cat f1').stdout).toBe('1\n');
@@ -264,7 +267,7 @@ describe('what changes under a round', () => {
   it('leaves `undo` the first version, although the round began again', async () => {
     const { root, mesh } = setUp('echo v0 > f1');
     const { job, tree, end } = await mesh.begin(root);
-    sh(tree, 'echo v1 > f1; echo v1 > f2');
+    sh(tree, `echo v1 > f1; echo v1 > f2; ${LARGE_FILE}`);
     before(mesh, 'read', () => sh(tree, 'echo raced > f2'));
     const { link } = mesh;
     let looks = 0;
