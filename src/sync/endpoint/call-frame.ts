@@ -11,9 +11,7 @@ const IS_COMPRESSED = 1;
 /** The link leads to another machine, so the answer is worth compressing. */
 const IS_FAR = 2;
 const COMPRESSED_BYTES_MIN = 4 * KIB;
-/**
- * A frame is compressed only if a fifth of it is zeros, or a sample of this size from its middle shrinks by a fifth.
- */
+/** A frame is compressed only if a fifth of it is zeros, or a sample of this size from its middle shrinks by a fifth. */
 const SAMPLE_BYTES = 16 * KIB;
 const SHRUNK_SHARE_MAX = 0.8;
 export const NO_BYTES = new Uint8Array(0);

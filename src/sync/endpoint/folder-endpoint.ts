@@ -93,6 +93,7 @@ export interface OpenFile {
   readonly stat: Stats;
   readonly where: Buffer;
 }
+export type OpenPath = (path: string) => OpenFile | null;
 
 /** The files of a project's folder or of a tree on this machine. Nothing is read or written through a link. */
 export class FolderEndpoint implements Endpoint {
@@ -131,7 +132,7 @@ export class FolderEndpoint implements Endpoint {
   }
 
   /** Calls `use` with a function that opens files of the project. The caller closes them. */
-  async withFiles<T>(use: (open: (path: string) => OpenFile | null) => Promise<T> | T): Promise<T> {
+  async withFiles<T>(use: (open: OpenPath) => Promise<T> | T): Promise<T> {
     return this.#withFolders(
       (folders) =>
         use((path) => {
@@ -319,13 +320,8 @@ export class FolderEndpoint implements Endpoint {
     const isQuiet = this.#options.isQuiet();
     return this.#withFolders(
       async (folders) => {
-        const own = {
-          staged: this.staged,
-          replacedFiles: this.#replacedFiles,
-          inPlaceWriter: this.#inPlaceWriter,
-          receipts: this.receipts,
-        };
-        const placer = new Placer({ ...this.#options, ...own, folders, isQuiet, latestUs });
+        const own = { replacedFiles: this.#replacedFiles, inPlaceWriter: this.#inPlaceWriter, receipts: this.receipts };
+        const placer = new Placer({ ...this.#options, ...own, staged: this.staged, folders, isQuiet, latestUs });
         const slice = new TimeSlice();
         const placed: Placed[] = [];
         let used = 0;
@@ -335,9 +331,8 @@ export class FolderEndpoint implements Endpoint {
           this.receipts.at = placed.length;
           // A placing with content is marked by the placer, at the moment when it begins to change the project.
           if (content === undefined) this.receipts.mark('doubt');
-          placed.push(
-            placing.isUnchecked === true && !(await this.#hasItsHash(placing)) ? false : placer.place(placing, bytes),
-          );
+          const isDamaged = placing.isUnchecked === true && !(await this.#hasItsHash(placing));
+          placed.push(isDamaged ? false : placer.place(placing, bytes));
           this.receipts.mark(placed.at(-1) === true ? 'placed' : 'unplaced');
           if (placed.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pass();
         }
@@ -406,11 +401,7 @@ function unlocked(where: Buffer): ReturnType<typeof openRegular> {
   return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
 }
 
-function readPiece(
-  open: (path: string) => OpenFile | null,
-  { path, offset, size }: Piece,
-  into?: Buffer,
-): Uint8Array | null {
+function readPiece(open: OpenPath, { path, offset, size }: Piece, into?: Buffer): Uint8Array | null {
   const file = ifThere(() => open(path), UNSEEN);
   if (file === null) return null;
   return closing(file, () => {

@@ -31,11 +31,8 @@ function statsAt(root: string, paths: readonly string[]): (BigIntStats | null)[]
 
 /** The times of a package's folder, or of its archive, as uv writes them. No link is followed. */
 function timesOf(root: string, source: string): string[] {
-  const [src, ...files] = statsAt(root, [
-    below(source, 'src'),
-    source,
-    ...BUILT_FROM.map((name) => below(source, name)),
-  ]);
+  const builtFrom = BUILT_FROM.map((name) => below(source, name));
+  const [src, ...files] = statsAt(root, [below(source, 'src'), source, ...builtFrom]);
   const changedNs = files.reduce((last, stat) => (stat?.isFile() && stat.ctimeNs > last ? stat.ctimeNs : last), 0n);
   return [changedNs, src?.birthtimeNs ?? 0n].map(
     (ns) => `{"secs_since_epoch":${ns / NS_PER_SECOND},"nanos_since_epoch":${ns % NS_PER_SECOND}}`,
@@ -88,18 +85,10 @@ export async function writeUvRecords(
     const isAsLong = old?.kind === 'file' && old.size === bytes.length;
     const [content] = isAsLong ? await endpoint.read([{ path, offset: 0, size: old.size }]) : [];
     if (content && bytes.equals(content)) continue;
-    const entry = {
-      kind: 'file',
-      size: bytes.length,
-      mode: RECORD_MODE,
-      timeUs: ofPnpm?.timeUs ?? Date.now() * 1000,
-      hash: hashOf(bytes),
-    } as const;
+    const timeUs = ofPnpm?.timeUs ?? Date.now() * 1000;
+    const entry = { kind: 'file', size: bytes.length, mode: RECORD_MODE, timeUs, hash: hashOf(bytes) } as const;
+    const placings = [{ path, entry, content: bytes.length }];
     await clearOn(endpoint, [path], () => 'remakeable');
-    await placeOn(
-      endpoint,
-      { placings: [{ path, entry, content: bytes.length }], body: bytes, areClocksApart: false },
-      () => null,
-    );
+    await placeOn(endpoint, { placings, body: bytes, areClocksApart: false }, () => null);
   }
 }

@@ -1,6 +1,7 @@
-import { hasSameContent } from '../rules/round/path-states.ts';
+import { FOLDER, hasSameContent } from '../rules/round/path-states.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
+import { NO_BYTES } from './call-frame.ts';
 import type { Endpoint } from './folder-endpoint.ts';
 
 /**
@@ -63,6 +64,12 @@ export function placeOn(
   return endpoint
     .place(allowed, Buffer.concat(parts), areClocksApart, id)
     .then((results) => placings.map((one) => (refused.has(one) ? ONLY_COPY : (results[at++] ?? false))));
+}
+
+/** Removes those of these folders that are empty, the innermost first. */
+export async function removeIfEmpty(endpoint: Endpoint, folders: readonly string[]): Promise<void> {
+  const placings = folders.toSorted().map((path) => ({ path, seen: FOLDER }));
+  await placeOn(endpoint, { placings: placings.toReversed(), body: NO_BYTES, areClocksApart: false }, () => null);
 }
 
 export function clearOn(endpoint: Endpoint, paths: readonly string[], whyExpendable: WhyExpendable): Promise<void> {

@@ -279,22 +279,15 @@ export class Placer {
       // verified.
       if (appends !== true && runAtOnce(hashing(fd)).hash === entry.hash) this.#note(spot.path, entry, stat);
     };
-    return inPlaceWriter.write(
-      spot,
-      { fresh, offset, kept: staged() },
-      (now) => this.#isOwn(now, spot),
-      () => receipts.mark('doubt'),
-      finish,
-    );
+    const [isAsSeen, begin] = [(now: Stats) => this.#isOwn(now, spot), () => receipts.mark('doubt')];
+    return inPlaceWriter.write(spot, { fresh, offset, kept: staged() }, isAsSeen, begin, finish);
   }
 
   #setAttributes(spot: TargetPath, entry: FileEntry): Placed {
     const open = withReadable(spot.where, spot.stat?.mode ?? 0, () => openRegular(spot.where));
     if (open === null) return false;
-    return closing(
-      open,
-      () => this.#isOwn(open.stat, spot) && this.#note(spot.path, entry, this.#stamp(open.fd, entry)),
-    );
+    const stamp = (): true => this.#note(spot.path, entry, this.#stamp(open.fd, entry));
+    return closing(open, () => this.#isOwn(open.stat, spot) && stamp());
   }
 
   /** Whether the open file is the expected one. A job of another account could hard-link a file that it may not change. */

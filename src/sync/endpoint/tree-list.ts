@@ -25,13 +25,8 @@ export class TreeList {
   }
 
   /** Equal at both nodes only if they mean the same scan, after the same calls. Parsing puts the rules' keys in order. */
-  questionOf({
-    rules,
-    outputs,
-    prepared,
-    installed,
-    repositories,
-  }: Omit<TreeCallOf<'look'>, 'op' | 'version'>): string {
+  questionOf(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): string {
+    const { rules, outputs, prepared, installed, repositories } = call;
     const asked = [treeRulesSchema.safeParse(rules).data, outputs, prepared, installed, repositories];
     return hashOf(Buffer.from(JSON.stringify([this.version, this.calls, ...asked])));
   }

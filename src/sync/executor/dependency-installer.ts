@@ -191,14 +191,9 @@ class Preparation {
   async #readInstalled(step: PrepareStep): Promise<readonly InstalledPackage[]> {
     const { here, ...plain } = step;
     if (here === undefined) return [];
-    const request = {
-      root: this.#tree,
-      shownRoot: this.#context.place.root,
-      isTree: true,
-      step: plain,
-      env: this.#env,
-    };
-    const { packages } = await this.#context.reader.read(request);
+    const { reader, place } = this.#context;
+    const request = { root: this.#tree, shownRoot: place.root, isTree: true, step: plain, env: this.#env };
+    const { packages } = await reader.read(request);
     this.#seen.set(step, packages);
     return packages;
   }
@@ -323,15 +318,8 @@ class Preparation {
     // This report also restarts the origin's timeout, so that each silent step gets the whole time.
     onProgress(`running ${escapeControls(labelOf(step))}`);
     const command = place.enter({ kind: 'line', line }, cwd);
-    const run = {
-      job,
-      command,
-      cwd: join(this.#tree, folder),
-      env: { ...this.#env, PWD: cwd },
-      umask: wish.umask,
-      user,
-      timeoutMaxS: this.#context.exec.timeout_max_s,
-    };
+    const rights = { user, umask: wish.umask, timeoutMaxS: this.#context.exec.timeout_max_s };
+    const run = { job, command, cwd: join(this.#tree, folder), env: { ...this.#env, PWD: cwd }, ...rights };
     this.hasRun = true;
     running.add(job);
     const { result, failure } = await runPreparation(runner, run, signal, onProgress).finally(() =>
@@ -345,10 +333,7 @@ class Preparation {
   }
 
   /** Notes that no process of the step runs any more, and what it has made if it succeeded. */
-  async #noteEnd(
-    step: PrepareStep,
-    success: { readonly stamp: string; readonly made: string[] } | null,
-  ): Promise<void> {
+  async #noteEnd(step: PrepareStep, success: { stamp: string; made: string[] } | null): Promise<void> {
     // A cancelled step stays noted as begun: it may have been killed before it had removed half a copy.
     if (success === null && this.#context.signal.aborted) return;
     const compared = step.here && { print: step.here.print, left: leftOf(this.#seen.get(step) ?? []) };

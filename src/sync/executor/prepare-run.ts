@@ -106,12 +106,8 @@ const SEQUENCES = /\u001b(?:\[[0-?]*[ -/]*[@-~]|\][^\u0007\u001b]*(?:\u0007|\u00
 function plainLinesOf(output: HeadAndTail): string[] {
   const { head, tail } = output.parts();
   return [head, tail]
-    .flatMap((bytes) =>
-      new TextDecoder()
-        .decode(bytes)
-        .replace(SEQUENCES, '')
-        .split(/[\r\n]+/),
-    )
+    .map((bytes) => new TextDecoder().decode(bytes).replace(SEQUENCES, ''))
+    .flatMap((text) => text.split(/[\r\n]+/))
     .map((line) => escapeControls(line.trimEnd()))
     .filter((line) => line !== '');
 }

@@ -59,10 +59,8 @@ interface StampContext {
 }
 
 /** Hashes everything that decides what a step makes. If the hash differs from the last one, the step must run again. */
-export async function stampOf(
-  step: PrepareStep,
-  { root, path, digests, probe, installed }: StampContext,
-): Promise<string> {
+export async function stampOf(step: PrepareStep, context: StampContext): Promise<string> {
+  const { root, path, digests, probe, installed } = context;
   // Tool versions are read after the node has started. Without them the same tools would give another stamp.
   await probe.whenProbed();
   const { os, arch, tools } = probe.facts();

@@ -121,20 +121,16 @@ export async function placeOf(
     shown.reduce((known, one) => translated(known, one.path, join(real, one.folder)), text);
   const enter = (given: Command): Command => {
     const command = spelled(given);
-    return command.kind === 'line'
-      ? { ...command, line: here(command.line) }
-      : { ...command, argv: command.argv.map(here) };
+    if (command.kind === 'line') return { ...command, line: here(command.line) };
+    return { ...command, argv: command.argv.map(here) };
   };
   // Such a command does not change which builds fit this tree: other commands see it through the view.
   return { ...WITHOUT_VIEW, isOwnPath: view !== null, root: real, cwd: join(real, below), enter };
 }
 
 /** The `cwd` that `placeOf` will give, judging by the place of the project's root. */
-export function cwdExpected(
-  { root, folder, typed, keepsBuilds }: AskedPlace,
-  tree: string,
-  ofRoot: ProjectPlace,
-): string {
+export function cwdExpected(asked: AskedPlace, tree: string, ofRoot: ProjectPlace): string {
+  const { root, folder, typed, keepsBuilds } = asked;
   const below = textOfBytes(folder);
   const isShown = ofRoot.isOwnPath || (ofRoot.root === root && keepsBuilds !== true);
   return isShown ? (typed ?? join(root, below)) : join(ifThere(() => realpathSync(tree)) ?? tree, below);

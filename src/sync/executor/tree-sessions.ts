@@ -85,10 +85,9 @@ export class TreeSessions {
   /** Call this when a lease has ended without a start. It ends the session that has this lease, if there is one. */
   leaseEnded(key: LeaseKey): void {
     const session = this.#sessions.get(attemptName(key));
-    if (session?.key.lease === key.lease) {
-      this.#end(session, 'its lease ended');
-      session.passOnHeld();
-    }
+    if (session?.key.lease !== key.lease) return;
+    this.#end(session, 'its lease ended');
+    session.passOnHeld();
   }
 
   /** Keeps a message back until the attempt's tree is ready or has failed, if its origin has not waited for that. */

@@ -131,7 +131,6 @@ export async function withWithheld(
   const isSecret = ([name, value]: [string, string]): boolean =>
     looksSecret(name, value) || REGISTRY_SETTING.test(name);
   const isRead = ([name]: [string, string]): boolean => mentioned.has(name) || OF_REGISTRIES.test(name);
-  const isRefused = REFUSED.test(failure);
   const names = [
     ...unsent.filter((variable) => isSecret(variable) && isRead(variable)).map(([name]) => name),
     ...survey.withheld.filter((path) => SETTINGS.includes(nameOf(path))),
@@ -139,13 +138,7 @@ export async function withWithheld(
   const shown = names.slice(0, SHOWN_MAX);
   const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
   const once = Object.hasOwn(own, shown[0] ?? '') ? `, \`--env ${shown[0]}\` with one command` : '';
-  const hints = [
-    ...(names.length === 0
-      ? []
-      : [
-          `${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun} with this project${once}`,
-        ]),
-    ...(isRefused ? ['settings in your home folder, such as ~/.npmrc, do not go along'] : []),
-  ];
-  return failure.replace(/$/m, () => hints.map((hint) => `; ${hint}`).join(''));
+  const lacked = `; ${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun} with this project${once}`;
+  const ofHome = REFUSED.test(failure) ? '; settings in your home folder, such as ~/.npmrc, do not go along' : '';
+  return failure.replace(/$/m, () => (names.length === 0 ? '' : lacked) + ofHome);
 }

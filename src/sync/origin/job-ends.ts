@@ -88,7 +88,9 @@ export class JobEnds {
     // Write the job's end to disk now, since the executor does not report it again after a restart.
     this.#jobs.update(key, code === 'gone' ? { stage: 'home' } : {});
     if (code === 'gone') return { ...known, missing: `what it changed on ${nodeName} is lost: ${message}` };
-    if (code === 'away') return { ...known, missing: awayNotice(job.job, nodeName) };
+    const then = `once ${nodeName} is back, \`${ownCommand(`apply ${job.job}`)}\` applies it`;
+    const away = `what it changed is still on ${nodeName}, which is unreachable; ${then}`;
+    if (code === 'away') return { ...known, missing: away };
     if (code !== 'rests') return held(`it could not be brought here (${message})`);
     return { ...known, notices: [...known.notices, `what it changed stays on ${nodeName} for now, since ${message}`] };
   }
@@ -144,10 +146,8 @@ export class JobEnds {
     if (fault === null && missing === null) return { ...round, notices: [...notices, ...still] };
     if (fault?.code !== 'away')
       throw new MeshError('io', `what job ${job} changed on ${nodeName} is not here: ${missing ?? fault?.message}`);
-    throw new MeshError(
-      'job_unreachable',
-      `what job ${job} changed is on ${nodeName}, which is unreachable; nothing was changed`,
-    );
+    const away = `what job ${job} changed is on ${nodeName}, which is unreachable; nothing was changed`;
+    throw new MeshError('job_unreachable', away);
   }
 
   /** The notice that a job which ended by itself still has changes on its node; else null. */
@@ -199,11 +199,6 @@ export function whyCut({ kind }: Outcome, isNodeDown = false): string {
 export function lostNotice(job: JobId, name: string, mayGoOn = false): string {
   const when = `${name} is back${mayGoOn ? ' and the command has ended' : ''}`;
   return `what it may have changed on ${name} stays there; once ${when}, \`${ownCommand(`apply ${job}`)}\` applies it`;
-}
-
-function awayNotice(job: JobId, name: string): string {
-  const then = `once ${name} is back, \`${ownCommand(`apply ${job}`)}\` applies it`;
-  return `what it changed is still on ${name}, which is unreachable; ${then}`;
 }
 
 export function lateNotice(job: JobId, name: string): string {

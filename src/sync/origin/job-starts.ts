@@ -43,10 +43,9 @@ import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { consentedPaths, withheldFrom } from './consented-paths.ts';
 import { type Comparison, withWithheld } from './installs.ts';
-import { missingBuilds } from './missing-builds.ts';
+import { installFingerprint, missingBuilds, unpreparedNotice } from './preparation-plan.ts';
 import { progressText } from './progress-text.ts';
 import { rootsOf } from './project-parts.ts';
-import { installFingerprint, unpreparedNotice } from './preparation-plan.ts';
 import type { RoundQueue, Wish } from './round-queue.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } from './project-service.ts';
 import { reportRemoved } from './removed-work-trees.ts';
@@ -265,10 +264,8 @@ export class JobStarts {
     const { spec, link, node } = start;
     const isPlain = !isPrivate(spec, project) && project.item === undefined && project.project.parts === undefined;
     if (!isPlain || isBeforeProtocol4(link)) return null;
-    const guess = this.#lastTaken.get(`${node} ${project.project.key}`) ?? {
-      tree: SHARED_TREE,
-      is_own_path: link.ownPaths,
-    };
+    const usual = { tree: SHARED_TREE, is_own_path: link.ownPaths };
+    const guess = this.#lastTaken.get(`${node} ${project.project.key}`) ?? usual;
     const { prepare } = dependenciesTo(this.#receiverOf(node, guess), project);
     return prepare.ok && prepare.value.length === 0 ? guess : null;
   }
@@ -417,10 +414,9 @@ export class JobStarts {
     const notices = trees.map(async (terms) => {
       const isBusy = others.some((job) => job.terms.node === terms.node && job.stage === 'running');
       const { fault } = await rounds.run({ terms, why: 'beside', item });
-      const what = `what commands on ${terms.nodeName} have written lately may be missing`;
-      return fault === null || !isBusy
-        ? []
-        : [`${what}: ${fault.code === 'away' ? 'that node does not answer' : fault.message}`];
+      if (fault === null || !isBusy) return [];
+      const why = fault.code === 'away' ? 'that node does not answer' : fault.message;
+      return [`what commands on ${terms.nodeName} have written lately may be missing: ${why}`];
     });
     return (await Promise.all(notices)).flat();
   }
@@ -429,7 +425,7 @@ export class JobStarts {
   #onFilled(start: Start, scanned: JobProject, terms: TreeTerms, outcome: RoundOutcome): void {
     const { key, spec, name } = start;
     const { fault, atMs, boundHere } = outcome;
-    if (start.stage !== 'filling' || (fault !== null && fault.code !== 'rests' && fault.code !== 'locked')) return;
+    if (start.stage !== 'filling' || preventsStart(fault)) return;
     const { project, folder, sync, settings, outputs, isLive } = scanned;
     const isAlone = this.#options.rounds.jobsIn(terms).length === 0;
     const old = fault === null ? [] : [`the files on ${name} are older than those here, since ${fault.message}`];
@@ -477,12 +473,11 @@ export class JobStarts {
     const isSlow = prepare.length > 0 || builds !== undefined || start.sent.files > HURRIED_FILES_MAX;
     // Jobs that run side by side share their rounds.
     const hasOwnRound = returns && isAlone && terms.batch === undefined;
+    const look = { outputs, wanted: wantedAhead(terms) };
     return {
       after_call: channel.lastOpenCall,
       starts_in: isSlow || this.#hurried.has(job.job) ? undefined : start.taken?.cwd,
-      last_look: hasOwnRound
-        ? { call: channel.expect(attemptName(job)), outputs, wanted: wantedAhead(terms) }
-        : undefined,
+      last_look: hasOwnRound ? { call: channel.expect(attemptName(job)), ...look } : undefined,
     };
   }
 
@@ -513,7 +508,7 @@ export class JobStarts {
     const fault = (await restoring)?.fault ?? null;
     if (this.#restoring.get(tree) === restoring) this.#restoring.delete(tree);
     if (this.#starts.get(job.job) !== start) return;
-    if (fault !== null && fault.code !== 'rests' && fault.code !== 'locked') return this.#fail(start, fault);
+    if (fault !== null && preventsStart(fault)) return this.#fail(start, fault);
     jobs.update(job, { isPreparing: false });
     this.#onReady(start, ready);
   }
@@ -565,10 +560,8 @@ export class JobStarts {
     this.#giveUp(start);
     this.#options.log.info('files were not sent', { job: start.key.job, node: start.node, code, why: message });
     // The output of a package manager is shown whole. The message that brought it bounds its size.
-    const reason =
-      code === 'prepare_failed'
-        ? ({ code: 'sync', text: message } as const)
-        : reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
+    const short = reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
+    const reason = code === 'prepare_failed' ? ({ code: 'sync', text: message } as const) : short;
     this.#options.post({ kind: 'sync_failed', ...start.key, reason, final: !PASSING.has(code) });
   }
 
@@ -581,6 +574,10 @@ export class JobStarts {
     }
   }
 }
+
+/** While rounds pause or git is busy, a job starts on the files that the tree has, and is told so. */
+const preventsStart = (fault: RoundFault | null): boolean =>
+  fault !== null && !['rests', 'locked'].includes(fault.code);
 
 const factsOf = ({ tree, is_own_path: isOwnPath, programs = {} }: Taken): string =>
   JSON.stringify([tree, isOwnPath, programs]);

@@ -34,7 +34,7 @@ interface Ticked {
 export class LiveRounds {
   readonly #options: LiveRoundsOptions;
   readonly #trees = new Map<string, Ticked>();
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
   #isStopped = false;
 
   constructor(options: LiveRoundsOptions) {
@@ -52,8 +52,8 @@ export class LiveRounds {
   }
 
   #sleep(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    this.#timer = null;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
   }
 
   #poll(): void {

@@ -14,6 +14,7 @@ import { below, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { labelOf } from '../executor/dependency-installer.ts';
 import type { ProjectSettings } from './project-settings.ts';
+import type { Survey } from '../thread/origin-interface.ts';
 
 const HEADER_BYTES_MAX = 512;
 const LIST_BYTES_MAX = 4 * MIB;
@@ -44,12 +45,8 @@ export async function planDependencyInstall(
   const { run, inputs, makes } = settings.prepare;
   const files = scan.lockfiles.map(bytesOfText);
   const folders = scan.dependencies.map((dependency) => bytesOfText(dependency.folder));
-  const facts = {
-    folders,
-    files,
-    used: await packageManagersOf(root, files),
-    lists: await installedLists(root, folders),
-  };
+  const [used, lists] = [await packageManagersOf(root, files), await installedLists(root, folders)];
+  const facts = { folders, files, used, lists };
   const steps = prepareSteps(facts, { run, inputs: inputs.map(bytesOfText), makes: makes.map(bytesOfText) });
   return steps.ok ? ok(withoutOwnInstall(steps.value, typed, folder)) : steps;
 }
@@ -129,3 +126,21 @@ const startOf = (root: string, path: string, bytesMax: number) =>
 
 /** @param path has one character per byte */
 const placeIn = (root: string, path: string): Buffer => Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1');
+
+/** The tool whose build folder may come from another work tree: it checks itself what in it is up to date. */
+const TOOL = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
+
+/** A cargo command's build folder, if this work tree has none. The executor may copy that of another work tree. */
+export function missingBuilds(
+  { invocations }: Typed,
+  folder: string,
+  { lockfiles, ignoredFolders }: Pick<Survey, 'lockfiles' | 'ignoredFolders'>,
+): string[] {
+  if (!invocations.some(({ name }) => name === TOOL.name)) return [];
+  const locks = new Set(lockfiles.map(bytesOfText));
+  for (let at = folder; ; at = folderOf(at)) {
+    const made = below(at, TOOL.makes);
+    if (locks.has(below(at, TOOL.lock))) return ignoredFolders.includes(made) ? [] : [made];
+    if (at === '') return [];
+  }
+}

@@ -27,9 +27,7 @@ export async function settingsOf(project: Project): Promise<ProjectSettings> {
   const below = (path: string): string => join(folder, path);
   return {
     ...settings,
-    outputs: outputs.map((glob) =>
-      glob.startsWith('!') ? `!${literalGlob(folder)}/${glob.slice(1)}` : `${literalGlob(folder)}/${glob}`,
-    ),
+    outputs: outputs.map((glob) => glob.replace(/^!?/, (not) => `${not}${literalGlob(folder)}/`)),
     prepare: {
       run: prepare.run === null || prepare.run === false ? prepare.run : [`cd ${quoteWord(folder)}`, ...prepare.run],
       inputs: prepare.inputs.map(below),
@@ -59,13 +57,9 @@ export function patternOf(project: Project, pattern: string): string {
 export function decisionsOf(project: Project, secrets: SecretDecisions): Readonly<Record<string, SecretDecision>> {
   const { root, parts } = project;
   if (parts === undefined) return secrets.of(root);
-  const decided = parts.flatMap(({ folder }) =>
-    Object.entries(secrets.of(join(root, folder))).map(([path, decision]) => [
-      `${bytesOfText(folder)}/${path}`,
-      decision,
-    ]),
-  );
-  return Object.fromEntries(decided);
+  const decidedIn = (folder: string) =>
+    Object.entries(secrets.of(join(root, folder))).map(([path, is]) => [`${bytesOfText(folder)}/${path}`, is]);
+  return Object.fromEntries(parts.flatMap(({ folder }) => decidedIn(folder)));
 }
 
 const FIRST_PROTOCOL_WITH_ROUNDS = 3;

@@ -233,13 +233,8 @@ export class ProjectService {
       const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
       if (!found.ok || found.value === null) return null;
       const scan = this.scanRequest(found.value, await settingsOf(found.value));
-      const scanned = await this.#options.files.survey({
-        scan,
-        isBusy: false,
-        budget: null,
-        warm: [],
-        wantsStamp: true,
-      });
+      const request: SurveyRequest = { scan, isBusy: false, budget: null, warm: [], wantsStamp: true };
+      const scanned = await this.#options.files.survey(request);
       return scanned.ok ? (scanned.value.stamp ?? null) : null;
     } catch (error) {
       this.#options.log.warn('a project cannot be scanned', { cwd, error: messageOf(error) });
@@ -304,11 +299,7 @@ export class ProjectService {
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
     const typedInclude = typed?.include.map((glob) => patternOf(project, glob)) ?? [];
     const typedExclude = typed?.exclude.map((glob) => patternOf(project, glob)) ?? [];
-    const joined = {
-      ...ship,
-      include: [...ship.include, ...typedInclude],
-      exclude: [...ship.exclude, ...typedExclude],
-    };
+    const joined = { ...ship, include: ship.include.concat(typedInclude), exclude: ship.exclude.concat(typedExclude) };
     const secrets = decisionsOf(project, this.#options.secrets);
     return { project, ship: joined, secrets, filesMax, bytesMax, typedInclude, typedExclude };
   }
@@ -443,10 +434,7 @@ export function dependenciesTo(
   return { ...passage, prepare: ok(steps) };
 }
 
-interface Refusal {
-  readonly code: ScanRefusal['code'] | 'needs_prepare';
-  readonly message: string;
-}
+type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly message: string };
 
 /** The project cannot be sent: automatic routing keeps the job here, and a node that the user named refuses it. */
 function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
@@ -457,14 +445,11 @@ function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
 
 /** The job's directory below the project's root, as bytes. @throws MeshError `no_project`, `cwd_missing` */
 async function folderBelow(project: Project, cwd: string): Promise<string> {
-  let real: string;
-  try {
-    real = await userFiles.realpath(cwd);
-  } catch (error) {
+  const real = await userFiles.realpath(cwd).catch((error: unknown) => {
     // U+FFFD stands for bytes that a decoder could not read.
     const why = cwd.includes('\uFFFD') ? 'its name is not UTF-8: meshwork passes paths on as text' : messageOf(error);
     throw new MeshError('cwd_missing', `${cwd} cannot be found (${why}); nothing was run`, error);
-  }
+  });
   const below = relative(project.root, real);
   if (below === '..' || below.startsWith('../')) {
     throw new MeshError('no_project', `${cwd} does not lie in ${project.root}, which --sync names; nothing was run`);
@@ -533,8 +518,8 @@ function whyAtOwnPath(
 
 function lackedText(project: Project, lacked: readonly { readonly path: string; readonly bytes: number }[]): string {
   const names = lacked.map(({ path, bytes }) => {
-    const size = bytes === 0 ? '' : ` (${formatSize(bytes)})`;
-    return `${fromOwnFolder(project, path)}${size}`;
+    const name = fromOwnFolder(project, path);
+    return bytes === 0 ? name : `${name} (${formatSize(bytes)})`;
   });
   const [verb, pronoun] = names.length === 1 ? ['is', 'it'] : ['are', 'them'];
   const shown = namesOf(names, names.length, NAMES_SHOWN_MAX);

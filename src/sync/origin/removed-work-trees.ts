@@ -11,9 +11,8 @@ export async function reportRemoved(registry: ProjectRegistry, node: Pick<ThisNo
   try {
     for (const tree of registry.workTrees) {
       // This check is optional, so it is left out for a disk that hangs.
-      const isBlocked = blockedPaths().some(
-        (path) => isAtOrBelow(path, tree.root) || isAtOrBelow(tree.repository, path),
-      );
+      const isInvolved = (path: string): boolean => isAtOrBelow(path, tree.root) || isAtOrBelow(tree.repository, path);
+      const isBlocked = blockedPaths().some(isInvolved);
       if (isBlocked || !(await wasRemoved(tree, (place) => registry.notePlace(tree, place)))) continue;
       for (const { node: id } of tree.warm) {
         const link = node.link(id);

@@ -322,10 +322,8 @@ export class RoundQueue {
     for (const job of completed) store.update(job, { stage: 'home' });
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
     // Automatic routing follows the products that stay on the node for their size.
-    registry.noteProducts(
-      terms,
-      outcome.overBudget.filter(bindsProject).map(({ path }) => path),
-    );
+    const products = outcome.overBudget.filter(bindsProject).map(({ path }) => path);
+    registry.noteProducts(terms, products);
   }
 }
 

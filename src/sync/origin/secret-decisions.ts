@@ -36,10 +36,8 @@ export class SecretDecisions {
     const all = this.#read();
     const around = Object.keys(all).filter((root) => isAtOrBelow(root, folder));
     const nearest = around.toSorted((one, other) => other.length - one.length)[0] ?? '';
-    const decided = Object.entries(all[nearest] ?? {});
-    return Object.fromEntries(
-      decided.flatMap(([key, decision]) => (VARIABLE_KEY.test(key) ? [[key.slice(1), decision]] : [])),
-    );
+    const decided = Object.entries(all[nearest] ?? {}).filter(([key]) => VARIABLE_KEY.test(key));
+    return Object.fromEntries(decided.map(([key, decision]) => [key.slice(1), decision]));
   }
 
   /** @param files paths, or variables as `variableKey` names them @param decision is null if the user is to be asked again */

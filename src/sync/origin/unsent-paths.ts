@@ -19,11 +19,8 @@ interface Asked {
 /** Why automatic routing keeps the command here; null if rounds carry all that it names. */
 export function whyUnsynced({ project, survey, folder, files }: Asked): StaysHere | null {
   const from = join(project.root, textOfBytes(folder));
-  const placeOf = ({ path }: NamedFile): string =>
-    resolve(
-      from,
-      path.replace(/^~(?=\/|$)/, () => survey.home),
-    );
+  const withHome = (path: string): string => path.replace(/^~(?=\/|$)/, () => survey.home);
+  const placeOf = ({ path }: NamedFile): string => resolve(from, withHome(path));
   const tree = survey.workTrees.find((one) =>
     files.some((file) => mayLeadInto(one, relative(project.root, placeOf(file)))),
   );

@@ -208,17 +208,8 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
     else changed.delete(path);
     for (const marked of [unsteady, here.grew, there.grew]) marked.delete(path);
   }
-  const grown = { grewHere: here.grew, grewThere: there.grew };
-  return {
-    ...scope,
-    here: here.entries,
-    there: there.entries,
-    changed,
-    lacksAgreedState,
-    unsteady,
-    isInDoubt,
-    ...grown,
-  };
+  const hashed = { here: here.entries, there: there.entries, grewHere: here.grew, grewThere: there.grew };
+  return { ...scope, ...hashed, changed, lacksAgreedState, unsteady, isInDoubt };
 }
 
 /**

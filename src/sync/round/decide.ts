@@ -123,11 +123,8 @@ async function heldChangesOf(
   const runsThings = held.some(([, why]) => why === 'runs things' || why === 'sends more');
   const sets = parts.store.shelf.all.filter(([, { atMs }]) => runsThings || atMs > startOf(jobs));
   const cameHome = sets.flatMap(([, set]) => set.git.flatMap(({ change, isApplied }) => (isApplied ? [change] : [])));
-  const committed = await git.matchingUserCommits(
-    new Map(held.map(([path]) => [path, states.there.get(path)])),
-    cameHome,
-  );
-  return heldChanges(states, { ...rules, committed });
+  const heldEntries = new Map(held.map(([path]) => [path, states.there.get(path)]));
+  return heldChanges(states, { ...rules, committed: await git.matchingUserCommits(heldEntries, cameHome) });
 }
 
 /** Finds the sources in git-lfs here that are pointers there, or gone without having moved. */
@@ -280,12 +277,8 @@ function wantedOf(
       ignoredRootOf(path) === null
         ? (isLog(path) || openThere.has(path)) && store.contents.has(mine?.hash ?? '')
         : isLog(path);
-    const appends =
-      isStream &&
-      mine !== undefined &&
-      grewThere.has(path) &&
-      hasSameContent(mine, agreed.get(path)) &&
-      !hasOtherName(path);
+    const onlyGrew = grewThere.has(path) && hasSameContent(mine, agreed.get(path));
+    const appends = isStream && mine !== undefined && onlyGrew && !hasOtherName(path);
     wanted.set(path, appends ? { path, entry, offset: mine.size } : { path, entry });
   }
   return [...wanted.values()].filter(({ path }) => !postponed.has(path));

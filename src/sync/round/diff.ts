@@ -42,14 +42,8 @@ export async function diffOf(store: ProjectStore, job: string, offset: number): 
     git.push(...lines.map((line) => (isApplied ? line : `not in effect here: ${line}`)));
   }
   const more = Math.max(0, all.length - offset - files.length);
-  return {
-    job,
-    root: store.project.root,
-    notices: noticesOf(job, sets),
-    git: git.slice(0, GIT_LINES_MAX),
-    files,
-    more,
-  };
+  const notices = noticesOf(job, sets);
+  return { job, root: store.project.root, notices, git: git.slice(0, GIT_LINES_MAX), files, more };
 }
 
 /** Reads the file here. A held change to an ignored file is compared with that, since its old content is not stored. */
@@ -67,10 +61,8 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   );
   report.notifyOf(ignored, (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`);
   const folders = sets.flatMap(({ files }) => files.filter(({ before, after }) => isNewFolderMode(before, after)));
-  report.notifyOf(
-    [...new Set(folders.map(({ path }) => path))],
-    (names) => `it changed the permissions of folders: ${names}`,
-  );
+  const withNewMode = [...new Set(folders.map(({ path }) => path))];
+  report.notifyOf(withNewMode, (names) => `it changed the permissions of folders: ${names}`);
   if (sets.some(({ isGone }) => isGone))
     report.notify('the shelf has let go of some of its changes, for their age or its size');
   const others = new Set(sets.flatMap(({ jobs }) => jobs)).size - 1;

@@ -49,13 +49,8 @@ export async function dropToolRecords(
   const ofFolders = { ...states, here, agreed: new Map(), ignoredRootOf: (path: string) => path };
   const only = { ...decided, plan, waits: new Map(), losers: [], units: new Map(), postponed: new Set<string>() };
   await shelve(parts, { ...situation, states: ofFolders }, only, shelfWriter);
-  await bringHere(store, report, {
-    plan,
-    here,
-    contentOf: () => ({}),
-    areClocksApart: false,
-    whyExpendable: expendableByShelf(store),
-  });
+  const whyExpendable = expendableByShelf(store);
+  await bringHere(store, report, { plan, here, contentOf: () => ({}), areClocksApart: false, whyExpendable });
 }
 
 /** Leaves out the records that a tool is writing right now. */

@@ -70,9 +70,8 @@ export class Fetcher {
 
   bytesOf(path: string): Uint8Array | null {
     const staged = this.#staged.get(path);
-    return staged === undefined || staged.appends
-      ? null
-      : readFileSync(this.#parts.store.endpoint.staged(staged.content));
+    if (staged === undefined || staged.appends) return null;
+    return readFileSync(this.#parts.store.endpoint.staged(staged.content));
   }
 
   /** Copies a file that was fetched whole into the content store, for the shelf. */

@@ -92,9 +92,7 @@ export function sendUvRecords({ request, tree }: Parts, here: ScanHere): Promise
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
   const tops = request.isSamePlace || !tree.speaks(4) ? [] : installedIn(here);
-  const states = filesOf(
-    here.entries,
-    tops.map((top) => below(folderOf(top), PNPM_STATE)),
-  );
+  const paths = tops.map((top) => below(folderOf(top), PNPM_STATE));
+  const states = filesOf(here.entries, paths);
   return tree.writeUvRecords([...readUvRecords(root, caches), ...readPnpmStates(root, states)]);
 }

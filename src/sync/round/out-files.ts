@@ -76,11 +76,8 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfW
 }
 
 /** Builds states in which the outputs that differ, and their folders, are ignored files that only the node changed. */
-async function statesOf(
-  parts: RoundParts,
-  { states, scans, jobs }: Situation,
-  outputs: readonly string[],
-): Promise<Compared> {
+async function statesOf(parts: RoundParts, situation: Situation, outputs: readonly string[]): Promise<Compared> {
+  const { states, scans, jobs } = situation;
   const { store, tree, report, request } = parts;
   const spared = new Set([...pathsWhere(scans.here.excluded, (why) => why === 'secret'), ...states.folded]);
   const isApart = (path: string): boolean =>

@@ -19,11 +19,12 @@ const BUILDS_NAMED_MAX = 3;
 
 /** Reports to ended jobs which of their changes are not here. @param isTaken says whether `--out` has fetched a file */
 export async function reportLeft(
-  { request, report, pair, tree }: RoundParts,
+  parts: RoundParts,
   { states, scans, jobs }: Situation,
   { postponed, open, units }: Decided,
   isTaken: (path: string) => boolean,
 ): Promise<void> {
+  const { request, report, pair, tree } = parts;
   const node = request.nodeName;
   const ended = jobs.filter(({ stage }) => stage !== 'running');
   if (ended.length === 0) return;
@@ -38,36 +39,25 @@ export async function reportLeft(
   const own =
     'each machine keeps its own build, and --out fetches files from it until the node removes the unused project';
   report.notifyOf(unportable, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
-  if (request.budget !== null) reportInstalls({ request, report, pair }, scans);
+  if (request.budget !== null) reportInstalls(parts, scans);
 
   const isPending = (path: string): boolean => postponed.has(path) && pair.pending.get(path) === true;
   const blocked = [...withWholeUnits(open.here, units)].filter(isPending);
   for (const path of blocked) report.held.add(path);
   const once = `once it is closed, ${quoted(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
-  report.notifyOf(
-    blocked,
-    (names) => `a program here is writing to ${names}, so what was changed in it on ${node} is not here: ${once}`,
-  );
+  const isMissing = `so what was changed in it on ${node} is not here`;
+  report.notifyOf(blocked, (names) => `a program here is writing to ${names}, ${isMissing}: ${once}`);
   const unclosed = ended.length === jobs.length ? open.there.filter(isPending) : [];
-  report.notifyOf(
-    unclosed,
-    (names) => `a program on ${node} is still writing to ${names}: the next command there brings it`,
-  );
-  const unreadable = pathsWhere(
-    scans.there.excluded,
-    (why, path) => why === 'unreadable' && !scans.here.excluded.has(path),
-  );
-  const countless = pathsWhere(
-    scans.there.excluded,
-    (why, path) => why === 'too_many' && !scans.here.excluded.has(path),
-  );
+  const later = 'the next command there brings it';
+  report.notifyOf(unclosed, (names) => `a program on ${node} is still writing to ${names}: ${later}`);
+  const excludedThereAs = (reason: string): string[] =>
+    pathsWhere(scans.there.excluded, (why, path) => why === reason && !scans.here.excluded.has(path));
+  const [countless, unreadable] = [excludedThereAs('too_many'), excludedThereAs('unreadable')];
   report.notifyOf(countless, (names) => `${names} has too many files to travel, and stayed on ${node}`);
   report.notifyOf(unreadable, (names) => `${names} can't be read on ${node}, and stayed there`);
   const folded = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
-  report.notifyOf(
-    folded,
-    (names) => `${names} stayed on ${node}: this disk takes each for another name that is there, too`,
-  );
+  const whyFolded = 'this disk takes each for another name that is there, too';
+  report.notifyOf(folded, (names) => `${names} stayed on ${node}: ${whyFolded}`);
   const wasCut = jobs.length > 1 && ended.some(({ stage, isLive }) => stage === 'cut' && !isLive);
   if (wasCut && report.returned.size + report.deleted.size > 0)
     report.notify(
@@ -76,10 +66,7 @@ export async function reportLeft(
 }
 
 /** Reports dependencies that exist only there, since a command installed them there or they were removed here. */
-function reportInstalls(
-  { request, report, pair }: Pick<RoundParts, 'request' | 'report' | 'pair'>,
-  scans: Scans,
-): void {
+function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): void {
   const isExpected = (path: string): boolean =>
     scans.here.entries.has(path) || scans.here.excluded.has(path) || request.prepared.includes(path);
   const all = pathsWhere(scans.there.excluded, (why, path) => why === 'dependency' && !isExpected(path));

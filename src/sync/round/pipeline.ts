@@ -100,27 +100,18 @@ export async function sendLarge(
   had: readonly Chunk[],
   lists: ChunkLists,
 ): Promise<{ readonly hash: string } | null> {
-  const [sum, offsets, writes, slice] = [
-    createHash('sha256'),
-    offsetsOf(had),
-    new Pipeline(PIECES_AHEAD_MAX),
-    new TimeSlice(),
-  ];
-  const [parts, sent, buffer] = [
-    new Array<number | Piece>(),
-    new Array<Uint8Array>(),
-    Buffer.allocUnsafeSlow(PIECE_BYTES),
-  ];
+  const [sum, offsets, buffer] = [createHash('sha256'), offsetsOf(had), Buffer.allocUnsafeSlow(PIECE_BYTES)];
+  const [writes, slice] = [new Pipeline(PIECES_AHEAD_MAX), new TimeSlice()];
+  const parts: (number | Piece)[] = [];
+  const sent: Uint8Array[] = [];
   const add = (bytes: Uint8Array, offset?: number): void => {
     parts.push(offset === undefined ? bytes.length : { path, offset, size: bytes.length });
     if (offset === undefined) sent.push(had.length === 0 ? bytes : Buffer.from(bytes));
     added += bytes.length;
   };
   const isCut = had.length > 0 || size >= LISTED_BYTES_MIN;
-  const cutter = new ContentChunks(
-    had,
-    had.length === 0 ? undefined : ({ hash }, bytes) => add(bytes, offsets.get(hash)),
-  );
+  const addChunk = ({ hash }: Chunk, bytes: Uint8Array): void => add(bytes, offsets.get(hash));
+  const cutter = new ContentChunks(had, had.length === 0 ? undefined : addChunk);
   let [read, added, staged, carried, isWhole] = [0, 0, 0, 0, true];
   while (read < size && isWhole) {
     const wanted = Math.min(size - read, pieceBytesAfter(carried));

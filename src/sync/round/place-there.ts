@@ -20,7 +20,7 @@ import { isSettled } from '../../platform/disk-clock.ts';
 import { hashOf } from '../files/file-content.ts';
 import { readAt } from '../../platform/file-bytes.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
-import { isUnchanged, type OpenFile, resumableName } from '../endpoint/folder-endpoint.ts';
+import { isUnchanged, type OpenFile, type OpenPath, resumableName } from '../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../endpoint/only-copy.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline, sendLarge } from './pipeline.ts';
 import type { Compared, RoundParts } from './compare.ts';
@@ -38,8 +38,6 @@ export interface SendOptions {
   readonly isQuiet: boolean;
   readonly whyExpendable: WhyExpendable;
 }
-
-type Open = (path: string) => OpenFile | null;
 
 /** One path at which the tree changes. */
 interface Step {
@@ -175,7 +173,7 @@ export class Sender {
   }
 
   /** Reads the small files of one call. */
-  #pack(steps: readonly Step[], open: Open): { placings: Placing[]; bytes: Uint8Array } {
+  #pack(steps: readonly Step[], open: OpenPath): { placings: Placing[]; bytes: Uint8Array } {
     body ??= Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
     const placings: Placing[] = [];
     const startedMs = Date.now();
@@ -202,12 +200,8 @@ export class Sender {
     return { path, seen, entry: { ...entry, size: twin.size, timeUs: twin.timeUs, hash: twin.hash } };
   }
 
-  #with(
-    { path, entry, seen, offset, size }: StepWithContent,
-    open: Open,
-    into: Buffer,
-    startedMs: number,
-  ): Placing | null {
+  #with(step: StepWithContent, open: OpenPath, into: Buffer, startedMs: number): Placing | null {
+    const { path, entry, seen, offset, size } = step;
     const { scanner, contents } = this.#parts.store;
     for (let reads = 1; ; reads++) {
       const file = this.#open(open, path);
@@ -233,7 +227,7 @@ export class Sender {
     }
   }
 
-  #open(open: Open, path: string): OpenFile | null {
+  #open(open: OpenPath, path: string): OpenFile | null {
     let file: OpenFile | null = null;
     try {
       file = open(path);
@@ -249,9 +243,8 @@ export class Sender {
   #entryNow(path: string, entry: FileEntry, { stat, where }: OpenFile): FileEntry {
     if (stat.size === entry.size && Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1) return entry;
     const timeUs = fileOf(this.#parts.store.scanner.known(path, stat) ?? undefined)?.timeUs ?? timeUsOf(where, stat);
-    return timeUs === entry.timeUs && stat.size === entry.size
-      ? entry
-      : { ...entry, size: stat.size, timeUs, hash: null };
+    if (timeUs === entry.timeUs && stat.size === entry.size) return entry;
+    return { ...entry, size: stat.size, timeUs, hash: null };
   }
 
   #agree(call: IntendedCall, placings: readonly Placing[], placed: readonly Placed[]): void {

@@ -82,14 +82,8 @@ export class ProjectStore {
     const [stored, text] = [ifThere(() => readFileSync(file, 'utf8')), JSON.stringify(project)];
     if (stored === null || (stored !== text && existsSync(root))) replaceFile(file, text);
     this.scanner = scannerHere({ root, memory: join(folder, 'look'), env });
-    this.endpoint = new FolderEndpoint({
-      side: 'here',
-      root,
-      own: folder,
-      memory: this.scanner,
-      owner: null,
-      isQuiet: () => false,
-    });
+    const ofUser = { side: 'here', owner: null, isQuiet: () => false } as const;
+    this.endpoint = new FolderEndpoint({ ...ofUser, root, own: folder, memory: this.scanner });
     this.git = new GitEndpoint({ root, scratch: join(folder, 'git'), env, side: 'here' });
     this.contents = new ContentStore(join(folder, 'contents'));
     this.chunkLists = new ChunkLists(join(folder, 'chunks'));

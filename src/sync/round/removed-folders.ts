@@ -46,10 +46,8 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
     (why === 'cache' || why === 'dependency') && isWithin(path, cleared) && isOld(path);
   const { going, staying } = leftovers(scans.here, plan, goes);
   await clearOn(store.endpoint, going, (path) => (DERIVED.test(path) ? 'remakeable' : 'unwanted'));
-  report.notifyOf(
-    staying,
-    (names) => `a folder was deleted on ${request.nodeName}, but what had not gone there is still here: ${names}`,
-  );
+  const what = `a folder was deleted on ${request.nodeName}`;
+  report.notifyOf(staying, (names) => `${what}, but what had not gone there is still here: ${names}`);
 }
 
 /**
@@ -74,8 +72,6 @@ export async function clearRemovedThere({ tree, pair, report, request }: RoundPa
     const remedy = `move or remove it there by ${quoted(`run --on ${node} --exclude /${shownPath(blocked)} -- COMMAND`)}`;
     throw new RoundError('refused', `${what}, of which there is no copy here; nothing was run. First ${remedy}.`);
   }
-  report.notifyOf(
-    staying,
-    (names) => `a folder is gone here, but what had not come from ${node} is still there: ${names}`,
-  );
+  const kept = `what had not come from ${node} is still there`;
+  report.notifyOf(staying, (names) => `a folder is gone here, but ${kept}: ${names}`);
 }

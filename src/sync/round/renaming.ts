@@ -23,8 +23,7 @@ import type { StoredMap } from '../files/stored-map.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
-import { NO_BYTES } from '../endpoint/call-frame.ts';
-import { placeOn } from '../endpoint/only-copy.ts';
+import { removeIfEmpty } from '../endpoint/only-copy.ts';
 import { renameAll } from '../endpoint/renamer.ts';
 import type { Compared, Scans, RoundParts } from './compare.ts';
 import { withheldIn } from './consent.ts';
@@ -55,10 +54,8 @@ export function settleRenames(parts: RoundParts, scans: Scans): void {
   const { entries, excluded } = scans[renaming.on];
   const has = (path: string): boolean => entries.has(path) || excluded.has(path);
   // A rename that is unclear is not agreed. The files at both names then count as new, so none is deleted.
-  agreeOn(
-    parts,
-    renaming.renames.filter(({ from, to }) => has(to) && !has(from)),
-  );
+  const made = renaming.renames.filter(({ from, to }) => has(to) && !has(from));
+  agreeOn(parts, made);
 }
 
 async function renameOn(parts: RoundParts, on: SideName, renames: readonly Rename[]): Promise<Rename[]> {
@@ -88,11 +85,8 @@ function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void 
 }
 
 /** Turns planned deletions and copies into renames. @returns the states afterwards, and the paths changed there */
-export async function renameFiles(
-  parts: RoundParts,
-  { states, scans }: Situation,
-  plan: ReadonlyMap<string, MaybeEntry>,
-) {
+export async function renameFiles(parts: RoundParts, situation: Situation, plan: ReadonlyMap<string, MaybeEntry>) {
+  const { states, scans } = situation;
   // Secrets are not renamed but copied, since they have different permissions here and there.
   const isOpen = ({ from, to }: Rename): boolean => !scans.here.secrets.has(from) && !scans.here.secrets.has(to);
   const found = (on: SideName): Rename[] =>
@@ -104,11 +98,7 @@ export async function renameFiles(
     parts.report.placed(to, undefined, plan.get(to));
   }
   const there = await renameOn(parts, 'there', outward);
-  const after: Compared = {
-    ...states,
-    here: afterRenames(states.here, here),
-    there: afterRenames(states.there, there),
-  };
+  const after = { ...states, here: afterRenames(states.here, here), there: afterRenames(states.there, there) };
   return { states: after, sent: there.flatMap(({ from, to }) => [from, to]) };
 }
 
@@ -120,17 +110,12 @@ export async function renameFolders(
 ): Promise<boolean> {
   const { states, isOnOtherBranch } = situation;
   if (states.lacksAgreedState || isOnOtherBranch) return false;
-  const outward = canRenameThere(parts)
-    ? withoutExposedPaths(parts, situation, 'there', renamedFolders(states, 'here'))
-    : [];
-  const sent = await renameOn(parts, 'there', outward);
+  const outward = canRenameThere(parts) ? renamedFolders(states, 'here') : [];
+  const sent = await renameOn(parts, 'there', withoutExposedPaths(parts, situation, 'there', outward));
   if (sent.length > 0) forceRebuild(parts, states, 'there', sent);
   if (sent.length > 0 || parts.request.kind !== 'full') return sent.length > 0;
-  const inward = await withoutHeldPaths(
-    parts,
-    situation,
-    withoutExposedPaths(parts, situation, 'here', renamedFolders(states, 'there')),
-  );
+  const unexposed = withoutExposedPaths(parts, situation, 'here', renamedFolders(states, 'there'));
+  const inward = await withoutHeldPaths(parts, situation, unexposed);
   const brought = inward.length === 0 ? [] : await bringFolders(parts, situation, inward, shelfWriter);
   forceRebuild(parts, states, 'here', brought);
   return brought.length > 0;
@@ -140,11 +125,8 @@ const leavesOut = (here: ScanHere, path: string): boolean =>
   here.excluded.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
 
 /** Whether a path that the user keeps from travelling would still be kept back under its new name. */
-function staysExcluded(
-  here: ScanHere,
-  { secrets }: ScanRequest,
-  { from, to, value: why }: Moved<ExclusionReason>,
-): boolean {
+function staysExcluded(here: ScanHere, { secrets }: ScanRequest, moved: Moved<ExclusionReason>): boolean {
+  const { from, to, value: why } = moved;
   if (why === 'ignore_file' || why === 'option') return leavesOut(here, to);
   if (why !== 'secret') return why !== 'work_tree';
   const [verdict, decided] = [classifySecret(to, false), new DecidedSecrets(secrets)];
@@ -167,12 +149,8 @@ function withoutExposedPaths(
     const own = new Patterns();
     for (const folder of foldersAbove(from).filter(({ length }) => length >= by.from.length))
       own.add(folder, readIgnoreFile(`${root}/${folder}/.gitignore`));
-    return (
-      here.ignoredRootOf(to, true) !== null ||
-      leavesOut(here, to) ||
-      own.match(from, true) ||
-      lstatOrNull(`${root}/${from}/.gitignore`) !== null
-    );
+    if (here.ignoredRootOf(to, true) !== null || leavesOut(here, to)) return true;
+    return own.match(from, true) || lstatOrNull(`${root}/${from}/.gitignore`) !== null;
   };
   const mayMove = (moved: Moved<ExclusionReason>): boolean => {
     if (moved.value !== 'cache' && moved.value !== 'dependency') return staysExcluded(here, parts.request.scan, moved);
@@ -289,12 +267,8 @@ export async function moveUnrecordedFiles(
   const results = renameAll(store.project.root, null, 'theirs', store.scanner, moving);
   const moved = new Set(moving.filter((_, at) => results[at]));
   const folders = moved.size === 0 ? [] : movedBy(renames, agreed).filter(({ value }) => value.kind === 'folder');
-  const placings = folders
-    .map(({ from }) => from)
-    .sort()
-    .toReversed()
-    .map((path) => ({ path, seen: FOLDER }));
-  await placeOn(store.endpoint, { placings, body: NO_BYTES, areClocksApart: false }, () => null);
+  const emptied = folders.map(({ from }) => from);
+  await removeIfEmpty(store.endpoint, emptied);
   const staying = rest.flatMap((one) => (moved.has(one) ? [] : one.from));
   report.notifyOf(staying, (names) => `a folder was renamed, but this stays at its old place: ${names}`);
 }

@@ -10,7 +10,6 @@ import { changedThere, whyAllHeld, type HoldReason } from '../rules/round/held-c
 import { fullDiskFault } from '../../platform/file-fault.ts';
 import type { Ask, RoundFault, RoundOutcome, RoundRequest } from '../thread/origin-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
-import type { Placed } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
@@ -77,9 +76,8 @@ function faultOf(error: unknown, store: ProjectStore): RoundFault {
   if (error instanceof RoundError) return error.fault;
   if (!(error instanceof MeshError) && systemCodeOf(error) === '') throw error;
   const full = fullDiskFault(error, store.folder);
-  return full === null
-    ? { code: 'io', message: messageOf(error) }
-    : { code: 'no_space', message: `on this machine, ${full.message}` };
+  if (full === null) return { code: 'io', message: messageOf(error) };
+  return { code: 'no_space', message: `on this machine, ${full.message}` };
 }
 
 class Round {
@@ -198,14 +196,12 @@ class Round {
   async #hashRaised({ states }: Situation, { plan, postponed }: Decided): Promise<void> {
     const files = [...plan].flatMap(([path, entry]) => {
       const mine = fileOf(states.here.get(path));
-      return entry?.kind === 'file' && entry.hash === null && mine !== undefined && mine !== entry
-        ? [{ path, mine, entry }]
-        : [];
+      const isUnhashed = entry?.kind === 'file' && entry.hash === null;
+      return isUnhashed && mine !== undefined && mine !== entry ? [{ path, mine, entry }] : [];
     });
     if (files.length === 0) return;
-    const hashed = await this.#parts.store.endpoint.hash(
-      files.map(({ path, mine }) => ({ ...mine, path, prefixBytes: 0 })),
-    );
+    const asked = files.map(({ path, mine }) => ({ ...mine, path, prefixBytes: 0 }));
+    const hashed = await this.#parts.store.endpoint.hash(asked);
     const here = new Map<string, Entry>(states.here);
     for (const [at, { path, mine, entry }] of files.entries()) {
       const found = hashed[at];
@@ -230,10 +226,8 @@ class Round {
     await clearRemovedThere(parts, situation, plan);
     const withdrawn = request.starting.length === 0 ? new Map<string, Entry>() : withdrawnOf(parts, situation, isQuiet);
     const there = withdrawn.size === 0 ? states.there : new Map([...states.there, ...withdrawn]);
-    const all =
-      withdrawn.size === 0
-        ? plan
-        : new Map<string, MaybeEntry>([...plan, ...[...withdrawn.keys()].map((path) => [path, undefined] as const)]);
+    const deletions = [...withdrawn.keys()].map((path) => [path, undefined] as const);
+    const all = withdrawn.size === 0 ? plan : new Map<string, MaybeEntry>([...plan, ...deletions]);
     const sender = new Sender(parts, { ...states, there }, all);
     const whyExpendable = expendableInRound(parts, decided);
     const sent = await sender.send({ areClocksApart: scans.skewMs !== 0, isQuiet, whyExpendable }).finally(() => {
@@ -243,26 +237,18 @@ class Round {
     for (const path of withdrawn.keys()) if (sender.unplaced.delete(path)) pair.agreed.set(path, null);
     for (const path of [...unplaced.keys(), ...sender.unplaced.keys()]) postponed.add(path);
     if (request.starting.length > 0) refuseWithout(situation, sender, request.nodeName);
-    const raced = [...sender.unplaced].filter(
-      ([path]) => !sender.unreadable.has(path) && sender.unplaced.get(path) === false,
-    );
+    const raced = [...sender.unplaced].filter(([path, code]) => code === false && !sender.unreadable.has(path));
     return { unplaced: new Map([...raced, ...unplaced]), sent: [...renamed, ...sent] };
   }
 
-  #remember(
-    { scans, states, jobs, verdict }: Situation,
-    decided: Decided,
-    sent: readonly string[],
-    isGitSettled: boolean,
-  ): void {
+  #remember(situation: Situation, decided: Decided, sent: readonly string[], isGitSettled: boolean): void {
+    const { scans, states, jobs, verdict } = situation;
     const { request, pair } = this.#parts;
     const { plan, postponed, renewed, deleted } = decided;
     const { atMs, running } = this.result;
     const { facts } = pair;
-    replaceKeys(
-      pair.renewed,
-      renewed.filter((path) => postponed.has(path)),
-    );
+    const stillToRenew = renewed.filter((path) => postponed.has(path));
+    replaceKeys(pair.renewed, stillToRenew);
     const unexchanged = [...postponed, ...states.folded, ...states.overBudget.flatMap(({ paths }) => paths)];
     replaceKeys(pair.doubted, unexchanged.filter(states.isInDoubt));
     const sources = running.length === 0 ? [] : sent.filter((path) => states.ignoredRootOf(path) === null);
@@ -307,31 +293,21 @@ class Round {
   }
 
   /** Brings the `--out` files of jobs that have ended, and reports which of their changes are not here. */
-  async #reportJobs(
-    situation: Situation,
-    decided: Decided,
-    unplaced: ReadonlyMap<string, Exclude<Placed, true>>,
-  ): Promise<void> {
+  async #reportJobs(situation: Situation, decided: Decided, unplaced: Sender['unplaced']): Promise<void> {
     const parts = this.#parts;
     const { report } = parts;
-    const { states } = situation;
+    const { states, scans } = situation;
     const outputs = await bringOutputs(parts, situation, this.#shelfWriter);
     this.result.unmatched = outputs.unmatched;
     const failed = [...unplaced, ...outputs.unplaced].filter(([, code]) => code !== false);
     const codes = [...new Set(failed.map(([, code]) => code))].join(', ');
-    this.result.missing =
-      report.noRoom !== null
-        ? `it could not be brought here (${report.noRoom})`
-        : failed.length === 0
-          ? null
-          : `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
+    const unwritten = `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
+    if (report.noRoom !== null) this.result.missing = `it could not be brought here (${report.noRoom})`;
+    else this.result.missing = failed.length === 0 ? null : unwritten;
     const isTaken = (path: string): boolean => outputs.globs.matches(path);
     reportPendingGit(parts, situation);
     await reportLeft(parts, situation, decided, isTaken);
-    const staying = [
-      ...leftThereOf(states, Number.POSITIVE_INFINITY, isTaken),
-      ...unlistedProducts(parts, situation.scans),
-    ];
+    const staying = [...leftThereOf(states, Number.POSITIVE_INFINITY, isTaken), ...unlistedProducts(parts, scans)];
     this.result.overBudget = staying.map((one) => ({ ...one, path: textOfBytes(one.path) }));
   }
 
@@ -370,16 +346,13 @@ function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jo
   const isIdle = jobs.every(({ stage }) => stage !== 'running');
   if (isIdle && (starting.length > 0 || isMirror === true)) return 'rebase';
   const ended = jobs.find(({ stage }) => stage !== 'running');
-  const then =
-    ended === undefined
-      ? ''
-      : `: when it has ended, ${quoted(`apply ${ended.job}`)} brings the commits with their files`;
-  throw new RoundError('rests', `a rebase, a bisect or the like is under way here${then}`);
+  const why = 'a rebase, a bisect or the like is under way here';
+  if (ended === undefined) throw new RoundError('rests', why);
+  const then = `when it has ended, ${quoted(`apply ${ended.job}`)} brings the commits with their files`;
+  throw new RoundError('rests', `${why}: ${then}`);
 }
 
-/**
- * Finds files that were sent earlier and are excluded now, to delete them before a job starts. A job's secrets stay.
- */
+/** Finds files that were sent earlier and are excluded now, to delete them before a job starts. A job's secrets stay. */
 function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuiet: boolean): Map<string, Entry> {
   const { agreed, there } = states;
   const isFromHere = (path: string): boolean => (store.made.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;
@@ -390,13 +363,9 @@ function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuie
     agreed.has(path) && (why === 'secret' ? isFromHere(path) : isQuiet && (why === 'option' || isLinked(path, why)));
   const tops = new Set([...scans.here.excluded].filter(isWithdrawn).map(([path]) => path));
   if (tops.size === 0) return new Map();
-  return new Map(
-    [...agreed].filter(
-      ([path, old]) =>
-        isWithin(path, tops) &&
-        (!there.has(path) || isSame(there.get(path), old) || there.get(path)?.kind === 'folder'),
-    ),
-  );
+  const isAsSent = (path: string, old: Entry): boolean =>
+    !there.has(path) || isSame(there.get(path), old) || there.get(path)?.kind === 'folder';
+  return new Map([...agreed].filter(([path, old]) => isWithin(path, tops) && isAsSent(path, old)));
 }
 
 /** @throws RoundError if a job would start without a source that can't be read here or written there */
@@ -404,16 +373,11 @@ function refuseWithout({ states }: Situation, { unreadable, unplaced }: Sender, 
   const remedy = 'or leave it out (.meshworkignore, --exclude)';
   for (const [path, code] of unreadable) {
     if (states.ignoredRootOf(path) !== null) continue;
-    throw new RoundError(
-      'unreadable_file',
-      `${shownPath(path)} cannot be read here (${code}); nothing was run. Make it readable, ${remedy}.`,
-    );
+    const what = `${shownPath(path)} cannot be read here (${code})`;
+    throw new RoundError('unreadable_file', `${what}; nothing was run. Make it readable, ${remedy}.`);
   }
   for (const [path, code] of unplaced) {
-    if (code !== false)
-      throw new RoundError(
-        'refused',
-        `${shownPath(path)} cannot be written on ${node} (${code}); nothing was run. Rename it, ${remedy}.`,
-      );
+    const what = `${shownPath(path)} cannot be written on ${node} (${code})`;
+    if (code !== false) throw new RoundError('refused', `${what}; nothing was run. Rename it, ${remedy}.`);
   }
 }

@@ -46,7 +46,14 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   const sets = shelf.all.filter(([, { isGone }]) => isGone !== true).toReversed();
   if (contents.bytes <= bytesMax * SHARE_BEFORE_NAMING && sets.length <= SETS_MAX) return [];
   const isFull = contents.bytes > bytesMax;
-  const [report, kept] = [new Report(), new KeptContents(store)];
+  const [report, kept] = [new Report(), new Set<string>()];
+  let keptBytes = 0;
+  const costOf = (hashes: Iterable<string>): number =>
+    [...hashes].reduce((sum, hash) => sum + (kept.has(hash) ? 0 : contents.bytesOf(hash)), 0);
+  const keep = (hashes: Iterable<string>, counts = true): void => {
+    if (counts) keptBytes += costOf(hashes);
+    for (const hash of hashes) kept.add(hash);
+  };
   const roomBytes = isFull ? bytesMax * SHARE_AFTER_TIDYING : bytesMax;
   const isNewest = ({ atMs }: ShelfSet): boolean => atMs === sets[0]?.[1].atMs;
   const wasNamedBefore = ({ named }: ShelfSet): boolean =>
@@ -59,7 +66,7 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   let count = 0;
   const decideOn = ([id, set]: (typeof sets)[number], bytesAllowed: number): void => {
     const hashes = hashesOf(set);
-    const fits = kept.bytes + kept.costOf(hashes) <= bytesAllowed;
+    const fits = keptBytes + costOf(hashes) <= bytesAllowed;
     if (((isFull && !fits) || count >= SETS_MAX) && mayGo(set)) {
       shelf.letGo(id);
       removeCopies(shelf, set, terms.conflicts);
@@ -67,16 +74,16 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
     }
     count += 1;
     // A set that is too large by itself goes with the next command, and does not push the small ones out meanwhile.
-    kept.add(hashes, kept.costOf(hashes) <= bytesMax);
-    const isAtRisk = !fits || count > SETS_MAX || (!isOnlyRecord(set) && kept.bytes > bytesMax * SHARE_BEFORE_NAMING);
+    keep(hashes, costOf(hashes) <= bytesMax);
+    const isAtRisk = !fits || count > SETS_MAX || (!isOnlyRecord(set) && keptBytes > bytesMax * SHARE_BEFORE_NAMING);
     if (!isAtRisk || set.named !== undefined || (isOnlyRecord(set) && !isNewest(set))) return;
     shelf.put({ ...set, named: { atMs: Date.now(), batch: terms.batch } }, id);
     named.push(set);
   };
   for (const one of sets.filter(isValued)) decideOn(one, bytesMax);
-  const textBytesMax = Math.min(roomBytes, kept.bytes + bytesMax * SHARE_OF_TEXTS_MAX);
+  const textBytesMax = Math.min(roomBytes, keptBytes + bytesMax * SHARE_OF_TEXTS_MAX);
   for (const hash of isFull ? store.agreedHashes() : [])
-    if (contents.hasText(hash) && kept.bytes + kept.costOf([hash]) <= textBytesMax) kept.add([hash]);
+    if (contents.hasText(hash) && keptBytes + costOf([hash]) <= textBytesMax) keep([hash]);
   for (const one of sets.filter((each) => !isValued(each))) decideOn(one, roomBytes);
   shelf.takeNews();
   if (isFull) contents.keepOnly((hash) => kept.has(hash), roomBytes);
@@ -91,29 +98,6 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
     report.notifyOf(shownPaths(set.files), text, 3);
   }
   return [...report.notices];
-}
-
-class KeptContents {
-  bytes = 0;
-  readonly #hashes = new Set<string>();
-  readonly #store: ProjectStore;
-
-  constructor(store: ProjectStore) {
-    this.#store = store;
-  }
-
-  has(hash: string): boolean {
-    return this.#hashes.has(hash);
-  }
-
-  costOf(hashes: Iterable<string>): number {
-    return [...hashes].reduce((sum, hash) => sum + (this.has(hash) ? 0 : this.#store.contents.bytesOf(hash)), 0);
-  }
-
-  add(hashes: Iterable<string>, counts = true): void {
-    if (counts) this.bytes += this.costOf(hashes);
-    for (const hash of hashes) this.#hashes.add(hash);
-  }
 }
 
 /** `undo` and `apply` replace a large file only while it is unchanged. So its other version can be stored as a difference. */

@@ -179,8 +179,5 @@ export function shownPaths(files: readonly ShelfFile[]): string[] {
   const filled = new Set(differing.map(({ path }) => folderOf(path)));
   const isShown = ({ path, before, after }: ShelfFile): boolean =>
     isFileOrLink(before) || isFileOrLink(after) || isNewFolderMode(before, after) || !filled.has(path);
-  return differing
-    .filter(isShown)
-    .map(({ path }) => path)
-    .sort();
+  return differing.flatMap((file) => (isShown(file) ? file.path : [])).sort();
 }

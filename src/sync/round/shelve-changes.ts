@@ -7,7 +7,6 @@ import {
   type MaybeEntry,
   fileOf,
   filesOf,
-  FOLDER,
   foldersAbove,
   hasSameContent,
   isFileOrLink,
@@ -24,8 +23,7 @@ import type { Placing } from '../../protocol/sync/tree-calls.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
-import { NO_BYTES } from '../endpoint/call-frame.ts';
-import { placeOn } from '../endpoint/only-copy.ts';
+import { removeIfEmpty } from '../endpoint/only-copy.ts';
 import { bringHere } from './place-here.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
 import { type Decided, provenanceOf, type Situation } from './decide.ts';
@@ -135,9 +133,8 @@ async function committedOf(
 /** A secret has narrower permissions there, and keeps its own here. */
 function withRealMode({ scans: { here } }: Situation, path: string, entry: MaybeEntry): MaybeEntry {
   const real = here.secrets.has(path) ? fileOf(here.entries.get(path)) : undefined;
-  return real !== undefined && entry?.kind === 'file' && entry.mode === SECRET_MODE
-    ? { ...entry, mode: real.mode }
-    : entry;
+  const isNarrowed = entry?.kind === 'file' && entry.mode === SECRET_MODE;
+  return real !== undefined && isNarrowed ? { ...entry, mode: real.mode } : entry;
 }
 
 /** Places the plan here. A path is agreed as the tree has it as soon as it is placed. @returns what was not placed */
@@ -161,7 +158,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
     const isNodes = hash !== null && (hasSameContent(entry, theirs) || wasNodes);
     return { agreed, made: isNodes ? { hash, atMs, ...(request.isSecondCopy ? { isSecondCopy: true } : {}) } : null };
   };
-  const unplaced = await bringHere(store, report, {
+  return bringHere(store, report, {
     plan: real(plan),
     here: real(states.here),
     contentOf: (path) => fetcher.contentOf(path),
@@ -169,7 +166,6 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
     whyExpendable: expendableInRound(parts, decided),
     purpose: { pair: [request.node, request.tree], resultOf },
   });
-  return unplaced;
 }
 
 /** Removes the folders of deleted repositories, which is possible only once their `.git` is gone. */
@@ -179,8 +175,6 @@ export async function removeEmptied(
   plan: ReadonlyMap<string, MaybeEntry>,
 ): Promise<void> {
   const folders = repositories.flatMap((folder) => [folder, ...foldersAbove(folder)]);
-  const gone = folders.filter((path) => plan.has(path) && plan.get(path) === undefined).sort();
-  const placings = gone.toReversed().map((path) => ({ path, seen: FOLDER }));
-  if (placings.length > 0)
-    await placeOn(store.endpoint, { placings, body: NO_BYTES, areClocksApart: false }, () => null);
+  const gone = folders.filter((path) => plan.has(path) && plan.get(path) === undefined);
+  if (gone.length > 0) await removeIfEmpty(store.endpoint, gone);
 }

@@ -77,12 +77,8 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     });
     const travels = (path: string): boolean => !builds.has(snapshot.entries.get(path)?.top ?? '');
     const alike = lackOf(snapshot, agreed, changed, budget);
-    const lacks = {
-      alike,
-      unlike: builds.size === 0 ? alike : lackOf(snapshot, agreed, changed.filter(travels), budget),
-      installedBytes,
-      rests,
-    };
+    const unlike = builds.size === 0 ? alike : lackOf(snapshot, agreed, changed.filter(travels), budget);
+    const lacks = { alike, unlike, installedBytes, rests };
     last.set(agreed, { inputs, lacks });
     return lacks;
   };
@@ -181,17 +177,11 @@ function interpreterOf(root: string, folder: string, entries: Entries): Installe
   return { path: textOfBytes(path), name: nameOf(ifThere(() => realpathSync(nativePath(path)), UNREADABLE) ?? '') };
 }
 
-function lackOf(
-  { entries, excluded }: ScanHere,
-  agreed: Entries,
-  changed: readonly string[],
-  budget: Budget | null,
-): Lack {
+function lackOf(snapshot: ScanHere, agreed: Entries, changed: readonly string[], budget: Budget | null): Lack {
+  const { entries, excluded } = snapshot;
   const ignoredRootOf = (path: string): string | null => entries.get(path)?.top ?? null;
-  const over = setsOverBudget(
-    ignoredFileSetsOf({ agreed, here: entries, there: agreed, ignoredRootOf }, changed),
-    budget,
-  );
+  const fileSets = ignoredFileSetsOf({ agreed, here: entries, there: agreed, ignoredRootOf }, changed);
+  const over = setsOverBudget(fileSets, budget);
   let bytes = -over.reduce((sum, fileSet) => sum + fileSet.bytes, 0);
   for (const path of changed) bytes += sizeOf(entries.get(path));
   const countless = [...excluded].flatMap(([path, why]) => (why === 'too_many' ? [{ path, files: 2, bytes: 0 }] : []));
@@ -206,8 +196,6 @@ function missedOf({ name, paths, bytes }: IgnoredFileSet, entries: Entries): Lef
     name === ''
       ? files.map((path) => ({ path, files: 1, bytes: sizeOf(entries.get(path)) }))
       : [{ path: name, files: files.length, bytes }];
-  return all
-    .filter(bindsProject)
-    .sort((one, other) => other.bytes - one.bytes)
-    .slice(0, 1);
+  const missed = all.filter(bindsProject);
+  return missed.sort((one, other) => other.bytes - one.bytes).slice(0, 1);
 }

@@ -164,9 +164,8 @@ export class TreeClient implements Endpoint {
   }
 
   async written(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
-    return paths.length === 0
-      ? []
-      : this.#oneForEach(paths, (await this.#call({ op: 'written', paths, sinceMs })).value);
+    if (paths.length === 0) return [];
+    return this.#oneForEach(paths, (await this.#call({ op: 'written', paths, sinceMs })).value);
   }
 
   async clear(paths: readonly string[]): Promise<void> {
@@ -181,10 +180,8 @@ export class TreeClient implements Endpoint {
   ): Promise<readonly Placed[]> {
     const { list } = this.#known;
     try {
-      const placed = this.#oneForEach(
-        placings,
-        (await this.#call({ op: 'place', placings, areClocksApart, id }, body)).value,
-      );
+      const { value } = await this.#call({ op: 'place', placings, areClocksApart, id }, body);
+      const placed = this.#oneForEach(placings, value);
       list?.notePlaced(placings, placed);
       return placed;
     } catch (error) {
@@ -224,9 +221,8 @@ export class TreeClient implements Endpoint {
     const { scan, tree, isFar } = this.#request;
     if (this.#known.list !== null) this.#known.list.calls += 1;
     if (CHANGES_FILES.has(call.op)) this.#contents.clear();
-    const answer = await this.#carry(
-      encodeCallFrame({ value: { project: scan.project.key, tree, call }, body, isFar }),
-    );
+    const value = { project: scan.project.key, tree, call };
+    const answer = await this.#carry(encodeCallFrame({ value, body, isFar }));
     if (answer.fault !== undefined) throw new RoundError(answer.fault.code, answer.fault.message);
     const parsed = TREE_ANSWERS[call.op].safeParse(answer.value);
     if (parsed.success) return { value: parsed.data as TreeAnswer<C['op']>, body: answer.body };
@@ -248,9 +244,7 @@ export class TreeClient implements Endpoint {
   }
 
   #wrong(what: string): RoundError {
-    return new RoundError(
-      'refused',
-      `${this.#request.nodeName} gave a wrong answer about the project's files (${what})`,
-    );
+    const { nodeName } = this.#request;
+    return new RoundError('refused', `${nodeName} gave a wrong answer about the project's files (${what})`);
   }
 }

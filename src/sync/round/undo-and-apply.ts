@@ -26,7 +26,7 @@ import { needsWarning } from '../rules/round/held-changes.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import type { Taken, TakeRequest } from '../thread/origin-interface.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
-import type { Entries, FileEntry } from '../../protocol/sync/file-entry.ts';
+import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { below, isWithin } from '../../protocol/sync/tree-path.ts';
 import { prepareGitChange } from '../repository/git-shelf.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
@@ -95,10 +95,8 @@ function dueFiles({ paths, isUndo }: TakeContext, { why, files }: ShelfSet): She
   return due.filter((file) => (file.unit === undefined ? isNamed(file) : units.has(file.unit.name)));
 }
 
-function reportRest(
-  { store, report, job, direction, paths, isUndo, followsRound }: TakeContext,
-  isAnyDue: boolean,
-): void {
+function reportRest(taking: TakeContext, isAnyDue: boolean): void {
+  const { store, report, job, direction, paths, isUndo, followsRound } = taking;
   const sets = store.shelf.of(job).map(([, set]) => set);
   const isAnyGone = sets.some(({ isGone }) => isGone);
   const limits = 'for their age (jobs.keep_days) or its size (workspaces.shelf_bytes_max)';
@@ -107,10 +105,8 @@ function reportRest(
     .flatMap(({ why, files }) => (why === 'conflict' && !isUndo && paths === null ? files : []))
     .filter(({ isApplied, after }) => !isApplied && isFileOrLink(after));
   const losers = [...new Set(lost.map(unitName))];
-  report.notifyOf(
-    losers,
-    (names) => `${names} lost a conflict, and comes only if you name it: ${applyLosers(job, losers)}`,
-  );
+  const how = `comes only if you name it: ${applyLosers(job, losers)}`;
+  report.notifyOf(losers, (names) => `${names} lost a conflict, and ${how}`);
   if (isAnyDue || isAnyGone) return;
   if (paths !== null) {
     const what = `job ${job} has nothing to ${direction} at ${namesOfPaths(paths)}; nothing was changed`;
@@ -165,21 +161,15 @@ async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFil
   for (const path of journals) for (const half of [agreed, there]) half.delete(path);
   for (const { path, before, after } of files) {
     const [mine, isRewritten] = [fileOf(here.get(path)), fileOf(after)?.isRewritten];
-    for (const [half, entry] of [
-      [isUndo ? there : agreed, before],
-      [isUndo ? agreed : there, after],
-    ] as const) {
+    const put = (half: Map<string, Entry>, entry: MaybeEntry): void => {
+      if (entry === undefined) half.delete(path);
+      else if (entry.kind !== 'file') half.set(path, entry);
       // Times and hard links on the shelf are outdated, so only contents and permission bits count.
-      if (entry?.kind === 'file')
-        half.set(
-          path,
-          mine && hasSameContent(mine, entry)
-            ? { ...mine, mode: entry.mode }
-            : { ...entry, twin: undefined, isRewritten },
-        );
-      else if (entry !== undefined) half.set(path, entry);
-      else half.delete(path);
-    }
+      else if (mine && hasSameContent(mine, entry)) half.set(path, { ...mine, mode: entry.mode });
+      else half.set(path, { ...entry, twin: undefined, isRewritten });
+    };
+    put(agreed, isUndo ? after : before);
+    put(there, isUndo ? before : after);
   }
   const changed = new Set([...paths, ...journals].filter((path) => !isEquivalent(here.get(path), there.get(path))));
   const builds = new Set(files.flatMap(({ unit }) => (unit?.kind === 'build' ? [unit.name] : [])));
@@ -216,13 +206,12 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
   for (const path of left) plan.delete(path);
 
   const turned = new Map(
-    [...plan].map(([path, is]) => [path, turn(taking, path, byPath.get(path), here.get(path), is)]),
+    [...plan].map(([path, is]) => [path, turn(isUndo, path, byPath.get(path), here.get(path), is)]),
   );
-  const contentOf = (path: string) => ({ content: staged.get(path) });
   const unplaced = await bringHere(store, report, {
     plan: dated(states, plan, byPath),
     here,
-    contentOf,
+    contentOf: (path) => ({ content: staged.get(path) }),
     areClocksApart: false,
     purpose: { set: id, resultOf: ({ path }) => ({ turns: turned.get(path) }) },
     whyExpendable: expendableByShelf(store, [...turned.values()]),
@@ -238,12 +227,8 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
 }
 
 /** Writes a content from the shelf to a new file. It may be kept as its difference to the file at `path`. */
-async function copyKept(
-  { contents, endpoint }: ProjectStore,
-  path: string,
-  hash: string,
-  to: string,
-): Promise<boolean> {
+async function copyKept(store: ProjectStore, path: string, hash: string, to: string): Promise<boolean> {
+  const { contents, endpoint } = store;
   if (contents.copyTo(hash, to)) return true;
   return endpoint.withFiles(async (open) => {
     const base = ifThere(() => open(path), UNSEEN);
@@ -278,13 +263,7 @@ async function reconcileAndMerge(
 }
 
 /** The set's record of a file after `apply` or `undo`, with the versions that really were here before and after. */
-function turn(
-  { isUndo }: TakeContext,
-  path: string,
-  file: ShelfFile | undefined,
-  was: MaybeEntry,
-  is: MaybeEntry,
-): ShelfFile {
+function turn(isUndo: boolean, path: string, file: ShelfFile | undefined, was: MaybeEntry, is: MaybeEntry): ShelfFile {
   if (file !== undefined && isEquivalent(was, is)) return { ...file, isApplied: !isUndo };
   const top = file?.before?.top ?? file?.after?.top;
   const [before, after] = (isUndo ? [is, was] : [was, is]).map((entry) => entry && { ...entry, top });

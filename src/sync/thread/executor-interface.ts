@@ -42,11 +42,6 @@ export interface ScanRequest {
   readonly isForOtherPlatform?: boolean;
 }
 
-export interface FoundDependency {
-  /** The path is relative to the root, as text, such as `packages/a/.venv`. */
-  readonly folder: string;
-}
-
 /** What a scan finds out about a project besides its files. */
 export interface ProjectFacts {
   /** Untracked secrets that are not sent, for notices. If any is `undecided`, automatic routing keeps jobs here. */
@@ -58,7 +53,8 @@ export interface ProjectFacts {
   readonly tracked: readonly string[];
   /** Links that are not sent because they lead out of the project, named for people. */
   readonly outward: readonly string[];
-  readonly dependencies: readonly FoundDependency[];
+  /** Each path is relative to the root, as text, such as `packages/a/.venv`. */
+  readonly dependencies: readonly { readonly folder: string }[];
   /** Files that decide how dependencies are made, such as lockfiles. Paths are relative to the root, as text. */
   readonly lockfiles: readonly string[];
   /** A file of a build tree, or a link, that works only at the project's own path, as text; null if there is none. */

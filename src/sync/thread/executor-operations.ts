@@ -60,9 +60,8 @@ export class ExecutorOperations {
   open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
     // The origin's first call follows its request at once, and must find the shared tree.
     const { origin, project, isPrivate } = request;
-    return isPrivate
-      ? this.#open(request)
-      : this.queue.take(`${origin}/${project}/${SHARED_TREE}`, () => this.#open(request));
+    if (isPrivate) return this.#open(request);
+    return this.queue.take(`${origin}/${project}/${SHARED_TREE}`, () => this.#open(request));
   }
 
   async #open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
@@ -82,10 +81,8 @@ export class ExecutorOperations {
     if (blocked === null) return ok(opened(tree, attemptName(request)));
     tree.release(attemptName(request));
     const remedy = 'it needs chmod o+x, or another MESHWORK_HOME';
-    return err({
-      code: 'refused',
-      message: `the user that jobs run as there cannot pass through ${blocked}: ${remedy}`,
-    });
+    const message = `the user that jobs run as there cannot pass through ${blocked}: ${remedy}`;
+    return err({ code: 'refused', message });
   }
 
   /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller gives its buffer away. */
@@ -221,9 +218,8 @@ export class ExecutorOperations {
       this.trees.projects(origin).flatMap((project) => {
         const { label = 'project', root = '' } = this.trees.recordOf(origin, project) ?? {};
         const trees = this.trees.of(origin, project);
-        return trees.length === 0
-          ? []
-          : [{ origin, name: `${label}-${project.slice(0, KEY_CHARS_SHOWN)}`, root, trees }];
+        const name = `${label}-${project.slice(0, KEY_CHARS_SHOWN)}`;
+        return trees.length === 0 ? [] : [{ origin, name, root, trees }];
       }),
     );
   }

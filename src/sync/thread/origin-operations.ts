@@ -134,13 +134,8 @@ export class OriginOperations {
   async lastShelved(root: string): Promise<string | null> {
     const isAround = (project: Project): boolean =>
       [{ folder: '' }, ...(project.parts ?? [])].some(({ folder }) => join(project.root, folder) === root);
-    const sets = this.#projects()
-      .filter(isAround)
-      .flatMap((project) => this.#setsOf(project));
-    const last = sets
-      .filter(changesFiles)
-      .sort((one, other) => one.atMs - other.atMs)
-      .at(-1);
+    const sets = this.#projects().flatMap((project) => (isAround(project) ? this.#setsOf(project) : []));
+    const last = sets.toSorted((one, other) => one.atMs - other.atMs).findLast(changesFiles);
     return last?.batch ?? last?.jobs[0] ?? null;
   }
 

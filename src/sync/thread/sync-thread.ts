@@ -96,17 +96,8 @@ export class SyncThread<MoreFiles = object> {
   }
 
   #launch(): Running {
-    const {
-      workerUrl,
-      log,
-      folder,
-      home,
-      env,
-      user,
-      quotaBytes,
-      heapMb = HEAP_MB_MAX,
-      idleMs = IDLE_MS,
-    } = this.#options;
+    const { workerUrl, log, heapMb = HEAP_MB_MAX, idleMs = IDLE_MS } = this.#options;
+    const { folder, home, env, user, quotaBytes } = this.#options;
     const trail = workspaceTrail.renew();
     const worker = new Worker(workerUrl, {
       name: 'workspace',

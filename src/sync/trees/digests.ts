@@ -30,9 +30,7 @@ async function digestOf(folders: TreeFolders, path: string, slice: TimeSlice): P
   if (stat.isSymbolicLink()) return hashOf(readlinkSync(where, 'buffer'));
   if (nameOf(path) !== 'package.json' || stat.size > WHOLE_FILE_BYTES_MAX)
     return whenThere(hashFileInSlices(where, stat.mode, slice), ['EACCES']);
-  const text = ifThere(
-    () => withReadable(where, stat.mode, () => readRegular(where, WHOLE_FILE_BYTES_MAX)),
-    ['EACCES'],
-  );
+  const read = () => withReadable(where, stat.mode, () => readRegular(where, WHOLE_FILE_BYTES_MAX));
+  const text = ifThere(read, ['EACCES']);
   return text === null ? null : hashOf(Buffer.from(installPartOf(text.toString('utf8'))));
 }

@@ -49,11 +49,9 @@ export async function filesAhead(
   const asked = [...new Set([...sources, ...beside.filter(({ top }) => !builds.has(top))].map(({ path }) => path))];
   const checked = mayBeOpen && asked.length <= PATHS_PER_CALL_MAX ? asked : [];
   const open = new Set(checked.length === 0 ? [] : await endpoint.writing(checked));
-  return {
-    ahead: {
-      files: sent.map(({ path, bytes }) => [path, bytes.length]),
-      closed: checked.filter((path) => !open.has(path)),
-    },
-    body: Buffer.concat(sent.map(({ bytes }) => bytes)),
+  const ahead: FilesAhead = {
+    files: sent.map(({ path, bytes }) => [path, bytes.length]),
+    closed: checked.filter((path) => !open.has(path)),
   };
+  return { ahead, body: Buffer.concat(sent.map(({ bytes }) => bytes)) };
 }

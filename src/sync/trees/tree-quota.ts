@@ -84,10 +84,8 @@ export class TreeQuota {
   /** The size of a tree, measured anew if it may have changed. */
   async bytesOf(tree: Tree): Promise<number> {
     if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0) return tree.record.bytes;
-    tree.update({
-      bytes: (await folderBytes(tree.root)) + (await folderBytes(keptFolderOf(tree.root))),
-      measuredMs: Date.now(),
-    });
+    const bytes = (await folderBytes(tree.root)) + (await folderBytes(keptFolderOf(tree.root)));
+    tree.update({ bytes, measuredMs: Date.now() });
     try {
       if (this.#trees.find(tree.id) === tree) tree.save();
     } catch (error) {

@@ -215,10 +215,8 @@ function moveToTrash(projectFolder: string, names: readonly string[]): void {
 /** Turns a project's name into a valid folder name. Several projects may get the same one. */
 function folderNameOf(label: string): string {
   const plain = label.replaceAll(/[/\\\p{Cc}]/gu, '_');
-  const cut = Buffer.from(plain)
-    .subarray(0, LABEL_BYTES_MAX)
-    .toString('utf8')
-    .replace(/\uFFFD+$/, '');
+  const bytes = Buffer.from(plain).subarray(0, LABEL_BYTES_MAX);
+  const cut = bytes.toString('utf8').replace(/\uFFFD+$/, '');
   return cut === '' || cut === '.' || cut === '..' || /^\.git$/i.test(cut) ? 'project' : cut;
 }
 

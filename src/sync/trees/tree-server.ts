@@ -67,14 +67,8 @@ export class TreeServer {
     this.#around = around;
     this.scanner = scannerThere({ root, memory: join(meta, 'look') });
     const isQuiet = (): boolean => tree.running.length === 0;
-    this.endpoint = new FolderEndpoint({
-      side: 'there',
-      root,
-      own: meta,
-      memory: this.scanner,
-      owner: around.trees.owner,
-      isQuiet,
-    });
+    const { owner } = around.trees;
+    this.endpoint = new FolderEndpoint({ side: 'there', root, own: meta, memory: this.scanner, owner, isQuiet });
     this.#git = new GitEndpoint({ root, scratch: join(meta, 'git'), env: around.env, side: 'there' });
   }
 
@@ -100,10 +94,8 @@ export class TreeServer {
         return plain(await endpoint.writing(call.paths));
       case 'read': {
         const pieces = await endpoint.read(call.pieces);
-        return ok({
-          value: pieces.map((piece) => piece !== null),
-          body: Buffer.concat(pieces.filter((piece) => piece !== null)),
-        });
+        const value = pieces.map((piece) => piece !== null);
+        return ok({ value, body: Buffer.concat(pieces.filter((piece) => piece !== null)) });
       }
       case 'chunks':
         return plain(await endpoint.chunks(call.path));
@@ -120,10 +112,8 @@ export class TreeServer {
         return plain(null);
       case 'place': {
         const secrets = call.placings.filter(({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE);
-        noteSentSecrets(
-          this.#tree,
-          secrets.map(({ path }) => path),
-        );
+        const paths = secrets.map(({ path }) => path);
+        noteSentSecrets(this.#tree, paths);
         const placed = await endpoint.place(call.placings, body, call.areClocksApart, call.id);
         this.#sentList?.notePlaced(call.placings, placed);
         return plain(placed);
@@ -170,13 +160,10 @@ export class TreeServer {
     if (isUnsettled && running.length === 0) this.#git.removeDeadLocks(known);
     const before = this.#git.fingerprints(known);
     const { rules, outputs, prepared, installed, depth } = call;
-    const scanned = await this.scanner.scan(
-      { rules, outputs, prepared, installed, filesMax: MANIFEST_ENTRIES_MAX },
-      depth,
-    );
+    const asked = { rules, outputs, prepared, installed, filesMax: MANIFEST_ENTRIES_MAX };
+    const scanned = await this.scanner.scan(asked, depth);
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
-    const scan = scanned.value;
-    const { identity, entries, excluded, repositories, foldsNames } = scan;
+    const { identity, entries, excluded, repositories, foldsNames } = scanned.value;
     const marks = this.#git.fingerprints([...new Set([...call.repositories, ...repositories])]);
     const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
