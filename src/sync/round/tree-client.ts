@@ -39,8 +39,8 @@ export class RoundError extends Error {
 export type ScanCall = Omit<TreeCallOf<'look'>, 'op' | 'version'>;
 type Answer<Op extends TreeCall['op']> = { readonly value: TreeAnswer<Op>; readonly body: Uint8Array };
 
-/** After these calls, the files that came with the scan may be outdated. */
-const CHANGES_FILES = new Set<TreeCall['op']>(['place', 'rename', 'clear', 'uv']);
+/** These calls change files or see later versions, so the files that came with the scan are not used after them. */
+const OUTDATING = new Set<TreeCall['op']>(['read', 'place', 'rename', 'clear', 'uv']);
 
 export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
   readonly entries: Entries;
@@ -220,7 +220,7 @@ export class TreeClient implements Endpoint {
   async #call<C extends TreeCall>(call: C, body: Uint8Array = NO_BYTES): Promise<Answer<C['op']>> {
     const { scan, tree, isFar } = this.#request;
     if (this.#known.list !== null) this.#known.list.calls += 1;
-    if (CHANGES_FILES.has(call.op)) this.#contents.clear();
+    if (OUTDATING.has(call.op)) this.#contents.clear();
     const value = { project: scan.project.key, tree, call };
     const answer = await this.#carry(encodeCallFrame({ value, body, isFar }));
     if (answer.fault !== undefined) throw new RoundError(answer.fault.code, answer.fault.message);
