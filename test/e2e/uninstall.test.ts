@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copyPackage } from '../../src/cli/add/own-package.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
-import { writeTree } from '../fixtures/temporary-folder.ts';
+import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /** Two ordinary users with a HOME each. npm has installed meshwork for `desk`, and `add` for `tower`. */
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'mwu-')));
@@ -132,6 +132,13 @@ describe('meshwork uninstall', () => {
     expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
+  it('changes nothing after Ctrl-C during its search, and stops the daemon that it has started', async () => {
+    writeScript(join(root, 'interrupting/find'), 'kill -INT $PPID');
+    const { code, text } = await sh('desk', `PATH=${root}/interrupting:$PATH meshwork uninstall --yes`);
+    expect([code, text]).toEqual([130, expect.stringContaining('interrupted; nothing was changed')]);
+    expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
+  });
+
   it('leaves the disk as it was before, here and on the other node, and ends with the line for npm', async () => {
     const line = `npm uninstall -g --prefix ${root}/desk/.local meshwork`;
     for (const summary of ['Removed.', 'There was nothing to remove.']) {
@@ -146,9 +153,21 @@ describe('meshwork uninstall', () => {
     expect(await must('tower', 'meshwork status --json')).not.toMatch(/"name": "desk",\s*"state": "alive"/);
   });
 
-  it('ends jobs with --force, and removes what `add` has put there', async () => {
+  it('ends jobs with --force, stops the service first, and removes what `add` has put there', async () => {
+    const manager = join(root, 'manager');
+    writeTree(manager, { 'mock.mjs': readFileSync('test/fixtures/mock-systemctl.mjs', 'utf8') });
+    writeScript(join(manager, 'loginctl'), 'echo Linger=yes');
+    writeScript(
+      join(manager, 'systemctl'),
+      `case "$*" in *" stop "*) grep -c OURS ~/.ssh/authorized_keys >> ${manager}/keys-at-stop;; esac`,
+      `MOCK_SYSTEMD=${manager} exec node ${manager}/mock.mjs "$@"`,
+    );
+    execFileSync('chmod', ['777', manager]);
+    const meshwork = `XDG_CONFIG_HOME=${manager} PATH=${manager}:$PATH meshwork`;
+    await must('tower', `${meshwork} service install; rm -f ${manager}/keys-at-stop`);
     await must('tower', 'meshwork run --background -- sleep 98761');
-    expect(await must('tower', 'meshwork uninstall --yes --force')).toMatch(/Removed\.$/);
+    expect(await must('tower', `${meshwork} uninstall --yes --force`)).toMatch(/Removed\.$/);
+    expect(readFileSync(join(manager, 'keys-at-stop'), 'utf8')).toMatch(/^1\n/);
     expect(await disk('tower')).toEqual(before.get('tower'));
     expect(readFileSync(join(root, 'tower/.ssh/authorized_keys'), 'utf8')).toBe('ssh-ed25519 MINE\n');
     await until('every process is gone', () => processesAt(root).length === 0);

@@ -11,7 +11,8 @@ import type { CliContext } from '../connect.ts';
 import { bringDown, stopService } from '../mesh/daemon-end.ts';
 import { removeNode, UNHEARD } from '../mesh/mesh-commands.ts';
 import { release } from '../mesh/restart-command.ts';
-import { printAnswer, printLine } from '../output.ts';
+import { printAnswer, printError, printLine } from '../output.ts';
+import { signalExitCode } from '../run/exit-code.ts';
 import { requireConsent } from '../ask-yes.ts';
 import { nodeFindings, type NodeFindings, storedFindings } from './node-findings.ts';
 import type { Trace } from './traces.ts';
@@ -37,8 +38,12 @@ export function addUninstallCommand(program: CliCommand): void {
 }
 
 /** A stopped node is started, since only its daemon can tell the other nodes. If the node stays, it is stopped again. */
-async function uninstallCommand(context: CliContext, options: UninstallOptions): Promise<number> {
+async function uninstallCommand(context: CliContext, typed: UninstallOptions): Promise<number> {
   const { home, cliPath } = context;
+  const interrupt = new AbortController();
+  // Else Ctrl-C would leave a daemon running that was started only for this. A second one ends this process at once.
+  process.on('SIGINT', () => (interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort()));
+  const options = { ...typed, interrupt: interrupt.signal };
   if (!hasNode(home)) return uninstall(context, options, null, () => storedFindings(home));
   // A service would keep these flags for later starts.
   const flags = (await installedService(home)) === null ? UNHEARD : [];
@@ -64,12 +69,13 @@ async function uninstallCommand(context: CliContext, options: UninstallOptions):
 
 async function uninstall(
   context: CliContext,
-  { yes = false, dryRun = false, force = false }: UninstallOptions,
+  { yes = false, dryRun = false, force = false, interrupt }: UninstallOptions & { readonly interrupt: AbortSignal },
   api: ApiClient | null,
   find: () => Promise<NodeFindings>,
 ): Promise<number> {
   const found = await find();
   const { traces, npm, ...outside } = await tracesOf(context, found.roots);
+  if (interrupt.aborted) return interrupted('nothing was changed');
   const removes = [...found.removes, ...traces.map(({ what }) => what)];
   const notices = [...found.notices, ...outside.notices];
   const plan = { removes, losses: found.losses, notices, npm };
@@ -90,9 +96,13 @@ async function uninstall(
     // A job may have begun while the question was open.
     if (!force) refuseLosses(await find(), true);
   }
+  if (interrupt.aborted) return interrupted('nothing was changed');
   const reported = api === null ? [] : await leaveMesh(api, found.jobs);
+  // The service would start a daemon that failed while it went down, and that would write its files anew.
+  await stopService(context.home);
   const faults: string[] = [];
   for (const { what, remove } of traces) {
+    if (interrupt.aborted) return interrupted(`\`${ownCommand('uninstall')}\` removes the rest`);
     try {
       const said = await remove();
       if (typeof said === 'string') reported.push(said);
@@ -107,6 +117,11 @@ async function uninstall(
   const document = { removed: faults.length === 0, ...plan, notices: [...notices, ...after] };
   printAnswer(context, document, [...after, ...(faults.length === 0 ? [summary] : []), ...last]);
   return faults.length === 0 ? 0 : EXIT_SOME_STAYS;
+}
+
+function interrupted(state: string): number {
+  printError(`interrupted; ${state}`);
+  return signalExitCode('SIGINT');
 }
 
 const listed = (title: string, items: readonly string[]): string[] =>
