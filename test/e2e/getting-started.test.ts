@@ -12,12 +12,10 @@ const BLOCKS = [...readFileSync('docs/getting-started.md', 'utf8').matchAll(/^``
   ([, block = '']) => block,
 );
 const [BY_SSH, ON_THIS_MACHINE] = ['meshwork add', '--home ~/tower'];
-/** The nodes keep to loopback. Neither counts as overloaded, however busy other tests make the machine. */
+/** The nodes keep to loopback. Other tests may overload the machine, and `status` then says so of both. */
 const SETTINGS = {
   MESHWORK_LISTEN: '127.0.0.1:0',
   MESHWORK_MDNS: 'off',
-  MESHWORK_OVERLOADED_CPU_PERCENT: '100',
-  MESHWORK_OVERLOADED_LOAD_PER_CORE: '100',
   MESHWORK_SHARE_YIELD_TO_OWNER: 'false',
 };
 const PAGE_MS_MAX = 400_000;
@@ -46,7 +44,7 @@ async function follow(leftOut: string): Promise<void> {
   const ran = await bash(`set -ev -o pipefail\n${page.replace('npm ci && npm pack', PACK)}`);
   const said = ran.stdout.toString();
   expect(ran.code, said).toBe(0);
-  expect(said).toMatch(/^ +tower +alive/m);
+  expect(said).toMatch(/^ +tower +(alive|overloaded) /m);
   expect(said).toMatch(/^\.\/hello\nhello$/m);
   expect(said).toMatch(/^\+\/\/ from tower$/m);
   expect(readFileSync(join(home, 'hello/hello.c'), 'utf8')).not.toContain('from tower');
