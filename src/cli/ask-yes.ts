@@ -7,8 +7,9 @@ export async function requireYes(question: string): Promise<void> {
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {
     // Ctrl-C and Ctrl-D reject the question, or only close it, by the version of Node.js. Both mean no.
-    const answer = await Promise.race([lines.question(`${question} [y/N] `), once(lines, 'close')]).catch(() => 'no');
-    if (!/^y(?:es)?$/i.test(String(answer))) throw new MeshError('refused', 'nothing was changed');
+    const answer = await Promise.race([lines.question(`${question} [y/N] `), once(lines, 'close')]).catch(() => null);
+    if (typeof answer !== 'string') process.stderr.write('\n');
+    if (!/^y(?:es)?$/i.test(String(answer).trim())) throw new MeshError('refused', 'nothing was changed');
   } finally {
     lines.close();
   }
@@ -17,5 +18,6 @@ export async function requireYes(question: string): Promise<void> {
 /** As `requireYes`, for a command that has `--yes`. Also throws if nobody can be asked. */
 export async function requireConsent(json: boolean, question: string): Promise<void> {
   if (!json && process.stdin.isTTY) return requireYes(question);
-  throw new MeshError('refused', 'nothing was changed, since there is no terminal to ask at: `--yes` agrees');
+  const why = json ? '`--json` asks no questions' : 'there is no terminal to ask at';
+  throw new MeshError('refused', `nothing was changed, since ${why}: \`--yes\` agrees`);
 }

@@ -176,8 +176,10 @@ it('rename lasts, peers see it, and a node that is named all wins', async () => 
 
 it('revoke asks once at a terminal', async () => {
   expect(await atTerminal('revoke Laptop', 'n')).toMatch(/Revoke Laptop \(\w+\) for good\?[^]*nothing was changed/);
+  // After Ctrl-C, the message begins on a line of its own.
+  expect(await atTerminal('revoke Laptop', '\x03')).toMatch(/\[y\/N\].*\r\nmeshwork: nothing was changed/);
   expect(await atTerminal('revoke --yes desk')).toContain('that is this node');
-  expect(await atTerminal('revoke Laptop', 'y')).toMatch(/revoked Laptop[^]*exit 0/);
+  expect(await atTerminal('revoke Laptop', ' Y')).toMatch(/revoked Laptop[^]*exit 0/);
 });
 
 it('the only admin that is stopped stays so when leave --purge is refused, and can leave after promote', async () => {
