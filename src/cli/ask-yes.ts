@@ -1,15 +1,19 @@
 import { once } from 'node:events';
 import { MeshError } from '../util/index.ts';
 
+/** Stands for the answer of somebody who has ended the question without ending its line. */
+const BROKEN_OFF = '\x03';
+
 /** Asks the person at the terminal once. @throws MeshError `refused` unless the answer is yes */
 export async function requireYes(question: string): Promise<void> {
   const { createInterface } = await import('node:readline/promises');
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {
     // Ctrl-C and Ctrl-D reject the question, or only close it, by the version of Node.js. Both mean no.
-    const answer = await Promise.race([lines.question(`${question} [y/N] `), once(lines, 'close')]).catch(() => null);
-    if (typeof answer !== 'string') process.stderr.write('\n');
-    if (!/^y(?:es)?$/i.test(String(answer).trim())) throw new MeshError('refused', 'nothing was changed');
+    const closed = once(lines, 'close').then(() => BROKEN_OFF);
+    const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(() => BROKEN_OFF);
+    if (answer === BROKEN_OFF) process.stderr.write('\n');
+    if (!/^y(?:es)?$/i.test(answer.trim())) throw new MeshError('refused', 'nothing was changed');
   } finally {
     lines.close();
   }
