@@ -1,10 +1,10 @@
 import { setMaxListeners } from 'node:events';
 import {
-  hasCode,
   isJobId,
   type JobId,
   MeshError,
   type NodeId,
+  nullOn,
   ownCommand,
   RecentMap,
   shortened,
@@ -80,7 +80,7 @@ export class JobDirectory {
     const { reported, more, silent } = await this.#askAll({ kind: 'list', all }, signal, () => false);
     // After the wait for a silent node, the times in this node's own records are out of date.
     const self = this.#options.self();
-    const own = silent.length === 0 ? [] : (await this.#askOne(self, { kind: 'list', all }, signal)).reported;
+    const own = silent.length === 0 ? [] : await this.#askOne(self, { kind: 'list', all }, signal);
     const merged = mergeReported([...own, ...reported]).map(({ record }) => record);
     const listed = listRecords(merged.filter(isListed), all);
     const fitting = withinBytes(listed.records);
@@ -109,11 +109,10 @@ export class JobDirectory {
     const reportedByOrigin = (reported: readonly ReportedRecord[]): boolean =>
       isJobId(prefix) && reported.some(({ record, by }) => record.origin_id === by);
     const known = isJobId(prefix) ? this.#origins.get(prefix) : undefined;
-    const first = known === undefined ? null : await this.#askOne(known, question, signal);
-    const asking =
-      first !== null && reportedByOrigin(first.reported)
-        ? first
-        : await this.#askAll(question, signal, reportedByOrigin);
+    const first = known === undefined ? [] : await this.#askOne(known, question, signal);
+    const asking = reportedByOrigin(first)
+      ? { reported: first, more: 0, dropped: null, silent: [] }
+      : await this.#askAll(question, signal, reportedByOrigin);
     const [found, ...others] = mergeReported(asking.reported);
     if (found === undefined) throw notFound(prefix, asking);
     if (others.length > 0) throw ambiguous(prefix, [found, ...others], asking.more);
@@ -150,15 +149,13 @@ export class JobDirectory {
     }
     // Ask the node that reported the job first: it is the origin (even if its id has changed) or the executor.
     const targets = new Set([by, record.origin_id, record.executed_on_id ?? by]);
-    let failure: JobAnswer | null = null;
     for (const node of targets) {
       const answer = await this.ask(node, { kind: 'cancel', job }, SURE_ANSWER_MS_MAX, signal);
       if (answer.kind === 'records') return { cancelled: true, job };
-      failure = answer;
       // The next node is asked only if this one is out of reach: a refusal is final.
-      if (answer.kind !== 'error' || answer.code !== 'job_unreachable') break;
+      if (answer.kind !== 'error') break;
+      if (answer.code !== 'job_unreachable') throw errorOf(answer);
     }
-    if (failure?.kind === 'error' && failure.code !== 'job_unreachable') throw errorOf(failure);
     throw new MeshError('job_unreachable', `${whereOf(record)}, so it may run on; cancel it again later`);
   }
 
@@ -192,20 +189,14 @@ export class JobDirectory {
       }
     }
     await pause(Math.min(RECHECK_MS, waitMs), signal);
-    try {
-      return await this.locate(job, signal);
-    } catch (error) {
-      // No node in reach knows the job, but its own nodes may come back.
-      if (hasCode(error, 'job_unknown')) return null;
-      throw error;
-    }
+    // If no node in reach knows the job, its own nodes may still come back.
+    return this.locate(job, signal).catch(nullOn('job_unknown'));
   }
 
   /** Asks one node about jobs. The result is empty if that node does not answer. */
-  async #askOne(node: NodeId, question: PlainQuestion, signal: AbortSignal): Promise<Asking> {
+  async #askOne(node: NodeId, question: PlainQuestion, signal: AbortSignal): Promise<ReportedRecord[]> {
     const answer = await this.ask(node, question, ANSWER_MS_MAX, signal);
-    const reported = answer.kind === 'records' ? reportedBy(node, answer.records) : [];
-    return { reported, more: 0, dropped: null, silent: [] };
+    return answer.kind === 'records' ? reportedBy(node, answer.records) : [];
   }
 
   /** Asks this node, then all members, until all have answered, `enough` is true, or several jobs fit a `find`. */
@@ -240,24 +231,23 @@ export class JobDirectory {
       signal.addEventListener('abort', stop);
       // Each question adds a listener, and Node.js warns above ten.
       setMaxListeners(members.length, others.signal);
+      let claims: NodeJS.Timeout | undefined;
       await new Promise<void>((resolve) => {
         let open = members.length;
-        let claims: NodeJS.Timeout | null = null;
-        const done = (): void => {
-          if (claims !== null) clearTimeout(claims);
-          resolve();
+        const check = (): void => {
+          if (open === 0) resolve();
+          else if (isSettled()) claims ??= setTimeout(resolve, CLAIMS_MS);
         };
         const askMember = async (id: NodeId, name: string): Promise<void> => {
           const answer = await this.ask(id, question, waitMs, others.signal);
           if (!others.signal.aborted) addAnswer(id, name, answer);
           open -= 1;
-          if (open === 0) done();
-          else if (isSettled()) claims ??= setTimeout(done, CLAIMS_MS);
+          check();
         };
-        if (open === 0) done();
-        else if (isSettled()) claims = setTimeout(done, CLAIMS_MS);
+        check();
         for (const { id, name } of members) void askMember(id, name);
       });
+      clearTimeout(claims);
       signal.removeEventListener('abort', stop);
       stop();
     }
@@ -279,16 +269,12 @@ function notFound(prefix: string, { dropped, silent }: Asking): MeshError {
 /** Lists the matches in the order of `jobs`: the job that somebody means is most often one of the newest. */
 function ambiguous(prefix: string, reported: readonly ReportedRecord[], unsent: number): MeshError {
   const sorted = sortRecords(reported.map(({ record }) => record));
-  const shown = sorted.slice(0, MATCHES_SHOWN_MAX).map((record) => {
-    const command = shortened(record.command, COMMAND_SHOWN_CHARS);
-    return `${record.job} (${record.state}: ${command})`;
-  });
+  const lineOf = ({ job, state, command }: JobRecord): string =>
+    `${job} (${state}: ${shortened(command, COMMAND_SHOWN_CHARS)})`;
+  const shown = sorted.slice(0, MATCHES_SHOWN_MAX).map(lineOf);
   const left = sorted.length - shown.length + unsent;
-  const more = left > 0 ? `, and ${left} more` : '';
-  return new MeshError(
-    'job_ambiguous',
-    `several jobs begin with ${prefix}: ${shown.join(', ')}${more}; give more of the id`,
-  );
+  const matches = `${shown.join(', ')}${left > 0 ? `, and ${left} more` : ''}`;
+  return new MeshError('job_ambiguous', `several jobs begin with ${prefix}: ${matches}; give more of the id`);
 }
 
 /** Says which nodes would know more about a job that is out of reach. */

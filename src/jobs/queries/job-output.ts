@@ -1,5 +1,5 @@
 import { pause } from '../../platform/pause.ts';
-import { hasCode, MeshError } from '../../util/index.ts';
+import { MeshError, nullOn } from '../../util/index.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
@@ -7,14 +7,11 @@ import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { UNREACHABLE_MS_MAX, type JobDirectory, type JobDirectoryOptions } from './job-directory.ts';
 import { errorOf } from './peer-questions.ts';
 import type { OutputSink } from './output-sink.ts';
-import { errorAnswer } from './own-jobs.ts';
+import { errorAnswer, type OutputRequest } from './own-jobs.ts';
 
 const RECHECK_MS = 300;
 
 export type JobOutputOptions = JobDirectoryOptions & { readonly directory: JobDirectory };
-
-type LogsParams = Omit<ApiParams<'logs'>, 'stream_id' | 'window_bytes'>;
-type LogsResult = ApiResults['logs'];
 
 /** Reads the output of any job of the mesh from the node where its newest attempt runs or ran. */
 export class JobOutput {
@@ -29,18 +26,19 @@ export class JobOutput {
    * one; without `follow`, only if that comes at once. If the job is run again, the answer names the new attempt.
    * @throws MeshError as JobDirectory.find, and `offset_out_of_range`, `job_unreachable`, `io`
    */
-  async read(params: LogsParams, sink: OutputSink, signal: AbortSignal): Promise<LogsResult> {
-    const { offset, follow } = params;
+  async read(params: ApiParams<'logs'>, sink: OutputSink, signal: AbortSignal): Promise<ApiResults['logs']> {
+    const { directory, link, questions } = this.#options;
+    const { stream, offset, follow } = params;
     if (offset < 0) {
       throw new MeshError('offset_out_of_range', `offset ${offset} is negative: bytes count from 0; nothing was read`);
     }
-    let record = await this.#options.directory.find(params.job, signal);
+    let record = await directory.find(params.job, signal);
     let { attempt } = params;
     let position = offset;
     let silentSinceMs: number | null = null;
     let hasRead = false;
     for (;;) {
-      record = await this.#waitForStart(record, follow, signal);
+      if (follow) record = await this.#waitForStart(record, signal);
       attempt ??= record.attempt;
       const where = { job: record.job, attempt, run_again: null };
       if (!hasBegun(record)) return { ...emptyRead(record, offset), ...where };
@@ -48,8 +46,10 @@ export class JobOutput {
         return { from: offset, next_offset: 0, ended: false, ...where, run_again: record.attempt };
       }
       const before = sink.bytes;
-      const wasLinked = this.#isLinked(record);
-      const answer = await this.#readAt(record, { ...params, attempt, offset: position }, sink, signal);
+      const { executed_on_id: node } = record;
+      const wasLinked = node !== null && link(node) !== null;
+      const request = { job: record.job, attempt, stream, offset: position, follow };
+      const answer = await this.#readAt(record, request, sink, signal);
       const read = answer.kind === 'read' ? answer.read : emptyReadFor(answer, record, position);
       hasRead ||= read !== null || sink.bytes > before;
       if (read !== null) {
@@ -64,58 +64,36 @@ export class JobOutput {
         const isAway = answer.code === 'job_unreachable';
         // Waiting for an ended job makes sense only if its node has been in reach during this read.
         const isWorthWaiting = follow && (hasRead || record.state !== 'finished');
-        if (!isAway || !(isWorthWaiting || wasLinked || this.#isLinkAwaited(record))) throw errorOf(answer);
+        const isLinkAwaited = node !== null && questions.isLinkAwaited(node);
+        if (!isAway || !(isWorthWaiting || wasLinked || isLinkAwaited)) throw errorOf(answer);
       }
       silentSinceMs = read === null ? (silentSinceMs ?? performance.now()) : null;
       // A shell is waited for as long as its origin waits for it.
       const isAwaited = (record.away?.in_ms ?? 0) > 0;
       if (silentSinceMs !== null && !isAwaited && performance.now() - silentSinceMs > UNREACHABLE_MS_MAX) {
-        throw outOfReach(record, position);
+        const text = `${record.executed_on ?? 'its node'}, where job ${record.job} runs, has been unreachable for ${UNREACHABLE_MS_MAX / 1000} s`;
+        throw new MeshError('job_unreachable', `${text}; read on later from offset ${position}`);
       }
       await pause(RECHECK_MS, signal);
-      record = await this.#refresh(record, signal);
+      // The record stays as it is if no node in reach knows the job.
+      record = (await directory.find(record.job, signal).catch(nullOn('job_unknown'))) ?? record;
     }
   }
 
-  /** With `follow`, waits until an attempt has begun or the job has ended without one. */
-  async #waitForStart(record: JobRecord, follow: boolean, signal: AbortSignal): Promise<JobRecord> {
+  /** Waits until an attempt has begun or the job has ended without one. */
+  async #waitForStart(record: JobRecord, signal: AbortSignal): Promise<JobRecord> {
     let current = record;
-    if (!follow) return current;
     while (!hasBegun(current) && current.state !== 'finished' && !signal.aborted) {
       current = await this.#options.directory.wait(current.job, RECHECK_MS, signal);
     }
     return current;
   }
 
-  /** The job's current record from the mesh, or `record` itself if no reachable node knows the job. */
-  async #refresh(record: JobRecord, signal: AbortSignal): Promise<JobRecord> {
-    try {
-      return await this.#options.directory.find(record.job, signal);
-    } catch (error) {
-      if (hasCode(error, 'job_unknown')) return record;
-      throw error;
-    }
-  }
-
-  #isLinked({ executed_on_id: node }: JobRecord): boolean {
-    return node !== null && this.#options.link(node) !== null;
-  }
-
-  #isLinkAwaited({ executed_on_id: node }: JobRecord): boolean {
-    return node !== null && this.#options.questions.isLinkAwaited(node);
-  }
-
   /** Reads what one link, or this node's runner, gives from an offset on. */
-  async #readAt(
-    record: JobRecord,
-    params: LogsParams & { readonly attempt: number },
-    sink: OutputSink,
-    signal: AbortSignal,
-  ): Promise<JobAnswer> {
+  async #readAt(record: JobRecord, what: OutputRequest, sink: OutputSink, signal: AbortSignal): Promise<JobAnswer> {
     const { self, own, questions, link } = this.#options;
     const { executed_on_id: node } = record;
-    const { attempt, stream, offset, follow } = params;
-    const what = { job: record.job, attempt, stream, offset, follow };
+    const { attempt } = what;
     if (node === null || attempt !== record.attempt) {
       return errorAnswer('job_unknown', `there is no output of attempt ${attempt} of job ${record.job}`);
     }
@@ -149,11 +127,6 @@ export class JobOutput {
 /** While files travel and dependencies are prepared, a job has an executor, but no attempt has begun there. */
 const hasBegun = ({ executed_on_id: node, attempt, state }: JobRecord): boolean =>
   node !== null && attempt > 0 && state !== 'syncing' && state !== 'preparing';
-
-function outOfReach(record: JobRecord, position: number): MeshError {
-  const text = `${record.executed_on ?? 'its node'}, where job ${record.job} runs, has been unreachable for ${UNREACHABLE_MS_MAX / 1000} s; read on later from offset ${position}`;
-  return new MeshError('job_unreachable', text);
-}
 
 /** The answer for a job that has written nothing. @throws MeshError `offset_out_of_range` unless `offset` is 0 */
 function emptyRead(record: JobRecord, offset: number): LogRead {

@@ -1,6 +1,6 @@
 // Merges, checks, sorts and limits the job records that the nodes of the mesh report.
-import { DAY_MS, type JobId, type NodeId, ownCommand } from '../../util/index.ts';
-import { JOBS_LISTED_MAX, type PlainQuestion } from '../../protocol/job-query.ts';
+import { append, DAY_MS, type JobId, type NodeId, ownCommand } from '../../util/index.ts';
+import { JOBS_LISTED_MAX, type PlainQuestion, type WatchQuestion } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ListedJob } from '../../protocol/control-socket.ts';
 
@@ -49,9 +49,7 @@ export function mergeReported(reported: readonly ReportedRecord[]): ReportedReco
 /** Finds jobs for which several other nodes claim to be the origin. One of them lies, but it is unknown which. */
 export function contested(reported: readonly ReportedRecord[], self: NodeId): Map<JobId, NodeId[]> {
   const claims = new Map<JobId, NodeId[]>();
-  for (const { record, by } of reported) {
-    if (record.origin_id === by) claims.set(record.job, [...(claims.get(record.job) ?? []), by]);
-  }
+  for (const { record, by } of reported) if (record.origin_id === by) append(claims, record.job, by);
   for (const [job, by] of claims) if (new Set(by).size < 2 || by.includes(self)) claims.delete(job);
   return claims;
 }
@@ -143,4 +141,16 @@ export function withWaits(records: readonly JobRecord[]): ListedJob[] {
     const waitsFor = before === undefined ? there : [before];
     return { ...record, waits_for: waitsFor.slice(0, WAITS_FOR_MAX).map(({ job }) => job) };
   });
+}
+
+/** Leaves room in the answer for the load of a day. */
+const PAGE_BYTES_MAX = 512 * 1024;
+
+/** One page of the jobs that have changed, newest first, for `meshwork ui`. */
+export function watchedPage(records: readonly JobRecord[], { since_ms: sinceMs, before, only }: WatchQuestion) {
+  const isWanted = ({ job, finished_ms: atMs }: JobRecord): boolean =>
+    (atMs === null || atMs >= sinceMs) && (before === undefined || job < before) && (only ?? job) === job;
+  const wanted = records.filter(isWanted).sort((a, b) => (a.job < b.job ? 1 : -1));
+  const page = withinBytes(wanted.slice(0, JOBS_LISTED_MAX), PAGE_BYTES_MAX).records;
+  return { records: page, more: wanted.length - page.length };
 }

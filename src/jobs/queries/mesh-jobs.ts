@@ -1,18 +1,20 @@
-import { isJobId, type NodeId } from '../../util/index.ts';
+import { isJobId, MeshError, type NodeId } from '../../util/index.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
-import type { QueryMessage } from '../../protocol/job-query.ts';
+import type { PlainQuestion, QueryMessage } from '../../protocol/job-query.ts';
 import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
 import { OutputSink, type LogsTarget } from './output-sink.ts';
 import { JobOutput } from './job-output.ts';
 import { OwnJobs, RunnerOutput, type OwnJobsOptions } from './own-jobs.ts';
-import { PeerQuestions } from './peer-questions.ts';
+import { errorOf, PeerQuestions } from './peer-questions.ts';
 import { OwnSteering } from './own-steering.ts';
 import { JobSteering } from './steering.ts';
-import { watchNode } from './job-pages.ts';
 
 /** How long a member may take to end jobs, and to remove files. */
 const FORGET_MS_MAX = 20_000;
+const WATCH_MS_MAX = 10_000;
+/** The first protocol version that has the `watch` question. */
+const WATCH_PROTOCOL = 3;
 
 export type MeshJobsOptions = Omit<OwnJobsOptions & JobAnswersOptions, 'own' | 'ownSteering' | 'output' | 'only'>;
 
@@ -44,15 +46,20 @@ export class MeshJobs {
     return this.directory.cancel(job, signal);
   }
 
-  watch(params: ApiParams<'watch'>, signal: AbortSignal): Promise<ApiResults['watch']> {
+  /** Asks a node for the jobs that have changed there. An earlier release tells only its newest. @throws MeshError */
+  async watch({ node, ...asked }: ApiParams<'watch'>, signal: AbortSignal): Promise<ApiResults['watch']> {
     const { link, self } = this.#options;
     // Without a link the node's release is unknown, and an older node would close its next link over `watch`.
-    const protocol = params.node === self() ? undefined : (link(params.node as NodeId)?.protocol ?? 1);
-    return watchNode(this.directory, params, protocol, signal);
+    const isOlder = node !== self() && (link(node as NodeId)?.protocol ?? 1) < WATCH_PROTOCOL;
+    const question: PlainQuestion = isOlder ? { kind: 'list', all: asked.since_ms === 0 } : { kind: 'watch', ...asked };
+    const answer = await this.directory.ask(node as NodeId, question, WATCH_MS_MAX, signal);
+    if (answer.kind === 'error') throw errorOf(answer);
+    if (answer.kind !== 'records') throw new MeshError('refused', 'it answered something else');
+    const { records, more, now_ms: nowMs = Date.now(), load } = answer;
+    return { records, more: isOlder ? 0 : more, now_ms: nowMs, ...(load === undefined ? {} : { load }) };
   }
 
   async logs(request: ApiParams<'logs'>, to: LogsTarget, signal: AbortSignal): Promise<ApiResults['logs']> {
-    const { job, attempt, stream, offset, follow } = request;
     // AbortSignal.any would keep a listener for each link that was tried, and a client may follow a log for days.
     const gone = new AbortController();
     const leave = (): void => gone.abort();
@@ -60,7 +67,7 @@ export class MeshJobs {
     if (signal.aborted) leave();
     const sink = new OutputSink(to, leave);
     try {
-      const read = await this.#output.read({ job, attempt, stream, offset, follow }, sink, gone.signal);
+      const read = await this.#output.read(request, sink, gone.signal);
       sink.end();
       return read;
     } catch (error) {

@@ -5,15 +5,13 @@ import {
   type LoadOfDay,
   type LogStream,
   type PlainQuestion,
-  type ReadQuestion,
   sizeText,
 } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ReadEnd } from '../../protocol/runner.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import { endOf, listRecords, mergeReported, reportedBy, withinBytes } from './merge-lists.ts';
+import { endOf, listRecords, mergeReported, reportedBy, watchedPage, withinBytes } from './merge-lists.ts';
 import type { OutputSink } from './output-sink.ts';
-import { watchedPage } from './job-pages.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import type { OriginJobs } from '../origin/origin-service.ts';
 import { isListed } from '../../protocol/groups.ts';
@@ -45,15 +43,9 @@ export class OwnJobs {
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
         const load = seconds === undefined ? undefined : await this.#options.state?.loadOfDay(seconds);
-        const page = watchedPage(
-          this.#merged(
-            // A watcher must hear of the end of a group, too.
-            origin.records(({ finished_ms: atMs }) => (atMs ?? sinceMs) >= sinceMs),
-            '',
-            sinceMs,
-          ),
-          question,
-        );
+        // A watcher must hear of the end of a group, too.
+        const changed = origin.records(({ finished_ms: atMs }) => (atMs ?? sinceMs) >= sinceMs);
+        const page = watchedPage(this.#merged(changed, '', sinceMs), question);
         return { kind: 'records', ...page, dropped_ms: null, now_ms: Date.now(), load };
       }
       case 'find': {
@@ -75,11 +67,7 @@ export class OwnJobs {
   }
 
   /** Sends output into `sink`, and leaves the sink open. */
-  async read(
-    question: Omit<ReadQuestion, 'kind' | 'stream_id' | 'window_bytes'>,
-    sink: OutputSink,
-    reader: NodeId = this.#options.self(),
-  ): Promise<JobAnswer> {
+  async read(question: OutputRequest, sink: OutputSink, reader: NodeId = this.#options.self()): Promise<JobAnswer> {
     const { job, attempt, stream, offset, follow } = question;
     if (!this.#mayTell(job)) return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
     const soleReader = this.#options.executorJobs.soleReaderOf?.({ job, attempt }) ?? null;
@@ -89,11 +77,8 @@ export class OwnJobs {
       return errorAnswer('not_permitted', text);
     }
     // The output of an item is a part of that of its group.
-    const { from, ...part } = this.#options.executorJobs.items?.outputOf(job, stream) ?? {
-      job,
-      from: 0,
-      until: undefined,
-    };
+    const whole = { job, from: 0, until: undefined };
+    const { from, ...part } = this.#options.executorJobs.items?.outputOf(job, stream) ?? whole;
     const until = part.until ?? Number.POSITIVE_INFINITY;
     if (from + offset > until)
       return this.#readFailure({ ok: false, kind: 'past_end', end: until - from, message: '' }, question);
@@ -112,17 +97,13 @@ export class OwnJobs {
     const { originJobs: origin, executorJobs: executor } = this.#options;
     const [record] = this.#merged(origin.find(job), job);
     if (!this.#mayTell(job)) return this.#unknown(job);
-    if (origin.cancel(job) || executor.cancel(job)) {
-      return recordsAnswer({ records: record === undefined ? [] : [record], more: 0 });
-    }
+    const records = record === undefined ? [] : [record];
+    if (origin.cancel(job) || executor.cancel(job)) return recordsAnswer({ records, more: 0 });
     if (record === undefined) return this.#unknown(job);
     return errorAnswer('job_finished', `job ${job} ${endOf(record)}; nothing was done`);
   }
 
-  #readFailure(
-    end: Extract<ReadEnd, { ok: false }>,
-    { job, attempt, stream, offset }: Pick<ReadQuestion, 'job' | 'attempt' | 'stream' | 'offset'>,
-  ): JobAnswer {
+  #readFailure(end: Extract<ReadEnd, { ok: false }>, { job, attempt, stream, offset }: OutputRequest): JobAnswer {
     const what = stream === 'merged' ? 'the output' : stream;
     switch (end.kind) {
       case 'past_end': {
@@ -139,11 +120,9 @@ export class OwnJobs {
   /** Joins `asOrigin` and records of jobs run here whose ids begin with `prefix`, except those that `only` excludes. */
   #merged(asOrigin: readonly JobRecord[], prefix: string, sinceMs = 0): JobRecord[] {
     const { executorJobs, ownSteering } = this.#options;
-    const asExecutor = executorJobs
-      .records(prefix, sinceMs)
-      .map((one): JobRecord =>
-        one.state === 'running' && ownSteering?.isStopped(one) === true ? { ...one, stopped: true } : one,
-      );
+    const withStop = (one: JobRecord): JobRecord =>
+      one.state === 'running' && ownSteering?.isStopped(one) === true ? { ...one, stopped: true } : one;
+    const asExecutor = executorJobs.records(prefix, sinceMs).map(withStop);
     const only = this.#options.only();
     const reported = [...asOrigin, ...asExecutor].filter(({ mesh }) => only === null || mesh === only);
     return mergeReported(reportedBy(this.#options.self(), reported)).map(({ record }) => record);
@@ -165,9 +144,7 @@ function recordsAnswer(list: ReturnType<typeof listRecords>): Extract<JobAnswer,
   return { kind: 'records', records, more: more + list.more, dropped_ms: null };
 }
 
-export interface OutputRequest {
-  readonly job: JobId;
-  readonly attempt: number;
+export interface OutputRequest extends AttemptKey {
   readonly stream: LogStream;
   readonly offset: number;
   readonly until?: number | undefined;

@@ -72,38 +72,24 @@ export class PeerAnswers {
     }
     const isList =
       ['list', 'watch', 'stranded'].includes(question.kind) || (question.kind === 'find' && !isJobId(question.prefix));
-    if (!isList || this.#listLimitOf(from).take(nowMs())) return null;
+    if (!isList) return null;
+    const lists = this.#lists.get(from) ?? new TokenBucket(LISTS_PER_S, LISTS_BURST, nowMs());
+    this.#lists.set(from, lists);
+    if (lists.take(nowMs())) return null;
     return errorAnswer('limit', `one node asks for at most ${LISTS_PER_S} lists of jobs a second; ask again`);
   }
 
-  #listLimitOf(node: NodeId): TokenBucket {
-    const lists = this.#lists.get(node) ?? new TokenBucket(LISTS_PER_S, LISTS_BURST, nowMs());
-    this.#lists.set(node, lists);
-    return lists;
-  }
-
-  async #serve(from: NodeId, ask: Ask, dropped: AbortSignal): Promise<void> {
-    let answer: JobAnswer;
-    try {
-      answer = await this.#answer(from, ask.question, dropped);
-    } catch (error) {
-      this.#options.log.error('a question about jobs failed', {
-        from,
-        kind: ask.question.kind,
-        error: messageOf(error),
-        stack: stackOf(error),
-      });
-      answer = errorAnswer('internal', 'it could not be answered (see the daemon.log there)');
-    }
-    this.#forgetQuestion(from, ask.id, dropped);
-    if (!dropped.aborted) this.#send(from, ask.id, answer);
-  }
-
-  #forgetQuestion(from: NodeId, id: number, dropped: AbortSignal): void {
+  async #serve(from: NodeId, { id, question }: Ask, dropped: AbortSignal): Promise<void> {
+    const answer = await this.#answer(from, question, dropped).catch((error: unknown) => {
+      const fields = { from, kind: question.kind, error: messageOf(error), stack: stackOf(error) };
+      this.#options.log.error('a question about jobs failed', fields);
+      return errorAnswer('internal', 'it could not be answered (see the daemon.log there)');
+    });
     const open = this.#open.get(from);
     // The member may have lost its link and used the same number again over the next one.
     if (open?.get(id)?.signal === dropped) open.delete(id);
     if (open?.size === 0) this.#open.delete(from);
+    if (!dropped.aborted) this.#send(from, id, answer);
   }
 
   #send(to: NodeId, id: number, answer: JobAnswer): void {
@@ -119,10 +105,8 @@ export class PeerAnswers {
         const kept = await this.#options.projects.forget(from);
         if (kept === 0) return { kind: 'records', records: [], more: 0, dropped_ms: null };
         const what = kept === 1 ? 'the files of a project are' : `the files of ${kept} projects are`;
-        return errorAnswer(
-          'refused',
-          `${what} still in use there. \`meshwork workspaces rm\` there removes them later`,
-        );
+        const remedy = '`meshwork workspaces rm` there removes them later';
+        return errorAnswer('refused', `${what} still in use there. ${remedy}`);
       }
       case 'steer':
         return this.#options.ownSteering.answer(from, question);

@@ -1,11 +1,9 @@
 import { hasCode, type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiParams } from '../../protocol/control-socket.ts';
-import type { JobAnswer } from '../../protocol/job-query.ts';
 import { type Steered, type Steering, STEERING_PROTOCOL } from '../../protocol/steering.ts';
 import { errorOf } from './peer-questions.ts';
 import { endOf } from './merge-lists.ts';
-import { errorAnswer } from './own-jobs.ts';
 import type { OwnSteering } from './own-steering.ts';
 import type { JobOutputOptions } from './job-output.ts';
 
@@ -78,20 +76,19 @@ export class JobSteering {
     return place;
   }
 
-  async #ask(place: Place, steering: Steering, signal: AbortSignal): Promise<Steered> {
-    const answer = await this.#answerOf(place, steering, signal);
-    if (answer.kind === 'steer') return answer.steered;
-    throw answer.kind === 'error' ? errorOf(answer) : new MeshError('refused', `${place.name} answered something else`);
-  }
-
-  async #answerOf({ job, attempt, node, name }: Place, steering: Steering, signal: AbortSignal): Promise<JobAnswer> {
+  async #ask({ job, attempt, node, name }: Place, steering: Steering, signal: AbortSignal): Promise<Steered> {
     const { self, ownSteering, questions, link } = this.#options;
     const question = { kind: 'steer', job, attempt, steering } as const;
-    if (node === self()) return ownSteering.answer(node, question);
-    const protocol = link(node)?.protocol ?? null;
-    if (protocol === null) return errorAnswer('job_unreachable', `${name}, where job ${job} runs, is unreachable`);
-    if (protocol >= STEERING_PROTOCOL) return questions.ask(node, question, ANSWER_MS_MAX, signal);
-    const text = `${name} has an earlier release of meshwork, whose jobs can't be attached to or stopped: update it`;
-    return errorAnswer('protocol_mismatch', text);
+    const isHere = node === self();
+    const protocol = isHere ? STEERING_PROTOCOL : (link(node)?.protocol ?? null);
+    if (protocol === null) throw new MeshError('job_unreachable', `${name}, where job ${job} runs, is unreachable`);
+    if (protocol < STEERING_PROTOCOL) {
+      const text = `${name} has an earlier release of meshwork, whose jobs can't be attached to or stopped: update it`;
+      throw new MeshError('protocol_mismatch', text);
+    }
+    const asked = isHere ? ownSteering.answer(node, question) : questions.ask(node, question, ANSWER_MS_MAX, signal);
+    const answer = await asked;
+    if (answer.kind === 'steer') return answer.steered;
+    throw answer.kind === 'error' ? errorOf(answer) : new MeshError('refused', `${name} answered something else`);
   }
 }
