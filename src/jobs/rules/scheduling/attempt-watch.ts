@@ -53,14 +53,8 @@ export class AttemptWatch {
   /** Queues a job of an earlier daemon. If an attempt was under way, its node is asked instead, once it is in reach. */
   onRestore(restored: RestoredJob, nowMs: number): void {
     const { submission, attempt, reruns, avoided, lostAt, place } = restored;
-    const known = {
-      attempt,
-      reruns,
-      avoided,
-      lostAt,
-      route: place?.route ?? '',
-      submittedAtMs: nowMs - restored.queueMs,
-    };
+    const submittedAtMs = nowMs - restored.queueMs;
+    const known = { attempt, reruns, avoided, lostAt, route: place?.route ?? '', submittedAtMs };
     const patience = { patientUntilMs: nowMs + this.#shared.timings.restoreMs, wasPlaceable: true };
     const job = this.#search.enter(submission, { ...known, ...patience }, nowMs);
     if (place === null) {
@@ -99,15 +93,11 @@ export class AttemptWatch {
   /** The node never got `job.start`, so the job is queued again, unless it was cancelled. */
   onStartNotWritten(key: AttemptKey, text: string, nowMs: number): void {
     const job = this.#shared.table.get(key.job);
-    if (job === undefined || job.attempt !== key.attempt) return;
-    const { state } = job;
-    if (!wasSent(state) || state.kind === 'running') return;
-    this.#requeueUnstarted({ job, state }, { code: 'unreachable', text }, nowMs);
+    if (job?.attempt !== key.attempt || !wasSent(job.state) || job.state.kind === 'running') return;
+    this.#requeueUnstarted({ job, state: job.state }, { code: 'unreachable', text }, nowMs);
   }
 
-  /**
-   * Finishes the job, or runs it again if its outcome is lost and it may. An unresolved attempt's end is only reported.
-   */
+  /** Finishes the job, or runs it again if its outcome is lost and it may. A late end is only reported. */
   onEnded(from: NodeId, ended: JobMessageOf<'job.ended'>, nowMs: number): void {
     const unresolved = this.#unresolved.take(ended, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'late', unresolved, ended });
@@ -177,9 +167,7 @@ export class AttemptWatch {
     this.loseResumed(nowMs);
   }
 
-  /**
-   * What becomes of a sent job if its node stays out of reach; null if the node is in reach, or is being asked again.
-   */
+  /** What becomes of a sent job if its node stays out of reach; null if it is in reach, or is being asked again. */
   prospectOf(job: OriginJob): Prospect | null {
     const { state } = job;
     if (!wasSent(state) || (state.kind === 'detached' && state.asked)) return null;
@@ -282,10 +270,8 @@ export class AttemptWatch {
   /** The job that a message is about; null unless this attempt of it was sent to that node. */
   #sent(from: NodeId, key: AttemptKey): Sent | null {
     const job = this.#shared.table.get(key.job);
-    if (job === undefined || job.attempt !== key.attempt) return null;
-    const { state } = job;
-    if (!wasSent(state) || state.place.node !== from) return null;
-    return { job, state };
+    if (job?.attempt !== key.attempt || !wasSent(job.state) || job.state.place.node !== from) return null;
+    return { job, state: job.state };
   }
 
   #view(node: NodeId) {
@@ -304,20 +290,10 @@ export class AttemptWatch {
     nowMs: number,
   ): void {
     const endsAtMs = this.#endsAtMs(job, known.startedAtMs ?? nowMs, this.#silentSinceMs(at.node), nowMs);
-    const deadlineMs = Math.min(
-      nowMs + this.#shared.timings.refusedMs,
-      known.cancelDeadlineMs ?? Number.POSITIVE_INFINITY,
-      endsAtMs,
-    );
-    const state = {
-      kind: 'detached',
-      place: at,
-      ...known,
-      sinceMs: nowMs,
-      endsAtMs,
-      asked: false,
-      deadlineMs,
-    } as const;
+    const cancelMs = known.cancelDeadlineMs ?? Number.POSITIVE_INFINITY;
+    const deadlineMs = Math.min(nowMs + this.#shared.timings.refusedMs, cancelMs, endsAtMs);
+    const times = { ...known, sinceMs: nowMs, endsAtMs, deadlineMs };
+    const state: DetachedState = { kind: 'detached', place: at, asked: false, ...times };
     this.#shared.move(job, state, `ran on ${at.name}, which is unreachable now: waits for it to come back`);
   }
 

@@ -44,9 +44,8 @@ export function choose(
     return { nodes: hereMeets ? [self] : [], why, othersStayOut: only };
   }
   if (request.mustLeave !== undefined && request.usesContainers) return chooseForContainers(assessed, self, request);
-  const products = followProducts(assessed, request);
-  if (products?.kind === 'there') return products.choice;
-  const note = products?.note ?? '';
+  const { choice, note = '' } = followProducts(assessed, request);
+  if (choice !== undefined) return choice;
   const hereCapable = hereMeets && here.tools.length === 0;
   const stays =
     request.target.kind === 'bash' &&
@@ -107,34 +106,27 @@ function chooseCapable(
   return { nodes: [self], why: `${label}; no other node can take it, though this one ${missing}${note}` };
 }
 
-type Products =
-  | { readonly kind: 'there'; readonly choice: Choice }
-  /** The products don't decide where the command goes. `note` tells the user where they are. */
-  | { readonly kind: 'out_of_reach'; readonly note: string };
-
-/** Chooses the other node that has the newest products, or notes why not. Null for light commands, or if none exist. */
+/** Chooses the other node with the newest products. If it can't run the job, `note` says where they are. */
 function followProducts(
   assessed: readonly Assessment[],
   { jobClass, classReason, workspace }: PlacementRequest,
-): Products | null {
+): { readonly choice?: Choice; readonly note?: string } {
   const products = workspace?.productsAt ?? null;
-  if (products === null || jobClass === 'light') return null;
+  if (products === null || jobClass === 'light') return {};
   const named = `the project's newest products (${products.what})`;
   const there = assessed.find(({ node }) => node.id === products.node);
-  if (there === undefined || there.node.isSelf) {
-    const note = there === undefined ? `; ${named} are on a node that is not known here any more` : '';
-    return { kind: 'out_of_reach', note };
-  }
+  if (there === undefined) return { note: `; ${named} are on a node that is not known here any more` };
+  if (there.node.isSelf) return {};
   const reasons = reasonsOf(there);
   const { name } = there.node;
   if (reasons.length > 0) {
     // What keeps the command here is in the route already.
     const ofNode = reasons.filter(({ code }) => code !== workspace?.staysHere?.code);
     const why = ofNode.length === 0 ? '' : `, which ${textOf(ofNode)}`;
-    return { kind: 'out_of_reach', note: `; ${named} are on ${name}${why}` };
+    return { note: `; ${named} are on ${name}${why}` };
   }
   const othersStayOut = reasonOf('products', `${named} are on ${name}`);
-  return { kind: 'there', choice: { nodes: [there.node], why: `${classReason}; ${named} are there`, othersStayOut } };
+  return { choice: { nodes: [there.node], why: `${classReason}; ${named} are there`, othersStayOut } };
 }
 
 const isCalm = (node: Candidate): boolean => node.load?.overloaded !== true && freeSlots(node) > 0;

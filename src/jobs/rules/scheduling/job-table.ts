@@ -58,12 +58,13 @@ export class JobTable {
   readonly #jobs = new Map<JobId, OriginJob>();
   readonly #queue = new JobQueue();
   /** Queued jobs that another job submitted. */
-  readonly #nested = new Set<JobId>();
+  readonly #nested = new Map<JobId, OriginJob>();
   /** Queued jobs that need no slot, in the order in which they were queued. */
-  readonly #slotless = new Set<JobId>();
+  readonly #slotless = new Map<JobId, OriginJob>();
   /** Queued jobs that have locks. */
   readonly #locking = new Set<JobId>();
   readonly #reservations = new Map<NodeId, number>();
+  readonly reservations: ReadonlyMap<NodeId, number> = this.#reservations;
   readonly #deadlines = new Map<JobId, number>();
 
   get size(): number {
@@ -76,10 +77,6 @@ export class JobTable {
 
   get lockingCount(): number {
     return this.#locking.size;
-  }
-
-  get reservations(): ReadonlyMap<NodeId, number> {
-    return this.#reservations;
   }
 
   get(job: JobId): OriginJob | undefined {
@@ -96,8 +93,8 @@ export class JobTable {
     this.#jobs.set(id, job);
     if (state.kind === 'queued') {
       this.#queue.put(queueEntryOf(job));
-      if (termsOf(job).parent !== null) this.#nested.add(id);
-      if (job.submission.placement.slotless) this.#slotless.add(id);
+      if (termsOf(job).parent !== null) this.#nested.set(id, job);
+      if (job.submission.placement.slotless) this.#slotless.set(id, job);
       if (job.submission.placement.locks !== undefined) this.#locking.add(id);
     } else if (state.kind !== 'reserving') this.#queue.settled(id);
     if (state.kind === 'reserving') this.#countReservation(state.node, 1);
@@ -124,11 +121,11 @@ export class JobTable {
   }
 
   nestedQueued(): OriginJob[] {
-    return [...this.#nested].flatMap((job) => this.#jobs.get(job) ?? []);
+    return [...this.#nested.values()];
   }
 
   slotlessQueued(): OriginJob[] {
-    return [...this.#slotless].flatMap((job) => this.#jobs.get(job) ?? []);
+    return [...this.#slotless.values()];
   }
 
   every(kind: OriginJobState['kind']): OriginJob[] {
@@ -157,13 +154,9 @@ export class JobTable {
   }
 
   /** Removes the job from all counts and deadlines, but not from the queue. */
-  #unindex(job: OriginJob): void {
-    const { state } = job;
+  #unindex({ state, submission }: OriginJob): void {
     if (state.kind === 'reserving') this.#countReservation(state.node, -1);
-    this.#nested.delete(job.submission.job);
-    this.#slotless.delete(job.submission.job);
-    this.#locking.delete(job.submission.job);
-    this.#deadlines.delete(job.submission.job);
+    for (const index of [this.#nested, this.#slotless, this.#locking, this.#deadlines]) index.delete(submission.job);
   }
 
   #countReservation(node: NodeId, change: number): void {

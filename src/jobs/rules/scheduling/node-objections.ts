@@ -1,5 +1,5 @@
 // One step of placement: collects the reasons why a node can't or shouldn't run a job.
-import { type NodeId, type Random, unreachable } from '../../../util/index.ts';
+import type { NodeId, Random } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { type Candidate, isDrained, type UnheardMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
@@ -63,17 +63,12 @@ export function assessNode(
     node: given,
     hard: [...stated, ...refused],
     tools,
-    platform: node.isSelf ? [] : placeReasons(node, self, request, context),
+    platform: node.isSelf ? [] : placeReasons(node, self, request, context.rules),
   };
 }
 
 /** The reasons that `any` system overrides: the same-platform rule, or else that a build would stay on that node. */
-function placeReasons(
-  node: Candidate,
-  self: Candidate,
-  request: PlacementRequest,
-  { rules }: PlacementContext,
-): Reason[] {
+function placeReasons(node: Candidate, self: Candidate, request: PlacementRequest, rules: ToolRules): Reason[] {
   const reasons = platformReasons(request, self.facts, node.facts, rules);
   if (reasons.length > 0 || request.requires.os === 'any' || request.workspace?.buildsInVain(node.id) !== true)
     return reasons;
@@ -141,19 +136,8 @@ function stateReasons(node: Candidate): Reason[] {
   } else if (node.stopped === true && node.state !== 'left') {
     reasons.push(reasonOf('state', 'is stopped'), reasonOf('unreachable', 'has no link to this node'));
   } else if (!node.isSelf) {
-    switch (node.state) {
-      case 'alive':
-        break;
-      case 'suspect':
-      case 'dead':
-        reasons.push(reasonOf('state', 'is unreachable'));
-        break;
-      case 'left':
-        reasons.push(reasonOf('state', 'has left the mesh'));
-        break;
-      default:
-        unreachable(node.state);
-    }
+    if (node.state !== 'alive')
+      reasons.push(reasonOf('state', node.state === 'left' ? 'has left the mesh' : 'is unreachable'));
     if (!node.reachable) reasons.push(reasonOf('unreachable', 'has no link to this node'));
     else if (node.load === null) reasons.push(reasonOf('state', 'has not told its load yet'));
   }

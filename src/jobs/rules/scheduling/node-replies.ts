@@ -1,7 +1,8 @@
 import { type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import { freeSlots, hasSlotlessCapacity, type Candidate, type NodeView } from './candidate.ts';
-import { LockWaits } from './lock-waits.ts';
+import type { JobTable } from './job-table.ts';
+import type { Submission } from './origin-job.ts';
 
 /** A node that refused is asked again once it reports a free slot at least this much later, or by `job.slot_free`. */
 const ASK_AGAIN_MS = 250;
@@ -17,25 +18,21 @@ export class NodeReplies {
   readonly #waitingAt = new Map<NodeId, number>();
   /** What nodes last said of why they had no slot, to follow their names. */
   readonly #whyFull = new Map<NodeId, string>();
-  /**
-   * Nodes that refused a job which needs no slot. Until the next retry, such jobs ask them only as other jobs would.
-   */
+  /** Nodes that refused a job which needs no slot. Until the next retry, such jobs ask them only as others would. */
   readonly #fullForSlotless = new Set<NodeId>();
   readonly #lendAskedAt = new RecentMap<JobId, number>(LENDS_KEPT_MAX);
 
   /** The nodes with their freshest load and our own reservations under way. */
   candidates(views: readonly NodeView[], inFlight: ReadonlyMap<NodeId, number>): Candidate[] {
-    if (this.#loads.size + this.#waitingAt.size > views.length)
-      this.#forgetAllBut(new Set(views.map((view) => view.id)));
+    if (this.#loads.size + this.#waitingAt.size > views.length) {
+      const known = new Set(views.map((view) => view.id));
+      for (const node of [...this.#loads.keys(), ...this.#waitingAt.keys()]) if (!known.has(node)) this.forget(node);
+    }
     return views.map((view) => {
       const own = this.#loads.get(view.id);
-      const fresher = own !== undefined && !view.isSelf && own.atMs >= view.loadAtMs ? own : null;
-      return {
-        ...view,
-        load: fresher === null ? view.load : fresher.load,
-        loadAtMs: fresher === null ? view.loadAtMs : fresher.atMs,
-        inFlight: inFlight.get(view.id) ?? 0,
-      };
+      const isFresher = own !== undefined && !view.isSelf && own.atMs >= view.loadAtMs;
+      const fresher = isFresher ? { load: own.load, loadAtMs: own.atMs } : {};
+      return { ...view, ...fresher, inFlight: inFlight.get(view.id) ?? 0 };
     });
   }
 
@@ -78,10 +75,8 @@ export class NodeReplies {
       slotless && load.jobs_slotless !== undefined
         ? { jobs_slotless: Math.max(0, load.jobs_slotless - 1) }
         : { slots_free: load.slots_free + 1 };
-    this.#loads.set(node, {
-      load: { ...load, jobs_running: Math.max(0, load.jobs_running - 1), ...freed },
-      atMs: known.atMs,
-    });
+    const running = Math.max(0, load.jobs_running - 1);
+    this.#loads.set(node, { ...known, load: { ...load, jobs_running: running, ...freed } });
   }
 
   /** Whether a nested job may ask for its parent's slot now: not within LEND_AGAIN_MS after `noteLendAsked`. */
@@ -116,10 +111,51 @@ export class NodeReplies {
     if (refusedAtMs !== undefined) return node.loadAtMs > refusedAtMs + ASK_AGAIN_MS && freeSlots(node) > 0;
     return freeSlots(node) > 0 || node.inFlight === 0;
   }
+}
 
-  #forgetAllBut(known: ReadonlySet<NodeId>): void {
-    for (const node of [...this.#loads.keys(), ...this.#waitingAt.keys()]) {
-      if (!known.has(node)) this.forget(node);
-    }
+const REASONS_MAX = 1024;
+
+/** Equal for jobs that wait for the same holders. A nested job may share the lock for which others wait. */
+const keyOf = ({ placement, terms }: Submission): string => `${placement.locks?.join()} ${terms?.parent}`;
+
+/**
+ * Remembers at which nodes the locks of jobs are taken. Such a node is not full, so other jobs go on asking it. Of the
+ * jobs that want the same locks only the first asks, and that keeps their order.
+ */
+class LockWaits {
+  readonly #asked = new Map<NodeId, Set<string>>();
+  readonly #lastAsker = new RecentMap<string, JobId>(REASONS_MAX);
+  readonly #reasons = new RecentMap<string, string | null>(REASONS_MAX);
+
+  /** The node is not asked for these locks again until `reopen`: either this job gets them, or another has them. */
+  noteAsked(node: NodeId, job: Submission): void {
+    const { locks } = job.placement;
+    if (locks === undefined) return;
+    this.#asked.set(node, (this.#asked.get(node) ?? new Set<string>()).add(keyOf(job)));
+    this.#lastAsker.set(`${node} ${keyOf(job)}`, job.job);
+    this.noteReason(node, job, this.reasonAt(node, job) ?? `has given the lock ${locks.join(', ')} to another job`);
+  }
+
+  /** @param text follows the node's name; null if the node refused the job for another reason than a lock */
+  noteReason(node: NodeId, job: Submission, text: string | null): void {
+    if (job.placement.locks !== undefined) this.#reasons.set(`${node} ${keyOf(job)}`, text);
+  }
+
+  reasonAt(node: NodeId, job: Submission): string | null {
+    return this.#reasons.get(`${node} ${keyOf(job)}`) ?? null;
+  }
+
+  /** The node also stays closed while a job awaits its answer, or the next one could overtake that job. */
+  isClosed(node: NodeId, job: Submission, table: JobTable): boolean {
+    if (job.placement.locks === undefined) return false;
+    const asker = this.#lastAsker.get(`${node} ${keyOf(job)}`);
+    const isAsking = asker !== undefined && table.get(asker)?.state.kind === 'reserving';
+    return isAsking || this.#asked.get(node)?.has(keyOf(job)) === true;
+  }
+
+  /** A lock may have come free at this node or, without one, at any. */
+  reopen(node?: NodeId): void {
+    if (node === undefined) this.#asked.clear();
+    else this.#asked.delete(node);
   }
 }

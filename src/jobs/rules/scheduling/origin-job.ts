@@ -1,6 +1,6 @@
 // The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
-import type { ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
+import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import type { Away } from '../../../protocol/job-record.ts';
 import type { Ended, JobMessage, JobMessageOf } from '../../../protocol/jobs.ts';
 import type { Command, CwdEvidence } from '../../../protocol/job-spec.ts';
@@ -114,9 +114,7 @@ export interface DetachedState {
 }
 
 /** An attempt whose outcome is unknown, and for which its job no longer waits. */
-export interface UnresolvedAttempt {
-  readonly job: JobId;
-  readonly attempt: number;
+export interface UnresolvedAttempt extends AttemptKey {
   readonly place: AttemptPlace;
   /** The attempt is ended when its node is back, because its job runs elsewhere or was cancelled. */
   readonly unwanted: boolean;
@@ -155,17 +153,7 @@ export type OriginInput =
   | SyncInput
   | { readonly kind: 'timer' };
 
-export type JobResult = {
-  readonly attempts: number;
-  /** From submission until the job's slot was asked for, or until the end if it got none. */
-  readonly queueMs: number;
-  /** From then until the process existed, without `syncMs`; 0 if it never did. */
-  readonly dispatchMs: number;
-  readonly syncMs: number;
-  readonly route: string;
-  readonly automatic: boolean;
-  readonly reruns: readonly string[];
-} & (
+export type JobEnd =
   | {
       readonly kind: 'refused';
       readonly code: ErrorCode;
@@ -175,8 +163,19 @@ export type JobResult = {
   | { readonly kind: 'ended'; readonly place: AttemptPlace; readonly ended: Ended }
   | { readonly kind: 'unknown'; readonly place: AttemptPlace; readonly message: string }
   /** The job was cancelled before it ran. */
-  | { readonly kind: 'cancelled' }
-);
+  | { readonly kind: 'cancelled' };
+
+export type JobResult = JobEnd & {
+  readonly attempts: number;
+  /** From submission until the job's slot was asked for, or until the end if it got none. */
+  readonly queueMs: number;
+  /** From then until the process existed, without `syncMs`; 0 if it never did. */
+  readonly dispatchMs: number;
+  readonly syncMs: number;
+  readonly route: string;
+  readonly automatic: boolean;
+  readonly reruns: readonly string[];
+};
 
 export type OriginEffect =
   | {
@@ -191,13 +190,7 @@ export type OriginEffect =
   /** Journal it, open the streams and send `job.start`. */
   | { readonly kind: 'start'; readonly job: JobId; readonly attempt: number; readonly place: AttemptPlace }
   /** Send `job.attach`: with streams if a client reads the job, without them for an unresolved or durable one. */
-  | {
-      readonly kind: 'attach';
-      readonly job: JobId;
-      readonly attempt: number;
-      readonly place: AttemptPlace;
-      readonly unresolved: boolean;
-    }
+  | (AttemptKey & { readonly kind: 'attach'; readonly place: AttemptPlace; readonly unresolved: boolean })
   /** The attempt's node is out of reach, so its streams are closed. */
   | { readonly kind: 'detached'; readonly job: JobId; readonly attempt: number }
   /** Ping the node, or dial it at once if it has no link. */
@@ -220,12 +213,7 @@ export type OriginEffect =
   | { readonly kind: 'lost_again'; readonly unresolved: UnresolvedAttempt }
   /** The outcome of an unresolved attempt will never be known. Journal it. */
   | { readonly kind: 'given_up'; readonly unresolved: UnresolvedAttempt }
-  | {
-      readonly kind: 'state';
-      readonly job: JobId;
-      readonly state: ReportedState;
-      readonly detail: string;
-    }
+  | { readonly kind: 'state'; readonly job: JobId; readonly state: ReportedState; readonly detail: string }
   | { readonly kind: 'finish'; readonly job: JobId; readonly result: JobResult };
 
 export interface JobView {

@@ -5,12 +5,13 @@ import { isAutomatic } from './node-objections.ts';
 import { NodeReplies } from './node-replies.ts';
 import type {
   AttemptPlace,
+  JobEnd,
   JobResult,
   JobView,
   OriginEffect,
   OriginJobState,
-  Submission,
   ReportedState,
+  Submission,
   WatchedJob,
 } from './origin-job.ts';
 import type { JobHistory, ToolRules } from '../../../commands/rules/placement-request.ts';
@@ -57,7 +58,7 @@ export class OriginState {
   readonly timings: Timings;
   readonly table = new JobTable();
   readonly replies = new NodeReplies();
-  #effects: OriginEffect[] = [];
+  readonly #effects: OriginEffect[] = [];
   readonly #reported = new Map<JobId, string>();
   readonly #why = new Map<string, WhyWaiting>();
 
@@ -75,9 +76,7 @@ export class OriginState {
   }
 
   takeEffects(): OriginEffect[] {
-    const effects = this.#effects;
-    this.#effects = [];
-    return effects;
+    return this.#effects.splice(0);
   }
 
   emit(effect: OriginEffect): void {
@@ -109,7 +108,7 @@ export class OriginState {
   /** Tells the user the job's place in the queue and why it waits, if it does and this is news. */
   announceWaiting(id: JobId, nowMs: number): void {
     const job = this.table.get(id);
-    if (job?.state.kind === 'queued') this.#announcePlace(job, this.#positionOf(id, nowMs));
+    if (job?.state.kind === 'queued') this.#announcePlace(job, this.table.placeOf(id, nowMs, PLACES_REPORTED_MAX));
   }
 
   announceProgress(nowMs: number): void {
@@ -146,7 +145,7 @@ export class OriginState {
     return {
       state: reportedStateOf(state),
       detail: this.#reported.get(id) ?? '',
-      queuePosition: state.kind === 'queued' ? this.#positionOf(id, nowMs) : null,
+      queuePosition: state.kind === 'queued' ? this.table.placeOf(id, nowMs, PLACES_REPORTED_MAX) : null,
       attempt: job.attempt,
       place: 'place' in state ? state.place : null,
       isSent: 'place' in state && state.kind !== 'syncing',
@@ -161,10 +160,6 @@ export class OriginState {
     };
   }
 
-  #positionOf(job: JobId, nowMs: number): number | null {
-    return this.table.placeOf(job, nowMs, PLACES_REPORTED_MAX);
-  }
-
   #announcePlace(job: OriginJob, position: number | null): void {
     const where = position === null ? `behind ${PLACES_REPORTED_MAX} others` : ordinal(position);
     const why = this.#why.get(job.signature)?.text;
@@ -175,14 +170,7 @@ export class OriginState {
 
 const reportedStateOf = (state: OriginJobState): ReportedState => (state.kind === 'syncing' ? state.phase : state.kind);
 
-type DistributiveOmit<T, K extends PropertyKey> = T extends unknown ? Omit<T, K> : never;
-
-export type JobEnd = DistributiveOmit<
-  JobResult,
-  'attempts' | 'queueMs' | 'dispatchMs' | 'syncMs' | 'route' | 'automatic' | 'reruns'
->;
-
-export function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
+function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
   const { state } = job;
   const at = 'place' in state ? state.place : null;
   const startedAtMs = 'startedAtMs' in state ? state.startedAtMs : null;
@@ -198,7 +186,7 @@ export function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult 
   };
 }
 
-export function syncMsOf(state: OriginJobState, nowMs: number): number {
+function syncMsOf(state: OriginJobState, nowMs: number): number {
   if (state.kind === 'syncing') return Math.max(0, nowMs - state.sinceMs);
   return 'place' in state ? state.place.syncMs : 0;
 }

@@ -64,9 +64,7 @@ export function place(request: PlacementRequest, context: PlacementContext): Pla
   const self = context.nodes.find((node) => node.isSelf);
   assert(self !== undefined, 'this node is not among its own nodes');
   const { target } = request;
-  if (target.kind === 'node') {
-    return placeOnNamed(target.node, self, request, context);
-  }
+  if (target.kind === 'node') return placeOnNamed(target.node, self, request, context);
   if (target.kind === 'local') return placeOn(self, self, request, context, 'this node was asked for');
   return placeAutomatically(self, request, context);
 }
@@ -236,10 +234,8 @@ function routeNotes(
     request.workspace?.checksRunAnywhere === false
       ? '; so would [route] os = "any" in .meshwork.toml, for tests and checks'
       : '';
-  const relaxable = notesOn(
-    rejected.filter((node) => node.relaxable),
-    'not taken',
-  );
+  const ofOtherPlatform = rejected.filter((node) => node.relaxable);
+  const relaxable = notesOn(ofOtherPlatform, 'not taken');
   const kept = isChosen(request) ? null : whatKeepsHere(request);
   const said = kept === null ? null : reasonOf(kept.code, kept.text).text;
   const refused = rejected

@@ -20,12 +20,8 @@ const TIE_PLACES_MAX = 8;
  */
 export function rank(jobClass: JobClass, nodes: readonly Candidate[], expected: Expectation, random: Random): Scored[] {
   const scored = nodes.map((node) => ({ node, score: scoreOf(jobClass, node, expected) }));
-  return [0, 1, 2].flatMap((tier) =>
-    order(
-      scored.filter((item) => tierOf(item, expected) === tier),
-      random,
-    ),
-  );
+  const tiers = [0, 1, 2].map((tier) => scored.filter((item) => tierOf(item, expected) === tier));
+  return tiers.flatMap((items) => order(items, random));
 }
 
 /** The group of `rank`: 0 comes first, 1 is overloaded or short of memory, 2 has no free slot. */
@@ -85,11 +81,8 @@ export function passedOver(scored: readonly Scored[], backlog: Backlog): PassedO
   return measured.flatMap((item): PassedOver[] => {
     if (item.score.slots <= 0) return [];
     const faster = full.filter(({ score }) => score.runS < item.score.runS);
-    const best = faster.reduce<Scored | null>(
-      (first, other) => (first === null || other.score.finishS < first.score.finishS ? other : first),
-      null,
-    );
-    if (best === null) return [];
+    const [best] = allWithLeast(faster, ({ score }) => score.finishS);
+    if (best === undefined) return [];
     const slots = faster.reduce((sum, { node }) => sum + Math.max(1, node.facts.slots), 0);
     const fasterS = best.score.finishS + (backlog.jobs * best.score.runS) / slots;
     const thereS = item.score.finishS;

@@ -1,5 +1,5 @@
 // Compares a job's requirements (system, tools, versions, labels, memory) with a node, and lists what is unmet.
-import { formatSize } from '../../../util/index.ts';
+import { formatSize, splitAtEquals } from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { Facts, Load } from '../../../protocol/facts.ts';
@@ -44,17 +44,15 @@ function capabilityMissing(
   hasTool: (tool: string) => boolean,
 ): string | null {
   if (capability === 'gpu') return facts.gpus.length > 0 ? null : 'has no gpu';
-  const colon = capability.indexOf(':');
-  const kind = capability.slice(0, Math.max(colon, 0));
-  const rest = capability.slice(colon + 1);
-  if (kind === 'tool') return hasTool(rest) ? null : `has no ${rest} (tool:${rest} is required)`;
-  if (kind === 'label') {
-    const equals = rest.indexOf('=');
-    const key = equals < 0 ? rest : rest.slice(0, equals);
+  if (capability.startsWith('tool:')) {
+    const tool = capability.slice('tool:'.length);
+    return hasTool(tool) ? null : `has no ${tool} (${capability} is required)`;
+  }
+  if (capability.startsWith('label:')) {
+    const [key, wanted] = splitAtEquals(capability.slice('label:'.length));
     const value = Object.hasOwn(facts.labels, key) ? facts.labels[key] : undefined;
     if (value === undefined) return `has no label ${key}`;
-    const wanted = equals < 0 ? value : rest.slice(equals + 1);
-    return value === wanted ? null : `has label ${key}=${value}, ${key}=${wanted} is required`;
+    return value === (wanted ?? value) ? null : `has label ${key}=${value}, ${key}=${wanted} is required`;
   }
   return `does not have ${capability}`;
 }

@@ -207,10 +207,9 @@ export class SlotSearch {
 
   /** Asks the best node not asked in this round. Without one, the job waits again, or ends if no node can take it. */
   tryNext(job: OriginJob, state: ReservingState, nowMs: number): void {
-    const { table } = this.#shared;
     const tried = [...state.tried, state.node];
-    table.put({ ...job, state: { kind: 'queued' } });
-    const queued = table.get(job.submission.job) ?? job;
+    const queued: OriginJob = { ...job, state: { kind: 'queued' } };
+    this.#shared.table.put(queued);
     const isAsked = tried.length < TRIES_PER_ROUND_MAX && this.#ask(queued, tried, this.#shared.candidates(), nowMs);
     if (!isAsked) this.#shared.announceWaiting(job.submission.job, nowMs);
   }
@@ -226,14 +225,13 @@ export class SlotSearch {
     const placement = this.#placementOf(job, nodes, nowMs);
     const placeable = this.#check(job, placement, nowMs);
     if (placeable === null || placement.kind === 'impossible') return false;
-    const open = placement.ordered.filter(
-      ({ id }) => !this.#shared.replies.locks.isClosed(id, job.submission, this.#shared.table),
-    );
+    const { replies, table } = this.#shared;
+    const open = placement.ordered.filter(({ id }) => !replies.locks.isClosed(id, job.submission, table));
     if (open.some(({ id }) => nodes.some((node) => node.id === id && freeSlots(node) > 0))) return false;
     const own = nodes.find(({ isSelf }) => isSelf);
     const next = open.find(({ id }) => id === own?.id);
     if (next === undefined) return false;
-    this.#shared.replies.noteLendAsked(job.submission.job, nowMs);
+    replies.noteLendAsked(job.submission.job, nowMs);
     this.#requestSlot(placeable, next, [], nowMs);
     return true;
   }
@@ -260,16 +258,14 @@ export class SlotSearch {
     const placement = this.#placementOf(job, nodes, nowMs);
     const placeable = this.#check(job, placement, nowMs);
     if (placeable === null || placement.kind === 'impossible') return false;
-    const { replies } = this.#shared;
+    const { replies, table } = this.#shared;
     const { slotless } = job.submission.placement;
     const worth = new Set(nodes.filter((node) => replies.isWorthAsking(node, slotless)).map((node) => node.id));
     const fresh = placement.ordered.filter(({ id }) => !job.avoided.includes(id));
-    // A nested job without a slot stays here if it can: only here can the jobs that it submits borrow its parent's
-    // slot.
+    // A nested job without a slot stays here if it can: only here can its own jobs borrow its parent's slot.
     const here = slotless && termsOf(job).parent !== null ? fresh.filter(({ isSelf }) => isSelf) : [];
     const open = ([here, fresh].find(({ length }) => length > 0) ?? placement.ordered).filter(
-      ({ id }) =>
-        worth.has(id) && !tried.includes(id) && !replies.locks.isClosed(id, job.submission, this.#shared.table),
+      ({ id }) => worth.has(id) && !tried.includes(id) && !replies.locks.isClosed(id, job.submission, table),
     );
     const next = open.find(({ score }) => score.usableMemoryBytes === null);
     if (next === undefined) {
@@ -350,29 +346,22 @@ export class SlotSearch {
 
   /** Ends a queued job that no node can take, unless that may pass. @returns the job as it is now, or null if ended */
   #check(job: OriginJob, placement: Placement, nowMs: number): OriginJob | null {
-    const { table } = this.#shared;
     const { impossibleSinceMs: sinceMs } = job;
+    const keep = (changed: OriginJob): OriginJob => {
+      this.#shared.table.put(changed);
+      return changed;
+    };
     this.#noteWhy(job, placement);
-    if (placement.kind === 'candidates') {
-      if (sinceMs === null && job.wasPlaceable) return job;
-      const possible = { ...job, impossibleSinceMs: null, wasPlaceable: true };
-      table.put(possible);
-      return possible;
-    }
+    if (placement.kind === 'candidates')
+      return sinceMs === null && job.wasPlaceable ? job : keep({ ...job, impossibleSinceMs: null, wasPlaceable: true });
     // Only a drained node could run the job. It waits until that node is undrained, or until it is cancelled.
-    if (job.wasPlaceable && placement.rejected.some(({ drained }) => drained)) {
-      const waiting = { ...job, impossibleSinceMs: null };
-      table.put(waiting);
-      return waiting;
-    }
+    if (job.wasPlaceable && placement.rejected.some(({ drained }) => drained))
+      return keep({ ...job, impossibleSinceMs: null });
     const mayPass = job.wasPlaceable && placement.rejected.some(({ passing }) => passing);
     const isAnswered = job.submission.placement.target.kind === 'node' && job.refusals.size > 0;
     const isPatient = (nowMs < job.patientUntilMs && !isAnswered) || this.#waitsForLinks(job, placement, nowMs);
-    if (isPatient || (mayPass && (sinceMs === null || nowMs - sinceMs < this.#shared.timings.impossibleMs))) {
-      const waiting = { ...job, impossibleSinceMs: sinceMs ?? nowMs };
-      table.put(waiting);
-      return waiting;
-    }
+    if (isPatient || (mayPass && (sinceMs === null || nowMs - sinceMs < this.#shared.timings.impossibleMs)))
+      return keep({ ...job, impossibleSinceMs: sinceMs ?? nowMs });
     this.#shared.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
     return null;
   }

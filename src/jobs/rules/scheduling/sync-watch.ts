@@ -12,6 +12,7 @@ import type { SlotSearch } from './slot-search.ts';
 export const SYNC_FAILURES_MAX = 16;
 
 type SyncingState = Extract<OriginJobState, { kind: 'syncing' }>;
+type Progress = Extract<SyncInput, { kind: 'sync_progress' }>;
 
 /**
  * Follows a job from its lease to `job.start`, while its project's files are sent. Nothing runs yet, so after a failure
@@ -76,16 +77,9 @@ export class SyncWatch {
     this.#failed(job, state, reasonOf('sync', text), false, nowMs);
   }
 
-  #progress(
-    job: OriginJob,
-    state: SyncingState,
-    input: Extract<SyncInput, { kind: 'sync_progress' }>,
-    nowMs: number,
-  ): void {
-    const { phase, detail } = input;
+  #progress(job: OriginJob, state: SyncingState, { phase, detail }: Progress, nowMs: number): void {
     const { name } = state.place;
-    const moved = { ...job, state: { ...state, phase, detail, deadlineMs: nowMs + SYNC_SILENCE_MS } };
-    this.#shared.table.put(moved);
+    this.#shared.table.put({ ...job, state: { ...state, phase, detail, deadlineMs: nowMs + SYNC_SILENCE_MS } });
     if (phase === state.phase && detail === state.detail) return;
     const what = phase === 'preparing' ? `${name}: prepares dependencies` : `sends the project's files to ${name}`;
     const more = phase === 'preparing' ? `${name}: ${detail}` : `${what}: ${detail}`;

@@ -20,8 +20,7 @@ export class UnresolvedAttempts {
     this.#attempts.set(attemptName(unresolved), unresolved);
     const [oldest] = this.#attempts.values();
     if (this.#attempts.size <= LOOSE_ATTEMPTS_MAX || oldest === undefined) return null;
-    this.#remove(oldest);
-    return oldest;
+    return this.take(oldest, oldest.place.node);
   }
 
   at(node: NodeId): UnresolvedAttempt[] {
@@ -32,7 +31,8 @@ export class UnresolvedAttempts {
   take(key: AttemptKey, from: NodeId): UnresolvedAttempt | null {
     const unresolved = this.#attempts.get(attemptName(key));
     if (unresolved === undefined || unresolved.place.node !== from) return null;
-    this.#remove(unresolved);
+    this.#attempts.delete(attemptName(key));
+    this.#resumed.delete(attemptName(key));
     return unresolved;
   }
 
@@ -65,10 +65,5 @@ export class UnresolvedAttempts {
     const unwanted = { ...unresolved, unwanted: true };
     this.#attempts.set(name, unwanted);
     if (resumed !== undefined) this.#resumed.set(name, { ...resumed, unresolved: unwanted });
-  }
-
-  #remove(unresolved: UnresolvedAttempt): void {
-    this.#attempts.delete(attemptName(unresolved));
-    this.#resumed.delete(attemptName(unresolved));
   }
 }
