@@ -52,14 +52,10 @@ interface SentJob {
 }
 
 /** The items of a group share one attempt and one tree, have no input, and can't go on in the background. */
-const fitsGroup = ({ retries, idempotent, durable, terminal, stdin, sync }: JobSpec): boolean =>
-  retries === 0 &&
-  !idempotent &&
-  !durable &&
-  terminal === null &&
-  !stdin &&
-  sync?.clean !== true &&
-  sync?.returns !== false;
+function fitsGroup({ retries, idempotent, durable, terminal, stdin, sync }: JobSpec): boolean {
+  const hasOwnTree = sync?.clean === true || sync?.returns === false;
+  return retries === 0 && !idempotent && !durable && terminal === null && !stdin && !hasOwnTree;
+}
 
 const charsOf = ({ command }: JobSpec): number => (command.kind === 'line' ? command.line : command.argv.join()).length;
 
@@ -92,12 +88,11 @@ export class Dispatch {
 
   /** Takes an item. It may wait until the next `flush`. @param estimateMs what the history says of it */
   submit(spec: JobSpec, io: Item['io'], estimateMs: number | null): ItemHandle {
-    const mayJoin = this.#plan.groups && fitsGroup(spec);
     let end: Item['end'] = () => undefined;
     const result = new Promise<RunReport>((resolve) => (end = resolve));
     const state = { isAlone: false, isCancelled: false, job: null };
     const item: Item = { place: this.#submitted++, estimateMs: estimateMs ?? 0, spec, io, end, ...state };
-    if (mayJoin) this.#line.push(item);
+    if (this.#plan.groups && fitsGroup(spec)) this.#line.push(item);
     else this.#sendAlone(item);
     return {
       result,

@@ -63,7 +63,7 @@ export class GroupFollower<M extends GroupMember> {
   isKnown = false;
   readonly #members: M[];
   readonly #giveBack: (members: readonly M[]) => void;
-  readonly #dealers: readonly [OutputSplitter, OutputSplitter];
+  readonly #splitters: readonly [OutputSplitter, OutputSplitter];
   readonly #runs = new Map<number, RunReport>();
   #ended = 0;
   #lastState: JobEvent | null = null;
@@ -71,12 +71,9 @@ export class GroupFollower<M extends GroupMember> {
   constructor(members: readonly M[], giveBack: (members: readonly M[]) => void) {
     this.#members = [...members];
     this.#giveBack = giveBack;
-    const dealerOf = (name: 'onStdout' | 'onStderr'): OutputSplitter =>
-      new OutputSplitter(
-        members.map(({ io }) => io[name]),
-        () => this.#endWhole(),
-      );
-    this.#dealers = [dealerOf('onStdout'), dealerOf('onStderr')];
+    const endWhole = (): void => this.#endWhole();
+    const [stdout, stderr] = [members.map(({ io }) => io.onStdout), members.map(({ io }) => io.onStderr)];
+    this.#splitters = [new OutputSplitter(stdout, endWhole), new OutputSplitter(stderr, endWhole)];
   }
 
   /** The members that have begun, or all of them until that is known. */
@@ -91,8 +88,8 @@ export class GroupFollower<M extends GroupMember> {
 
   get io(): Omit<JobIo, 'stdin'> {
     return {
-      onStdout: this.#dealers[0].take,
-      onStderr: this.#dealers[1].take,
+      onStdout: this.#splitters[0].take,
+      onStderr: this.#splitters[1].take,
       onEvent: (event) => {
         if (event.kind === 'state' && event.state === 'running') this.#lastState = event;
         if (event.kind === 'state') this.current?.io.onEvent?.(event);
@@ -103,12 +100,12 @@ export class GroupFollower<M extends GroupMember> {
 
   /** Call this with the group's result. Unless a command has ended, members without a result of their own get it. */
   finish(whole: RunReport): void {
-    for (const dealer of this.#dealers) dealer.setSizes([]);
+    for (const splitter of this.#splitters) splitter.setSizes([]);
     const lost = new MeshError('lost', "this machine's daemon has no record of how it ended");
     const otherwise = isOutcome(whole) ? refusalReport(lost, whole.cwd) : whole;
     for (; this.#ended < this.#members.length; this.#ended++) {
       const run = this.#runs.get(this.#ended);
-      const hasAll = this.#dealers.every((dealer) => dealer.hasDealtAllTo(this.#ended));
+      const hasAll = this.#splitters.every((splitter) => splitter.hasDealtAllTo(this.#ended));
       this.#members[this.#ended]?.end(run === undefined ? otherwise : hasAll ? run : withLossOf(whole, run));
     }
   }
@@ -121,7 +118,8 @@ export class GroupFollower<M extends GroupMember> {
       const back = this.#members.splice(event.count);
       const running = this.#lastState ?? { kind: 'state', state: 'running', node: null, detail: '' };
       for (const { io } of isNews ? this.#members : []) io.onEvent?.(running);
-      for (const [at, dealer] of this.#dealers.entries()) dealer.setSizes(event.sizes.map((sizes) => sizes[at] ?? 0));
+      for (const [at, splitter] of this.#splitters.entries())
+        splitter.setSizes(event.sizes.map((sizes) => sizes[at] ?? 0));
       if (back.length > 0) this.#giveBack(back);
     }
     this.#endWhole();
@@ -130,7 +128,7 @@ export class GroupFollower<M extends GroupMember> {
   /** Ends the members that have their result and all their output. The last one's output ends with the group. */
   #endWhole(): void {
     for (let run = this.#runs.get(this.#ended); run !== undefined; run = this.#runs.get(this.#ended)) {
-      if (!this.#dealers.every((dealer) => dealer.hasDealtAllTo(this.#ended))) return;
+      if (!this.#splitters.every((splitter) => splitter.hasDealtAllTo(this.#ended))) return;
       this.#members[this.#ended++]?.end(run);
     }
   }
