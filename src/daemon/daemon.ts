@@ -133,7 +133,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     factsFile: process.env['MESHWORK_FACTS_FILE'] ?? null,
     log,
   });
-  const history = HistoryStore.open(home.history, () => node.id, log);
+  const history = new HistoryStore(home.history, () => node.id, log);
   const hostName = keepHostName(home);
   const owner = user.own ? null : { uid: user.uid, gid: user.gid };
   const node = new LocalNode({

@@ -100,8 +100,10 @@ export type JobStage =
       readonly isNodeDown: boolean;
     };
 
-export interface JobClient {
-  readonly onEvent: (event: JobEvent | GroupEvent) => void;
+export type OnEvent = (event: JobEvent | GroupEvent) => void;
+
+interface JobClient {
+  readonly onEvent: OnEvent;
   readonly resolve: (result: RunObject) => void;
 }
 
@@ -227,6 +229,7 @@ export function openEntryOf(job: JobId, spec: JobSpec, parent: ParentJob | null,
   };
 }
 
+/** The fields of the result of a job that never came to the scheduler. */
 export const NOT_PLACED = {
   attempts: 0,
   queueMs: 0,

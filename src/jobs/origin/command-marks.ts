@@ -3,7 +3,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { type Logger, MeshError, messageOf, ownCommand, RecentMap } from '../../util/index.ts';
+import { type Logger, MeshError, ownCommand, RecentMap, tryOrWarn } from '../../util/index.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
@@ -113,10 +113,6 @@ export class CommandMarks {
 
   /** A job's result must not depend on these files. */
   #writeOrWarn(write: () => void): void {
-    try {
-      write();
-    } catch (error) {
-      this.#options.log.warn('what was learnt about a command cannot be written', { error: messageOf(error) });
-    }
+    tryOrWarn(this.#options.log, 'what was learnt about a command cannot be written', {}, write);
   }
 }

@@ -2,17 +2,7 @@ import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { z } from 'zod';
-import {
-  err,
-  type Logger,
-  messageOf,
-  MS_PER_SECOND,
-  type NodeId,
-  ok,
-  RecentMap,
-  type Result,
-  systemCodeOf,
-} from '../../util/index.ts';
+import { type Logger, messageOf, MS_PER_SECOND, type NodeId, RecentMap, systemCodeOf } from '../../util/index.ts';
 import {
   commandKey,
   type CommandKey,
@@ -56,19 +46,14 @@ export class HistoryStore {
   #writing: Promise<void> = Promise.resolve();
   #isFailing = false;
 
-  private constructor(path: string, self: () => NodeId, log: Logger, kept: KeptHistory) {
+  /** Begins anew if the file is unusable. @param self returns this node's id; not called before this returns */
+  constructor(path: string, self: () => NodeId, log: Logger) {
     this.#path = path;
     this.#self = self;
     this.#log = log;
-    this.#history = new DurationHistory(kept.durations);
-    this.#memory = new MemoryHistory(kept.memory);
-  }
-
-  /** Begins anew if the file is unusable. @param self returns this node's id; not called before this returns */
-  static open(path: string, self: () => NodeId, log: Logger): HistoryStore {
-    const read = readHistory(path);
-    if (!read.ok) log.warn('the history of durations cannot be used and begins anew', { path, error: read.error });
-    return new HistoryStore(path, self, log, (read.ok ? read.value : null) ?? NOTHING_KEPT);
+    const { durations, memory } = readHistory(path, log);
+    this.#history = new DurationHistory(durations);
+    this.#memory = new MemoryHistory(memory);
   }
 
   /** Failed jobs, and those with input at a terminal, don't count for durations: they say little about the command. */
@@ -138,7 +123,7 @@ export class HistoryStore {
   };
 
   async close(): Promise<void> {
-    if (this.#timer !== null) await this.#write();
+    if (this.#timer !== null) this.#write();
     await this.#writing;
   }
 
@@ -152,14 +137,13 @@ export class HistoryStore {
   }
 
   #writeSoon(): void {
-    this.#timer ??= setTimeout(() => void this.#write(), WRITE_DELAY_MS).unref();
+    this.#timer ??= setTimeout(() => this.#write(), WRITE_DELAY_MS).unref();
   }
 
-  #write(): Promise<void> {
-    if (this.#timer !== null) clearTimeout(this.#timer);
+  #write(): void {
+    clearTimeout(this.#timer ?? undefined);
     this.#timer = null;
     this.#writing = this.#writing.then(() => this.#writeOrWarnOnce());
-    return this.#writing;
   }
 
   async #writeOrWarnOnce(): Promise<void> {
@@ -207,21 +191,16 @@ interface KeptHistory {
   readonly memory: MemorySnapshot;
 }
 
-const NOTHING_KEPT: KeptHistory = { durations: { runs: [], nodes: [] }, memory: [] };
-
-/** @returns null if there is no file, or a message if it cannot be used */
-function readHistory(path: string): Result<KeptHistory | null, string> {
+function readHistory(path: string, log: Logger): KeptHistory {
   const read = readJsonFile(path, historyFileSchema, FILE_BYTES_MAX);
-  if (!read.ok) return err(`it ${read.error.what}`);
-  if (read.value === null) return ok(null);
-  const { ids, nodes, runs, memory = [] } = read.value;
-  return ok({
-    durations: {
-      nodes,
-      runs: runs.map(([key, figures]) => ({ key, samples: samplesOf(figures, ids) })).filter(hasSamples),
-    },
+  if (!read.ok)
+    log.warn('the history of durations cannot be used and begins anew', { path, error: `it ${read.error.what}` });
+  const { ids = [], nodes = [], runs = [], memory = [] } = (read.ok ? read.value : null) ?? {};
+  const sampled = runs.map(([key, figures]) => ({ key, samples: samplesOf(figures, ids) }));
+  return {
+    durations: { nodes, runs: sampled.filter(({ samples }) => samples.length > 0) },
     memory: memory.map(([key, peaks]) => ({ key, peaks })),
-  });
+  };
 }
 
 function samplesOf(nodeIndexesAndSeconds: readonly number[], ids: readonly NodeId[]): Sample[] {
@@ -233,10 +212,8 @@ function samplesOf(nodeIndexesAndSeconds: readonly number[], ids: readonly NodeI
   return samples;
 }
 
-const hasSamples = ({ samples }: { readonly samples: readonly Sample[] }): boolean => samples.length > 0;
-
 /** Replaces the whole file or, if that fails, nothing. @throws the system's error */
-export async function writeHistory(path: string, { durations, memory }: KeptHistory): Promise<void> {
+async function writeHistory(path: string, { durations, memory }: KeptHistory): Promise<void> {
   const ids = [...new Set(durations.runs.flatMap(({ samples }) => samples.map(({ node }) => node)))];
   const places = new Map(ids.map((id, at) => [id, at]));
   const runs = durations.runs.map(({ key, samples }) => [

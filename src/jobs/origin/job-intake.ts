@@ -1,6 +1,6 @@
 // The first steps of a job: a background (`durable`) job is written to the disk, and then every job is "prepared": its
 // command and project are examined for placement. A failure or a cancellation on the way finishes the job.
-import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
+import { type ErrorCode, errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
 import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
@@ -9,8 +9,13 @@ import type { PreparedJob } from './job-preparation.ts';
 import { NOT_PLACED, termsOf, type ActiveJob, type OriginParts } from './active-job.ts';
 import type { OriginEnds } from './origin-ends.ts';
 import { answerUnfinished, waitForFirstAnswer } from './client-answers.ts';
+import type { JobResult } from '../rules/scheduling/origin-job.ts';
 
-export type IntakeParts = OriginParts & { readonly ends: Pick<OriginEnds, 'finish'> };
+export type IntakeParts = OriginParts & { readonly ends: OriginEnds };
+
+export function refusedResult(code: ErrorCode, message: string): JobResult {
+  return { kind: 'refused', code, message, rejected: [], ...NOT_PLACED };
+}
 
 /** Writes the job to the disk before it is placed, and answers the client without waiting for the job's end. */
 export async function submitDurable(parts: IntakeParts, active: ActiveJob, result: Promise<RunObject>): Promise<void> {
@@ -19,7 +24,7 @@ export async function submitDurable(parts: IntakeParts, active: ActiveJob, resul
     await parts.store.noteDurably(entry);
   } catch (error) {
     const message = `the job could not be written to the disk (${messageOf(error)}); nothing was run`;
-    parts.ends.finish(job, { kind: 'refused', code: 'io', message, rejected: [], ...NOT_PLACED });
+    parts.ends.finish(job, refusedResult('io', message));
     parts.store.forget(job);
     return;
   }
@@ -50,9 +55,8 @@ export async function schedule(parts: IntakeParts, active: ActiveJob): Promise<v
     active.stage = { at: 'scheduled', staysHere, sent: null, syncNotices: [], passed: null, context };
     parts.post({ kind: 'submit', submission: { ...submission, terms: termsOf(entry) } });
   } catch (error) {
-    const code = errorCodeOf(error);
     if (!(error instanceof MeshError)) parts.log.error('a job could not be prepared', { job, error: messageOf(error) });
-    parts.ends.finish(job, { kind: 'refused', code, message: messageOf(error), rejected: [], ...NOT_PLACED });
+    parts.ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
   } finally {
     // The job was cancelled meanwhile, so what was noted about its project must be removed.
     if (parts.jobs.get(job) !== active) parts.projects?.finished(job, null);

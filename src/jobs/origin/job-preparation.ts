@@ -3,12 +3,13 @@
 // `caller` is the submitter's environment with the programs that the command calls. `workspace` is what placement needs
 // to know of the project's files, or null if none are sent. `mustLeave` says why this machine can't run the job.
 import { homedir } from 'node:os';
+import { dirname, join } from 'node:path';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { familyOf, type JobId, MANAGED_TOOLS, MeshError, type NodeId } from '../../util/index.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { withDefinitions } from '../../commands/rules/environment/shell-functions.ts';
-import { type ClassLists, classify, type Classification } from '../../commands/rules/classify.ts';
+import { type Classification, classify, type ClassLists } from '../../commands/rules/classify.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
 import { isChange } from '../../commands/rules/line-needs.ts';
 import { isSlotless } from '../../commands/rules/slotless.ts';
@@ -24,15 +25,14 @@ import { requirementReasons } from '../rules/scheduling/requirements.ts';
 import { UNSEEN, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
-import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-spec.ts';
+import type { ClientEnvironment, Command, JobContext, JobSpec } from '../../protocol/job-spec.ts';
 import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-import { locksOf } from './job-locks.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
-import type { ProjectService } from '../../sync/index.ts';
+import { PROJECT_SETTINGS_NAME, type ProjectService, readProjectSettings } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { realPlace, SmallFileReader } from '../../platform/small-file-reader.ts';
 import {
   type Caller,
   callsOf,
@@ -60,6 +60,8 @@ import {
 import type { CommandMarks } from './command-marks.ts';
 import type { HistoryStore } from './history-store.ts';
 import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
+import { locksFor } from '../../commands/rules/command-locks.ts';
+import type { ApiResults } from '../../protocol/control-socket.ts';
 
 /** Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing NUL. */
 const COMMAND_BYTES_MAX = 131_071;
@@ -124,7 +126,8 @@ export async function prepareJob(
   const isNamed = isChosen({ target, mustLeave });
   const mayLeave =
     (target.kind === 'any' || target.kind === 'bash') && (classified.class !== 'bound' || mustLeave !== undefined);
-  const invocations = mayLeave || isNamed ? classified.invocations : [];
+  const mayGo = mayLeave || isNamed;
+  const invocations = mayGo ? classified.invocations : [];
   const caller = await callerOf(spec, invocations, { env: variables, reader, machine: context.probe.facts() });
   const found: { reasonToStay: ReasonToStay | null; roots?: readonly string[] } = { reasonToStay: null };
   const outside = async (roots: readonly string[]): Promise<StaysHere | null> => {
@@ -137,8 +140,9 @@ export async function prepareJob(
   const terms = (await context.projects?.terms(job, spec, classification, outside)) ?? null;
   const sent = context.projects?.placeOf(job) ?? null;
   const leaving = { job, spec, environment, variables, calls: caller.calls, classified, sent, terms, isNamed };
-  const { workspace, served, ports } =
-    mayLeave || isNamed ? await withServers(leaving, context.servers) : { ...NOT_SERVED, workspace: terms };
+  const { workspace, served, ports } = mayGo
+    ? await withServers(leaving, context.servers)
+    : { ...NOT_SERVED, workspace: terms };
   const isLeaving = context.projects?.mayLeave(spec, classification) ?? mayLeave;
   if (workspace === null && isLeaving) found.reasonToStay = await whyStayUnsent(classified, caller);
   await checkAlike(spec, { ...found, classified, caller }, workspace === null && isLeaving, context, environment);
@@ -147,13 +151,15 @@ export async function prepareJob(
   const isGuarded = workspace === null && mayLeave && !isNamed;
   const staysHere =
     (mayLeave && mustLeave === undefined ? context.marks?.whyHere(spec) : null) ??
-    (workspace === null && (mayLeave || isNamed) ? await whatGitHolds(caller, null, environment) : null) ??
+    (workspace === null && mayGo ? await whatGitHolds(caller, null, environment) : null) ??
     (isGuarded ? found.reasonToStay?.reason : null) ??
     (isGuarded && (spec.sync === null || mustLeave !== undefined) ? served : null);
   const asked = { ...context, root: sent?.root ?? null, mustLeave, isOfCaller: environment !== null };
-  const called = await toolTerms(spec, classified, mayLeave || isNamed ? caller : null, asked);
+  const called = await toolTerms(spec, classified, mayGo ? caller : null, asked);
   context.projects?.noteVersions(job, called.versionsHere);
   const memoryPeakBytes = requires.memory_bytes === null ? context.history?.memoryOf(spec.cwd, command) : null;
+  const classifyOne = (one: JobSpec['command']): Promise<Classification> =>
+    classifyInProject({ ...spec, command: one }, context.lists, environment);
   const placement = {
     jobClass: classified.class,
     classReason: classified.reason,
@@ -165,7 +171,7 @@ export async function prepareJob(
     ...(classified.containers === null ? {} : { usesContainers: true as const }),
     ...(memoryPeakBytes == null ? {} : { memoryPeakBytes }),
     ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
-    ...newerNeeded({ ...spec, locks: await locksOf(spec, reader, classifierOf(spec, context, environment)) }, context),
+    ...newerNeeded({ ...spec, locks: await locksOf(spec, reader, classifyOne) }, context),
     ...(workspace === null ? {} : { workspace }),
     ...(staysHere === null ? {} : { staysHere }),
   };
@@ -175,14 +181,9 @@ export async function prepareJob(
   const here = isNamed && isLeaving ? null : (context.projects?.missedHere(spec, missed) ?? null);
   const notices =
     isNamed && isLeaving ? noticesThere(found.reasonToStay, classified, nameOf(target)) : [here ?? []].flat();
-  const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
+  const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayGo);
   return withGroup({ job, command, cwd, placement, ...carried, ...(notices.length > 0 && { notices }) }, spec, view);
 }
-
-const classifierOf =
-  (spec: JobSpec, { lists }: PreparationContext, environment: ClientEnvironment | null) =>
-  (command: JobSpec['command']): Promise<Classification> =>
-    classifyInProject({ ...spec, command }, lists, environment);
 
 const nameOf = (target: JobSpec['target']): string => (target.kind === 'node' ? target.node : 'another node');
 
@@ -332,11 +333,8 @@ async function toolTerms(
   if (caller === null || !isOfCaller) return { tools, pins, toolsHere: await toolsHere(probe, wanted) };
   const managed = caller.calls.flatMap(({ invocation }) => toolsOf([invocation]));
   const inner = [...new Set(managed)].filter((tool) => MANAGED_TOOLS.has(familyOf(tool)) && !tools.includes(tool));
-  const called = await toolsAsCalled(tools, [...wanted, ...inner], {
-    probe,
-    caller: { env: caller.env, cwd, pins },
-    root,
-  });
+  const search = { probe, caller: { env: caller.env, cwd, pins }, root };
+  const called = await toolsAsCalled(tools, [...wanted, ...inner], search);
   return {
     ...called,
     ...(inner.length === 0 ? {} : { innerTools: inner }),
@@ -370,7 +368,7 @@ async function callerOf(
  * Why automatic routing has to find another node for a job; undefined if it need not, or if a node is named.
  * @param variables the submitter's, by whose PATH tools are looked for; null: the login environment counts
  */
-export async function whyItMustLeave(
+async function whyItMustLeave(
   { requires, target, cwd }: Pick<JobSpec, 'requires' | 'target' | 'cwd'>,
   { class: jobClass, containers }: Pick<Classification, 'class' | 'containers'>,
   probe: NodeProbe,
@@ -390,7 +388,7 @@ export async function whyItMustLeave(
 }
 
 /** Classifies a command by its words, and by the package scripts and exported functions that it runs. */
-export async function classifyInProject(
+async function classifyInProject(
   { command: typed, cwd, terminal, env, shell }: JobSpec,
   lists: ClassLists,
   environment: ClientEnvironment | null,
@@ -419,4 +417,50 @@ export async function classifyInProject(
   for (const folder of [...wanted].slice(0, SCRIPT_FOLDERS_MAX))
     scriptsByFolder.set(folder, await readScripts(folder, reader));
   return classified();
+}
+
+/**
+ * The locks of a job: those that it asks for, and those that its project gives its commands, wherever they run.
+ * @throws MeshError `bad_config`
+ */
+async function locksOf(
+  { cwd, command, group, locks = [] }: JobSpec,
+  reader: SmallFileReader,
+  classify: (command: Command) => Promise<Classification>,
+): Promise<string[]> {
+  const names = new Set(locks);
+  const root = await rootWithLocks(await realPlace(cwd), reader);
+  if (root !== null) {
+    const settings = await readProjectSettings(root);
+    for (const one of group?.commands ?? [command])
+      for (const name of locksFor(settings.locks, (await classify(one)).invocations)) names.add(name);
+  }
+  return [...names].toSorted();
+}
+
+/** The root of the project around a folder, if its settings may have locks. Every job asks, so this reads little. */
+async function rootWithLocks(folder: string, reader: SmallFileReader): Promise<string | null> {
+  if (folder === '/' || folder === homedir()) return null;
+  const text = await reader.text(join(folder, PROJECT_SETTINGS_NAME));
+  if (text !== null) return /^[\s["']*locks\b/m.test(text) ? folder : null;
+  return (await reader.exists(join(folder, '.git'))) ? null : rootWithLocks(dirname(folder), reader);
+}
+
+/** Tells a command's class, such as `heavy`, and whether automatic routing runs it in place, without a slot. */
+export async function classOf(
+  spec: JobSpec,
+  { lists, probe }: Pick<PreparationContext, 'lists' | 'probe'>,
+  environment: ClientEnvironment | null,
+  isOverloaded: boolean,
+): Promise<ApiResults['classify']> {
+  const reader = new SmallFileReader();
+  const classified = await classifyInProject(spec, lists, environment, reader);
+  const { class: jobClass, reason, containers, servesOrWatches: serves } = classified;
+  const locks = await locksOf(spec, reader, async () => classified);
+  const mustLeave = await whyItMustLeave(spec, { class: jobClass, containers }, probe, null);
+  const { os, arch, capabilities, cpus, memory_bytes: memory } = spec.requires;
+  const isDemanding = os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null;
+  const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded);
+  const stays = locks.length === 0 && (jobClass === 'bound' ? mustLeave === undefined : isLight && !isDemanding);
+  return { class: jobClass, reason, stays, ...(serves && { serves }), ...(locks.length > 0 && { locks }) };
 }

@@ -2,6 +2,7 @@
 import { homedir } from 'node:os';
 import {
   bounded,
+  countOf,
   type ErrorCode,
   escapeControls,
   isAtOrBelow,
@@ -48,12 +49,12 @@ export interface JobFacts {
   readonly submittedMs: number;
   readonly factsOf: (node: NodeId) => Facts | null;
   readonly notices: readonly string[];
+  /** How much output of the last attempt has arrived here; null if nobody read it. */
+  readonly received: OutputBytes | null;
 }
 
 export interface RecordContext extends JobFacts {
   readonly finishedMs: number;
-  /** How much output of the last attempt has arrived here; null if nobody read it. */
-  readonly received: OutputBytes | null;
   /** The outputs that the client stopped reading, as in `run … | head`. */
   readonly unread?: readonly (keyof OutputBytes)[];
   /** Whether this node asked to cancel the job. If not, a cancelled attempt means that its node went down. */
@@ -95,11 +96,7 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
 }
 
 /** Makes the record of an unfinished job. @param view null while the project is being read */
-export function liveRecordOf(
-  view: JobView | null,
-  facts: JobFacts & { readonly received: OutputBytes | null },
-  nowMs: number,
-): JobRecord {
+export function liveRecordOf(view: JobView | null, facts: JobFacts, nowMs: number): JobRecord {
   const plain = { ...recordOfSubmission(facts), notices: boundedNotices(facts.notices) };
   if (view === null) return { ...plain, state: 'preparing', detail: 'reads what placement needs to know' };
   const { place, isSent } = view;
@@ -335,23 +332,19 @@ function noticesOf(result: JobResult, context: RecordContext): string[] {
   const isToDecide = staysHere !== null && staysHere.code !== 'files';
   if (isToDecide && staysBecause(result.route, staysHere)) notices.push(staysNotice(staysHere));
   if (result.kind !== 'ended') return notices;
-  const { left_running: left, truncated, outcome } = result.ended;
+  const { left_running: left, changed_dependencies: changed, truncated, outcome } = result.ended;
   const hasFailed = outcome.kind === 'exited' ? outcome.code !== 0 : outcome.kind !== 'cancelled';
   if (hasFailed) notices.push(...context.onFailure.filter((notice) => !notices.includes(notice)));
   else notices = withoutRepeated(notices, result.place, context);
-  const { changed_dependencies: changed } = result.ended;
+  const { name } = result.place;
   if (changed !== undefined)
     notices.push(
-      `the command changed dependencies on ${result.place.name} (${escapeControls(changed)}), which that node installs for itself: only --out brings such files home. To change those here, run it with --local`,
+      `the command changed dependencies on ${name} (${escapeControls(changed)}), which that node installs for itself: only --out brings such files home. To change those here, run it with --local`,
     );
-  if (left > 0)
-    notices.push(
-      `${left} process${left === 1 ? '' : 'es'} that the command left running ${left === 1 ? 'was' : 'were'} ended`,
-    );
+  const processes = countOf(left, 'process', 'processes');
+  if (left > 0) notices.push(`${processes} that the command left running ${left === 1 ? 'was' : 'were'} ended`);
   if (truncated && result.ended.lost !== true)
-    notices.push(
-      `${result.place.name} kept a part of the output only (its exec.output_max_bytes or jobs.output_max_bytes)`,
-    );
+    notices.push(`${name} kept a part of the output only (its exec.output_max_bytes or jobs.output_max_bytes)`);
   return notices;
 }
 

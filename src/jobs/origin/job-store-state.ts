@@ -1,4 +1,4 @@
-import { attemptName, type JobId, type MeshId, RecentMap } from '../../util/index.ts';
+import { type AttemptKey, attemptName, type JobId, type MeshId, RecentMap } from '../../util/index.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { DroppedEntry, OpenEntry, OriginEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
 
@@ -6,9 +6,7 @@ export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
 
 /** An attempt for which the origin no longer waits, but which may still run. Its journal entry is called `loose`. */
-export interface UnresolvedEntry {
-  readonly job: JobId;
-  readonly attempt: number;
+export interface UnresolvedEntry extends AttemptKey {
   readonly place: PlaceEntry;
   readonly unwanted: boolean;
 }
@@ -72,21 +70,15 @@ export class JobStoreState {
   assignMissingMesh(mesh: MeshId): void {
     for (const [job, entry] of this.open) this.open.set(job, { ...entry, mesh: entry.mesh ?? mesh });
     for (const [job, record] of this.finished) this.finished.set(job, { ...record, mesh: record.mesh ?? mesh });
-    const dropped = [...this.dropped];
-    for (const [job, entry] of dropped) this.dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
+    for (const [job, entry] of Array.from(this.dropped)) this.dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
   }
 
   entries(): OriginEntry[] {
     return [
       ...this.dropped.values(),
-      ...[...this.finished].map(([job, record]) => {
-        const parent = this.parents.get(job);
-        return { e: 'finished', record, ...(parent === undefined ? {} : { parent }) } as const;
-      }),
+      ...[...this.finished].map(([job, record]) => ({ e: 'finished', record, parent: this.parents.get(job) }) as const),
       ...this.open.values(),
-      ...this.unresolved.map(
-        ({ job, attempt, place, unwanted }) => ({ e: 'loose', job, attempt, place, unwanted }) as const,
-      ),
+      ...this.unresolved.map((entry) => ({ e: 'loose', ...entry }) as const),
     ];
   }
 }

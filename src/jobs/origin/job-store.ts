@@ -1,5 +1,15 @@
 import { dirname, join } from 'node:path';
-import { DAY_MS, type JobId, type Logger, MeshError, type MeshId, messageOf, MIB } from '../../util/index.ts';
+import {
+  countOf,
+  DAY_MS,
+  type JobId,
+  type Logger,
+  MeshError,
+  type MeshId,
+  messageOf,
+  MIB,
+  tryOrWarn,
+} from '../../util/index.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {
   originEntrySchema,
@@ -64,7 +74,12 @@ export class JobStore {
       entries: () => this.#state.entries().map(lineOf),
       rewriteBytesMin: REWRITE_BYTES_MIN,
     });
-    for (const [job, entry] of this.#state.open) if (entry.values_apart === true) this.#loadValues(job, entry);
+    for (const [job, entry] of this.#state.open) {
+      if (entry.values_apart !== true) continue;
+      const loaded = values.load(job);
+      if (loaded === null) this.#valueless.add(job);
+      else this.#state.open.set(job, withValues(entry, loaded));
+    }
     // Jobs with retries need no protection, because their submitters allowed a second run.
     const onceOnly = [...this.#state.open.values()].filter(({ reruns, spec }) => reruns.length >= spec.retries);
     this.#uncertain = new Set(this.#journal.lacksEntries ? onceOnly.map(({ job }) => job) : []);
@@ -79,8 +94,7 @@ export class JobStore {
 
   get notices(): readonly string[] {
     const { unread, failing } = this.#journal;
-    const entries = unread === 1 ? '1 entry' : `${unread} entries`;
-    const damage = `${entries} of the journal of jobs could not be read at the start (see daemon.log): what was submitted here before may be missing or be told wrong`;
+    const damage = `${countOf(unread, 'entry', 'entries')} of the journal of jobs could not be read at the start (see daemon.log): what was submitted here before may be missing or be told wrong`;
     const forgets = `jobs are not written to this node's disk, a restart forgets them: ${failing}`;
     return [...(unread === 0 ? [] : [damage]), ...(failing === null ? [] : [forgets])];
   }
@@ -101,8 +115,7 @@ export class JobStore {
       if (entry.values_apart !== true && values !== null && this.#saveValues(values)) this.#state.apply(noted);
     }
     for (const job of this.#values.jobs()) if (!this.#state.open.has(job)) this.#removeValues(job);
-    const nowMs = this.#options.wallMs();
-    for (const entry of this.#recordsToDrop(nowMs)) this.#state.apply(entry);
+    for (const entry of this.#recordsToDrop()) this.#state.apply(entry);
     this.#journal.rewrite();
   }
 
@@ -161,21 +174,8 @@ export class JobStore {
   }
 
   #removeValues(job: JobId): void {
-    try {
-      this.#values.remove(job);
-    } catch (error) {
-      this.#options.log.warn('the variables of a job that has ended stay on the disk', {
-        job,
-        error: messageOf(error),
-      });
-    }
-  }
-
-  /** Restores the job's environment variables from their file, or notes that they are lost. */
-  #loadValues(job: JobId, entry: OpenEntry): void {
-    const values = this.#values.load(job);
-    if (values === null) this.#valueless.add(job);
-    else this.#state.open.set(job, withValues(entry, values));
+    const warning = 'the variables of a job that has ended stay on the disk';
+    tryOrWarn(this.#options.log, warning, { job }, () => this.#values.remove(job));
   }
 
   /** Resolves once all entries are on the disk. @throws MeshError `io` */
@@ -185,7 +185,7 @@ export class JobStore {
 
   dropOld(): void {
     let dropped = 0;
-    for (const entry of this.#recordsToDrop(this.#options.wallMs())) {
+    for (const entry of this.#recordsToDrop()) {
       if (dropped >= DROPPED_AT_ONCE_MAX) return;
       this.note(entry);
       dropped += 1;
@@ -193,8 +193,9 @@ export class JobStore {
   }
 
   /** Each entry must be applied before the next one is asked for. */
-  *#recordsToDrop(nowMs: number): Iterable<DroppedEntry> {
+  *#recordsToDrop(): Iterable<DroppedEntry> {
     const { keepMax, keepDays } = this.#options;
+    const nowMs = this.#options.wallMs();
     for (const [job, { finished_ms: finishedMs, mesh }] of this.#state.finished) {
       const isOld = nowMs - (finishedMs ?? nowMs) > keepDays * DAY_MS;
       if (!isOld && this.#state.finished.size <= keepMax) return;

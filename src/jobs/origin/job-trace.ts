@@ -30,7 +30,7 @@ export class StepTimes {
   }
 
   enter(step: TracedStep, nowMs: number): void {
-    this.#spentMs.set(this.#step, this.#spentIn(this.#step, nowMs));
+    this.#spentMs.set(this.#step, this.#spentInStep(nowMs));
     this.#step = step;
     this.#sinceMs = nowMs;
   }
@@ -40,14 +40,14 @@ export class StepTimes {
   }
 
   trace(nowMs: number): JobTrace {
-    const steps = new Map([...this.#spentMs, [this.#step, this.#spentIn(this.#step, nowMs)]]);
+    const steps = new Map([...this.#spentMs, [this.#step, this.#spentInStep(nowMs)]]);
     return {
       ...Object.fromEntries([...steps].map(([step, ms]) => [`${step}_ms`, Math.round(ms)])),
       ...(this.#sent === null ? {} : { sent_files: this.#sent.files, sent_bytes: this.#sent.bytes }),
     };
   }
 
-  #spentIn(step: TracedStep, nowMs: number): number {
-    return (this.#spentMs.get(step) ?? 0) + (step === this.#step ? Math.max(0, nowMs - this.#sinceMs) : 0);
+  #spentInStep(nowMs: number): number {
+    return (this.#spentMs.get(this.#step) ?? 0) + Math.max(0, nowMs - this.#sinceMs);
   }
 }

@@ -8,61 +8,49 @@ import { executionOf, type JobContext } from '../../protocol/job-spec.ts';
 import { type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../protocol/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
-import { noticesAtStart, longWaitMsAt, olderLimitNotice, outlastsClient } from './long-waits.ts';
+import { noticesAtStart, longWaitMsAt, olderLimitNotice } from './long-waits.ts';
 import { awayText, backText } from '../rules/node-away-text.ts';
 import { otherFolderNotices } from './job-records.ts';
-import {
-  markToEnd,
-  JOURNAL_DAMAGED,
-  placeEntryOf,
-  sentOf,
-  type ActiveJob,
-  type Sent,
-  type OriginParts,
-} from './active-job.ts';
-import { OriginStreams, type ClientStreams, type PassedOn } from './origin-streams.ts';
+import { markToEnd, JOURNAL_DAMAGED, placeEntryOf, sentOf, type ActiveJob, type Sent } from './active-job.ts';
 import { oddNamesLost } from './sent-environment.ts';
 import { isAboutWayBack, knowsContext, settingsForOlder, withoutContext } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { OriginEnds } from './origin-ends.ts';
 import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
 import type { JobLink } from '../executor/executor-streams.ts';
+import type { IntakeParts } from './job-intake.ts';
 
 type EffectOf<K extends OriginEffect['kind']> = Extract<OriginEffect, { kind: K }>;
 
 /** Carries out the effects of the origin's scheduler: first the journal, then messages, streams and answers. */
 export class OriginEffects {
-  readonly #options: OriginParts;
-  readonly #ends: OriginEnds;
+  readonly #options: IntakeParts;
 
-  constructor(options: OriginParts, ends: OriginEnds) {
+  constructor(options: IntakeParts) {
     this.#options = options;
-    this.#ends = ends;
   }
 
   carryOut(effect: OriginEffect): void {
+    const { jobs, store, projects, environments, ends } = this.#options;
     switch (effect.kind) {
       case 'send':
-        if (effect.message.t === 'job.reserve' && effect.message.workspace)
-          this.#options.projects?.sync.prepareFor(effect.to);
+        if (effect.message.t === 'job.reserve' && effect.message.workspace) projects?.sync.prepareFor(effect.to);
         return void this.send(effect.to, effect.message);
       case 'sync': {
         const { job, attempt, place } = effect;
-        const active = this.#options.jobs.get(job);
+        const active = jobs.get(job);
         if (active === undefined) return;
         // Without the variables that name a path in the project: the executor has no folder for it yet.
-        const env = this.#options.environments?.to(place.node, active)?.everywhere ?? active.spec.env;
-        this.#options.projects?.sync.begin(job, attempt, place, { ...active.spec, env }, active.environment ?? {});
-        return;
+        const env = environments?.to(place.node, active)?.everywhere ?? active.spec.env;
+        return projects?.sync.begin(job, attempt, place, { ...active.spec, env }, active.environment ?? {});
       }
       case 'sync_abort':
-        return this.#options.projects?.sync.abort(effect);
+        return projects?.sync.abort(effect);
       case 'start':
         return this.#start(effect);
       case 'attach':
         return this.#attach(effect);
       case 'detached': {
-        const active = this.#options.jobs.get(effect.job);
+        const active = jobs.get(effect.job);
         if (active?.stage.at !== 'scheduled') return;
         active.stage.sent = null;
         active.streams?.detach();
@@ -70,21 +58,21 @@ export class OriginEffects {
       }
       case 'requeued': {
         const { job, attempt } = effect;
-        this.#options.store.note({ e: 'requeued', job, attempt });
-        this.#options.projects?.returns.notStarted({ job, attempt });
+        store.note({ e: 'requeued', job, attempt });
+        projects?.returns.notStarted({ job, attempt });
         this.#dropAttempt(job);
-        const active = this.#options.jobs.get(job);
+        const active = jobs.get(job);
         // This attempt did not start, but the damaged journal may lack a later one that did.
-        if (active !== undefined && this.#options.store.isUncertain(job)) this.#endAsLost(active, JOURNAL_DAMAGED);
+        if (active !== undefined && store.isUncertain(job)) this.#endAsLost(active, JOURNAL_DAMAGED);
         return;
       }
       case 'rerun':
         return this.#rerun(effect);
       case 'late':
-        this.#ends.onLateEnd(effect);
+        ends.onLateEnd(effect);
         return this.#onUnresolvedSettled(effect.unresolved.job);
       case 'given_up':
-        this.#options.store.note({ e: 'settled', job: effect.unresolved.job, attempt: effect.unresolved.attempt });
+        store.note({ e: 'settled', job: effect.unresolved.job, attempt: effect.unresolved.attempt });
         return this.#onUnresolvedSettled(effect.unresolved.job);
       case 'lost_again':
         return this.#onUnresolvedSettled(effect.unresolved.job);
@@ -95,7 +83,7 @@ export class OriginEffects {
       case 'reach':
         return this.#tellReach(effect);
       case 'finish':
-        return this.#ends.finish(effect.job, effect.result);
+        return ends.finish(effect.job, effect.result);
       default:
         unreachable(effect);
     }
@@ -110,7 +98,7 @@ export class OriginEffects {
         const { job, attempt } = message;
         // The executor missed the acknowledgement and repeats the end.
         if (!jobs.has(job) && !store.isUnresolved(job, attempt) && store.finished.has(job))
-          return this.#ends.ack(from, job, attempt);
+          return this.#options.ends.ack(from, job, attempt);
         if (active === undefined || active.streams === null) return post({ kind: 'message', from, message });
         const sent = sentOf(active);
         // Such a node does not say why it has ended a command.
@@ -127,7 +115,7 @@ export class OriginEffects {
         if (active !== undefined && sentOf(active)?.by === 'start') active.streams?.started();
         return post({ kind: 'message', from, message });
       case 'job.items':
-        if (active !== undefined) void this.#ends.onLastRuns(active, message.ended);
+        if (active !== undefined) void this.#options.ends.onLastRuns(active, message.ended);
         return;
       case 'job.attached':
         post({ kind: 'message', from, message });
@@ -136,26 +124,6 @@ export class OriginEffects {
       default:
         return post({ kind: 'message', from, message });
     }
-  }
-
-  /** Opens the client's streams. The end of stdin is journalled, so that another daemon can take the job over. */
-  openClientStreams(active: ActiveJob, client: ClientStreams, passedOnEarlier?: PassedOn): OriginStreams {
-    const { job } = active;
-    const onEnded = (bytes: number): void => {
-      if (this.#options.jobs.get(job) === active) this.#options.store.note({ e: 'stdin_ended', job, bytes });
-    };
-    return new OriginStreams({ ...client, isOutlasted: outlastsClient(active.spec) }, { onEnded }, passedOnEarlier);
-  }
-
-  letReaderGo(active: ActiveJob): void {
-    active.streams?.finish(true);
-    active.streams = null;
-  }
-
-  detach(active: ActiveJob): void {
-    const sent = sentOf(active);
-    if (sent !== null) this.send(sent.node, { t: 'job.detach', job: active.job, attempt: sent.attempt });
-    this.letReaderGo(active);
   }
 
   /** Called when an attempt that had been given up has ended after all, or its node is lost again. */
@@ -191,11 +159,12 @@ export class OriginEffects {
     const variables = passed?.at(place.cwd);
     const context = this.#contextAt(place.node, active.stage.context);
     const older = context === undefined || knowsContext(executor) ? null : withoutContext(context, active.spec.command);
-    active.stage.syncNotices = active.stage.syncNotices.concat(
-      [...(place.differs ?? []), ...(older?.notices ?? []), ...oddNamesLost(executor, variables?.odd_env)].map(
-        (text) => `${place.name} ${text}`,
-      ),
-    );
+    const phrases = [
+      ...(place.differs ?? []),
+      ...(older?.notices ?? []),
+      ...oddNamesLost(executor, variables?.odd_env),
+    ];
+    active.stage.syncNotices = [...active.stage.syncNotices, ...phrases.map((text) => `${place.name} ${text}`)];
     const view = origin.view(job, nowMs());
     const queueMs = view === null ? 0 : Math.max(0, place.reservedAtMs - view.submittedAtMs);
     store.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
@@ -276,10 +245,8 @@ export class OriginEffects {
 
   /** Resends the stdin that the command has not received. If part of that is no longer buffered, ends the job. */
   #onAttached(active: ActiveJob, { running, stdin_offset: offset }: JobMessageOf<'job.attached'>): void {
-    if (!running || active.streams === null) return;
-    if (!active.streams.started(offset)) {
+    if (running && active.streams?.started(offset) === false)
       this.#endAsLost(active, 'part of its stdin was lost with the link to its executor: it ran in part and was ended');
-    }
   }
 
   /** Another attempt follows this one. Notes why, and how much output this one left. */
@@ -287,11 +254,10 @@ export class OriginEffects {
     const { job, attempt, place } = unresolved;
     const { jobs, store } = this.#options;
     const active = jobs.get(job);
-    const streams = active?.streams ?? null;
-    const { stdout, stderr } = streams?.bytes ?? { stdout: 0, stderr: 0 };
+    const { stdout, stderr } = active?.streams?.bytes ?? { stdout: 0, stderr: 0 };
     const before = { stdout_before: stdout, stderr_before: stderr };
     store.note({ e: 'rerun', job, attempt, over, text: text.slice(0, 4096), ...before });
-    if (over) this.#ends.ackWritten(place.node, job, attempt, true);
+    if (over) this.#options.ends.ackWritten(place.node, job, attempt, true);
     if (active !== undefined && stdout + stderr > 0) {
       const notice = `the output begins with that of attempt ${attempt} (${stdout} bytes of stdout, ${stderr} of stderr)`;
       active.notices = [...active.notices, notice];

@@ -8,9 +8,8 @@ import type { AttemptPlace, JobResult, OriginEffect } from '../rules/scheduling/
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { ItemEnd } from '../../protocol/jobs.ts';
-import { endedByDown } from '../rules/node-away-text.ts';
-import { runObjectOf } from '../rules/run-object.ts';
-import { takeLateResultNotices, timeHereOf } from './earlier-results.ts';
+import { endedByDown, lateText } from '../rules/node-away-text.ts';
+import { hasSucceeded, runObjectOf } from '../rules/run-object.ts';
 import {
   begunEvent,
   begunItems,
@@ -25,6 +24,8 @@ import { lateRecordOf, outcomeText, recordOf, withNotice } from './job-records.t
 import { noticesOf, placeEntryOf, type ActiveJob, type OriginParts, factsOfJob } from './active-job.ts';
 import { RepeatedNotices, type Returned } from '../../sync/index.ts';
 import type { PassedEnvironment } from './sent-environment.ts';
+import { timeHereMs, type Work } from '../rules/history/same-work.ts';
+import type { JobStore } from './job-store.ts';
 
 /** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
 const ACKS_MAX = 64;
@@ -106,10 +107,8 @@ export class OriginEnds {
   }
 
   #itemRecords(group: ActiveJob, results: readonly EndedResult[]): JobRecord[] {
-    const most = group.spec.group?.commands.length;
-    return results
-      .slice(0, most)
-      .map((result, at) => ({ ...this.#recordOf(itemOf(group, at), result), group: group.job }));
+    const known = results.slice(0, group.spec.group?.commands.length);
+    return known.map((result, at) => ({ ...this.#recordOf(itemOf(group, at), result), group: group.job }));
   }
 
   #closeItems(group: ActiveJob, items: readonly JobRecord[], returned?: Returned): void {
@@ -248,9 +247,8 @@ export class OriginEnds {
     // Deferred, so that the waiting client gets its answer first.
     if (!waitForDisk) return void setImmediate(ack);
     const { store, log } = this.#options;
-    store
-      .sync()
-      .then(ack, (error: unknown) => log.warn('an end is not acknowledged', { job, error: messageOf(error) }));
+    const warn = (error: unknown): void => log.warn('an end is not acknowledged', { job, error: messageOf(error) });
+    store.sync().then(ack, warn);
   }
 
   ack(node: NodeId, job: JobId, attempt: number): void {
@@ -258,4 +256,32 @@ export class OriginEnds {
     const isSent = this.#options.jobLinks.executor(node)?.send({ t: 'job.ack', job, attempt });
     if (isSent !== true) this.#options.log.debug('not sent: no link', { to: node, message: 'job.ack' });
   }
+}
+
+const LATE_REPORTED_MAX = 3;
+
+const workOf = (record: JobRecord): Work => ({
+  durationMs: record.duration_ms,
+  outputBytes: record.stdout_bytes + record.stderr_bytes,
+});
+
+/**
+ * How long the job's work takes on this node, in ms; null if the job ran here or failed, or no earlier runs show that.
+ * @param cwd the job's folder on this node
+ */
+function timeHereOf(record: JobRecord, cwd: string, { finished }: JobStore): number | null {
+  const isHere = (one: JobRecord): boolean => one.executed_on_id === record.origin_id;
+  if (isHere(record) || !hasSucceeded(record)) return null;
+  const isSame = (one: JobRecord): boolean => one.command === record.command && one.cwd === cwd;
+  const here = [...finished.values()].filter((one) => isSame(one) && isHere(one) && hasSucceeded(one));
+  return timeHereMs(workOf(record), here.map(workOf));
+}
+
+/** Notices about a project's results that came late and were never reported. Marks these results as reported. */
+function takeLateResultNotices(project: string | undefined, store: JobStore): string[] {
+  const untold = [...store.finished.values()].filter((one) => one.untold === true && one.project === project);
+  return untold.slice(0, LATE_REPORTED_MAX).map((record) => {
+    store.note({ e: 'late', record: { ...record, untold: undefined } });
+    return lateText(record);
+  });
 }

@@ -3,7 +3,7 @@ import { isJobId, type JobId, makeJobId, MeshError, type MeshId, messageOf, type
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
 import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
-import type { ApiResults, GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
+import type { ApiResults, RunObject } from '../../protocol/control-socket.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ClientEnvironment, JobSpec, TerminalSize } from '../../protocol/job-spec.ts';
 import type { JobMessage, StopSignal } from '../../protocol/jobs.ts';
@@ -14,17 +14,18 @@ import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
 import { StepTimes } from './job-trace.ts';
 import {
-  markToEnd,
-  activeJobOf,
-  NOT_PLACED,
-  openEntryOf,
   type ActiveJob,
+  activeJobOf,
+  markToEnd,
+  NOT_PLACED,
+  type OnEvent,
+  openEntryOf,
   type OriginServiceOptions,
   type ParentJob,
   sentOf,
 } from './active-job.ts';
 import { OriginRestore } from './restore-jobs.ts';
-import { OriginStreams, type ClientStreams, type OutputBytes } from './origin-streams.ts';
+import { type ClientStreams, OriginStreams, type OutputBytes, type PassedOn } from './origin-streams.ts';
 import type { SentFiles } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
@@ -45,14 +46,12 @@ export type OriginJobs = Pick<OriginService, 'records' | 'find' | 'droppedAt' | 
 
 /** Manages the jobs that were submitted at this node, from the client's request to the record that is kept. */
 export class OriginService {
-  readonly #options: OriginServiceOptions;
   readonly #jobs = new Map<JobId, ActiveJob>();
   /** Callers that wait for a job's end, each by the function that answers it. */
   readonly #waits = new Map<() => void, JobId>();
   /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
   readonly #effects: OriginEffects;
-  readonly #ends: OriginEnds;
   readonly #parts: IntakeParts;
   readonly #restore: OriginRestore;
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
@@ -60,7 +59,6 @@ export class OriginService {
   #idle: (() => void)[] = [];
 
   constructor(options: OriginServiceOptions) {
-    this.#options = options;
     const { post } = options.loop.add<OriginInput, OriginEffect>(options.origin, { kind: 'timer' }, (effect) =>
       this.#effects.carryOut(effect),
     );
@@ -74,19 +72,18 @@ export class OriginService {
       isReleased: () => this.#released,
       answerWaits: (job: JobId) => this.#answerWaits(job),
     };
-    this.#ends = new OriginEnds(parts);
-    this.#effects = new OriginEffects(parts, this.#ends);
-    this.#parts = { ...parts, ends: this.#ends };
+    this.#parts = { ...parts, ends: new OriginEnds(parts) };
+    this.#effects = new OriginEffects(this.#parts);
     this.#restore = new OriginRestore(this.#parts);
   }
 
   get notices(): readonly string[] {
-    return this.#options.store.notices;
+    return this.#parts.store.notices;
   }
 
   /** Includes restored jobs that wait for their clients, and jobs reported as unknown that turned out to run on. */
   get openJobs(): readonly JobId[] {
-    return [...this.#jobs.keys(), ...this.#restore.waiting, ...this.#options.origin.resumedJobs];
+    return [...this.#jobs.keys(), ...this.#restore.waiting, ...this.#parts.origin.resumedJobs];
   }
 
   isOpen(job: JobId): boolean {
@@ -112,7 +109,7 @@ export class OriginService {
   /** Says that a job can't be run again if its variables or part of its stdin are gone; null if it can. */
   rerunObstacle(job: JobId): string | null {
     const streams = this.#jobs.get(job)?.streams ?? null;
-    if (this.#options.store.lacksVariables(job)) return 'the variables that it was submitted with are lost';
+    if (this.#parts.store.lacksVariables(job)) return 'the variables that it was submitted with are lost';
     return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
   }
 
@@ -122,7 +119,7 @@ export class OriginService {
   }
 
   compact(): void {
-    this.#options.store.compact(this.#options.mesh().id);
+    this.#parts.store.compact(this.#parts.mesh().id);
   }
 
   whenIdle(): Promise<void> {
@@ -134,7 +131,7 @@ export class OriginService {
   submit(
     asked: JobSpec,
     client: ClientStreams,
-    onEvent: (event: JobEvent | GroupEvent) => void,
+    onEvent: OnEvent,
     parent: ParentJob | null = null,
     environment: ClientEnvironment | null = null,
   ): SubmittedJob {
@@ -142,18 +139,18 @@ export class OriginService {
     if (spec.durable && spec.stdin) {
       throw new MeshError('bad_argument', 'a job in the background has no stdin; nothing was run');
     }
-    const open = { ...openEntryOf(job, spec, parent, Date.now()), mesh: this.#options.mesh().id };
+    const open = { ...openEntryOf(job, spec, parent, Date.now()), mesh: this.#parts.mesh().id };
     // The client of a foreground job brings the environment again after a restart, so its secrets stay off the disk.
     const entry = spec.durable && environment !== null ? { ...open, environment } : open;
     const { active, result } = this.#addJob(entry, onEvent, environment, new StepTimes(nowMs()));
-    active.streams = this.#effects.openClientStreams(active, client);
+    this.#openStreams(active, client);
     if (spec.durable) {
       // Nobody reads the output of a background job here; the executor's log keeps it.
-      this.#effects.letReaderGo(active);
+      letReaderGo(active);
       void submitDurable(this.#parts, active, result);
     } else {
       onEvent({ kind: 'accepted', job });
-      this.#options.store.note(active.entry);
+      this.#parts.store.note(active.entry);
       void schedule(this.#parts, active);
     }
     return { job, result };
@@ -164,23 +161,22 @@ export class OriginService {
     job: JobId,
     client: ClientStreams,
     received: OutputBytes,
-    onEvent: (event: JobEvent | GroupEvent) => void,
+    onEvent: OnEvent,
     environment: ClientEnvironment | null = null,
   ): SubmittedJob {
     const entry = this.#restore.takeForClient(job);
     if (entry === null) {
       new OriginStreams(client).finish();
-      for (const event of eventsOfEnded(job, this.#options.store.finished)) onEvent(event);
+      for (const event of eventsOfEnded(job, this.#parts.store.finished)) onEvent(event);
       return { job, result: Promise.resolve(lateAnswer(job, this.record(job), received)) };
     }
     const { active, result } = this.#addJob(entry, onEvent, environment);
     const before = { stdout: entry.stdout_before, stderr: entry.stderr_before };
-    const ofThis = {
-      stdout: Math.max(0, received.stdout - before.stdout),
-      stderr: Math.max(0, received.stderr - before.stderr),
-    };
-    const earlier = { received: ofThis, before, stdinBytes: entry.place === null ? null : entry.stdin_bytes };
-    active.streams = this.#effects.openClientStreams(active, client, earlier);
+    this.#openStreams(active, client, {
+      received,
+      before,
+      stdinBytes: entry.place === null ? null : entry.stdin_bytes,
+    });
     this.#restore.resume(active);
     return { job, result };
   }
@@ -194,21 +190,23 @@ export class OriginService {
     if (active === undefined) return false;
     if (active.spec.durable) return true;
     const { environment } = active;
-    await this.#options.store.noteDurably({ e: 'detached', job, ...(environment === null ? {} : { environment }) });
+    await this.#parts.store.noteDurably({ e: 'detached', job, ...(environment === null ? {} : { environment }) });
     if (this.#jobs.get(job) !== active) return false;
     active.spec = { ...active.spec, durable: true };
-    this.#effects.detach(active);
-    answerUnfinished(this.#options, active);
+    const sent = sentOf(active);
+    if (sent !== null) this.send(sent.node, { t: 'job.detach', job, attempt: sent.attempt });
+    letReaderGo(active);
+    answerUnfinished(this.#parts, active);
     return true;
   }
 
   /** Ends a foreground job whose client is gone. A shell that has been sent goes to the background instead. */
   clientGone(job: JobId): void {
     const { spec, end } = this.#jobs.get(job) ?? {};
-    const isSent = this.#options.origin.view(job, nowMs())?.isSent === true;
+    const isSent = this.#parts.origin.view(job, nowMs())?.isSent === true;
     if (spec === undefined || end !== null || !isSent || !outlastsClient(spec)) return void this.cancel(job);
     this.detach(job).catch((error: unknown) => {
-      this.#options.log.warn('a shell cannot be kept, and is ended', { job, error: messageOf(error) });
+      this.#parts.log.warn('a shell cannot be kept, and is ended', { job, error: messageOf(error) });
       this.cancel(job);
     });
   }
@@ -220,7 +218,7 @@ export class OriginService {
     active.spec = { ...active.spec, terminal: size };
     const sent = sentOf(active);
     if (sent === null) return false;
-    const link = this.#options.jobLinks.executor(sent.node);
+    const link = this.#parts.jobLinks.executor(sent.node);
     return link?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false;
   }
 
@@ -252,17 +250,17 @@ export class OriginService {
     const active = this.#jobs.get(job);
     if (this.#released) return false;
     if (active === undefined) return this.#restore.cancel(job) || this.#endResumed(job);
-    if (active.end === null) this.#options.store.note({ e: 'cancel', job });
+    if (active.end === null) this.#parts.store.note({ e: 'cancel', job });
     markToEnd(active, lostBecause);
-    if (active.stage.at === 'reading') this.#ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
+    if (active.stage.at === 'reading') this.#parts.ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
     else if (active.stage.at === 'scheduled') this.post({ kind: 'cancel', job });
-    else if (active.stage.at === 'returning') this.#options.projects?.returns.giveUp(job);
+    else if (active.stage.at === 'returning') this.#parts.projects?.returns.giveUp(job);
     return true;
   }
 
   /** Ends a job that was reported as unknown but is still running. @returns false if the job is not such a job */
   #endResumed(job: JobId): boolean {
-    const { origin, store } = this.#options;
+    const { origin, store } = this.#parts;
     if (!origin.resumedJobs.includes(job)) return false;
     const unresolved = store.unresolved.find((one) => one.job === job && !one.unwanted);
     if (unresolved !== undefined) store.note({ e: 'loose', ...unresolved, unwanted: true });
@@ -274,20 +272,21 @@ export class OriginService {
   async release(): Promise<void> {
     this.#released = true;
     clearInterval(this.#compaction);
-    await this.#options.store.close();
+    await this.#parts.store.close();
   }
 
   /** Newest first. @param isWanted by default, groups that have ended are left out */
   records(isWanted: (record: JobRecord) => boolean = isListed): readonly JobRecord[] {
-    return [...this.#all()].filter(isWanted).sort((a, b) => (a.job < b.job ? 1 : -1));
+    const [atMs, resumed] = [nowMs(), this.#parts.origin.resumedJobs];
+    const active = [...this.#jobs.values()].map((one) => recordOfActive(this.#parts, one, atMs));
+    const waiting = this.#restore.waiting.flatMap((job) => this.#restore.record(job) ?? []);
+    const finished = [...this.#parts.store.finished.values()].map((record) => this.#asOfNow(record, resumed));
+    return [...active, ...waiting, ...finished].filter(isWanted).sort((a, b) => (a.job < b.job ? 1 : -1));
   }
 
   find(prefix: string): readonly JobRecord[] {
-    if (isJobId(prefix)) {
-      const record = this.record(prefix);
-      return record === null ? [] : [record];
-    }
-    const { finished, open } = this.#options.store;
+    if (isJobId(prefix)) return [this.record(prefix) ?? []].flat();
+    const { finished, open } = this.#parts.store;
     const ids = [...open.keys(), ...finished.keys()].filter((job) => job.startsWith(prefix));
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
@@ -297,7 +296,7 @@ export class OriginService {
    * @param only the job's mesh; null accepts every mesh
    */
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
-    return droppedAt(this.#options.store.dropped, prefix, only);
+    return droppedAt(this.#parts.store.dropped, prefix, only);
   }
 
   /** The submitter's environment. It has PWD only if that names the job's directory. */
@@ -314,28 +313,28 @@ export class OriginService {
 
   /** How many jobs an unfinished job is inside of; null if the job is unknown or has finished. */
   nestingOf(job: JobId): number | null {
-    return this.#options.store.open.get(job)?.nesting ?? null;
+    return this.#parts.store.open.get(job)?.nesting ?? null;
   }
 
   parentOf(job: JobId): JobId | null {
-    return this.#options.store.parents.get(job) ?? null;
+    return this.#parts.store.parents.get(job) ?? null;
   }
 
   /** Whether `name`, an id or the beginning of one, means a job that the job `parent` itself submitted. */
   isWithin(name: string, parent: string): boolean {
     const id = name.toUpperCase();
-    for (const [job, within] of this.#options.store.parents) if (within === parent && job.startsWith(id)) return true;
+    for (const [job, within] of this.#parts.store.parents) if (within === parent && job.startsWith(id)) return true;
     return false;
   }
 
   record(job: JobId): JobRecord | null {
     const active = this.#jobs.get(job);
-    if (active !== undefined) return recordOfActive(this.#options, active);
-    const record = this.#options.store.finished.get(job);
+    if (active !== undefined) return recordOfActive(this.#parts, active);
+    const record = this.#parts.store.finished.get(job);
     const group = this.#groupEndingWith(job);
-    if (record === undefined && group !== undefined) return { ...recordOfActive(this.#options, group), job };
+    if (record === undefined && group !== undefined) return { ...recordOfActive(this.#parts, group), job };
     if (record === undefined) return this.#restore.record(job);
-    return this.#asOfNow(record, this.#options.origin.resumedJobs);
+    return this.#asOfNow(record, this.#parts.origin.resumedJobs);
   }
 
   /** Shows a job with an unknown outcome as running, as long as its executor says that it runs. */
@@ -383,12 +382,12 @@ export class OriginService {
   /** Tells all who follow the job at once, see `tellRunning`. Does nothing if the job has finished. */
   tell(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
-    if (active !== undefined) tellRunning(this.#options, active, notice);
+    if (active !== undefined) tellRunning(this.#parts, active, notice);
   }
 
   /** Removes the advice to run `meshwork apply` from the job's record, since all held changes were applied. */
   noteApplied(job: JobId): void {
-    const { store } = this.#options;
+    const { store } = this.#parts;
     const record = store.finished.get(job);
     if (record !== undefined) store.note({ e: 'late', record: { ...withoutApplyAdvice(record), untold: undefined } });
   }
@@ -402,7 +401,7 @@ export class OriginService {
 
   /** Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier link. */
   linkUp(node: NodeId): void {
-    this.#ends.repeatAcks(node);
+    this.#parts.ends.repeatAcks(node);
     this.post({ kind: 'link_up', node });
   }
 
@@ -411,7 +410,7 @@ export class OriginService {
     // Don't wait for a stopped node: it won't be back soon, and the changes of an interrupted job are held anyway.
     for (const { job, stage } of this.#jobs.values()) {
       const isOver = stage.at === 'returning' && stage.isNodeDown && stage.reported.executed_on_id === node;
-      if (isOver) this.#options.projects?.returns.giveUp(job);
+      if (isOver) this.#parts.projects?.returns.giveUp(job);
     }
   }
 
@@ -421,7 +420,7 @@ export class OriginService {
 
   #addJob(
     entry: OpenEntry,
-    onEvent: (event: JobEvent | GroupEvent) => void,
+    onEvent: OnEvent,
     environment: ClientEnvironment | null,
     steps: StepTimes | null = null,
   ): { readonly active: ActiveJob; readonly result: Promise<RunObject> } {
@@ -430,21 +429,24 @@ export class OriginService {
     return { active, result: new Promise((resolve) => (active.client = { onEvent, resolve })) };
   }
 
-  *#all(): Iterable<JobRecord> {
-    const atMs = nowMs();
-    for (const active of this.#jobs.values()) yield recordOfActive(this.#options, active, atMs);
-    for (const job of this.#restore.waiting) {
-      const record = this.#restore.record(job);
-      if (record !== null) yield record;
-    }
-    const resumed = this.#options.origin.resumedJobs;
-    for (const record of this.#options.store.finished.values()) yield this.#asOfNow(record, resumed);
+  /** Opens the client's streams. The end of stdin is journalled, so that another daemon can take the job over. */
+  #openStreams(active: ActiveJob, client: ClientStreams, earlier?: PassedOn): void {
+    const { job, spec } = active;
+    const onStdinEnded = (bytes: number): void => {
+      if (this.#jobs.get(job) === active) this.#parts.store.note({ e: 'stdin_ended', job, bytes });
+    };
+    active.streams = new OriginStreams({ ...client, isOutlasted: outlastsClient(spec) }, onStdinEnded, earlier);
   }
 
   #answerWaits(ended: JobId): void {
     for (const [settle, job] of this.#waits) if (job === ended) settle();
     if (this.openJobs.length === 0) for (const settle of this.#idle.splice(0)) settle();
   }
+}
+
+function letReaderGo(active: ActiveJob): void {
+  active.streams?.finish(true);
+  active.streams = null;
 }
 
 export const newJobId = (): JobId => makeJobId(Date.now(), randomBytes(16));

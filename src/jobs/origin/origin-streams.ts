@@ -4,7 +4,7 @@ import {
   type OutgoingStream,
   type StreamMux,
 } from '../../protocol/stream-mux.ts';
-import { StdinBuffer, type StdinEvents } from './stdin-buffer.ts';
+import { StdinBuffer } from './stdin-buffer.ts';
 
 /** The client's streams of a job on the control socket. The client opened them when it submitted the job. */
 export interface ClientStreams extends AttemptStreams {
@@ -27,9 +27,9 @@ export interface OutputBytes {
 
 /** What had gone through the streams of an earlier daemon, for a job that this daemon takes over. */
 export interface PassedOn {
-  /** How much output of the running attempt the client has. */
+  /** How much output the client has. */
   readonly received: OutputBytes;
-  /** How much output of earlier attempts the client has. */
+  /** How much of that came from earlier attempts. */
   readonly before: OutputBytes;
   /** The size of stdin; null if it had not ended, or if there is none. */
   readonly stdinBytes: number | null;
@@ -60,12 +60,12 @@ export class OriginStreams {
 
   constructor(
     client: ClientStreams,
-    events: StdinEvents = { onEnded: () => undefined },
+    onStdinEnded: (bytes: number) => void = () => undefined,
     { received, before, stdinBytes }: PassedOn = NOTHING,
   ) {
-    const open = (id: number, bytes: number, bytesBefore: number): Output => {
+    const open = (name: keyof OutputBytes): Output => {
       const output: Output = {
-        client: client.mux.openOutgoing(id, client.windowBytes, {
+        client: client.mux.openOutgoing(client[name], client.windowBytes, {
           onSent: (sent) => {
             const stale = Math.min(sent, output.staleBytes);
             output.staleBytes -= stale;
@@ -81,19 +81,16 @@ export class OriginStreams {
         }),
         source: null,
         sourceOpen: false,
-        bytes,
-        before: bytesBefore,
+        bytes: Math.max(0, received[name] - before[name]),
+        before: before[name],
         staleBytes: 0,
         isUnread: false,
       };
       return output;
     };
-    this.#outputs = [
-      open(client.stdout, received.stdout, before.stdout),
-      open(client.stderr, received.stderr, before.stderr),
-    ];
+    this.#outputs = [open('stdout'), open('stderr')];
     const stdin = client.stdin === null ? stdinBytes : { ...client, id: client.stdin };
-    this.#stdin = stdin === null ? null : new StdinBuffer(stdin, events);
+    this.#stdin = stdin === null ? null : new StdinBuffer(stdin, onStdinEnded);
   }
 
   get bytes(): OutputBytes {

@@ -1,7 +1,7 @@
 // After a restart, the journal lists the jobs that were unfinished. A background (`durable`) job goes back to the
 // scheduler at once, and a foreground job when its client has reconnected. An entry's `place` is the node that its
 // attempt was sent to, or null if it was still queued.
-import { type JobId, MeshError, messageOf } from '../../util/index.ts';
+import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
 import type { JobView, RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
@@ -20,7 +20,7 @@ import {
 } from './active-job.ts';
 import { outlastsClient } from './long-waits.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { IntakeParts } from './job-intake.ts';
+import { type IntakeParts, refusedResult } from './job-intake.ts';
 
 /** Takes over the jobs of an earlier daemon. It ends foreground jobs, except shells, whose clients don't come back in time. */
 export class OriginRestore {
@@ -47,12 +47,9 @@ export class OriginRestore {
       else if (entry.spec.durable) this.resume(activeJobOf(entry));
       else this.#waiting.set(entry.job, entry);
     }
-    if (open.length > 0) {
+    if (open.length > 0)
       log.info('jobs of an earlier daemon', { jobs: open.length, waitForClient: this.#waiting.size });
-    }
-    if (this.#waiting.size > 0) {
-      setTimeout(() => this.#endWithoutClients(), this.#options.timings.clientMs).unref();
-    }
+    if (this.#waiting.size > 0) setTimeout(() => this.#endWithoutClients(), this.#options.timings.clientMs).unref();
   }
 
   /** Hands out the entry of a job whose client has reconnected; null if the job is not waiting for a client. */
@@ -108,25 +105,19 @@ export class OriginRestore {
       markToEnd(active, 'the daemon of this node started again before all of its stdin was there');
     }
     if (entry.place === null && active.end !== null) return ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
-    const prepared = await this.#prepare(active);
-    if (jobs.get(job) !== active) return;
-    if (prepared instanceof MeshError) {
-      const { code, message } = prepared;
-      return ends.finish(job, { kind: 'refused', code, message, rejected: [], ...NOT_PLACED });
+    let prepared: Submission;
+    try {
+      prepared = await this.#options.prepare(job, spec, active.environment);
+    } catch (error) {
+      if (jobs.get(job) !== active) return;
+      if (entry.place === null) return ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
+      // A job that runs already is taken over even if its project cannot be read any more.
+      prepared = bareSubmission(job, spec);
     }
+    if (jobs.get(job) !== active) return;
     const { context } = prepared;
     active.stage = { at: 'scheduled', staysHere: null, context, sent: null, syncNotices: [], passed: null };
     post({ kind: 'restore', job: { ...restoredOf(entry, prepared), cancelAsked: active.end !== null } });
-  }
-
-  /** A job that runs already is taken over even if its project cannot be read any more. */
-  async #prepare({ job, entry, spec, environment }: ActiveJob): Promise<Submission | MeshError> {
-    try {
-      return await this.#options.prepare(job, spec, environment);
-    } catch (error) {
-      if (entry.place !== null) return bareSubmission(job, spec);
-      return error instanceof MeshError ? error : new MeshError('internal', messageOf(error), error);
-    }
   }
 
   #endWithoutClients(): void {

@@ -152,12 +152,9 @@ export class EnvironmentPassing {
     const { variables, login, topNames, ...rest } = of;
     const reported = JSON.stringify([rest, ...topNames]);
     const last = this.#last;
-    if (last !== null && last.of.variables === variables && last.of.login === login && last.reported === reported) {
-      return last.passed;
-    }
-    const passed = passOn(of);
-    this.#last = { of, reported, passed };
-    return passed;
+    if (last?.of.variables === variables && last.of.login === login && last.reported === reported) return last.passed;
+    this.#last = { of, reported, passed: passOn(of) };
+    return this.#last.passed;
   }
 
   #decisionsOf(root: string): Readonly<Record<string, SecretDecision>> | MeshError {

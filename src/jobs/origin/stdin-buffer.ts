@@ -9,11 +9,6 @@ import {
 /** Sent stdin that is kept to be sent again: each of two hops to the process may lose one window. */
 const KEPT_BYTES_MAX = 2 * STREAM_WINDOW_BYTES;
 
-export interface StdinEvents {
-  /** Called when the last byte and the end were handed to the executor's link. */
-  readonly onEnded: (bytes: number) => void;
-}
-
 /**
  * Carries stdin from the client to the attempt over whichever link is up, going on at the offset that had arrived. The
  * client sends only once a process exists, and at most one window more than the executor has taken.
@@ -21,7 +16,8 @@ export interface StdinEvents {
 export class StdinBuffer {
   /** Null if an earlier daemon had passed everything on. */
   readonly #source: IncomingStream | null;
-  readonly #events: StdinEvents;
+  /** Called when the last byte and the end were handed to the executor's link. */
+  readonly #onEnded: (bytes: number) => void;
   #sink: OutgoingStream | null = null;
   /** Copies of the bytes from `#keptFrom` to `#received`. */
   #chunks: Uint8Array[] = [];
@@ -40,9 +36,9 @@ export class StdinBuffer {
   /** @param from the client's stream; or the size of the whole input, if an earlier daemon had passed it on */
   constructor(
     from: { readonly mux: StreamMux; readonly id: number; readonly isOutlasted?: boolean } | number,
-    events: StdinEvents,
+    onEnded: (bytes: number) => void,
   ) {
-    this.#events = events;
+    this.#onEnded = onEnded;
     if (typeof from === 'number') {
       this.#source = null;
       this.#received = this.#keptFrom = this.#consumed = from;
@@ -79,12 +75,11 @@ export class StdinBuffer {
     const sink: OutgoingStream = peer.openOutgoing(id, 0, {
       onSent: (bytes) => this.#onSent(sink, bytes),
       onEnded: () => {
-        if (this.#sink === sink) this.#events.onEnded(this.#received);
+        if (this.#sink === sink) this.#onEnded(this.#received);
       },
       onAbort: () => {
         // Neither a lost link nor an attempt lost before its start means that the command has closed its stdin.
-        if (this.#sink !== sink || peer.isDead || !this.#flowing) return;
-        this.#readNoMore();
+        if (this.#sink === sink && !peer.isDead && this.#flowing) this.#readNoMore();
       },
     });
     this.#sink = sink;

@@ -21,12 +21,12 @@ function logTo(lines: string[]) {
 describe('the history of durations', () => {
   it('is there again after a restart, readable by its owner alone, without a word of a command', async () => {
     const path = join(folder(), 'history.json');
-    const store = HistoryStore.open(path, () => SELF, silentLogger);
+    const store = new HistoryStore(path, () => SELF, silentLogger);
     store.record('/p', line('login --password hunter2'), SELF, 12.5);
     await store.close();
     expect(readFileSync(path, 'utf8')).not.toContain('hunter2');
     expect(statSync(path).mode & 0o777).toBe(0o600);
-    const again = HistoryStore.open(path, () => SELF, silentLogger);
+    const again = new HistoryStore(path, () => SELF, silentLogger);
     expect(again.estimate('/p', line('login --password hunter2'))).toBe(12.5);
     expect(again.estimate('/q', line('login --password hunter2'))).toBeNull();
     await again.close();
@@ -36,12 +36,12 @@ describe('the history of durations', () => {
     const path = join(folder(), 'history.json');
     writeFileSync(path, JSON.stringify({ version: 1, ids: [SELF], nodes: [], runs: [['0'.repeat(16), [0, 5]]] }));
     const lines: string[] = [];
-    const store = HistoryStore.open(path, () => SELF, logTo(lines));
+    const store = new HistoryStore(path, () => SELF, logTo(lines));
     const spec = { cwd: '/p', command: line('make'), terminal: null } as JobSpec;
     const record = { reason: 'exited', return_code: 1, duration_ms: 9, memory_peak_bytes: 6e9 } as JobRecord;
     store.onFinished(record, spec, false);
     await store.close();
-    const again = HistoryStore.open(path, () => SELF, logTo(lines));
+    const again = new HistoryStore(path, () => SELF, logTo(lines));
     expect([again.memoryOf('/p', line('make')), again.memoryOf('/p', line('ls'))]).toEqual([6e9, null]);
     expect(readFileSync(path, 'utf8')).toContain(`["${'0'.repeat(16)}",[0,5]]`);
     expect(lines).toEqual([]);
@@ -53,11 +53,11 @@ describe('the history of durations', () => {
       const path = join(folder(), 'history.json');
       writeFileSync(path, content);
       const lines: string[] = [];
-      const store = HistoryStore.open(path, () => SELF, logTo(lines));
+      const store = new HistoryStore(path, () => SELF, logTo(lines));
       expect(lines).toEqual([expect.stringContaining('cannot be used and begins anew')]);
       store.record('/p', line('make'), SELF, 1);
       await store.close();
-      expect(HistoryStore.open(path, () => SELF, silentLogger).estimate('/p', line('make'))).toBe(1);
+      expect(new HistoryStore(path, () => SELF, silentLogger).estimate('/p', line('make'))).toBe(1);
     },
   );
 
@@ -66,7 +66,7 @@ describe('the history of durations', () => {
     const path = join(inside, 'gone', 'history.json');
     mkdirSync(join(inside, 'gone'));
     const lines: string[] = [];
-    const store = HistoryStore.open(path, () => SELF, logTo(lines));
+    const store = new HistoryStore(path, () => SELF, logTo(lines));
     rmSync(join(inside, 'gone'), { recursive: true });
     for (const seconds of [1, 2]) {
       store.record('/p', line('make'), SELF, seconds);
@@ -77,7 +77,7 @@ describe('the history of durations', () => {
   });
 
   it('tells figures as on this node', async () => {
-    const store = HistoryStore.open(join(folder(), 'history.json'), () => SELF, silentLogger);
+    const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
     const job = { command: line('make new'), cwd: { path: '/p' } };
     expect([SELF, OTHER].map(store.of(job).slownessOf)).toEqual([1, null]);
     for (let n = 0; n < 9; n += 1) {
@@ -92,7 +92,7 @@ describe('the history of durations', () => {
   });
 
   it('counts success only', async () => {
-    const store = HistoryStore.open(join(folder(), 'history.json'), () => SELF, silentLogger);
+    const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
     const spec = { cwd: '/p', command: line('make'), terminal: null } as JobSpec;
     const done = { reason: 'exited', return_code: 0, executed_on_id: SELF, duration_ms: 3000 } as JobRecord;
     for (const other of [{ return_code: 1 }, { reason: 'timeout' }, { executed_on_id: null }, { duration_ms: 0 }]) {
