@@ -62,6 +62,7 @@ import type { HistoryStore } from './history-store.ts';
 import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
 import { locksFor } from '../../commands/rules/command-locks.ts';
 import type { ApiResults } from '../../protocol/control-socket.ts';
+import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 
 /** Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing NUL. */
 const COMMAND_BYTES_MAX = 131_071;
@@ -124,10 +125,8 @@ export async function prepareJob(
   ]);
   const mustLeave = await whyItMustLeave(spec, classified, context.probe, environment === null ? null : variables);
   const isNamed = isChosen({ target, mustLeave });
-  const mayLeave =
-    (target.kind === 'any' || target.kind === 'bash') && (classified.class !== 'bound' || mustLeave !== undefined);
-  const mayGo = mayLeave || isNamed;
-  const invocations = mayGo ? classified.invocations : [];
+  const mayLeave = isAutomatic(spec) && (classified.class !== 'bound' || mustLeave !== undefined);
+  const invocations = mayLeave || isNamed ? classified.invocations : [];
   const caller = await callerOf(spec, invocations, { env: variables, reader, machine: context.probe.facts() });
   const found: { reasonToStay: ReasonToStay | null; roots?: readonly string[] } = { reasonToStay: null };
   const outside = async (roots: readonly string[]): Promise<StaysHere | null> => {
@@ -140,9 +139,8 @@ export async function prepareJob(
   const terms = (await context.projects?.terms(job, spec, classification, outside)) ?? null;
   const sent = context.projects?.placeOf(job) ?? null;
   const leaving = { job, spec, environment, variables, calls: caller.calls, classified, sent, terms, isNamed };
-  const { workspace, served, ports } = mayGo
-    ? await withServers(leaving, context.servers)
-    : { ...NOT_SERVED, workspace: terms };
+  const { workspace, served, ports } =
+    mayLeave || isNamed ? await withServers(leaving, context.servers) : { ...NOT_SERVED, workspace: terms };
   const isLeaving = context.projects?.mayLeave(spec, classification) ?? mayLeave;
   if (workspace === null && isLeaving) found.reasonToStay = await whyStayUnsent(classified, caller);
   await checkAlike(spec, { ...found, classified, caller }, workspace === null && isLeaving, context, environment);
@@ -151,15 +149,13 @@ export async function prepareJob(
   const isGuarded = workspace === null && mayLeave && !isNamed;
   const staysHere =
     (mayLeave && mustLeave === undefined ? context.marks?.whyHere(spec) : null) ??
-    (workspace === null && mayGo ? await whatGitHolds(caller, null, environment) : null) ??
+    (workspace === null && (mayLeave || isNamed) ? await whatGitHolds(caller, null, environment) : null) ??
     (isGuarded ? found.reasonToStay?.reason : null) ??
     (isGuarded && (spec.sync === null || mustLeave !== undefined) ? served : null);
   const asked = { ...context, root: sent?.root ?? null, mustLeave, isOfCaller: environment !== null };
-  const called = await toolTerms(spec, classified, mayGo ? caller : null, asked);
+  const called = await toolTerms(spec, classified, mayLeave || isNamed ? caller : null, asked);
   context.projects?.noteVersions(job, called.versionsHere);
   const memoryPeakBytes = requires.memory_bytes === null ? context.history?.memoryOf(spec.cwd, command) : null;
-  const classifyOne = (one: JobSpec['command']): Promise<Classification> =>
-    classifyInProject({ ...spec, command: one }, context.lists, environment);
   const placement = {
     jobClass: classified.class,
     classReason: classified.reason,
@@ -171,7 +167,7 @@ export async function prepareJob(
     ...(classified.containers === null ? {} : { usesContainers: true as const }),
     ...(memoryPeakBytes == null ? {} : { memoryPeakBytes }),
     ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
-    ...newerNeeded({ ...spec, locks: await locksOf(spec, reader, classifyOne) }, context),
+    ...newerNeeded({ ...spec, locks: await locksOf(spec, reader, classifierOf(spec, context, environment)) }, context),
     ...(workspace === null ? {} : { workspace }),
     ...(staysHere === null ? {} : { staysHere }),
   };
@@ -181,9 +177,14 @@ export async function prepareJob(
   const here = isNamed && isLeaving ? null : (context.projects?.missedHere(spec, missed) ?? null);
   const notices =
     isNamed && isLeaving ? noticesThere(found.reasonToStay, classified, nameOf(target)) : [here ?? []].flat();
-  const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayGo);
+  const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
   return withGroup({ job, command, cwd, placement, ...carried, ...(notices.length > 0 && { notices }) }, spec, view);
 }
+
+const classifierOf =
+  (spec: JobSpec, { lists }: PreparationContext, environment: ClientEnvironment | null) =>
+  (command: JobSpec['command']): Promise<Classification> =>
+    classifyInProject({ ...spec, command }, lists, environment);
 
 const nameOf = (target: JobSpec['target']): string => (target.kind === 'node' ? target.node : 'another node');
 
@@ -374,7 +375,7 @@ async function whyItMustLeave(
   probe: NodeProbe,
   variables: ClientEnvironment | null,
 ): Promise<MustLeave | undefined> {
-  if (target.kind !== 'any' && target.kind !== 'bash') return undefined;
+  if (!isAutomatic({ target })) return undefined;
   const containerTools = jobClass === 'bound' && containers?.areAllThatBinds === true ? containers.tools : [];
   const wanted = [...requiredTools(requires), ...containerTools];
   const found =
@@ -426,14 +427,14 @@ async function classifyInProject(
 async function locksOf(
   { cwd, command, group, locks = [] }: JobSpec,
   reader: SmallFileReader,
-  classify: (command: Command) => Promise<Classification>,
+  classifyOne: (command: Command) => Promise<Classification>,
 ): Promise<string[]> {
   const names = new Set(locks);
   const root = await rootWithLocks(await realPlace(cwd), reader);
   if (root !== null) {
     const settings = await readProjectSettings(root);
     for (const one of group?.commands ?? [command])
-      for (const name of locksFor(settings.locks, (await classify(one)).invocations)) names.add(name);
+      for (const name of locksFor(settings.locks, (await classifyOne(one)).invocations)) names.add(name);
   }
   return [...names].toSorted();
 }

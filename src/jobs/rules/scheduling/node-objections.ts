@@ -127,7 +127,8 @@ const lists = (node: Candidate, tool: string): boolean => Object.hasOwn(node.fac
 
 export const reasonsOf = (item: Assessment): Reason[] => [...item.hard, ...item.tools, ...item.platform];
 
-export const isAutomatic = ({ target }: PlacementRequest): boolean => target.kind === 'bash' || target.kind === 'any';
+export const isAutomatic = ({ target }: Pick<PlacementRequest, 'target'>): boolean =>
+  target.kind === 'bash' || target.kind === 'any';
 
 function stateReasons(node: Candidate): Reason[] {
   const reasons: Reason[] = [];

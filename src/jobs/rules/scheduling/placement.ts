@@ -262,7 +262,7 @@ function notesOn(nodes: readonly Rejection[], verb: string): string[] {
 const firstLineOf = ({ code, text }: Reason): Reason => ({ code, text: text.split('\n')[0] ?? '' });
 
 /** An error text of several lines, which names each of these nodes with all its reasons. */
-export function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string {
+function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string {
   const isShared = (name: string): boolean => rejected.filter((node) => node.name === name).length > 1;
   const whichOf = ({ id, name }: Rejection): string =>
     id === self ? ' (here)' : isShared(name) ? ` (${id.slice(0, ID_CHARS_SHOWN)})` : '';
