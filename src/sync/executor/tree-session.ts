@@ -200,6 +200,9 @@ export class TreeSession {
     if (this.#isOver) return null;
     const filled = await this.#fill(openedTree, { is_own_path: early.isOwnPath, programs, cwd: expected });
     if (!filled.ok) return filled.error;
+    // A scan that came before the lease may have seen an earlier tree, which was removed in between.
+    if (this.#filler === null && (await files.isUnseen(openedTree.id)))
+      return { code: 'busy', message: 'its copy of the project was removed while files were compared' };
     if (this.#isOver) return null;
 
     const cwd = folderWithin(openedTree.tree, folder, user);

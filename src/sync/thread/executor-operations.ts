@@ -113,6 +113,10 @@ export class ExecutorOperations {
     });
   }
 
+  async isUnseen(id: string): Promise<boolean> {
+    return this.treeOf(id).isUnseen;
+  }
+
   /** Notes that the command may run from now on. @param note for `reopen` @param returns its changes are to go home */
   async begin(id: string, note: string, returns: boolean): Promise<void> {
     // This is queued, since a placing that is under way assumes that no command runs.

@@ -107,6 +107,7 @@ export class TreeRegistry {
     moveToTrash(folder, [name]);
     const record = { folder: folderNameOf(label), usedMs: Date.now(), bytes: 0, measuredMs: 0 };
     const tree = new Tree(folder, { origin, project, name }, record);
+    tree.isUnseen = true;
     tree.save();
     this.#known.set(tree.id, tree);
     return tree;

@@ -151,6 +151,7 @@ export class TreeServer {
     const tree = this.#tree;
     const nowMs = Date.now();
     const { running, isUnsettled } = tree;
+    tree.isUnseen = false;
     this.#around.trees.makeRoot(tree);
     await this.endpoint.finish();
     const known = [...new Set([...call.repositories, ...this.#repositories])];

@@ -48,6 +48,8 @@ export class Tree {
   readonly name: string;
   readonly holder: string;
   readonly meta: string;
+  /** This thread has made the tree, and no round has scanned it since. */
+  isUnseen = false;
   #record: TreeRecord;
   /** The commands that use the tree, by the names of their attempts. */
   readonly #leases = new Map<string, Lease>();

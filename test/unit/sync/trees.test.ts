@@ -41,6 +41,17 @@ it('keeps a private tree for its round only if the command has started', async (
   expect([existsSync(started.tree), existsSync(unused.tree)]).toEqual([true, false]);
 });
 
+it('knows that no round has seen a tree that was made anew', async () => {
+  const first = await open(false);
+  await executor.close(first.id);
+  restart();
+  const kept = await open(false);
+  expect(await executor.isUnseen(kept.id)).toBe(false);
+  await executor.close(kept.id);
+  await executor.sweep(-1);
+  expect(await executor.isUnseen((await open(false)).id)).toBe(true);
+});
+
 it('leaves nothing of trees that two callers remove at once, even if a job has put a link in the place of one', async () => {
   const trees = [await open(false), await open(true), await open(true)];
   for (const { id, tree } of trees) {
