@@ -12,7 +12,7 @@ export { groupsLeft, leaveJobGroup } from './control-groups.ts';
 export { FrameSocket } from './frame-socket.ts';
 export { AS_CHILD, type Launchable, type Launcher, type OtherMachines } from './launcher-interface.ts';
 export { carriesCookie, isServerOfView, type JobTree, killTrees, membersOf } from './process-tree.ts';
-export { findExecutable } from './program-search.ts';
+export { lookUpCommand } from './program-search.ts';
 export type { RunHandlers, Runner, RunnerClient, RunRequest } from './runner-client.ts';
 export { startRunner } from './runner-start.ts';
 export { PathViews } from './views/path-views.ts';

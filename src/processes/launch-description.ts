@@ -1,6 +1,6 @@
 // Says once how a command's process is started. Each `Way` only carries this description out. A view is no further way:
 // it wraps the command in programs that pass on what their process was given.
-import { failed, findExecutable, type NotStarted, type Program } from './program-search.ts';
+import { failed, lookUpCommand, type NotStarted, type Program } from './program-search.ts';
 import { COOKIE_NAME, cookieOf } from './process-tree.ts';
 import { droppedByShell, type JobId, shellStart } from '../util/index.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
@@ -107,7 +107,7 @@ async function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean)
   }
   const groups = [...new Set(user.groups)].filter((group) => group !== user.gid);
   if (groups.length === 0 && !idsBySetpriv) return { ...program, env, ids: { uid: user.uid, gid: user.gid } };
-  const setpriv = await findExecutable('setpriv', process.env['PATH'], '/');
+  const setpriv = await lookUpCommand('setpriv', process.env['PATH'], '/');
   if (setpriv.kind !== 'found') {
     return failed(
       `setpriv (util-linux), which sets the supplementary groups of user ${user.uid}, is not here. Nothing was run.`,
@@ -135,7 +135,7 @@ async function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean)
 async function envCallFor(env: RunnerRun['env'], name: string): Promise<readonly string[] | null> {
   const settings = Object.entries(env).filter(([variable]) => LOADER_VARIABLE.test(variable));
   if (settings.length === 0) return [];
-  const setter = await findExecutable('env', process.env['PATH'], '/');
+  const setter = await lookUpCommand('env', process.env['PATH'], '/');
   if (setter.kind !== 'found' || name.includes('=')) return null;
   return [setter.file, '--', ...settings.map(([variable, value]) => `${variable}=${value}`)];
 }

@@ -27,7 +27,7 @@ export async function findProgram(order: RunnerRun, known: Map<string, Lookup>):
   const trouble = known.size > 0 ? null : await cwdTrouble(cwd);
   if (trouble !== null) return failed(trouble);
   const find = async (name: string): Promise<Lookup> => {
-    const lookup = known.get(name) ?? (await findExecutable(name, order.env['PATH'], cwd));
+    const lookup = known.get(name) ?? (await lookUpCommand(name, order.env['PATH'], cwd));
     if (lookup.kind === 'found') known.set(name, lookup);
     return lookup;
   };
@@ -69,7 +69,7 @@ export type Lookup =
   | { readonly kind: 'missing'; readonly code: 126 | 127; readonly message: string };
 
 /** Finds a command as a shell does, by the job's PATH. Names with a slash and empty entries of PATH refer to `cwd`. */
-export async function findExecutable(name: string, searchPath: string | undefined, cwd: string): Promise<Lookup> {
+export async function lookUpCommand(name: string, searchPath: string | undefined, cwd: string): Promise<Lookup> {
   const missing = (code: 126 | 127, why: string): Lookup => ({ kind: 'missing', code, message: `${name}: ${why}` });
   if (name.includes('/')) {
     const file = path.resolve(cwd, name);

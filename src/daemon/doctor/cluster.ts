@@ -1,7 +1,7 @@
 import { realpath } from 'node:fs/promises';
 import { resolveExecUser } from '../../platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../../platform/machine/login-environment.ts';
-import { findExecutable } from '../../processes/program-search.ts';
+import { lookUpCommand } from '../../processes/program-search.ts';
 import { notShared, SlurmClient } from '../../jobs/cluster/slurm-client.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { Home } from '../../settings/home-paths.ts';
@@ -19,7 +19,7 @@ export async function clusterFinding(home: Home, exec: Config['exec']): Promise<
   const user = await resolveExecUser(exec.user, process.env);
   const { env } = await captureLoginEnvironment({ user, daemonEnv: process.env });
   if (launcher !== 'slurm') {
-    const found = await findExecutable(launcher[0] ?? '', env['PATH'], '/');
+    const found = await lookUpCommand(launcher[0] ?? '', env['PATH'], '/');
     return found.kind === 'found' ? well(NAME, `${found.file} starts commands`) : fault(NAME, found.message);
   }
   return slurmFinding(new SlurmClient(env, options), home.path);

@@ -1,4 +1,4 @@
-import { findExecutable, viewTrialWords } from '../../processes/index.ts';
+import { lookUpCommand, viewTrialWords } from '../../processes/index.ts';
 import { err, escapeControls, MIB, MS_PER_SECOND, ok, ownCommand, type Result } from '../../util/index.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { withoutClusterVariables } from './launcher.ts';
@@ -40,7 +40,7 @@ export class SlurmClient {
   }
 
   async machines(): Promise<Result<readonly Machine[], string>> {
-    if ((await findExecutable('srun', this.#env['PATH'], '/')).kind !== 'found') return err(notStarted('srun'));
+    if ((await lookUpCommand('srun', this.#env['PATH'], '/')).kind !== 'found') return err(notStarted('srun'));
     const answer = await this.#ask('sinfo', SINFO_WORDS);
     if (!answer.ok) return answer;
     const named = optionIn(this.options, '--partition', '-p');

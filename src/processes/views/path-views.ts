@@ -18,7 +18,7 @@ import type { OtherMachines } from '../launcher-interface.ts';
 import type { ShownFolder } from '../rules/shown-folder.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { MadePaths, topmostMissing } from './made-paths.ts';
-import { findExecutable } from '../program-search.ts';
+import { lookUpCommand } from '../program-search.ts';
 import {
   holderArguments,
   serverVariables,
@@ -264,7 +264,7 @@ export class PathViews {
   async #hold(plan: ViewPlan): Promise<PathView> {
     const { user } = this.#options;
     const port = String(await freePort());
-    const nsenter = await findExecutable('nsenter', systemPath(), '/');
+    const nsenter = await lookUpCommand('nsenter', systemPath(), '/');
     if (nsenter.kind !== 'found') throw new Error('nsenter is not installed');
     const holder = spawn('unshare', holderArguments(plan), {
       cwd: '/',

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { DIGEST_HASH_CHARS, PAGE_STATEMENTS_MAX } from '../../../src/mesh/rules/trust/trust-machine.ts';
+import { PAGE_STATEMENTS_MAX } from '../../../src/mesh/rules/trust/trust-machine.ts';
 import { GRANTS_MAX, REVOKES_MAX } from '../../../src/mesh/rules/trust/statement-store.ts';
 import { PAIR_STATEMENTS_MAX } from '../../../src/protocol/pairing.ts';
 import {
@@ -95,7 +95,6 @@ describe('trust messages', () => {
   });
 
   it('take whatever the core sends', () => {
-    expect(DIGEST_HASH_CHARS).toBe(DIGEST_CHARS);
     expect(PAGE_STATEMENTS_MAX).toBeLessThanOrEqual(STATEMENTS_PER_PAGE_MAX);
     expect(PAGE_STATEMENTS_MAX).toBeLessThanOrEqual(PAIR_STATEMENTS_MAX);
     expect(GRANTS_MAX + REVOKES_MAX).toBeLessThanOrEqual(STATEMENTS_MAX);

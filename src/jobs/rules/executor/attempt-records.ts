@@ -45,8 +45,6 @@ export interface Restored {
   readonly isWhole: boolean;
   /** New entries for the journal: attempts that ended while no daemon ran. */
   readonly entries: readonly AttemptEntry[];
-  /** Attempts of the runner that are not in the journal. They must be ended and removed. */
-  readonly strangers: readonly KeptAttempt[];
 }
 
 /**
@@ -169,7 +167,6 @@ export class AttemptRecords {
       given: [...acked, ...strangers, ...this.#droppedAttempts()].map(attemptKey),
       isWhole: this.#dropped.size < DROPPED_MAX,
       entries,
-      strangers,
     };
   }
 

@@ -95,10 +95,6 @@ export class DurationHistory {
     dropOldest(this.#runs, KEYS_MAX);
   }
 
-  get size(): number {
-    return this.#runs.size;
-  }
-
   /** Adds a successful run. Compared with runs elsewhere, it also tells how slow the node is. */
   record(key: CommandKey, node: NodeId, seconds: number): void {
     this.#compare(key, node, seconds);

@@ -1,11 +1,12 @@
 import { KIB, type MeshId, MS_PER_SECOND, type NodeId, TokenBucket, unreachable } from '../../../util/index.ts';
-import type {
-  Statement,
-  StatementHash,
-  TrustDigest,
-  TrustMessage,
-  TrustStatements,
-  UnsignedGrant,
+import {
+  DIGEST_CHARS,
+  type Statement,
+  type StatementHash,
+  type TrustDigest,
+  type TrustMessage,
+  type TrustStatements,
+  type UnsignedGrant,
 } from '../../../protocol/trust.ts';
 import { type VerifiedStatement, chainsOf } from './authority.ts';
 import { keptGrants, renewalsDue, type TrustSet, trustSetOf } from './trust-set.ts';
@@ -16,7 +17,6 @@ export const PAGE_BYTES_MAX = 256 * KIB;
 /** What is left of that for statements. The largest one (KEPT_MAX hashes) takes less than a quarter of it. */
 const STATEMENTS_BYTES_MAX = PAGE_BYTES_MAX - KIB;
 export const PAGE_STATEMENTS_MAX = 512;
-export const DIGEST_HASH_CHARS = 16;
 /** Signatures of one peer that may wait to be checked. Statements beyond that are dropped and come again later. */
 export const VERIFYING_PER_PEER_MAX = 1024;
 /** Digests answered per peer: first a burst, then one per interval. Each answer may hold all statements. */
@@ -170,10 +170,10 @@ export class TrustMachine {
   #onDigest(from: NodeId, peer: Peer, message: TrustDigest, { nowMs }: TrustClock): TrustEffect[] {
     if (!peer.digests.take(nowMs)) return [misbehaved(from, 'sent too many digests')];
     const theirs = new Set(message.have);
-    const lacking = this.#store.relevant.filter(({ hash }) => !theirs.has(hash.slice(0, DIGEST_HASH_CHARS)));
+    const lacking = this.#store.relevant.filter(({ hash }) => !theirs.has(hash.slice(0, DIGEST_CHARS)));
     const effects = this.#send(from, lacking);
     if (message.exchange) {
-      for (const { hash } of this.#store.all) theirs.delete(hash.slice(0, DIGEST_HASH_CHARS));
+      for (const { hash } of this.#store.all) theirs.delete(hash.slice(0, DIGEST_CHARS));
       if (theirs.size > 0) effects.push(this.#digest(from, false));
     }
     return effects;
@@ -256,7 +256,7 @@ export class TrustMachine {
 
   /** `exchange`: the peer is to answer with its own digest if this one lists statements that the peer lacks. */
   #digest(peer: NodeId, exchange: boolean): TrustEffect {
-    const have = this.#store.relevant.map(({ hash }) => hash.slice(0, DIGEST_HASH_CHARS));
+    const have = this.#store.relevant.map(({ hash }) => hash.slice(0, DIGEST_CHARS));
     return { kind: 'send', peer, message: { t: 'trust.digest', mesh: this.#store.meshId, have, exchange } };
   }
 

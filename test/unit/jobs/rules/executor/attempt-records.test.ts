@@ -115,7 +115,7 @@ describe('after a restart of the daemon', () => {
   test('what still runs at the runner runs on, with what it holds', () => {
     const book = bookOf(started(1));
     const restored = book.restore([{ ...key(1), kind: 'running' }], 9);
-    expect(restored).toMatchObject({ entries: [], strangers: [], given: [] });
+    expect(restored).toMatchObject({ entries: [], given: [] });
     expect(restored.attempts).toEqual([
       { ...key(1), kind: 'running', from: ORIGIN, durable: false, nesting: 1, grant },
     ]);
@@ -143,7 +143,6 @@ describe('after a restart of the daemon', () => {
 
   test('what the runner has and the journal has not is a stranger, and was given to a runner', () => {
     const restored = bookOf().restore([{ ...key(1), kind: 'running' }], 9);
-    expect(numbers(restored.strangers)).toEqual([1]);
     expect(restored.given).toEqual([key(1)]);
     expect(restored.attempts).toEqual([]);
   });

@@ -146,7 +146,7 @@ describe('what is kept', () => {
       history.record(key(`c${n}`), node(`n${n}`), 1);
       if (n % 100 === 0) history.record(key('first'), A, 2);
     }
-    expect(history.size).toBe(KEYS_MAX);
+    expect(history.snapshot().runs).toHaveLength(KEYS_MAX);
     expect(history.estimate(key('first'))).toBe(2);
     expect(history.estimate(key('second'))).toBeNull();
     expect(history.snapshot().nodes.length).toBeLessThanOrEqual(NODES_MAX);
