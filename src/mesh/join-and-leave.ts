@@ -137,11 +137,8 @@ export class JoinAndLeave {
         throw refused(`${jobsOpen} jobs are under way here; nothing was changed. Wait for them, or end them`);
       requireDiskSpace(this.#options.home);
       const { name = this.#options.name, submit_only: submitOnly } = params;
-      const joined = await joinMesh(old.transport, this.#identity.identity, token, {
-        name,
-        submitOnly,
-        addresses: given,
-      });
+      const asked = { name, submitOnly, addresses: given };
+      const joined = await joinMesh(old.transport, this.#identity.identity, token, asked);
       const statements = joined.statements.map(({ statement }) => statement);
       saveRoster(this.#options.home.trust, token.mesh, statements, submitOnly);
       const { port } = old;
@@ -222,12 +219,9 @@ export class JoinAndLeave {
     const by = { mesh: mesh.id, by: this.id, at: Date.now() };
     mesh.roster.add(signGrant(this.#identity.identity, { kind: 'grant', ...by, node, spki: member.spki, name, roles }));
     this.#options.audit.append({ event: 'trust', by: this.id, outcome: `promoted ${node}` });
-    const notices = [
-      ...(member.expiresWallMs === null ? [] : ['its membership has no end any more, as that of every admin']),
-      ...(mesh.links.get(node) === null
-        ? [`${name} is unreachable, and learns of it once it is linked: keep this node in the mesh until then`]
-        : []),
-    ];
+    const notices = member.expiresWallMs === null ? [] : ['its membership has no end any more, as that of every admin'];
+    if (mesh.links.get(node) === null)
+      notices.push(`${name} is unreachable, and learns of it once it is linked: keep this node in the mesh until then`);
     return { node, name, changed: true, notices };
   }
 
@@ -250,13 +244,10 @@ export class JoinAndLeave {
 
   #leaveNotices(old: Mesh): string[] {
     if (old.trust.members.size === 1) return ['this node was in no mesh with others'];
-    const notices: string[] = [];
-    if (old.links.peers.length === 0)
-      notices.push('no other node could be told: they will see this one as unreachable');
-    if (leftWithoutAdmin(old, this.id).length > 0) {
-      notices.push('this node was the only admin: the others can no longer invite or revoke');
-    }
-    return notices;
+    const unreported = 'no other node could be told: they will see this one as unreachable';
+    const orphaned = 'this node was the only admin: the others can no longer invite or revoke';
+    const wasOnlyAdmin = leftWithoutAdmin(old, this.id).length > 0;
+    return [...(old.links.peers.length === 0 ? [unreported] : []), ...(wasOnlyAdmin ? [orphaned] : [])];
   }
 
   #newInviter(): Inviter {
@@ -307,17 +298,9 @@ export class JoinAndLeave {
     const sameName = [...members.keys()].filter((node) => node === this.id || mesh.nameOf(node) === ownName);
     const accepted = roles.filter((role) => role !== 'run' || !mesh.submitOnly);
     const who = joinNotice({ roles: accepted, others, exec: config.exec, slots: config.slots, account: login.user });
-    return {
-      mesh_id: mesh.id,
-      inviter: mesh.nameOf(inviter),
-      inviter_id: inviter,
-      roles,
-      notices: [
-        alreadyNotice ?? who,
-        ...(endsMs === null ? [] : [termText(endsMs)]),
-        ...sameNames(sameName.map((id) => ({ id, name: ownName }))),
-      ],
-    };
+    const namesakes = sameNames(sameName.map((id) => ({ id, name: ownName })));
+    const notices = [alreadyNotice ?? who, ...(endsMs === null ? [] : [termText(endsMs)]), ...namesakes];
+    return { mesh_id: mesh.id, inviter: mesh.nameOf(inviter), inviter_id: inviter, roles, notices };
   }
 
   /** @throws MeshError `refused` if another change is under way */

@@ -47,6 +47,9 @@ export interface LinkTableOptions {
   readonly onAddressesChanged: () => void;
 }
 
+/** The address that answered, or why each one did not. */
+type Reached = Result<Address, readonly string[]>;
+
 interface Entry {
   readonly peer: Peer;
   readonly link: PeerLink;
@@ -160,7 +163,7 @@ export class LinkTable {
   }
 
   /** Closes the link to a node and dials it. @returns the first of these addresses that answered, or why none did */
-  async reach(id: NodeId, addresses: readonly Address[]): Promise<Result<Address, readonly string[]>> {
+  async reach(id: NodeId, addresses: readonly Address[]): Promise<Reached> {
     this.close(id, 'linked anew');
     return this.#dialTarget(id, id, addresses);
   }
@@ -244,11 +247,7 @@ export class LinkTable {
    * @param key the peer's id, or `targetOf` a `--peer` address
    * @param expected the peer that must answer; null accepts every member
    */
-  async #dialTarget(
-    key: string,
-    expected: NodeId | null,
-    addresses: readonly Address[],
-  ): Promise<Result<Address, readonly string[]>> {
+  async #dialTarget(key: string, expected: NodeId | null, addresses: readonly Address[]): Promise<Reached> {
     const race = new AbortController();
     const { signal } = race;
     // No `AbortSignal.any`: in Node.js 20, `#stop` would keep an entry for each such signal until it is aborted itself.

@@ -455,14 +455,9 @@ export class Mesh {
 const TERM_SHORT_MS = 3 * DAY_MS;
 
 /** Warns if this membership was revoked (`reportedBy` is a member that says so), has ended or ends soon; else null. */
-export function termNotice(
-  { members, revoked }: TrustSet,
-  self: NodeId,
-  nowWallMs: number,
-  reportedBy: string | null = null,
-): string | null {
-  const member = members.get(self);
-  if (revoked.has(self) || reportedBy !== null) {
+export function termNotice(trust: TrustSet, self: NodeId, nowWallMs: number, reportedBy: string | null = null) {
+  const member = trust.members.get(self);
+  if (trust.revoked.has(self) || reportedBy !== null) {
     const who = reportedBy === null ? '' : `, says ${reportedBy}`;
     const remedy = `\`${ownCommand('leave')}\` gives it a new key, with which a new token (\`meshwork invite\`) lets it in again`;
     return `this node was revoked in its mesh${who}: it may do nothing there any more. ${remedy}`;

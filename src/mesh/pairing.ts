@@ -129,21 +129,16 @@ export function readToken(text: string): InviteToken {
   return token.value;
 }
 
-export interface Joined {
-  readonly statements: readonly VerifiedStatement[];
-  readonly roles: readonly Role[];
-  readonly peers: readonly Address[];
-  /** Where the inviter answered. */
-  readonly address: Address;
-}
-
-/** The joining side: tries the inviter's addresses in turn, proves the secret and checks the reply. Stores nothing. */
+/**
+ * The joining side: tries the inviter's addresses in turn, proves the secret and checks the reply. Stores nothing.
+ * @returns what the reply grants, and the address at which the inviter answered
+ */
 export async function joinMesh(
   transport: Pick<Mesh['transport'], 'pair'>,
   identity: Identity,
   token: InviteToken,
   options: { readonly name: string; readonly submitOnly: boolean; readonly addresses: readonly Address[] },
-): Promise<Joined> {
+) {
   const addresses = [...options.addresses, ...token.addresses];
   const failures: string[] = [];
   const wants: readonly Role[] = options.submitOnly ? ['submit', 'admin'] : ROLES;
@@ -180,7 +175,7 @@ const withAddress = ({ message }: DialFailure, at: string): string =>
   message.includes(at) ? message : `${at}: ${message}`;
 
 /** Checks that the grant makes this node a member, and gives it no role that it did not ask for. */
-function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: readonly Role[]): Omit<Joined, 'address'> {
+function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: readonly Role[]) {
   const reply = pairReplySchema.safeParse(raw);
   if (!reply.success) throw new MeshError('bad_token', 'the inviting node answered with nonsense; nothing was changed');
   if (reply.data.t === 'pair.refused') throw new MeshError(reply.data.code, reply.data.message);

@@ -63,29 +63,25 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
     stderr.destroy();
   };
   let overBound = null as 'timeout' | 'too_much_output' | null;
-  let timer: NodeJS.Timeout | undefined;
-  let giveUp = (): void => undefined;
-  let overflow = (): void => undefined;
-  const ended = new Promise<void>((resolve) => {
-    const stop = (why: 'timeout' | 'too_much_output'): void => {
-      if (overBound !== null || child.exitCode !== null || child.signalCode !== null) return;
-      overBound = why;
-      clearTimeout(timer);
-      signalGroup(pid, 'SIGTERM');
-      timer = setTimeout(resolve, TERM_GRACE_MS);
-    };
-    giveUp = () => stop('timeout');
-    timer = deadline(giveUp, program.timeoutMs);
-    overflow = () => stop('too_much_output');
-    child.on('close', () => resolve());
-    child.on('exit', () => {
-      if (overBound !== null) return;
-      clearTimeout(timer);
-      timer = deadline(closePipes, DRAIN_MS);
-    });
+  let onEnded = (): void => undefined;
+  const ended = new Promise<void>((resolve) => (onEnded = resolve));
+  const stop = (why: 'timeout' | 'too_much_output'): void => {
+    if (overBound !== null || child.exitCode !== null || child.signalCode !== null) return;
+    overBound = why;
+    clearTimeout(timer);
+    signalGroup(pid, 'SIGTERM');
+    timer = setTimeout(onEnded, TERM_GRACE_MS);
+  };
+  const giveUp = (): void => stop('timeout');
+  let timer = deadline(giveUp, program.timeoutMs);
+  child.on('close', () => onEnded());
+  child.on('exit', () => {
+    if (overBound !== null) return;
+    clearTimeout(timer);
+    timer = deadline(closePipes, DRAIN_MS);
   });
   const bytesMax = program.outputBytesMax ?? OUTPUT_BYTES_MAX;
-  const outputs = [gathered(stdout, bytesMax, overflow), gathered(stderr, bytesMax, overflow)];
+  const outputs = [stdout, stderr].map((pipe) => gathered(pipe, bytesMax, () => stop('too_much_output')));
   program.signal?.addEventListener('abort', giveUp);
   await ended;
   program.signal?.removeEventListener('abort', giveUp);

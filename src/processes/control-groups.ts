@@ -235,8 +235,7 @@ export class ControlGroup {
   /** This group and all below it, outer ones first. */
   #folders(): string[] {
     const folders = [this.folder];
-    for (let at = 0; at < folders.length && folders.length < NESTED_MAX; at++)
-      folders.push(...foldersIn(folders[at] ?? ''));
+    for (const folder of folders) if (folders.length < NESTED_MAX) folders.push(...foldersIn(folder));
     return folders;
   }
 }

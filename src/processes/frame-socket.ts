@@ -26,7 +26,6 @@ export class FrameSocket {
   readonly #handlers: FrameSocketHandlers;
   readonly #reader = new FrameReader(SOCKET_FRAMES);
   #closeReason: string | null = null;
-  #closed = false;
 
   constructor(socket: Socket, side: 'first' | 'second', handlers: FrameSocketHandlers) {
     this.#socket = socket;
@@ -36,14 +35,15 @@ export class FrameSocket {
       side,
     );
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
-    socket.on('error', (error) => {
-      this.#closeReason ??= messageOf(error);
+    socket.on('error', (error) => (this.#closeReason ??= messageOf(error)));
+    socket.once('close', () => {
+      this.mux.close();
+      handlers.onClose(this.#closeReason);
     });
-    socket.on('close', () => this.#onClosed());
   }
 
   get closed(): boolean {
-    return this.#closed || !this.#socket.writable;
+    return !this.#socket.writable;
   }
 
   /** Returns false only if the message is too large. */
@@ -80,24 +80,12 @@ export class FrameSocket {
     const frames: SocketFrame[] = [];
     const malformed = this.#reader.push(chunk, ({ channel }, body) => frames.push({ channel, body }));
     if (malformed !== null) return this.close(`it sent ${malformed}`);
-    for (const frame of frames) {
-      if (this.#closed || this.#socket.destroyed) return;
-      const wrong = this.#dispatch(frame);
+    for (const { channel, body } of frames) {
+      if (this.#socket.destroyed) return;
+      const wrong = channel === CHANNEL_DATA ? this.mux.receive(body) : this.#handlers.onControl(textOf(body));
       if (wrong !== null) return this.close(wrong);
     }
   }
-
-  /** @returns what is wrong with the frame; null if nothing is */
-  #dispatch(frame: SocketFrame): string | null {
-    if (frame.channel === CHANNEL_DATA) return this.mux.receive(frame.body);
-    const body = frame.body;
-    return this.#handlers.onControl(Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('utf8'));
-  }
-
-  #onClosed(): void {
-    if (this.#closed) return;
-    this.#closed = true;
-    this.mux.close();
-    this.#handlers.onClose(this.#closeReason);
-  }
 }
+
+const textOf = (body: Uint8Array): string => Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString();

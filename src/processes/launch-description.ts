@@ -63,10 +63,8 @@ export async function describeLaunch(
 function behindShell(program: Program, first: readonly string[], env: RunnerRun['env']): Program {
   if (first.length === 0) return program;
   const { cwd, file, args } = program;
-  const [shell = '', ...words] = shellStart(
-    { kind: 'argv', argv: [file, ...args] },
-    { first, carried: droppedByShell(env) },
-  );
+  const steps = { first, carried: droppedByShell(env) };
+  const [shell = '', ...words] = shellStart({ kind: 'argv', argv: [file, ...args] }, steps);
   return { cwd, file: shell, argv0: 'sh', args: words };
 }
 
@@ -109,9 +107,8 @@ async function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean)
   if (groups.length === 0 && !idsBySetpriv) return { ...program, env, ids: { uid: user.uid, gid: user.gid } };
   const setpriv = await lookUpCommand('setpriv', process.env['PATH'], '/');
   if (setpriv.kind !== 'found') {
-    return failed(
-      `setpriv (util-linux), which sets the supplementary groups of user ${user.uid}, is not here. Nothing was run.`,
-    );
+    const what = `setpriv (util-linux), which sets the supplementary groups of user ${user.uid}`;
+    return failed(`${what}, is not here. Nothing was run.`);
   }
   // setpriv searches PATH as well. So a command found by its bare name is passed by that name, which keeps its argv[0].
   const name = program.argv0.includes('/') ? program.file : program.argv0;
@@ -121,14 +118,9 @@ async function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean)
   }
   const held = groups.length === 0 ? ['--clear-groups'] : ['--groups', groups.join(',')];
   const ids = ['--reuid', String(user.uid), '--regid', String(user.gid), ...held];
-  return {
-    cwd: program.cwd,
-    file: setpriv.file,
-    argv0: 'setpriv',
-    args: [...ids, '--', ...envCall, name, ...program.args],
-    env: Object.fromEntries(Object.entries(env).filter(([variable]) => !LOADER_VARIABLE.test(variable))),
-    ids: null,
-  };
+  const args = [...ids, '--', ...envCall, name, ...program.args];
+  const harmless = Object.entries(env).filter(([variable]) => !LOADER_VARIABLE.test(variable));
+  return { cwd: program.cwd, file: setpriv.file, argv0: 'setpriv', args, env: Object.fromEntries(harmless), ids: null };
 }
 
 /** Makes the env(1) call that adds each LOADER_VARIABLE. Null if env(1) is missing or would misread `name`. */

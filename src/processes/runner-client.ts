@@ -62,8 +62,8 @@ export type HeldAttempt =
 /** What jobs may ask of the runner. The other methods are for the part that starts and ends it. */
 export type Runner = Omit<RunnerClient, 'pid' | 'show' | 'refuse' | 'onDied' | 'release' | 'close'>;
 
-interface ClientOptions {
-  /** The runner's socket, which lies in MESHWORK_HOME. */
+export interface ClientOptions {
+  /** Absolute, in MESHWORK_HOME. The runner's lock, key, journal and output logs lie beside it. */
   readonly socketPath: string;
   readonly log: Logger;
   readonly logBytesMax: number;

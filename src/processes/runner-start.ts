@@ -3,11 +3,11 @@ import { spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import path from 'node:path';
-import { type Logger, MeshError, messageOf, systemCodeOf } from '../util/index.ts';
+import { MeshError, messageOf, systemCodeOf } from '../util/index.ts';
 import { deadline, pause, within } from '../platform/pause.ts';
 import { DEFAULT_PATIENCE, type Patience } from '../protocol/timings.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
-import { RunnerClient } from './runner-client.ts';
+import { type ClientOptions, RunnerClient } from './runner-client.ts';
 import { watchChild, type WatchedProcess, watchFound } from './watched-process.ts';
 
 /** Linux allows 107 bytes in `sun_path`, macOS 103. */
@@ -28,15 +28,9 @@ const YOUNG_SPACE = '--max-semi-space-size=1';
 /** The only variables that the runner inherits: no secrets and no MESHWORK_*, since commands might see them. */
 const INHERITED_NAMES = ['PATH', 'LD_LIBRARY_PATH', 'DYLD_LIBRARY_PATH', 'NIX_LD', 'NIX_LD_LIBRARY_PATH'];
 
-export interface RunnerOptions {
+export interface RunnerOptions extends ClientOptions {
   readonly runnerPath: string;
-  /** Absolute, in MESHWORK_HOME. The runner's lock, key, journal and output logs lie beside it. */
-  readonly socketPath: string;
   readonly logPath: string;
-  readonly log: Logger;
-  readonly logBytesMax: number;
-  /** True, the default: attempts get control groups if possible. */
-  readonly contain?: boolean;
   /** For a runner that this call starts. DEFAULT_PATIENCE by default. */
   readonly patience?: Patience;
 }

@@ -160,13 +160,16 @@ const topLevel = {
   }),
 };
 
+/** A table of config.toml. It may be absent, since each of its settings has a default. */
+const section = <Shape extends z.ZodRawShape>(shape: Shape) => z.strictObject(shape).prefault({} as never);
+
 const sections = {
-  overloaded: {
+  overloaded: section({
     cpu_percent: decimal(1, 100, 40, 'percent of all cores'),
     load_per_core: decimal(0.01, 1000, 1, 'one-minute load average per core'),
     memory_percent: decimal(1, 100, 80, 'percent of the memory'),
-  },
-  exec: {
+  }),
+  exec: section({
     mode: choice(['shell', 'commands', 'off'], 'shell'),
     allow: patterns('words that a command may begin with'),
     deny: patterns('words that no command may begin with'),
@@ -192,69 +195,55 @@ const sections = {
       },
     ),
     launcher_options: list(launcherWord, LAUNCHER_WORDS_MAX, 'words for the launcher, such as "--partition=short"'),
-  },
-  classes: {
+  }),
+  classes: section({
     bound: patterns('words that a command begins with'),
     heavy: patterns('words that a command begins with'),
     other: patterns('words that a command begins with'),
     light: patterns('words that a command begins with'),
-  },
-  mcp: {
+  }),
+  mcp: section({
     roots: list(pathText.refine(isAbsolutePath), PEERS_MAX, 'absolute paths of folders'),
     timeout_s: whole(1, SECONDS_MAX, 3600, 'seconds of execution'),
     wait_s: whole(0, SECONDS_MAX, 0, 'seconds, 0 = 110 for Claude Code, 45 for other clients'),
-  },
-  queue: { jobs_max: whole(1, 4096, 4096, 'jobs') },
-  jobs: {
+  }),
+  queue: section({ jobs_max: whole(1, 4096, 4096, 'jobs') }),
+  jobs: section({
     reconnect_s: decimal(1, 86_400, DEFAULT_PATIENCE.reconnectMs / MS_PER_SECOND, 'seconds'),
     terminal_reconnect_s: decimal(1, 604_800, 43_200, 'seconds'),
     output_max_bytes: whole(MIB, 1024 * GIB, 512 * MIB, 'bytes of output kept of one job'),
     keep_max_bytes: whole(MIB, 1024 * GIB, 4 * GIB, 'bytes of output kept of all jobs that have ended'),
     keep_days: whole(1, 3650, 7, 'days'),
     keep_max: whole(10, 100_000, 10_000, 'jobs that have ended'),
-  },
-  sync: {
+  }),
+  sync: section({
     ignored_bytes_max: whole(0, 1024 * GIB, 256 * MIB, 'bytes of ignored files for one command'),
     ignored_files_max: whole(0, 1_000_000, 20_000, 'ignored files for one command'),
-  },
-  workspaces: {
+  }),
+  workspaces: section({
     files_max: whole(1, 1_000_000, 200_000, 'files of a project'),
     project_bytes_max: whole(MIB, 1024 * GIB, 2 * GIB, 'bytes of a project'),
     quota_bytes: whole(MIB, 1024 * GIB, 20 * GIB, 'bytes kept for one origin'),
     keep_days: whole(1, 3650, 14, 'days'),
     shelf_bytes_max: whole(MIB, 1024 * GIB, 2 * GIB, 'bytes on the shelf of one project'),
-  },
-  share: {
+  }),
+  share: section({
     on_battery: flag(false),
     yield_to_owner: flag(true),
     keep_awake: flag(true),
-  },
-  upgrade: { accept: choice(['auto', 'admins', 'none'], 'auto') },
-  log: {
+  }),
+  upgrade: section({ accept: choice(['auto', 'admins', 'none'], 'auto') }),
+  log: section({
     level: choice(['debug', 'info', 'warn', 'error'], 'info'),
     bytes_max: whole(64 * KIB, GIB, 10 * MIB, 'bytes'),
-  },
-  audit: {
+  }),
+  audit: section({
     bytes_max: whole(64 * KIB, GIB, 8 * MIB, 'bytes'),
     segments: whole(1, 1000, 8, 'files'),
-  },
+  }),
 };
 
-export const configSchema = z.strictObject({
-  ...topLevel,
-  overloaded: z.strictObject(sections.overloaded).prefault({}),
-  exec: z.strictObject(sections.exec).prefault({}),
-  classes: z.strictObject(sections.classes).prefault({}),
-  mcp: z.strictObject(sections.mcp).prefault({}),
-  queue: z.strictObject(sections.queue).prefault({}),
-  jobs: z.strictObject(sections.jobs).prefault({}),
-  sync: z.strictObject(sections.sync).prefault({}),
-  workspaces: z.strictObject(sections.workspaces).prefault({}),
-  share: z.strictObject(sections.share).prefault({}),
-  upgrade: z.strictObject(sections.upgrade).prefault({}),
-  log: z.strictObject(sections.log).prefault({}),
-  audit: z.strictObject(sections.audit).prefault({}),
-});
+export const configSchema = z.strictObject({ ...topLevel, ...sections });
 /** Keys have the names of config.toml, so that messages and code use the same words. */
 export type Config = z.infer<typeof configSchema>;
 
@@ -269,8 +258,8 @@ export interface Setting extends SettingNote {
 export const SETTINGS: ReadonlyMap<string, Setting> = new Map(
   [
     ...Object.entries(topLevel).map(([key, schema]) => settingOf([key], schema)),
-    ...Object.entries(sections).flatMap(([section, keys]) =>
-      Object.entries(keys).map(([key, schema]) => settingOf([section, key], schema)),
+    ...Object.entries(sections).flatMap(([name, table]) =>
+      Object.entries(table.unwrap().shape).map(([key, schema]) => settingOf([name, key], schema)),
     ),
   ].map((setting) => [setting.path.join('.'), setting]),
 );

@@ -19,18 +19,9 @@ const SWEEPING = '--no-concurrent-array-buffer-sweeping';
 export const MALLOC_ARENAS = { name: 'MALLOC_ARENA_MAX', value: '2' } as const;
 
 /** What Node.js is given to run a daemon, by `up` or by the system's service manager. */
-export const daemonArguments = (cliPath: string, home: Home, flags: readonly string[]): string[] => [
-  YOUNG_SPACE,
-  OLD_SPACE,
-  GROWTH,
-  SWEEPING,
-  cliPath,
-  '--home',
-  home.path,
-  'up',
-  '--foreground',
-  ...flags,
-];
+export function daemonArguments(cliPath: string, home: Home, flags: readonly string[]): string[] {
+  return [YOUNG_SPACE, OLD_SPACE, GROWTH, SWEEPING, cliPath, '--home', home.path, 'up', '--foreground', ...flags];
+}
 
 /** The variables whose names begin with `MESHWORK_`. */
 export const settingsOfEnv = (env: NodeJS.ProcessEnv): Record<string, string> =>

@@ -46,9 +46,6 @@ const TRIES_MAX = 20;
 /** Depth of locks that protect the removal of locks. Each level takes one more crash within a few microseconds. */
 const DEPTH_MAX = 4;
 
-/** Takes the lock, also from a holder that no longer runs. Does not wait for a living one. @throws MeshError `already_running` with its pid, `io` */
-export const acquireLock = (path: string, options: LockOptions = {}): Promise<Lock> => acquire(path, options, 0);
-
 /** The pid of the process of this machine that holds the lock; null if there is none. @throws MeshError `io` */
 export function holderOf(path: string): number | null {
   const holder = readHolder(path);
@@ -56,8 +53,11 @@ export function holderOf(path: string): number | null {
   return isHere && system.runsSince(holder.pid, holder.start) ? holder.pid : null;
 }
 
-/** See `acquireLock`. @param depth 0 for the lock itself, more for locks that protect the removal of locks */
-async function acquire(path: string, options: LockOptions, depth: number): Promise<Lock> {
+/**
+ * Takes the lock, also from a holder that no longer runs. Does not wait for a living one.
+ * @param depth above 0 for locks that protect the removal of locks @throws MeshError `already_running`, `io`
+ */
+export async function acquireLock(path: string, options: LockOptions = {}, depth = 0): Promise<Lock> {
   const own = describeSelf(path);
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     if (createLockFile(path, own)) return { release: () => release(path, own) };
@@ -72,7 +72,7 @@ async function acquire(path: string, options: LockOptions, depth: number): Promi
 
 /** Removes the lock file of a dead holder, see L2. The caller still has to take the lock. */
 async function takeOver(path: string, dead: Holder, options: LockOptions, depth: number): Promise<void> {
-  const right = await acquire(`${path}.${dead.nonce}`, options, depth + 1).catch(nullOn('already_running'));
+  const right = await acquireLock(`${path}.${dead.nonce}`, options, depth + 1).catch(nullOn('already_running'));
   // Another process is removing the dead holder's file right now.
   if (right === null) return new Promise((resolve) => setImmediate(resolve));
   try {

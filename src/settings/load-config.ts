@@ -89,16 +89,14 @@ const FLAG_NAMES: Readonly<Record<string, string>> = {
 
 function readVariables(env: Readonly<Record<string, string | undefined>>): { values: Table; warnings: string[] } {
   const byVariable = new Map([...SETTINGS].map(([key, setting]) => [variableOf(key), setting]));
+  const variables = [...byVariable.keys()];
   const values: Record<string, unknown> = {};
   const warnings: string[] = [];
   for (const [variable, text] of Object.entries(env)) {
     if (!variable.startsWith(PREFIX) || text === undefined || OTHER_VARIABLES.has(variable)) continue;
     const setting = byVariable.get(variable);
     if (setting !== undefined) put(values, setting.path, text);
-    else
-      warnings.push(
-        `the variable ${variable} is no setting and is ignored${didYouMean(variable, [...byVariable.keys()])}`,
-      );
+    else warnings.push(`the variable ${variable} is no setting and is ignored${didYouMean(variable, variables)}`);
   }
   return { values: readTexts(values), warnings };
 }

@@ -1,27 +1,19 @@
 // Byte strings hold one character (U+0000 to U+00FF) per byte, for paths that may not be UTF-8.
 const ASCII = /^[\0-\x7f]*$/;
-const REPLACEMENT = 0xfffd;
 
 /** Decodes UTF-8 for people. Bytes that are not UTF-8 become U+FFFD, as in the WHATWG decoder. */
-export function textOfBytes(bytes: string): string {
+export const textOfBytes = (bytes: string): string => decoded(bytes, () => '\uFFFD');
+
+/** Decodes UTF-8. Each invalid byte becomes a lone surrogate (U+DC80 to U+DCFF), as in Python's `surrogateescape`. */
+export const escapedText = (bytes: string): string =>
+  decoded(bytes, (broken) => String.fromCharCode(...[...broken].map((byte) => 0xdc00 + byte.charCodeAt(0))));
+
+function decoded(bytes: string, textOfBroken: (sequence: string) => string): string {
   if (ASCII.test(bytes)) return bytes;
   let text = '';
   for (let at = 0; at < bytes.length;) {
     const { code, size } = sequenceAt(bytes, at);
-    text += String.fromCodePoint(code);
-    at += size;
-  }
-  return text;
-}
-
-/** Decodes UTF-8. Each invalid byte becomes a lone surrogate (U+DC80 to U+DCFF), as in Python's `surrogateescape`. */
-export function escapedText(bytes: string): string {
-  let text = '';
-  for (let at = 0; at < bytes.length;) {
-    const { code, size } = sequenceAt(bytes, at);
-    const sequence = bytes.slice(at, at + size);
-    if (code !== REPLACEMENT || sequence === '\xef\xbf\xbd') text += String.fromCodePoint(code);
-    else for (const byte of sequence) text += String.fromCharCode(0xdc00 + byte.charCodeAt(0));
+    text += code === null ? textOfBroken(bytes.slice(at, at + size)) : String.fromCodePoint(code);
     at += size;
   }
   return text;
@@ -56,20 +48,20 @@ function textOfUtf16(bytes: string, isLittleEndian: boolean): string {
   return text;
 }
 
-/** Decodes the code point at `at`; U+FFFD for the valid part of a broken sequence (Unicode 15, table 3-7). */
-function sequenceAt(bytes: string, at: number): { readonly code: number; readonly size: number } {
+/** Decodes the code point at `at`; null for the valid part of a broken sequence (Unicode 15, table 3-7). */
+function sequenceAt(bytes: string, at: number): { readonly code: number | null; readonly size: number } {
   const first = bytes.charCodeAt(at);
   if (first < 0x80) return { code: first, size: 1 };
   const length =
     first >= 0xc2 && first < 0xe0 ? 2 : first >= 0xe0 && first < 0xf0 ? 3 : first >= 0xf0 && first < 0xf5 ? 4 : 0;
-  if (length === 0) return { code: REPLACEMENT, size: 1 };
+  if (length === 0) return { code: null, size: 1 };
   let code = first & (0x7f >> length);
   for (let next = 1; next < length; next++) {
     // `charCodeAt` gives NaN past the end, and no comparison with NaN is true.
     const byte = bytes.charCodeAt(at + next);
     const low = next > 1 ? 0x80 : first === 0xe0 ? 0xa0 : first === 0xf0 ? 0x90 : 0x80;
     const high = next > 1 ? 0xbf : first === 0xed ? 0x9f : first === 0xf4 ? 0x8f : 0xbf;
-    if (!(byte >= low && byte <= high)) return { code: REPLACEMENT, size: next };
+    if (!(byte >= low && byte <= high)) return { code: null, size: next };
     code = (code << 6) | (byte & 0x3f);
   }
   return { code, size: length };

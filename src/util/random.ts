@@ -1,6 +1,4 @@
-/**
- * A source of random numbers. Pure rules and simulations get one instead of Math.random, so that a seed repeats a run.
- */
+/** Pure rules and simulations get their random numbers from this, not Math.random, so that a seed repeats a run. */
 export interface Random {
   /** A number in [0, 1). */
   next(): number;

@@ -24,26 +24,17 @@ interface LinkedNode {
 }
 
 /** Null unless the node is older than this one. `found` follows its name, and `remedy` is the command of `advice`. */
-export function olderNode({
-  name,
-  version,
-  protocol,
-}: LinkedNode): Record<'found' | 'advice' | 'remedy', string> | null {
+export function olderNode(node: LinkedNode): Record<'found' | 'advice' | 'remedy', string> | null {
+  const { name, version, protocol } = node;
   const release = earlierRelease(protocol);
   if (release !== null) {
     const lacks = EARLIER_RELEASES.filter((one) => one.protocol >= (protocol ?? 0)).map((one) => one.lacks);
     const found = `has the older version ${release}, and lacks ${lacks.join(', ')}`;
-    return {
-      found,
-      advice: `Install ${VERSION} there and run \`meshwork restart\``,
-      remedy: `on ${name}: meshwork restart`,
-    };
+    const advice = `Install ${VERSION} there and run \`meshwork restart\``;
+    return { found, advice, remedy: `on ${name}: meshwork restart` };
   }
   if (version === null || !isOlderVersion(version, VERSION)) return null;
   const remedy = ownCommand(`upgrade ${name}`);
-  return {
-    found: `has the older version ${version}`,
-    advice: `An admin brings it ${VERSION} by \`${remedy}\``,
-    remedy,
-  };
+  const advice = `An admin brings it ${VERSION} by \`${remedy}\``;
+  return { found: `has the older version ${version}`, advice, remedy };
 }

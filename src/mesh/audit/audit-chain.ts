@@ -111,11 +111,7 @@ function* parsedLines(segments: readonly Segment[]): Generator<Line> {
  * Goes through the lines from the oldest to the newest, and collects what does not fit.
  * @param beginsHere no segment has fallen away, so the first line must be the first ever
  */
-function checkChain(
-  segments: readonly Segment[],
-  beginsHere: boolean,
-  written: string | null,
-): Omit<AuditCheck, 'segments'> {
+function checkChain(segments: readonly Segment[], beginsHere: boolean, written: string | null) {
   const faults: Fault[] = [];
   const breaks: Break[] = [];
   const cut: string[] = [];
@@ -153,18 +149,17 @@ function checkChain(
   const beyond = ({ length }: readonly unknown[]): number => Math.max(0, length - NAMED_MAX);
   return {
     lines: (last?.at.index ?? -1) + 1,
-    faults: named.map(({ at, kind, what }) => ({
-      segment: at.segment,
-      line: at.line,
-      kind,
-      found: `${placeText(at)} ${what}`,
-    })),
+    faults: named.map(auditFaultOf),
     cut: cut.slice(0, NAMED_MAX),
     gaps: gaps.slice(0, NAMED_MAX),
     more: { faults: beyond(faults), cut: beyond(cut), gaps: beyond(gaps) },
     endsCut,
     last: last?.hash ?? NO_HASH,
   };
+}
+
+function auditFaultOf({ at, kind, what }: Fault): AuditFault {
+  return { segment: at.segment, line: at.line, kind, found: `${placeText(at)} ${what}` };
 }
 
 function parseLine(at: Place, bytes: Buffer): Line {

@@ -2,7 +2,7 @@ import { countOf, type Logger, messageOf, type NodeId, ownCommand, RecentMap, To
 import { fileFault } from '../../platform/file-fault.ts';
 import { chainedLine, checkAudit, type Gap, gapEntry, hashOf } from './audit-chain.ts';
 import { requireFile } from './audit-segments.ts';
-import { RotatingFile } from '../../platform/storage/rotating-file.ts';
+import { RotatingFile, type Rotation } from '../../platform/storage/rotating-file.ts';
 
 const COMMAND_CHARS_MAX = 4000;
 
@@ -26,13 +26,8 @@ export interface AuditEntry {
 
 export type AuditLog = Pick<ChainedLog, 'append' | 'close'>;
 
-export interface AuditLogOptions {
-  readonly bytesMax: number;
-  readonly segmentsMax: number;
-}
-
 /** Opens the audit log: chained JSON lines (audit-chain.ts) in segments, of which full ones are `<path>.1` … `.N`. */
-export function openAuditLog(path: string, options: AuditLogOptions, log: Logger): ChainedLog {
+export function openAuditLog(path: string, options: Rotation, log: Logger): ChainedLog {
   requireFile(path);
   return new ChainedLog(path, options, log);
 }
@@ -51,7 +46,7 @@ export class ChainedLog {
   #lost: Gap | null = null;
   #cause = '';
 
-  constructor(path: string, options: AuditLogOptions, log: Logger) {
+  constructor(path: string, options: Rotation, log: Logger) {
     this.#path = path;
     this.#log = log;
     this.#file = new RotatingFile(path, options);

@@ -141,10 +141,7 @@ export class InterfacePresence {
         this.#bonjour.unpublishAll(() => resolve());
       });
     }
-    this.#closeSocket();
-  }
-
-  #closeSocket(): void {
+    // The socket may have failed during the goodbye.
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#browser?.stop();
@@ -229,12 +226,9 @@ export class InterfacePresence {
     this.#scheduleNextQuery();
     this.#unheardQueries += 1;
     // The library sends the first query when the browser is made.
-    if (this.#browser !== null) this.#browser.update();
-    else {
-      this.#browser = this.#bonjour.find(SERVICE, (service) => this.#reportSighting(service));
-      this.#browser.on('srv-update', (service) => this.#reportSighting(service));
-      this.#browser.on('txt-update', (service) => this.#reportSighting(service));
-    }
+    if (this.#browser !== null) return this.#browser.update();
+    const report = (service: Service): void => this.#reportSighting(service);
+    this.#browser = this.#bonjour.find(SERVICE, report).on('srv-update', report).on('txt-update', report);
   }
 
   #reportSighting(service: Service): void {
@@ -274,8 +268,7 @@ export class InterfacePresence {
       systemCodeOf(error) === 'EADDRINUSE'
         ? 'UDP port 5353 is held by another program that does not share it'
         : messageOf(error);
-    for (const timer of this.#timers) clearTimeout(timer);
-    this.#closeSocket();
+    void this.close(false);
     this.#options.onChange();
   }
 }

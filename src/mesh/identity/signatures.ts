@@ -1,6 +1,6 @@
 // Signs and verifies the statements (grants and revocations) on which trust in a mesh rests.
 import { createHash, createPublicKey, verify } from 'node:crypto';
-import { assert, base32, isMeshId, type MeshId, type NodeId } from '../../util/index.ts';
+import { assert, base32, isMeshId, type NodeId } from '../../util/index.ts';
 import {
   hashedText,
   ROLES,
@@ -55,11 +55,7 @@ function signed<S extends UnsignedGrant | UnsignedRevoke>(signer: Signer, unsign
 }
 
 /** Makes a mesh of one: this node grants itself all roles. The hash of that statement is the mesh's id. */
-export function createGenesis(
-  identity: Identity,
-  name: string,
-  nowWallMs: number,
-): { readonly meshId: MeshId; readonly genesis: VerifiedStatement<Grant> } {
+export function createGenesis(identity: Identity, name: string, nowWallMs: number) {
   const genesis = signGrant(identity, {
     kind: 'grant',
     mesh: '',

@@ -46,14 +46,8 @@ export class WebSocketTransport {
 
   /** @throws MeshError `port_in_use`, or `io` if the address can't be used */
   async listen(options: ListenOptions): Promise<Listening> {
-    const listener = new LinkListener({
-      ...options,
-      local: this.#local,
-      linkState: this.#linkState,
-      gate: this.#gate,
-      bounds: this.#bounds,
-      refusals: this.#refusals,
-    });
+    const shared = { local: this.#local, linkState: this.#linkState, refusals: this.#refusals };
+    const listener = new LinkListener({ ...options, ...shared, gate: this.#gate, bounds: this.#bounds });
     const listening = await listener.listen(options.host, options.port);
     this.#listenings.add(listening);
     return listening;

@@ -15,19 +15,13 @@ import { LINGER_MS } from './web-socket.ts';
 
 const SAID_CHARS_MAX = 1000;
 
-/** A tunnel to the port of another node's daemon: the user's ssh, which runs `meshwork link` there. */
-export interface SshPipe {
-  /** What that port receives and sends. Ends with the process. */
-  readonly stream: Duplex;
-  /** Call this when the stream has ended: ssh follows by itself, unless the network is gone. */
-  readonly end: () => void;
-}
-
 /**
- * Starts ssh, which asks for nothing. It neither uses nor makes a shared connection (ControlMaster), because links must
- * outlive the user's sessions. @param key offered besides the user's own @param onEnd gets why the process has ended
+ * Makes a tunnel to another node's port: the user's ssh, which runs `meshwork link` there and asks for nothing. It
+ * neither uses nor makes a shared connection (ControlMaster), because links must outlive the user's sessions.
+ * @param key offered besides the user's own @param onEnd gets why the process has ended
+ * @returns the port's stream, and what to call once it has ended: ssh follows by itself, unless the network is gone
  */
-export function openSshPipe(to: Address, key: string | undefined, onEnd: (failure: DialFailure) => void): SshPipe {
+export function openSshPipe(to: Address, key: string | undefined, onEnd: (failure: DialFailure) => void) {
   const at = formatSshUrl(to);
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_')));
   const words = [...UNATTENDED, ...keyWords(key), ...destinationWords(to), REMOTE_LINK];

@@ -18,18 +18,15 @@ export type FactsOverrides = z.infer<typeof overridesSchema>;
 const FACTS_FILE_BYTES_MAX = 256 * 1024;
 const WARNING_INTERVAL_MS = 60_000;
 
-export interface FactsFile {
-  current(): FactsOverrides;
-  /** Checks the file; to be called every second. @returns true if its content has changed */
-  poll(): boolean;
-}
+export type FactsFile = ReturnType<typeof openFactsFile>;
 
 /** Throws `bad_config` if the file is invalid now. If that happens later, `poll` warns, and the old content counts. */
-export function openFactsFile(path: string, log: Logger, nowMs: () => number): FactsFile {
+export function openFactsFile(path: string, log: Logger, nowMs: () => number) {
   let overrides = readFacts(path);
   let warnedAtMs = -Infinity;
   return {
-    current: () => overrides,
+    current: (): FactsOverrides => overrides,
+    /** Checks the file; to be called every second. @returns true if its content has changed */
     poll(): boolean {
       const before = overrides;
       try {
@@ -45,15 +42,8 @@ export function openFactsFile(path: string, log: Logger, nowMs: () => number): F
 }
 
 export function overrideFacts(detected: DetectedFacts, overrides: FactsOverrides): DetectedFacts {
-  return {
-    ...detected,
-    os: overrides.os ?? detected.os,
-    arch: overrides.arch ?? detected.arch,
-    cores: overrides.cores ?? detected.cores,
-    tools: overrides.tools ?? detected.tools,
-    labels: { ...detected.labels, ...overrides.labels },
-    overridden: true,
-  };
+  const { os = detected.os, arch = detected.arch, cores = detected.cores, tools = detected.tools } = overrides;
+  return { ...detected, os, arch, cores, tools, labels: { ...detected.labels, ...overrides.labels }, overridden: true };
 }
 
 /** Replaces measured values by those of the file. Values that follow from them, such as free memory, are adapted. */

@@ -22,10 +22,8 @@ export interface HardwareOptions {
 /** Names of the GPUs that jobs can use: NVIDIA's from /proc or `nvidia-smi`; others only where neither is there. */
 export async function detectGpus(options: HardwareOptions): Promise<readonly string[]> {
   const nvidia = await nvidiaGpus(options);
-  const others =
-    nvidia.length === 0 && options.nvidiaSmi === null && (await mayHaveGraphics(options))
-      ? await graphicsCards(options)
-      : [];
+  const mayHaveOthers = nvidia.length === 0 && options.nvidiaSmi === null && (await mayHaveGraphics(options));
+  const others = mayHaveOthers ? await graphicsCards(options) : [];
   return [...nvidia, ...others].map((name) => name.trim().slice(0, NAME_CHARS_MAX)).slice(0, GPUS_MAX);
 }
 
@@ -42,12 +40,8 @@ async function nvidiaGpus(options: HardwareOptions): Promise<readonly string[]> 
     if (names.length > 0) return names;
   }
   if (options.nvidiaSmi === null) return hasDevice ? ['NVIDIA GPU'] : [];
-  const names = await outputOf({
-    file: options.nvidiaSmi,
-    args: ['--query-gpu=name', '--format=csv,noheader'],
-    env: options.env,
-    timeoutMs: options.timeoutMs ?? PROBE_TIMEOUT_MS,
-  });
+  const { nvidiaSmi: file, env, timeoutMs = PROBE_TIMEOUT_MS } = options;
+  const names = await outputOf({ file, args: ['--query-gpu=name', '--format=csv,noheader'], env, timeoutMs });
   return (names ?? '').split('\n').filter((line) => line.trim() !== '');
 }
 

@@ -6,13 +6,7 @@ import type { MeasuredLoad } from './machine-interface.ts';
 import { type CgroupLimits, findCgroupLimits, readText } from './cgroup.ts';
 import { KIB } from '../../util/index.ts';
 
-export interface LoadSampler {
-  sample(): MeasuredLoad;
-  refreshLimits(): void;
-  /** Cores that this process may use, by affinity and quota. With a quota, this may be a fraction. */
-  cores(): number;
-  memoryBytes(): number;
-}
+export type LoadSampler = ReturnType<typeof createLoadSampler>;
 
 export interface LoadSamplerOptions {
   readonly hasProc: boolean;
@@ -34,7 +28,7 @@ interface CpuTimes {
 }
 
 /** `sample` measures CPU use since the last call, memory, and CPU pressure. Cgroup limits count for the first two. */
-export function createLoadSampler(options: LoadSamplerOptions): LoadSampler {
+export function createLoadSampler(options: LoadSamplerOptions) {
   const linux = options.hasProc;
   const proc = join(options.root, 'proc');
   let limits: CgroupLimits = {};
@@ -51,6 +45,7 @@ export function createLoadSampler(options: LoadSamplerOptions): LoadSampler {
     allowed = allowedCoresIn(readText(proc, 'self/status'));
     machineCores = countCores(readText(proc, 'stat')) || machineCores;
   };
+  /** Cores that this process may use, by affinity and quota. With a quota, this may be a fraction. */
   const cores = (): number => Math.min(allowed?.size ?? machineCores, limits.cpu?.limit ?? Infinity);
   const readTimes = (): CpuTimes => ({
     atMs: options.nowMs(),
@@ -76,7 +71,7 @@ export function createLoadSampler(options: LoadSamplerOptions): LoadSampler {
   return {
     refreshLimits,
     cores,
-    memoryBytes: () => Math.min(machineBytes, limits.memory?.limit ?? Infinity),
+    memoryBytes: (): number => Math.min(machineBytes, limits.memory?.limit ?? Infinity),
     sample(): MeasuredLoad {
       const load = load1m();
       const { availableBytes = null, isShort = null } = options.memory() ?? {};
@@ -107,17 +102,10 @@ function busyPercent(before: CpuTimes, after: CpuTimes, quotaCores: number | und
   return Math.min(100, Math.max(0, machine, group));
 }
 
-interface MachineMemory {
-  readonly total: number;
-  readonly available: number;
-}
+type MachineMemory = Readonly<Record<'total' | 'available', number>>;
 
 /** Takes the tighter of two: the machine's memory (`measuredAvailable` if known), and the control group's limit. */
-function measureMemory(
-  machine: MachineMemory,
-  group: CgroupLimits['memory'],
-  measuredAvailable: number | null,
-): { readonly percent: number; readonly availableBytes: number } {
+function measureMemory(machine: MachineMemory, group: CgroupLimits['memory'], measuredAvailable: number | null) {
   let available = Math.min(machine.total, measuredAvailable ?? machine.available);
   let percent = machine.total > 0 ? (1 - available / machine.total) * 100 : 0;
   const used = group === undefined || group.limit >= machine.total ? null : group.used();
@@ -161,14 +149,9 @@ function procTimes(stat: string, allowed: ReadonlySet<number> | null): { busy: n
 const countCores = (stat: string): number => stat.match(/^cpu\d+ /gm)?.length ?? 0;
 
 function timesOfAllCores(): { busy: number; total: number } {
-  let busy = 0;
-  let total = 0;
-  for (const { times } of cpus()) {
-    const sum = times.user + times.nice + times.sys + times.idle + times.irq;
-    total += sum;
-    busy += sum - times.idle;
-  }
-  return { busy, total };
+  const all = cpus().map(({ times }) => times);
+  const busy = all.reduce((sum, { user, nice, sys, irq }) => sum + user + nice + sys + irq, 0);
+  return { busy, total: all.reduce((sum, { idle }) => sum + idle, busy) };
 }
 
 /** Percentage of the last 10 s in which a process waited for a CPU; null if the kernel does not tell. */

@@ -264,8 +264,6 @@ function detectPlatform(platform: string, arch: string): { readonly os: OsName; 
   const archName = ARCH_NAMES.find((name) => name === arch);
   if (osName !== undefined && archName !== undefined) return { os: osName, arch: archName };
   const known = `it knows ${OS_NAMES.join(', ')} on ${ARCH_NAMES.join(', ')}`;
-  throw new MeshError(
-    'daemon_start_failed',
-    `meshwork does not run on ${platform} ${arch}: ${known}. Nothing was started.`,
-  );
+  const text = `meshwork does not run on ${platform} ${arch}: ${known}. Nothing was started.`;
+  throw new MeshError('daemon_start_failed', text);
 }

@@ -53,9 +53,8 @@ export class ToolVersions {
     const settings = Object.entries(env).filter(([variable]) => isShim(path) && MANAGER_VARIABLE.test(variable));
     const asked = { ...own.env, ...Object.fromEntries(settings), PATH: env['PATH'] ?? own.env['PATH'] ?? '' };
     const where = { ...own, env: asked, cwd: isShim(path) ? cwd : own.cwd };
-    return (
-      (await whenThere(this.#versionOf(name, path, where, isShim(path) ? [cwd, pins, settings] : []), UNSEEN)) ?? ''
-    );
+    const dependsOn = isShim(path) ? [cwd, pins, settings] : [];
+    return (await whenThere(this.#versionOf(name, path, where, dependsOn), UNSEEN)) ?? '';
   }
 
   /** `onVersion` gets '' for a tool that tells none. @returns false if one did not answer in time: ask again later */

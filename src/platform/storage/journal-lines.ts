@@ -15,22 +15,16 @@ export interface JournalDamage {
   readonly what: string;
 }
 
-interface JournalContent {
-  readonly entries: readonly unknown[];
-  readonly damage: readonly JournalDamage[];
-  /** Number of bytes to keep. Behind them there is only an incomplete line. */
-  readonly wholeBytes: number;
-  /** True if the last record is complete except for its newline. */
-  readonly endsOpen: boolean;
-}
-
 export function encodeEntry(entry: object): Uint8Array {
   const json = JSON.stringify(entry);
   return Buffer.from(`${checksumOf(json)} ${json}\n`);
 }
 
-/** Reads all records that are intact; never throws. */
-export function decodeJournal(content: Uint8Array): JournalContent {
+/**
+ * Reads all records that are intact; never throws. Behind `wholeBytes` there is only an incomplete line. `endsOpen` is
+ * true if the last record is complete except for its newline.
+ */
+export function decodeJournal(content: Uint8Array) {
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
   const entries: unknown[] = [];
   const damage: JournalDamage[] = [];
@@ -52,16 +46,11 @@ export function decodeJournal(content: Uint8Array): JournalContent {
   return { entries, damage: cappedList(damage), wholeBytes: at, endsOpen: false };
 }
 
-interface DecodedLine {
-  readonly entries: readonly unknown[];
-  /** What is damaged; null if the line is one intact record. */
-  readonly what: string | null;
-  /** Position behind the last intact record of the line. */
-  readonly wholeBytes: number;
-}
-
-/** Finds the intact records of a line: several if the newlines between them were lost. */
-function decodeLine(line: Buffer): DecodedLine {
+/**
+ * Finds the intact records of a line: several if the newlines between them were lost. `what` says what is damaged, and
+ * `wholeBytes` where the last intact record ends.
+ */
+function decodeLine(line: Buffer): { entries: unknown[]; what: string | null; wholeBytes: number } {
   const record = recordOf(line);
   if (record !== undefined) return { entries: [record], what: null, wholeBytes: line.byteLength };
   const starts = [0];

@@ -2,6 +2,8 @@ import { closeSync, existsSync, fstatSync, ftruncateSync, openSync, renameSync, 
 import { NEWLINE } from '../../util/index.ts';
 import { readAt, writeWhole } from '../file-bytes.ts';
 
+export type Rotation = { readonly bytesMax: number; readonly segmentsMax: number };
+
 /** A file of lines whose size is bounded: a full one becomes `<path>.1`, and older ones move up to `<path>.N`. */
 export class RotatingFile {
   readonly #path: string;
@@ -11,7 +13,7 @@ export class RotatingFile {
   #bytes: number;
 
   /** @throws a system error, as every method here does */
-  constructor(path: string, { bytesMax, segmentsMax }: { readonly bytesMax: number; readonly segmentsMax: number }) {
+  constructor(path: string, { bytesMax, segmentsMax }: Rotation) {
     this.#path = path;
     this.#bytesMax = bytesMax;
     this.#segmentsMax = segmentsMax;

@@ -183,9 +183,7 @@ export class Macos implements System {
     });
   }
 
-  /**
-   * lsof ends with 1 whenever a file is not open, and also complains of one that is gone. Anything else is a failure.
-   */
+  /** lsof ends with 1 whenever a file is not open, and complains of one that is gone. Anything else is a failure. */
   #askLsof(named: readonly string[]): string {
     const args = ['-w', '-n', '-P', '-F', 'fai', ...named];
     const { status, signal, error, stdout, stderr } = spawnSync(this.#pathOf(LSOF), args, PROGRAM_OPTIONS);
@@ -243,11 +241,8 @@ export function listenersInLsof(text: string): Listener[] {
     else if (line.startsWith('t')) type = line.slice(1);
     const [, host, port] = /^n(\*|127\.0\.0\.1|\[::1\]|\[::(?:ffff:)?127\.0\.0\.1\]):(\d+)$/.exec(line) ?? [];
     if (host === undefined) continue;
-    found.push({
-      pid,
-      port: Number(port),
-      on: host === '[::1]' ? 'ipv6' : host === '*' && type === 'IPv6' ? 'both' : 'ipv4',
-    });
+    const on = host === '[::1]' ? 'ipv6' : host === '*' && type === 'IPv6' ? 'both' : 'ipv4';
+    found.push({ pid, port: Number(port), on });
   }
   return found;
 }

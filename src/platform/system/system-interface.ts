@@ -63,9 +63,7 @@ export interface System {
 
   /** On macOS this blocks while `ps` runs: it is for locks and for the CLI. */
   process(pid: number): ProcessRow | null;
-  /**
-   * Whether the process runs that a lock names. The lock may be that of an earlier release. Blocks as `process` does.
-   */
+  /** Whether the process runs that a lock names, which may be of an earlier release. Blocks as `process` does. */
   runsSince(pid: number, startTag: string): boolean;
   /** This check is cheap enough to poll. On macOS it also holds for a zombie, or a later process with that pid. */
   mayLive(row: ProcessRow): boolean;

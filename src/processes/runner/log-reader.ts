@@ -66,7 +66,7 @@ export class LogReader implements LogFollower {
   }
 
   start(): void {
-    this.#log.follow(this);
+    this.#log.followers.add(this);
     setImmediate(() => this.#startOrRefuse());
   }
 
@@ -172,7 +172,7 @@ export class LogReader implements LogFollower {
   #reportEnd(end: ReadEnd, cutBy: CutBy = null): void {
     if (this.#isDone) return;
     this.#isDone = true;
-    this.#log.unfollow(this);
+    this.#log.followers.delete(this);
     this.#cursor.closeFile();
     this.#handlers.onEnd(end, cutBy);
   }
@@ -214,7 +214,7 @@ export class LogCursor {
     return Math.max(this.#offset, this.#target);
   }
 
-  /** Moves the cursor from the end of the log to the record that was just written there. */
+  /** Moves the cursor to a record's header, such as that of the record that was just written. */
   moveTo(place: Place, offset: number): void {
     this.#segment = place.segment;
     this.#at = place.at;
@@ -257,9 +257,7 @@ export class LogCursor {
   }
 
   #goToStart(segment: Segment): void {
-    this.#segment = segment;
-    this.#at = SEGMENT_HEADER_BYTES;
-    this.#left = 0;
+    this.moveTo({ segment, at: SEGMENT_HEADER_BYTES }, this.#offset);
   }
 
   /** Whether the cursor is at the beginning of a segment that holds no byte of the stream. */

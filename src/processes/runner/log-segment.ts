@@ -63,15 +63,8 @@ export function readSegmentHeader(path: string): { readonly base: Offsets; reado
   return { base: { stdout, stderr }, bytes: statSync(path).size };
 }
 
-export interface SegmentTail {
-  readonly end: Offsets;
-  /** Size of the file up to its last whole record. */
-  readonly bytes: number;
-  readonly result: string | null;
-}
-
 /** Reads a segment's records. If the last one is torn, keeps the output that it has and truncates the file there. */
-export function mendSegment(fd: number, base: Offsets): SegmentTail {
+export function mendSegment(fd: number, base: Offsets): { end: Offsets; bytes: number; result: string | null } {
   const { size } = fstatSync(fd);
   const end = { ...base };
   let at = SEGMENT_HEADER_BYTES;

@@ -78,11 +78,9 @@ function makeKey(file: string): string {
 
 async function main(log: Logger): Promise<void> {
   const [socketPath, reconnectMs, stopGraceMs] = process.argv.slice(2);
-  if (socketPath === undefined || !path.isAbsolute(socketPath)) {
-    throw new Error(
-      'usage: runner SOCKET (absolute) [MILLISECONDS WITHOUT A DAEMON [MILLISECONDS FROM SIGTERM TO SIGKILL]]',
-    );
-  }
+  const usage =
+    'usage: runner SOCKET (absolute) [MILLISECONDS WITHOUT A DAEMON [MILLISECONDS FROM SIGTERM TO SIGKILL]]';
+  if (socketPath === undefined || !path.isAbsolute(socketPath)) throw new Error(usage);
   closeInherited(log);
   const home = path.dirname(socketPath);
   const lock = await waitForLock(path.join(home, 'runner.lock'));

@@ -61,10 +61,10 @@ export const offsetIn = (offsets: Offsets, stream: LogStream): number =>
  */
 export class OutputLog {
   readonly folder: string;
+  readonly followers = new Set<LogFollower>();
   readonly #bytesMax: number;
   readonly #segmentBytes: number;
   readonly #log: Logger;
-  readonly #followers = new Set<LogFollower>();
   readonly #mayDrop: MayDrop;
   #segments: Segment[] = [];
   #ends: Offsets = { stdout: 0, stderr: 0 };
@@ -112,21 +112,13 @@ export class OutputLog {
     return this.#isInMemory;
   }
 
-  follow(follower: LogFollower): void {
-    this.#followers.add(follower);
-  }
-
-  unfollow(follower: LogFollower): void {
-    this.#followers.delete(follower);
-  }
-
   /** Adds output, in memory if the disk refuses it, and passes it on to readers that follow. */
   append(stream: OutputStream, chunk: Uint8Array): void {
     assert(!this.#isEnded, 'output after the result');
     const kind = stream === 'stdout' ? RECORD_STDOUT : RECORD_STDERR;
     const place = (this.#isInMemory ? null : this.#writeToDisk(kind, chunk)) ?? this.#writeToMemory(kind, chunk);
     this.#ends = { ...this.#ends, [stream]: this.#ends[stream] + chunk.byteLength };
-    for (const follower of this.#followers) follower.appended(stream, chunk, place);
+    for (const follower of this.followers) follower.appended(stream, chunk, place);
   }
 
   /** Writes the result as the last record, which often fits even on a full disk. Otherwise it stays in memory. */
@@ -136,7 +128,7 @@ export class OutputLog {
     if (this.#writeToDisk(RECORD_RESULT, payload) === null) this.#writeToMemory(RECORD_RESULT, payload);
     this.#isEnded = true;
     this.#closeFile();
-    for (const follower of this.#followers) follower.ended();
+    for (const follower of this.followers) follower.ended();
   }
 
   /** Drops segments from the middle while the log exceeds its bound. @param mayDrop replaces the log's own */

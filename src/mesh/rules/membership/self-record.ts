@@ -48,11 +48,8 @@ export class SelfRecord {
   change(facts: Facts, addresses: readonly MemberAddress[]): MembershipEffect[] {
     const wanted = { facts, addresses: [...addresses] };
     if (!recordFits(this.#buildRecord(wanted))) {
-      const remedy = 'give it fewer or shorter labels';
-      throw new MeshError(
-        'limit',
-        `this node's facts exceed ${RECORD_BYTES_MAX} bytes and were not announced: ${remedy}`,
-      );
+      const what = `this node's facts exceed ${RECORD_BYTES_MAX} bytes and were not announced`;
+      throw new MeshError('limit', `${what}: give it fewer or shorter labels`);
     }
     this.#wanted = wanted;
     return this.#sign();

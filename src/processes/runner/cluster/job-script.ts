@@ -19,6 +19,7 @@ export function jobScript(order: RunnerRun, { folder, command, env: given }: Non
   const env = { ...given, ...cookieOf(order) };
   const isName = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name);
   const unwanted = Object.keys(order.env).filter((name) => isName(name) && !(name in env) && !name.startsWith('SLURM'));
+  const words = shellStart(command, { carried: droppedByShell(env) });
   return [
     filled(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),
     // `command` keeps the shell alive if it has a variable read-only.
@@ -27,8 +28,6 @@ export function jobScript(order: RunnerRun, { folder, command, env: given }: Non
       isName(name) ? `command export ${name}=${quoted(value)} 2>/dev/null` : [],
     ),
     ...optionLines(order, 'script'),
-    `exec ${shellStart(command, { carried: droppedByShell(env) })
-      .map(quoted)
-      .join(' ')}\n`,
+    `exec ${words.map(quoted).join(' ')}\n`,
   ].join('\n');
 }
