@@ -11,8 +11,7 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { LocalDirectories } from '../platform/machine/directory-proofs.ts';
-import { resolveExecUser } from '../platform/machine/exec-user.ts';
-import { captureLoginEnvironment } from '../platform/machine/login-environment.ts';
+import { captureLoginEnvironment, resolveExecUser } from '../platform/machine/login-environment.ts';
 import { MachineProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/index.ts';
 import { loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';

@@ -3,7 +3,7 @@ import { type Logger, messageOf, MS_PER_SECOND } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { LOAD_SAMPLE_S, LOAD_SAMPLES_MAX, type LoadSample } from '../protocol/job-query.ts';
 import type { Load } from '../protocol/load-fields.ts';
-import { closing } from '../platform/closing.ts';
+import { closing } from '../platform/descriptors.ts';
 
 /** A sample is `u32 seconds since 1970 | u8 processor | u8 memory | u16 slots in use`, big endian. */
 const SAMPLE_BYTES = 8;

@@ -13,7 +13,7 @@ import { ProjectRequests } from './project-requests.ts';
 import { slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { settingsOfEnv } from '../settings/daemon-flags.ts';
-import { homeNotice } from '../settings/home-permissions.ts';
+import { homeNotice } from '../settings/home-paths.ts';
 import { joinParts, type NodeParts, type NodeSetup } from './node-parts.ts';
 
 /** How long a daemon that ends waits for what its jobs changed in workspaces. */

@@ -2,7 +2,7 @@ import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'n
 import { join } from 'node:path';
 import { MIB } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
-import { writeWhole } from '../platform/file-bytes.ts';
+import { writeWhole } from '../platform/descriptors.ts';
 
 /** Size limit of one file. The result still shows the end of a longer output. */
 export const OUTPUT_FILE_BYTES_MAX = 64 * MIB;

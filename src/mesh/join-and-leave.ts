@@ -1,5 +1,5 @@
 import { renewIdentity, type LoadedIdentity } from './identity/identity.ts';
-import { loadRoster, saveRoster } from './identity/roster-file.ts';
+import { loadRoster, saveRoster } from './stored-state.ts';
 import { createGenesis, signGrant, signRevoke } from './identity/signatures.ts';
 import { MeshError, namesOf, type NodeId, ownCommand } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';

@@ -22,7 +22,6 @@ import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
-import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 const PLAIN_ROLES: readonly Role[] = ['submit', 'run'];
 

@@ -1,5 +1,5 @@
 import type { LoadedIdentity } from './identity/identity.ts';
-import { saveRoster } from './identity/roster-file.ts';
+import { saveRoster } from './stored-state.ts';
 import { signGrant, verifyItems } from './identity/signatures.ts';
 import { type Logger, type MeshId, messageOf, type NodeId, pick, type Random } from '../util/index.ts';
 import { TrustMachine, type TrustEffect, type TrustInput } from './rules/trust/trust-machine.ts';

@@ -1,7 +1,7 @@
 import { fsyncSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { closing } from './closing.ts';
+import { closing } from './descriptors.ts';
 
 /** Only the owner may read keys, commands and project paths. */
 const PRIVATE_FILE_MODE = 0o600;

@@ -16,7 +16,7 @@ import {
   unifiedText,
 } from '../util/index.ts';
 import { type FileStart, userFiles } from '../platform/user-files.ts';
-import { closing } from '../platform/closing.ts';
+import { closing } from '../platform/descriptors.ts';
 
 const SETTINGS_FILE_BYTES_MAX = MIB;
 const SHOWN_CHARS_MAX = 120;

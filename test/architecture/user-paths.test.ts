@@ -18,9 +18,9 @@ const MAY_TOUCH: Record<string, string> = {
   'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views sync/executor/project-path
     sync/executor/prepare-stamps sync/executor/tree-sessions`,
   'descriptors, terminals and control groups': `processes/control-groups processes/pipe-pool
-    platform/file-bytes platform/closing processes/spawn processes/suspend-key processes/terminal processes/terminal-readers`,
+    platform/descriptors processes/spawn processes/terminal processes/terminal-keys`,
   'the system, and the account that runs commands': `platform/process-table platform/system/* platform/run-program platform/machine/cgroup
-    platform/machine/exec-user platform/machine/facts-file platform/machine/hardware platform/machine/listening-ports platform/machine/load
+    platform/machine/facts-file platform/machine/hardware platform/machine/listening-ports platform/machine/load
     platform/machine/login-environment platform/machine/system-probe jobs/origin/sent-environment`,
   'the package that runs': 'client/program-folder',
   'the current directory, for fronts only': 'platform/current-folder',

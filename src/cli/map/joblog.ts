@@ -3,7 +3,7 @@ import { constants } from 'node:os';
 import { formatSize, MeshError, messageOf, MIB, MS_PER_SECOND } from '../../util/index.ts';
 import type { RunReport } from '../../client/refusal.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
-import { writeWhole } from '../../platform/file-bytes.ts';
+import { writeWhole } from '../../platform/descriptors.ts';
 
 /** The header of GNU parallel's `--joblog`. `map` writes the same format, so that the same tools can read it. */
 const HEADER = 'Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand';

@@ -2,7 +2,7 @@ import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GIB, HeadAndTail, KIB, MeshError, MIB, systemCodeOf } from '../../util/index.ts';
-import { writeWhole } from '../../platform/file-bytes.ts';
+import { writeWhole } from '../../platform/descriptors.ts';
 import type { OutputHandler } from '../../client/streams.ts';
 
 interface SpoolLimits {

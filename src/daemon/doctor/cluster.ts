@@ -1,6 +1,5 @@
 import { realpath } from 'node:fs/promises';
-import { resolveExecUser } from '../../platform/machine/exec-user.ts';
-import { captureLoginEnvironment } from '../../platform/machine/login-environment.ts';
+import { captureLoginEnvironment, resolveExecUser } from '../../platform/machine/login-environment.ts';
 import { lookUpCommand } from '../../processes/program-search.ts';
 import { notShared, SlurmClient } from '../../jobs/cluster/slurm-client.ts';
 import type { Config } from '../../settings/config-schema.ts';

@@ -1,8 +1,7 @@
 // `doctor`'s checks of how this node runs commands: project paths, control groups, the login environment and git.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { resolveExecUser } from '../../platform/machine/exec-user.ts';
-import { captureLoginEnvironment } from '../../platform/machine/login-environment.ts';
+import { captureLoginEnvironment, resolveExecUser } from '../../platform/machine/login-environment.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { groupsTrouble } from '../../processes/control-groups.ts';
 import { PathViews } from '../../processes/views/path-views.ts';

@@ -2,7 +2,7 @@ import { chownSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync,
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
-import { resolveExecUser } from '../../platform/machine/exec-user.ts';
+import { resolveExecUser } from '../../platform/machine/login-environment.ts';
 import { formatDuration, messageOf, type NodeId } from '../../util/index.ts';
 import { pause, within } from '../../platform/pause.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';

@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { KIB, MeshError, MIB, NEWLINE, ownCommand } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { explainingFaults } from '../../platform/file-fault.ts';
-import { readAt } from '../../platform/file-bytes.ts';
+import { readAt } from '../../platform/descriptors.ts';
 
 const READ_BYTES = 64 * KIB;
 /** Longer than any line of the log. Of a longer one only the beginning is read, which is no valid line. */

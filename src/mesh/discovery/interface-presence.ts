@@ -7,7 +7,6 @@ import type { DatagramGate } from './datagram-gate.ts';
 import type { Sighting } from './hint-filter.ts';
 import type { LinkInterface } from './interfaces.ts';
 import type { Announcement } from './discovery-interface.ts';
-import type { QuerySchedule } from './query-schedule.ts';
 
 const SERVICE = { type: 'meshwork', protocol: 'tcp' } as const;
 const SERVICE_NAME = '_meshwork._tcp.local';
@@ -24,7 +23,7 @@ const GOODBYE_MS_MAX = 500;
 
 type PresenceState = { readonly kind: 'opening' | 'up' } | { readonly kind: 'failed'; readonly message: string };
 
-export interface PresenceOptions {
+interface PresenceOptions {
   readonly link: LinkInterface;
   readonly settings: Announcement;
   /** Addresses to announce on this interface. If empty, this node only searches. */
@@ -284,4 +283,27 @@ function innerMdnsOf(bonjour: Bonjour): InnerMdns {
   const mdns: unknown = typeof server === 'object' && server !== null ? Reflect.get(server, 'mdns') : null;
   assert(mdns instanceof EventEmitter && 'send' in mdns, 'this version of bonjour-service has another inside');
   return mdns as InnerMdns;
+}
+
+const FIRST_WAIT_MS = 1 * MS_PER_SECOND;
+export const WAIT_MS_MAX = 3600 * MS_PER_SECOND;
+
+/** When to query an interface again (RFC 6762 §5.2): each wait is at least twice the last, up to an hour. */
+export class QuerySchedule {
+  #askedMs = Number.NEGATIVE_INFINITY;
+  #waitMs = 0;
+
+  get waitMs(): number {
+    return this.#waitMs;
+  }
+
+  isDue(nowMs: number): boolean {
+    return nowMs - this.#askedMs >= this.#waitMs;
+  }
+
+  asked(nowMs: number): void {
+    const waitedMs = this.#waitMs === 0 ? FIRST_WAIT_MS / 2 : Math.max(this.#waitMs, nowMs - this.#askedMs);
+    this.#waitMs = Math.min(2 * waitedMs, WAIT_MS_MAX);
+    this.#askedMs = nowMs;
+  }
 }

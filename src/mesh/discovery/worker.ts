@@ -3,9 +3,8 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { assert, MS_PER_SECOND } from '../../util/index.ts';
 import { DatagramGate } from './datagram-gate.ts';
 import { HintFilter, type Sighting } from './hint-filter.ts';
-import { InterfacePresence } from './interface-presence.ts';
+import { InterfacePresence, QuerySchedule } from './interface-presence.ts';
 import { isLoopback, listInterfaces, type LinkInterface } from './interfaces.ts';
-import { QuerySchedule } from './query-schedule.ts';
 import { MESSAGE_CHARS_MAX, type FromThread, type ToThread } from './worker-messages.ts';
 import type { Announcement } from './discovery-interface.ts';
 

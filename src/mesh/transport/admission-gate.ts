@@ -1,11 +1,13 @@
-import { type NodeId, TokenBucket } from '../../util/index.ts';
-import { addressGroup } from './address-text.ts';
+import { createHmac } from 'node:crypto';
+import { isIP, type Socket } from 'node:net';
+import { base32, type LogFields, type Logger, type MeshId, type NodeId, TokenBucket } from '../../util/index.ts';
+import { formatHostPort } from '../../settings/config-schema.ts';
 
 /** Limits for the connections of one address that have not shown a trusted key: open ones, and failures per second. */
 export const PENDING_PER_ADDRESS_MAX = 10;
 const FAILURES_PER_ADDRESS_PER_S = 5;
 export const FAILURES_PER_ADDRESS_BURST = 10;
-/** The same for connections that know the mesh (see knock.ts), used when their address has reached the limits above. */
+/** The same for connections that know the mesh (see `knockOf`), used when their address has reached the limits above. */
 export const MEMBER_PENDING_PER_ADDRESS_MAX = 8;
 const MEMBERS_PER_ADDRESS_PER_S = 20;
 export const MEMBERS_PER_ADDRESS_BURST = 20;
@@ -46,7 +48,7 @@ interface AddressEntry {
  * - The number of connections without a trusted key is limited, for each address and in all. Beyond that, one that is
  *   older than PENDING_YIELDS_AFTER_MS gives way to a new one, so that unfinished handshakes can't keep others out.
  * - An address whose connections fail may only try again at a limited rate.
- * - A connection that is refused may still knock (knock.ts): if it knows the mesh, `admitMember` lets it in, with
+ * - A connection that is refused may still knock (`knockOf`): if it knows the mesh, `admitMember` lets it in, with
  *   limits of its own. So a flood from strangers does not keep peers out, even if it comes from a peer's address. But a
  *   knock proves nothing: whoever overheard one can use up these limits for his own address.
  */
@@ -180,6 +182,126 @@ export class PeerBounds {
   #forgetIdle(nowMs: number): void {
     for (const [peer, entry] of this.#peers) {
       if (entry.pending.size === 0 && entry.links === 0 && entry.sockets.isFull(nowMs)) this.#peers.delete(peer);
+    }
+  }
+}
+
+/** Limits for connections whose first bytes are awaited. A knock comes within one round trip. */
+const KNOCKS_MAX = 32;
+const KNOCK_MS = 1_000;
+
+const KNOCK_BYTES = 16;
+
+/**
+ * A "knock" is the TLS server name (RFC 6066 §3) by which a flooded node recognises members of its mesh. It is sent
+ * openly, so it proves nothing.
+ */
+export function knockOf(mesh: MeshId): string {
+  const mac = createHmac('sha256', mesh).update('meshwork knock 1').digest();
+  return `${base32(mac.subarray(0, KNOCK_BYTES))}.meshwork`;
+}
+
+/** Connections that were refused and may still knock. Their number and time are limited. */
+export class KnockWaiters {
+  readonly #waiting = new Set<Socket>();
+
+  /** Tells `onDone` whether the first bytes, which stay unread, are a knock. If too many wait, the oldest is closed. */
+  listen(raw: Socket, knock: string, onDone: (knocked: boolean) => void): void {
+    const [oldest] = this.#waiting;
+    if (oldest !== undefined && this.#waiting.size >= KNOCKS_MAX) this.#waiting.delete(oldest.resetAndDestroy());
+    this.#waiting.add(raw);
+    const timer = setTimeout(() => raw.resetAndDestroy(), KNOCK_MS);
+    const leave = (): void => {
+      clearTimeout(timer);
+      this.#waiting.delete(raw);
+      raw.off('readable', onReadable);
+      raw.off('close', leave);
+    };
+    const onReadable = (): void => {
+      const bytes: unknown = raw.read();
+      if (!Buffer.isBuffer(bytes)) return;
+      leave();
+      raw.unshift(bytes);
+      onDone(bytes.includes(knock, 0, 'latin1'));
+    };
+    raw.on('readable', onReadable);
+    raw.once('close', leave);
+  }
+
+  close(): void {
+    for (const raw of this.#waiting) raw.destroy();
+  }
+}
+
+/** `::ffff:10.0.0.1`, an IPv4 peer on a dual-stack socket (RFC 4291 §2.5.5.2), becomes `10.0.0.1`. */
+export const normaliseHost = (host: string): string => host.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/i, '');
+
+/** `10.0.0.1:47470`, `[fe80::1]:47470`. */
+export const formatAddress = (host: string, port: number): string => formatHostPort({ host, port });
+
+/** Limits count the /64 of an IPv6 address as one, since one machine may own it; link-local addresses count singly. */
+export function addressGroup(host: string): string {
+  const normal = normaliseHost(host);
+  if (isIP(normal) !== 6 || /^fe[89ab]/i.test(normal)) return normal;
+  const [head = '', tail = ''] = (normal.split('%')[0] ?? '').split('::');
+  const left = head === '' ? [] : head.split(':');
+  const right = tail === '' ? [] : tail.split(':');
+  const zeros = Array.from({ length: Math.max(0, 8 - left.length - right.length) }, () => '0');
+  const groups = [...left, ...zeros, ...right].slice(0, 4);
+  return `${groups.map((group) => group.toLowerCase()).join(':')}::/64`;
+}
+
+export const REFUSAL_LOG_INTERVAL_MS = 10_000;
+
+export type RefusalKind =
+  | 'flood'
+  | 'evicted'
+  | 'handshake_timeout'
+  | 'tls_failed'
+  | 'no_certificate'
+  | 'untrusted'
+  | 'revoked'
+  | 'self'
+  | 'origin'
+  | 'path'
+  | 'subprotocol'
+  | 'not_websocket'
+  | 'bad_http'
+  | 'peer_limit'
+  | 'unmatched_bulk'
+  | 'bad_hello'
+  | 'protocol_mismatch'
+  | 'wrong_mesh'
+  | 'bad_pairing';
+
+/** Logs refused connections, one line for each kind and interval, so that a flood can't fill the disk. */
+export class RefusalLog {
+  readonly #kinds = new Map<RefusalKind, { readonly loggedAtMs: number; suppressed: number }>();
+  readonly #log: Logger;
+  readonly #nowMs: () => number;
+
+  constructor(log: Logger, nowMs: () => number) {
+    this.#log = log;
+    this.#nowMs = nowMs;
+  }
+
+  note(kind: RefusalKind, fields: LogFields): void {
+    const nowMs = this.#nowMs();
+    const state = this.#kinds.get(kind);
+    if (state !== undefined && nowMs - state.loggedAtMs < REFUSAL_LOG_INTERVAL_MS) {
+      state.suppressed++;
+      return;
+    }
+    const suppressed = state?.suppressed ?? 0;
+    this.#kinds.set(kind, { loggedAtMs: nowMs, suppressed: 0 });
+    this.#log.warn('refused a connection', { kind, ...fields, ...(suppressed > 0 ? { suppressed } : {}) });
+  }
+
+  /** Logs the numbers of refusals that were left out so far. */
+  flush(): void {
+    for (const [kind, state] of this.#kinds) {
+      if (state.suppressed > 0) this.#log.warn('refused connections', { kind, suppressed: state.suppressed });
+      state.suppressed = 0;
     }
   }
 }

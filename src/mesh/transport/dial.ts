@@ -1,14 +1,63 @@
-// Opens a TLS connection to another node, directly or through ssh, and checks that node's key.
+// Dials another node, directly or through ssh: opens TLS connections, checks that node's key, and makes a link of them.
 import type { IncomingMessage } from 'node:http';
 import { connect, type TLSSocket } from 'node:tls';
-import { err, messageOf, type NodeId, ok, type Result, systemCodeOf } from '../../util/index.ts';
+import { randomBytes } from 'node:crypto';
+import { WebSocket } from 'ws';
+import { spawn } from 'node:child_process';
+import { Duplex } from 'node:stream';
+import {
+  base32,
+  err,
+  escapeControls,
+  messageOf,
+  type NodeId,
+  ok,
+  type Result,
+  systemCodeOf,
+} from '../../util/index.ts';
 import { deadline, pause } from '../../platform/pause.ts';
-import type { Address, DialFailure } from './link-interface.ts';
-import { type HelloFault, type HelloRefusal, REVOKED_TEXT } from '../../protocol/hello.ts';
-import { mismatchText, type ProtocolRange } from '../../protocol/version.ts';
-import { formatAddress, normaliseHost } from './address-text.ts';
-import { openSshPipe } from './ssh-pipe.ts';
-import { HANDSHAKE_MS, type LocalPeer, type PeerKey, peerKeyOf, tlsOptionsOf } from './tls-peer.ts';
+import type { Address, DialFailure, PeerLink } from './link-interface.ts';
+import {
+  BULK_SUBPROTOCOL,
+  CONTROL_SUBPROTOCOL,
+  type HelloFault,
+  type HelloRefusal,
+  LINK_ID_HEADER,
+  LINK_PATH,
+  type PAIR_SUBPROTOCOL,
+  readHelloAnswer,
+  REVOKED_TEXT,
+} from '../../protocol/hello.ts';
+import {
+  commonProtocol,
+  mismatchText,
+  type ProtocolRange,
+  PROTOCOLS,
+  PROTOCOLS_HEADER,
+  protocolsOf,
+  protocolsText,
+} from '../../protocol/version.ts';
+import { formatAddress, knockOf, normaliseHost } from './admission-gate.ts';
+import { HANDSHAKE_MS, helloOf, type LocalPeer, type PeerKey, peerKeyOf, tlsOptionsOf } from './tls-peer.ts';
+import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
+import {
+  bytesOf,
+  CLOSE_HELLO_REFUSED,
+  CLOSE_TOO_LATE,
+  closeSocket,
+  closeText,
+  LINGER_MS,
+  SOCKET_OPTIONS,
+} from './web-socket.ts';
+import {
+  destinationWords,
+  formatSshUrl,
+  keyWords,
+  REMOTE_LINK,
+  SSH_FAILED,
+  sshFaultOf,
+  UNATTENDED,
+} from '../../platform/ssh.ts';
 
 /** One attempt to reach a node, for a link or a pairing. */
 export interface Dial extends Address {
@@ -33,16 +82,16 @@ export const remoteOf = (dial: Dial, { remoteAddress = '', remotePort = 0 }: TLS
 /** What a step of a dial has made, or why the dial has failed. */
 export type Dialled<T> = Result<T, DialFailure>;
 
-export interface SecureConnection {
+interface SecureConnection {
   readonly socket: TLSSocket;
   readonly key: PeerKey;
 }
 
 /** Checks the other node's key before any application data is sent to it. Null accepts the key. */
-export type KeyCheck = (key: PeerKey) => DialFailure | null;
+type KeyCheck = (key: PeerKey) => DialFailure | null;
 
 /** The rule for links: the key must be trusted, not our own, and the expected one if there is one. */
-export function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
+function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
   const { local, at } = dial;
   return (key) => {
     if (expectedPeer !== null && key.peer !== expectedPeer) return keyCheckForKey(dial, expectedPeer)(key);
@@ -120,7 +169,7 @@ const isTlsFault = (error: unknown): boolean => /^(?:EPROTO|ERR_SSL)/.test(syste
 const UNREACHABLE =
   'EHOSTUNREACH EHOSTDOWN ENETUNREACH ENETDOWN EADDRNOTAVAIL EAFNOSUPPORT EINVAL ENOTFOUND EAI_AGAIN EAI_FAIL EACCES EPERM';
 
-export function failureOfError(error: unknown, at: string): DialFailure {
+function failureOfError(error: unknown, at: string): DialFailure {
   const code = systemCodeOf(error);
   if (code === 'ECONNREFUSED') return { kind: 'refused', message: `nobody listens at ${at}` };
   if (code === 'ETIMEDOUT') return { kind: 'timeout', message: `${at} did not answer` };
@@ -129,7 +178,7 @@ export function failureOfError(error: unknown, at: string): DialFailure {
   return { kind: 'other', message: `the connection to ${at} failed: ${messageOf(error)}` };
 }
 
-export function failureOfStatus({ statusCode: status = 0, statusMessage }: IncomingMessage, at: string): DialFailure {
+function failureOfStatus({ statusCode: status = 0, statusMessage }: IncomingMessage, at: string): DialFailure {
   const node = `the node at ${at}`;
   if (statusMessage === REVOKED_TEXT) return { kind: 'revoked', message: `${node} says that this node was revoked` };
   if (status === 401 || status === 403)
@@ -138,10 +187,7 @@ export function failureOfStatus({ statusCode: status = 0, statusMessage }: Incom
   return { kind: 'other', message: `${at} is no meshwork node of this version (HTTP status ${status})` };
 }
 
-export function failureOfHello(
-  fault: HelloFault | { code: 'refused'; refusal: HelloRefusal },
-  at: string,
-): DialFailure {
+function failureOfHello(fault: HelloFault | { code: 'refused'; refusal: HelloRefusal }, at: string): DialFailure {
   const code = fault.code === 'refused' ? fault.refusal.code : fault.code;
   if (code === 'wrong_mesh') return { kind: 'untrusted', message: `the node at ${at} is in another mesh` };
   if (fault.code === 'bad_hello')
@@ -152,8 +198,187 @@ export function failureOfHello(
   return failureOfProtocol({ oldest: newest, newest }, at);
 }
 
-export const failureOfProtocol = (theirs: ProtocolRange, at: string): DialFailure => ({
+const failureOfProtocol = (theirs: ProtocolRange, at: string): DialFailure => ({
   kind: 'protocol_mismatch',
   message: `the node at ${at} ${mismatchText(theirs)}`,
   theirs,
 });
+
+type Connecting = Promise<Dialled<SecureConnection>>;
+
+/** Makes a link to a peer: control socket, hellos in both directions, bulk socket. */
+export async function dialLink(dial: Dial, expected: NodeId | null, linkState: LinkState): Promise<Dialled<PeerLink>> {
+  const knock = knockOf(dial.local.hello().mesh);
+  const open = (checkKey: KeyCheck): Connecting => connectSecure(dial, knock, checkKey);
+  const checkKey = keyCheckForLink(dial, expected);
+  if (dial.ssh !== true) {
+    const first = await open(checkKey);
+    return first.ok ? linkOver(dial, linkState, first.value, (peer) => open(keyCheckForKey(dial, peer))) : first;
+  }
+  // Both connect at once: ssh is slow, and a peer does not wait long for the second socket once it has the first.
+  const [first, second] = await Promise.all([open(checkKey), open(checkKey)]);
+  const end = <T extends Dialled<unknown>>(failure: T): T => {
+    for (const one of [first, second]) if (one.ok) one.value.socket.destroy();
+    return failure;
+  };
+  if (!first.ok) return end(first);
+  if (!second.ok) return end(second);
+  const wrong = keyCheckForKey(dial, first.value.key.peer)(second.value.key);
+  if (wrong !== null) return end(err(wrong));
+  const link = await linkOver(dial, linkState, first.value, () => Promise.resolve(second));
+  return link.ok ? link : end(link);
+}
+
+/** Makes the link over a first connection, and calls `connectSecond` once the peer has answered the hello. */
+async function linkOver(
+  dial: Dial,
+  linkState: LinkState,
+  first: SecureConnection,
+  connectSecond: (peer: PeerLink['peer']) => Connecting,
+): Promise<Dialled<PeerLink>> {
+  const control = await openSocket(dial, first, CONTROL_SUBPROTOCOL);
+  if (!control.ok) return control;
+  const linkId = base32(randomBytes(16));
+  const half = await exchangeHello(dial, control.value, first, linkId, linkState);
+  if (!half.ok) return half;
+  const link = half.value;
+  const second = await connectSecond(link.peer);
+  // The peer may send at once, so the socket must join the link within the open event.
+  const onOpen = (bulk: WebSocket): void => link.joinBulk(bulk);
+  const bulk = second.ok ? await openSocket(dial, second.value, BULK_SUBPROTOCOL, { linkId, onOpen }) : second;
+  if (!bulk.ok) {
+    link.close(bulk.error.message);
+    return bulk;
+  }
+  if (link.endReason === null) return ok(link);
+  return err({ kind: 'other', message: `the link to ${dial.at} ended: ${link.endReason}` });
+}
+
+interface OpenedSocket {
+  readonly socket: WebSocket;
+  readonly protocol: number;
+}
+
+/** Upgrades a connection whose key was checked. `bulk` is for a link's second socket: `onOpen` comes before any message. */
+export async function openSocket(
+  dial: Dial,
+  connection: SecureConnection,
+  subprotocol: typeof CONTROL_SUBPROTOCOL | typeof BULK_SUBPROTOCOL | typeof PAIR_SUBPROTOCOL,
+  bulk?: { readonly linkId: string; readonly onOpen: (socket: WebSocket) => void },
+): Promise<Dialled<OpenedSocket>> {
+  return new Promise((resolve) => {
+    // The URL's host is only a header, since the connection exists already.
+    const socket = new WebSocket(`wss://meshwork${LINK_PATH}`, subprotocol, {
+      ...SOCKET_OPTIONS,
+      headers: { [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS), ...(bulk && { [LINK_ID_HEADER]: bulk.linkId }) },
+      createConnection: () => connection.socket,
+      followRedirects: false,
+      // TLS encrypts already, and `ws` need not apply a mask of zeros. Masks are about proxies (RFC 6455 §5.3).
+      generateMask: (mask) => mask.fill(0),
+    });
+    let theirs: ProtocolRange = protocolsOf(undefined);
+    let settled = false;
+    const settle = (outcome: Dialled<OpenedSocket>): void => {
+      if (settled) return;
+      settled = true;
+      forget();
+      if (!outcome.ok) {
+        socket.terminate();
+        connection.socket.destroy();
+      }
+      resolve(outcome);
+    };
+    socket.on('error', (error) => settle(err(failureOfError(error, dial.at))));
+    socket.once('close', () => settle(err({ kind: 'other', message: `${dial.at} closed the connection` })));
+    socket.once('unexpected-response', (_request, response) => {
+      response.resume();
+      settle(err(failureOfStatus(response, dial.at)));
+    });
+    socket.once('upgrade', (response) => (theirs = protocolsOf(response.headers[PROTOCOLS_HEADER])));
+    socket.once('open', () => {
+      if (settled) return;
+      const protocol = commonProtocol(theirs);
+      if (protocol === null) return settle(err(failureOfProtocol(theirs, dial.at)));
+      bulk?.onOpen(socket);
+      settle(ok({ socket, protocol }));
+    });
+    const forget = onDue(dial, (failure) => settle(err(failure)));
+  });
+}
+
+/** Resolves with a link that still lacks its bulk socket. */
+async function exchangeHello(
+  dial: Dial,
+  { socket: control, protocol }: OpenedSocket,
+  connection: SecureConnection,
+  linkId: string,
+  linkState: LinkState,
+): Promise<Dialled<PeerSocketLink>> {
+  const { local, at } = dial;
+  const { mesh } = local.hello();
+  // Read now, since a closed connection has no address.
+  const remoteAddress = remoteOf(dial, connection.socket);
+  return new Promise((resolve) => {
+    const settle = (outcome: Dialled<PeerSocketLink>, code: number): void => {
+      forget();
+      control.off('close', onClose);
+      if (!outcome.ok) closeSocket(control, code, outcome.error.message);
+      resolve(outcome);
+    };
+    const onClose = (code: number, reason: Buffer): void => {
+      settle(err({ kind: 'other', message: `${at} closed the connection: ${closeText(code, reason)}` }), code);
+    };
+    control.once('close', onClose);
+    control.once('message', (data, isBinary) => {
+      const refuse = (fault: Parameters<typeof failureOfHello>[0]): void =>
+        settle(err(failureOfHello(fault, at)), CLOSE_HELLO_REFUSED);
+      if (isBinary) return refuse({ code: 'bad_hello', detail: 'binary' });
+      const hello = readHelloAnswer(bytesOf(data).toString('utf8'), mesh, protocol);
+      if (!hello.ok) return refuse(hello.error);
+      if (hello.value.link_id !== linkId) return refuse({ code: 'bad_hello', detail: 'another link id' });
+      // Made within the message event, because more messages may follow in the same packet.
+      const facts = { key: connection.key, hello: hello.value, dialledByUs: true, remoteAddress, linkState };
+      settle(ok(new PeerSocketLink(control, facts)), 0);
+    });
+    const forget = onDue(dial, (failure) => settle(err(failure), CLOSE_TOO_LATE));
+    control.send(JSON.stringify(helloOf(local, linkId, protocol)));
+  });
+}
+
+const SAID_CHARS_MAX = 1000;
+
+/**
+ * Makes a tunnel to another node's port: the user's ssh, which runs `meshwork link` there and asks for nothing. It
+ * neither uses nor makes a shared connection (ControlMaster), because links must outlive the user's sessions.
+ * @param key offered besides the user's own @param onEnd gets why the process has ended
+ * @returns the port's stream, and what to call once it has ended: ssh follows by itself, unless the network is gone
+ */
+function openSshPipe(to: Address, key: string | undefined, onEnd: (failure: DialFailure) => void) {
+  const at = formatSshUrl(to);
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_')));
+  const words = [...UNATTENDED, ...keyWords(key), ...destinationWords(to), REMOTE_LINK];
+  const child = spawn('ssh', words, { env, cwd: '/', stdio: ['pipe', 'pipe', 'pipe'] });
+  let said = '';
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (said = `${said}${text}`.slice(-SAID_CHARS_MAX)));
+  const stream = Duplex.from({ readable: child.stdout, writable: child.stdin });
+  child.once('error', (error) => onEnd(notStarted(error, at)));
+  child.once('close', (code) => onEnd(failureOf(code, said, at)));
+  const end = (): void => {
+    const timer = setTimeout(() => child.kill(), LINGER_MS);
+    child.once('close', () => clearTimeout(timer));
+  };
+  return { stream, end };
+}
+
+function notStarted(error: Error, at: string): DialFailure {
+  const why = systemCodeOf(error) === 'ENOENT' ? 'this machine has no ssh' : `ssh did not start: ${messageOf(error)}`;
+  return { kind: 'other', message: `${at} cannot be reached: ${why}` };
+}
+
+function failureOf(code: number | null, said: string, at: string): DialFailure {
+  const why = escapeControls(said.trim().replaceAll(/\s+/g, ' '));
+  const fault = code === SSH_FAILED ? sshFaultOf(said) : 'other';
+  const message = `${at} cannot be reached: ${why === '' ? `ssh ended with ${code ?? 'a signal'}` : why}`;
+  if (fault === 'refused_login' || fault === 'host_unknown') return { kind: 'refused_login', message };
+  return { kind: fault === 'unreachable' ? 'unreachable' : 'other', message };
+}

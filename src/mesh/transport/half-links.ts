@@ -4,9 +4,8 @@ import type { ListenOptions, PeerRefusal } from './link-interface.ts';
 import { type Hello, type HelloFault, type HelloRefusal, readHello } from '../../protocol/hello.ts';
 import { commonProtocol, PROTOCOLS, protocolsText, type ProtocolRange } from '../../protocol/version.ts';
 import type { InboundConnection } from './inbound-connection.ts';
-import type { PeerBounds } from './admission-gate.ts';
+import type { PeerBounds, RefusalLog } from './admission-gate.ts';
 import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
-import type { RefusalLog } from './refusal-log.ts';
 import { helloOf, type LocalPeer, type PeerKey } from './tls-peer.ts';
 import {
   bytesOf,

@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Ticket } from './admission-gate.ts';
-import { formatAddress, normaliseHost } from './address-text.ts';
+import { formatAddress, normaliseHost, type Ticket } from './admission-gate.ts';
 import { HANDSHAKE_MS, type PeerKey } from './tls-peer.ts';
 import { LINGER_MS } from './web-socket.ts';
 import { deadline } from '../../platform/pause.ts';

@@ -17,13 +17,17 @@ import {
   REVOKED_TEXT,
 } from '../../protocol/hello.ts';
 import { commonProtocol, PROTOCOLS, PROTOCOLS_HEADER, protocolsOf, protocolsText } from '../../protocol/version.ts';
-import { formatAddress } from './address-text.ts';
-import type { AdmissionGate, Ticket } from './admission-gate.ts';
+import {
+  type AdmissionGate,
+  formatAddress,
+  knockOf,
+  KnockWaiters,
+  type RefusalKind,
+  type Ticket,
+} from './admission-gate.ts';
 import { HalfLinks, type HalfLinksOptions } from './half-links.ts';
 import { InboundConnection } from './inbound-connection.ts';
-import { KnockWaiters, knockOf } from './knock.ts';
 import { servePairing } from './pairing.ts';
-import type { RefusalKind } from './refusal-log.ts';
 import { exporterOf, HANDSHAKE_MS, type LocalPeer, type PeerKey, peerKeyOf, tlsOptionsOf } from './tls-peer.ts';
 import { SOCKET_OPTIONS } from './web-socket.ts';
 

@@ -2,8 +2,7 @@ import type { WebSocket } from 'ws';
 import { assert, err, messageOf, ok, parseJson } from '../../util/index.ts';
 import type { PairContext, PairOptions } from './link-interface.ts';
 import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../protocol/hello.ts';
-import { connectSecure, type Dial, type Dialled, keyCheckForKey, onDue, remoteOf } from './dial.ts';
-import { openSocket } from './link-dialler.ts';
+import { connectSecure, type Dial, type Dialled, keyCheckForKey, onDue, openSocket, remoteOf } from './dial.ts';
 import { exporterOf, HANDSHAKE_MS } from './tls-peer.ts';
 import {
   bytesOf,

@@ -1,14 +1,12 @@
 import { err, type Logger, type NodeId, RecentMap, type Result } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
 import type { DialFailure, DialOptions, Listening, ListenOptions, PairOptions, PeerLink } from './link-interface.ts';
-import { AdmissionGate, PeerBounds } from './admission-gate.ts';
+import { AdmissionGate, PeerBounds, RefusalLog } from './admission-gate.ts';
 import { LINK_PING_MS, LINK_SILENCE_MS } from '../../protocol/timings.ts';
-import type { Dial } from './dial.ts';
-import { dialLink } from './link-dialler.ts';
+import { type Dial, dialLink } from './dial.ts';
 import { LinkListener } from './link-listener.ts';
 import { PAIR_MS, pairWith } from './pairing.ts';
 import type { KeepaliveTimes, LinkState } from './peer-socket-link.ts';
-import { RefusalLog } from './refusal-log.ts';
 import type { LocalPeer } from './tls-peer.ts';
 import { deadline } from '../../platform/pause.ts';
 import { formatHostPort } from '../../settings/config-schema.ts';

@@ -1,14 +1,14 @@
 import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
-import { access, stat } from 'node:fs/promises';
+import { access, readFile, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
+import { userInfo } from 'node:os';
 import { UNSEEN, whenThere } from '../if-there.ts';
 import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
 import type { LoginEnvironment } from './machine-interface.ts';
-import type { ExecUser } from './exec-user.ts';
-import { pathDirectories } from './path-scan.ts';
-import { splitAtEquals } from '../../util/index.ts';
+import { findExecutable, pathDirectories } from './path-scan.ts';
+import { MeshError, splitAtEquals, systemCodeOf } from '../../util/index.ts';
 
 /** Profiles may start version managers, which takes seconds on a busy machine. If they are killed, locks may remain. */
 const LOGIN_SHELL_TIMEOUT_MS = 10_000;
@@ -18,7 +18,7 @@ const DEFAULT_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/b
 const SHELL_NOISE: ReadonlySet<string> = new Set(['_', 'SHLVL', 'PWD', 'OLDPWD']);
 const NO_LOGIN_SHELLS: ReadonlySet<string> = new Set(['nologin', 'false', 'true', 'sync', 'halt', 'shutdown']);
 
-export interface LoginOptions {
+interface LoginOptions {
   readonly user: ExecUser;
   readonly daemonEnv: Readonly<Record<string, string | undefined>>;
   readonly timeoutMs?: number;
@@ -124,3 +124,89 @@ async function usableShell(shell: string): Promise<string> {
   if (NO_LOGIN_SHELLS.has(basename(shell))) return '/bin/sh';
   return (await whenThere(access(shell, constants.X_OK), UNSEEN)) === null ? '/bin/sh' : shell;
 }
+
+export interface ExecUser {
+  readonly name: string;
+  readonly uid: number;
+  readonly gid: number;
+  /** Supplementary groups; empty for this process's own user, whose groups are inherited. */
+  readonly groups: number[];
+  readonly home: string;
+  readonly shell: string;
+  readonly own: boolean;
+}
+
+const LOOKUP_TIMEOUT_MS = 15_000;
+/** Names that useradd(8) and directory services allow. None can be mistaken for an option of getent or id. */
+const USER_NAME = /^[A-Za-z_][A-Za-z0-9._@-]{0,255}$/;
+
+/** The user of this process. HOME wins over the account database, as in every program. */
+export function currentUser(env: Readonly<Record<string, string | undefined>>): ExecUser {
+  const own = { uid: process.getuid?.() ?? -1, gid: process.getgid?.() ?? -1, groups: [], own: true };
+  const envHome = env['HOME'];
+  const home = envHome !== undefined && envHome.startsWith('/') ? envHome : null;
+  try {
+    const entry = userInfo();
+    return { ...own, name: entry.username, home: home ?? entry.homedir, shell: entry.shell ?? '/bin/sh' };
+  } catch (error) {
+    // Containers may run with a uid that no account has.
+    if (systemCodeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
+    return { ...own, name: String(own.uid), home: home ?? '/', shell: '/bin/sh' };
+  }
+}
+
+/** Finds the user that `exec.user` names; '' is this process's own. Throws if commands can't be run as that user. */
+export async function resolveExecUser(
+  name: string,
+  env: Readonly<Record<string, string | undefined>>,
+  runId = runLookup,
+): Promise<ExecUser> {
+  const own = currentUser(env);
+  if (name === '' || name === own.name) return own;
+  if (!USER_NAME.test(name)) throw badUser(name, 'is not a user name');
+  if (own.uid !== 0) throw badUser(name, `needs a daemon that runs as root; this one runs as ${own.name}`);
+  const entry = system.hasAccountFiles ? await passwdEntry(name) : await darwinEntry(name);
+  if (entry === null) throw badUser(name, 'names no account of this machine');
+  const groups = ((await runId('/usr/bin/id', ['-G', name])) ?? '').split(/\s+/).filter(Boolean).map(Number);
+  const hasMore = groups.some((group) => group !== entry.gid);
+  if (hasMore && (await findExecutable('setpriv', env['PATH'] ?? '')) === null) {
+    const remedy = 'install it, or start the daemon as that user. macOS has none: set UserName in the launchd plist';
+    throw badUser(name, `is in several groups, which only setpriv (util-linux) can give to its commands: ${remedy}`);
+  }
+  return { ...entry, groups, own: false };
+}
+
+type AccountEntry = Omit<ExecUser, 'groups' | 'own'>;
+
+async function passwdEntry(name: string): Promise<AccountEntry | null> {
+  const fromFile = parsePasswd(await readFile('/etc/passwd', 'utf8'), name);
+  // The file lacks accounts of directory services.
+  return fromFile ?? parsePasswd((await runLookup('/usr/bin/getent', ['passwd', name])) ?? '', name);
+}
+
+/** passwd(5): `name:password:uid:gid:gecos:home:shell`; an empty shell means /bin/sh. */
+export function parsePasswd(text: string, name: string): AccountEntry | null {
+  for (const line of text.split('\n')) {
+    const fields = line.split(':');
+    if (fields[0] !== name || fields.length < 7) continue;
+    const [uid, gid] = [Number(fields[2]), Number(fields[3])];
+    if (!Number.isInteger(uid) || !Number.isInteger(gid)) continue;
+    return { name, uid, gid, home: fields[5] || '/', shell: fields[6] || '/bin/sh' };
+  }
+  return null;
+}
+
+async function darwinEntry(name: string): Promise<AccountEntry | null> {
+  const keys = ['UniqueID', 'PrimaryGroupID', 'NFSHomeDirectory', 'UserShell'];
+  const text = (await runLookup('/usr/bin/dscl', ['.', '-read', `/Users/${name}`, ...keys])) ?? '';
+  const field = (key: string): string => new RegExp(`^${key}:\\s*(.+)$`, 'm').exec(text)?.[1]?.trim() ?? '';
+  const [uid, gid] = [field('UniqueID'), field('PrimaryGroupID')].map((id) => (id === '' ? Number.NaN : Number(id)));
+  if (uid === undefined || gid === undefined || !Number.isInteger(uid) || !Number.isInteger(gid)) return null;
+  return { name, uid, gid, home: field('NFSHomeDirectory') || '/', shell: field('UserShell') || '/bin/sh' };
+}
+
+const runLookup = (file: string, args: readonly string[]): Promise<string | null> =>
+  outputOf({ file, args, env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' }, timeoutMs: LOOKUP_TIMEOUT_MS });
+
+const badUser = (name: string, why: string): MeshError =>
+  new MeshError('bad_config', `exec.user "${name}" ${why}. Correct the setting or remove it; nothing was started.`);

@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import { assert, MeshError, messageOf, MIB } from '../../util/index.ts';
 import { fileFault } from '../file-fault.ts';
 import { flushPath } from '../replace-file.ts';
-import { readAt, writeWhole } from '../file-bytes.ts';
+import { readAt, writeWhole } from '../descriptors.ts';
 import { decodeJournal, encodeEntry, type JournalDamage } from './journal-lines.ts';
 
 /** A last resort: the owner of a journal rewrites it long before it reaches this size. */

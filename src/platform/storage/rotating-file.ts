@@ -1,6 +1,6 @@
 import { closeSync, existsSync, fstatSync, ftruncateSync, openSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { NEWLINE } from '../../util/index.ts';
-import { readAt, writeWhole } from '../file-bytes.ts';
+import { readAt, writeWhole } from '../descriptors.ts';
 
 export type Rotation = { readonly bytesMax: number; readonly segmentsMax: number };
 

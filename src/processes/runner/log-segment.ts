@@ -1,8 +1,7 @@
 // A segment is one file of an output log: a header with the offsets at which it begins, then records of the form `u8
 // kind | u32 length (big endian) | payload`. One call writes each, so only the last one can be torn, by a crash.
 import { fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
-import { closing } from '../../platform/closing.ts';
-import { readAt, writeWhole } from '../../platform/file-bytes.ts';
+import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
 
 export const SEGMENT_HEADER_BYTES = 32;
 export const RECORD_HEADER_BYTES = 5;

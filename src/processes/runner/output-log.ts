@@ -19,7 +19,7 @@ import {
   segmentName,
   segmentNumber,
 } from './log-segment.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing } from '../../platform/descriptors.ts';
 
 const SEGMENT_BYTES_MIN = 64 * 1024;
 /** Size of the segments of a log with the default bound. To find an offset, one segment is searched. */

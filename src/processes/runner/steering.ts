@@ -1,6 +1,5 @@
 import type { Spawned } from '../spawn.ts';
-import { ignoresInterrupt, suspendKeyOf } from '../suspend-key.ts';
-import { isTerminalRead } from '../terminal-readers.ts';
+import { ignoresInterrupt, isTerminalRead, suspendKeyOf } from '../terminal-keys.ts';
 import type { ProcessTree } from '../process-tree.ts';
 import { type Logger, messageOf, RecentMap, TerminalModes, unreachable } from '../../util/index.ts';
 import { isIdInUse } from '../../platform/signals.ts';

@@ -33,7 +33,7 @@ import { listFolder } from '../files/byte-files.ts';
 import { ContentChunks } from '../files/chunker.ts';
 import { CLOCKS_APART_MS, TICK_MS, waitForDiskClock } from '../../platform/disk-clock.ts';
 import { hashing, openRegular, withReadable } from '../files/file-content.ts';
-import { readAt } from '../../platform/file-bytes.ts';
+import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { at, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -42,7 +42,6 @@ import { ReplacedFiles } from './replaced-files.ts';
 import { type ScanCache, Placer } from './placer.ts';
 import { Receipts } from './receipts.ts';
 import { InPlaceWriter } from './in-place-writer.ts';
-import { closing, closingAsync } from '../../platform/closing.ts';
 
 const READ_BYTES = MIB;
 /** Checking the time slice costs as much as a system call, so it is done once for this many files. */

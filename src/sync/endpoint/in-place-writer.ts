@@ -1,7 +1,7 @@
 import { closeSync, constants, fstatSync, ftruncateSync, futimesSync, openSync, rmSync, type Stats } from 'node:fs';
 import { KIB } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import { readAt, writeWhole } from '../../platform/file-bytes.ts';
+import { readAt, writeWhole } from '../../platform/descriptors.ts';
 import { writeWithHoles, zeroBytesIn } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';

@@ -10,7 +10,7 @@ import { hashOf } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import type { FolderEndpoint } from './folder-endpoint.ts';
 import { clearOn, placeOn } from './only-copy.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing } from '../../platform/descriptors.ts';
 
 /**
  * Rewrites the records of uv and pnpm for a tree, so that these tools accept packages that were sent as up to date. uv

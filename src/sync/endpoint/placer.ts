@@ -39,7 +39,7 @@ import { timeUsOf } from '../scan/disk-facts.ts';
 import { type ReplacedFiles, NO_LINKS, OTHER_DISK } from './replaced-files.ts';
 import type { Receipts } from './receipts.ts';
 import type { InPlaceWriter } from './in-place-writer.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing } from '../../platform/descriptors.ts';
 
 const US_PER_SECOND = 1_000_000;
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;

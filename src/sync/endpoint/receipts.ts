@@ -14,7 +14,7 @@ import { bytesOfText } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import { writeWhole } from '../../platform/file-bytes.ts';
+import { writeWhole } from '../../platform/descriptors.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 
 /**

@@ -13,7 +13,7 @@ import { hash } from 'node:crypto';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { freshStat } from './fresh-stat.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing } from '../../platform/descriptors.ts';
 
 // File helpers that take paths as strings with one character per byte, since file names need not be UTF-8.
 

@@ -2,10 +2,9 @@ import { createHash, hash as digest } from 'node:crypto';
 import { chmodSync, closeSync, constants, fstatSync, openSync, readSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
-import { readAt } from '../../platform/file-bytes.ts';
+import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { TimeSlice } from './time-slice.ts';
-import { closing, closingAsync } from '../../platform/closing.ts';
 
 /** Helpers that read, write and hash regular files. O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
 export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;

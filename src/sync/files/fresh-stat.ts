@@ -2,8 +2,7 @@ import { accessSync, constants, lstatSync, readdirSync, statfsSync, type Stats }
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { openRegular } from './file-content.ts';
-import { readAt } from '../../platform/file-bytes.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing, readAt } from '../../platform/descriptors.ts';
 
 const IF_THERE = { throwIfNoEntry: false } as const;
 /** A new mount may get the device number of an old one, so what is known of devices is forgotten after this time. */

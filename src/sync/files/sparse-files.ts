@@ -1,7 +1,6 @@
 import { constants, copyFileSync, fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
 import { KIB, MIB } from '../../util/index.ts';
-import { readAt, writeWhole } from '../../platform/file-bytes.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
 
 /** Writes and copies sparse files. Node.js can't find a file's holes, so every block of zeros becomes one. */
 

@@ -23,7 +23,7 @@ import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { nativePath, pathOf } from './byte-files.ts';
 import { OWNER_ALL, OWNER_READS, unlock } from './folder-modes.ts';
 import { runAtOnce, type TimeSlice } from './time-slice.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing } from '../../platform/descriptors.ts';
 
 /** Owner of the files in a tree; null if that is this process's own user. */
 export type TreeOwner = { readonly uid: number; readonly gid: number } | null;

@@ -10,10 +10,9 @@ import type { PackageMemory, ReadPackage } from '../thread/executor-interface.ts
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { type FolderEntry, listFolder, lstatOrNull, pathOf, readBytes } from '../files/byte-files.ts';
 import { openRegular } from '../files/file-content.ts';
-import { readAt } from '../../platform/file-bytes.ts';
+import { closing, readAt } from '../../platform/descriptors.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-source.ts';
-import { closing } from '../../platform/closing.ts';
 
 /** After this many files, a scan skips the packages whose own folder has not changed. */
 const CHECKED_FILES_MAX = 20_000;

@@ -28,7 +28,7 @@ import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../r
 import { ifThere } from '../../platform/if-there.ts';
 import { digestOf, readPiece } from './git-files.ts';
 import { readPack, writePack } from './packs.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing } from '../../platform/descriptors.ts';
 
 const REMEMBERED_MAX = 1024;
 /** Of each repository, the agreed state and the newest ones that were read are kept. */

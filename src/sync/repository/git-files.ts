@@ -20,7 +20,7 @@ import { lstatOrNull, statOrNull, pathOf, readBytes, resolveLinks } from '../fil
 import { isSettled } from '../../platform/disk-clock.ts';
 import { GitFailure } from './failure.ts';
 import { noteLeftovers } from './stale-locks.ts';
-import { closingAsync } from '../../platform/closing.ts';
+import { closingAsync } from '../../platform/descriptors.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
 
 const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV', 'EACCES'];

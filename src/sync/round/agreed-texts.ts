@@ -14,11 +14,10 @@ import { type FileAt, fileOf, filesOf, type States, timeOf } from '../rules/roun
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { hashOf } from '../files/file-content.ts';
-import { readAt } from '../../platform/file-bytes.ts';
+import { closing, readAt } from '../../platform/descriptors.ts';
 import { createGit } from '../git/run-git.ts';
 import { isUnchanged, type Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { ProjectStore } from './project-store.ts';
-import { closing } from '../../platform/closing.ts';
 
 /** So many bytes of small files wait in memory before they are written. */
 const UNWRITTEN_BYTES_MAX = 8 * TEXT_BYTES_MAX;

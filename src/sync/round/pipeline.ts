@@ -3,7 +3,7 @@
 // is put together as a "staged" file in a private folder, so that an interrupted copy can be resumed.
 import { createHash } from 'node:crypto';
 import { MIB } from '../../util/index.ts';
-import { readAt } from '../../platform/file-bytes.ts';
+import { readAt } from '../../platform/descriptors.ts';
 import { type Chunk, CHUNK_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';

@@ -18,7 +18,7 @@ import type { FileEntry } from '../../protocol/sync/file-entry.ts';
 import { BODY_BYTES_MAX, type Placed, type Placing } from '../../protocol/sync/tree-calls.ts';
 import { isSettled } from '../../platform/disk-clock.ts';
 import { hashOf } from '../files/file-content.ts';
-import { readAt } from '../../platform/file-bytes.ts';
+import { readAt } from '../../platform/descriptors.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
 import { isUnchanged, type OpenFile, type OpenPath, resumableName } from '../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../endpoint/only-copy.ts';

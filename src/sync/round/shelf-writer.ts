@@ -18,7 +18,7 @@ import { type GitChange, namesOfGitChange } from '../repository/git-shelf.ts';
 import type { Shelf, ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import type { RoundParts } from './compare.ts';
 import { applyLosers, namesOfPaths, quoted, wordFor } from './report.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing } from '../../platform/descriptors.ts';
 
 /** At most this many losing versions of a round are also copied to `conflicts/JOB`, where people can open them. */
 const CONFLICT_COPIES_MAX = 1000;

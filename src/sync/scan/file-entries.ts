@@ -12,7 +12,7 @@ import type { TimeSlice } from '../files/time-slice.ts';
 import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
 import { HashCache, type CachedFile } from './hash-cache.ts';
 import { isAlike, SnapshotMap } from './snapshot-map.ts';
-import { closing } from '../../platform/closing.ts';
+import { closing } from '../../platform/descriptors.ts';
 import { READ_FLAGS } from '../files/file-content.ts';
 
 const MODE_MASK = 0o777;

@@ -5,12 +5,11 @@ import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
 import { hashOf } from '../files/file-content.ts';
-import { readAt, writeWhole } from '../../platform/file-bytes.ts';
+import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
 import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import { flushPath } from '../../platform/replace-file.ts';
 import { applyDifference, writeDifference } from './difference.ts';
-import { closing } from '../../platform/closing.ts';
 
 const PACK_BYTES_MAX = 32 * MIB;
 /** Beyond this size of all packs, texts that might only serve a merge are not kept any more. */

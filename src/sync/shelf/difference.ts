@@ -2,10 +2,9 @@ import { fstatSync, fsyncSync, openSync } from 'node:fs';
 import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
 import { ContentChunks, offsetsOf } from '../files/chunker.ts';
 import { hashing } from '../files/file-content.ts';
-import { readAt, writeWhole } from '../../platform/file-bytes.ts';
+import { closingAsync, readAt, writeWhole } from '../../platform/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
-import { closingAsync } from '../../platform/closing.ts';
 
 /**
  * A large file can be stored as its difference to another version, the base. Such a file has a record for each chunk:

@@ -6,7 +6,7 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { hashFileInSlices, hashOf, readRegular, withReadable } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
-import { closingAsync } from '../../platform/closing.ts';
+import { closingAsync } from '../../platform/descriptors.ts';
 
 const FOLDER_DIGEST = 'folder';
 

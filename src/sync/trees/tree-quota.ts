@@ -10,7 +10,7 @@ import { isDiskFull } from '../files/file-content.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
-import { closingAsync } from '../../platform/closing.ts';
+import { closingAsync } from '../../platform/descriptors.ts';
 
 /** Files of other nodes leave this much of the disk free, or a sixteenth of a small one. */
 const FREE_BYTES_MIN = 64 * MIB;

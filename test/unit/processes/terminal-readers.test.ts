@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { spawn } from '@lydell/node-pty';
 import { expect, it, onTestFinished } from 'vitest';
-import { isTerminalRead } from '../../../src/processes/terminal-readers.ts';
+import { isTerminalRead } from '../../../src/processes/terminal-keys.ts';
 
 const POLL = { timeout: 30_000 };
 const PYTHON = 'import os, select, time; other = os.pipe()[0]; print("ready", flush=True)';

@@ -22,12 +22,11 @@ import {
 } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 import { decodeWant, type FileEntry, type Manifest, objectsOf } from '../../packs/manifest-codec.ts';
-import { closingAsync } from '../../../platform/closing.ts';
+import { closingAsync, readAt } from '../../../platform/descriptors.ts';
 import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
 import { hashOf, openRegular } from '../../../sync/files/file-content.ts';
-import { readAt } from '../../../platform/file-bytes.ts';
 import { batchesOf } from '../../../sync/round/pipeline.ts';
 
 type InTurn = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) => Promise<T>;

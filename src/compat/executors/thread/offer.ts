@@ -40,7 +40,7 @@ import type { ProjectStore } from '../../../sync/round/project-store.ts';
 import { GIT_FILE_MODE, isGitState, type Mirror } from './mirror.ts';
 import type { SentStore } from './sent-store.ts';
 import type { Offer } from '../../thread-interface.ts';
-import { closingAsync } from '../../../platform/closing.ts';
+import { closingAsync } from '../../../platform/descriptors.ts';
 
 /** Describes a mirror as old executors expect a project: as a manifest that has `.git` as files, and ignore rules. */
 

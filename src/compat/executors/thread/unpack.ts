@@ -20,7 +20,7 @@ import {
 } from '../../../protocol/sync/tree-path.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
 import { hashing, hashOf, readRegular, secondsOf } from '../../../sync/files/file-content.ts';
-import { readAt, writeWhole } from '../../../platform/file-bytes.ts';
+import { closing, closingAsync, readAt, writeWhole } from '../../../platform/descriptors.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
 import { at, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
@@ -34,7 +34,6 @@ import { GIT_FILE_MODE, isGitState, plainConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
 import type { FetchedPack } from '../../thread-interface.ts';
 import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-codec.ts';
-import { closing, closingAsync } from '../../../platform/closing.ts';
 import { formatSize, MeshError, RecentMap, type Result } from '../../../util/index.ts';
 import { CHANGE_HEAD_BYTES, type ChangeList, decodeChangeHead, decodeChangeList } from '../../packs/change-pack.ts';
 import { BLOCK_HEAD_BYTES, blockBytes, decodePack } from '../../packs/object-pack.ts';

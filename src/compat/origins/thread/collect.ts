@@ -39,9 +39,8 @@ import { TreeChanges } from './changes.ts';
 import { fitsStamp, GONE, type Ledger, type Row } from './tree-state.ts';
 import { rowOf } from './plan.ts';
 import { type Found, isInGit, TreeReader } from './tree-reader.ts';
-import { closingAsync } from '../../../platform/closing.ts';
+import { closingAsync, readAt, writeWhole } from '../../../platform/descriptors.ts';
 import { encodeBlock } from '../../packs/object-pack.ts';
-import { readAt, writeWhole } from '../../../platform/file-bytes.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { PRIVATE_FOLDER_MODE } from '../../../sync/trees/tree.ts';
 

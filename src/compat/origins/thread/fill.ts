@@ -14,7 +14,7 @@ import { PlanPlacer } from './placing.ts';
 import { type Plan, type Planning, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
 import type { OldTalk } from '../../thread-interface.ts';
-import { closingAsync } from '../../../platform/closing.ts';
+import { closingAsync } from '../../../platform/descriptors.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;

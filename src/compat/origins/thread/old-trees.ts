@@ -26,7 +26,7 @@ import { fillTree } from './fill.ts';
 import { GONE, Ledger, ledgerFolderOf, packFileOf, readFacts, writeFacts } from './tree-state.ts';
 import { foldersAbove, TreeReader } from './tree-reader.ts';
 import { CHANGE_PACKS_FOLDER, type OldTalk } from '../../thread-interface.ts';
-import { closingAsync } from '../../../platform/closing.ts';
+import { closingAsync } from '../../../platform/descriptors.ts';
 
 export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'>;
 

@@ -16,7 +16,7 @@ import { ledgerFolderOf } from './tree-state.ts';
 import { type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
 import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
 import type { FileEntry } from '../../packs/manifest-codec.ts';
-import { closingAsync } from '../../../platform/closing.ts';
+import { closingAsync } from '../../../platform/descriptors.ts';
 import { batchesOf } from '../../../sync/round/pipeline.ts';
 
 const US_PER_MS = 1000;

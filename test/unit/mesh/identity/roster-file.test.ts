@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { loadOrCreateIdentity } from '../../../../src/mesh/identity/identity.ts';
-import { loadRoster, saveRoster } from '../../../../src/mesh/identity/roster-file.ts';
+import { loadRoster, saveRoster } from '../../../../src/mesh/stored-state.ts';
 import {
   createGenesis,
+  type Identity,
   signGrant,
   signRevoke,
   verifyItems,
@@ -13,7 +14,6 @@ import {
 } from '../../../../src/mesh/identity/signatures.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { evaluate } from '../../../../src/mesh/rules/trust/trust-set.ts';
-import type { Identity } from '../../../../src/mesh/identity/signatures.ts';
 import { statementSchema, type Statement } from '../../../../src/protocol/trust.ts';
 
 let home = '';

@@ -1,11 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { addressGroup, formatAddress, normaliseHost } from '../../../../src/mesh/transport/address-text.ts';
 import {
   ADDRESSES_MAX,
+  addressGroup,
   AdmissionGate,
   FAILURES_PER_ADDRESS_BURST,
+  formatAddress,
   MEMBER_PENDING_PER_ADDRESS_MAX,
   MEMBERS_PER_ADDRESS_BURST,
+  normaliseHost,
   PEER_LINKS_MAX,
   PEER_PENDING_MAX,
   PEER_SOCKETS_BURST,
@@ -13,12 +15,12 @@ import {
   PENDING_MAX,
   PENDING_PER_ADDRESS_MAX,
   PENDING_YIELDS_AFTER_MS,
+  REFUSAL_LOG_INTERVAL_MS,
+  RefusalLog,
   type Ticket,
 } from '../../../../src/mesh/transport/admission-gate.ts';
-import { REFUSAL_LOG_INTERVAL_MS, RefusalLog } from '../../../../src/mesh/transport/refusal-log.ts';
 import { base32, type NodeId } from '../../../../src/util/ids.ts';
-import type { LogFields } from '../../../../src/util/log.ts';
-import { silentLogger } from '../../../../src/util/log.ts';
+import { type LogFields, silentLogger } from '../../../../src/util/log.ts';
 
 const never = (): void => expect.unreachable('evicted');
 const ignore = (): void => undefined;

@@ -3,8 +3,7 @@ import { existsSync, mkdirSync, realpathSync, rmSync, statSync, symlinkSync, wri
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
-import { createGitCheckouts } from '../../../../src/platform/machine/git-checkout.ts';
+import { createGitCheckouts, LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
 import { cwdEvidenceSchema } from '../../../../src/protocol/job-spec.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 

@@ -2,9 +2,9 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { launchdPlist } from '../../../../src/platform/service/launchd-plist.ts';
+import { launchdPlist } from '../../../../src/platform/service/launchd.ts';
 import type { ServiceCommand, ServiceScope } from '../../../../src/platform/service/service-host.ts';
-import { systemdUnit } from '../../../../src/platform/service/systemd-unit.ts';
+import { systemdUnit } from '../../../../src/platform/service/systemd.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
