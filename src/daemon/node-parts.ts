@@ -230,7 +230,7 @@ function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
       productVersion: VERSION,
       ownPaths: () => views.trouble === null,
       listen: { host: config.listen.host, port: seed.port ?? config.listen.port },
-      peers: [...config.peers, ...seed.peers],
+      peers: config.peers,
       discovery: config.mdns ? new Discovery({ workerUrl: parts.mdnsWorkerUrl, log }) : null,
       onJob: (from, message) => receiveJobMessage(parts, from, message),
       onQuery: (from, message) => jobs.receive(from, message),

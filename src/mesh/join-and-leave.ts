@@ -2,7 +2,7 @@ import { renewIdentity, type LoadedIdentity } from './identity/identity.ts';
 import { loadRoster, saveRoster } from './stored-state.ts';
 import { createGenesis, signGrant, signRevoke } from './identity/signatures.ts';
 import { MeshError, namesOf, type NodeId, ownCommand } from '../util/index.ts';
-import { pause } from '../platform/pause.ts';
+import { pollFor } from '../platform/pause.ts';
 import type { Address } from './transport/link-interface.ts';
 import type {
   ApiParams,
@@ -33,7 +33,6 @@ const FIRST_LINK_MS_MAX = 3000;
 
 /** The options of a mesh that differ from one mesh of this node to the next. */
 export type MeshSeed = Pick<MeshOptions, 'identity' | 'meshId' | 'statements' | 'submitOnly' | 'onPair'> & {
-  readonly peers: readonly Address[];
   /** The port of the last mesh, which stays the same. Null: as in the settings. */
   readonly port: number | null;
 };
@@ -268,13 +267,8 @@ export class JoinAndLeave {
 
   async #enterMesh(entered: Entered, lastPort: number | null): Promise<void> {
     const inviter = this.#inviter;
-    this.#mesh = await this.#options.startMesh({
-      identity: this.#identity,
-      ...entered,
-      peers: [],
-      port: lastPort,
-      onPair: async (request, context) => inviter.answer(request, context),
-    });
+    const onPair: MeshSeed['onPair'] = async (request, context) => inviter.answer(request, context);
+    this.#mesh = await this.#options.startMesh({ identity: this.#identity, ...entered, port: lastPort, onPair });
     if (this.#facts !== null) this.#mesh.factsChanged(this.#facts);
   }
 
@@ -323,11 +317,8 @@ function nodeNamed(typed: string, nodes: Nodes): Nodes[number] {
 }
 
 /** Waits until a condition holds. @returns false if it still does not after `msMax` */
-async function holdsWithin(holds: () => boolean, msMax: number): Promise<boolean> {
-  const deadlineMs = performance.now() + msMax;
-  while (!holds() && performance.now() < deadlineMs) await pause(LINK_POLL_MS);
-  return holds();
-}
+const holdsWithin = async (holds: () => boolean, msMax: number): Promise<boolean> =>
+  (await pollFor(() => holds() || null, LINK_POLL_MS, msMax)) !== null;
 
 /** Names of the members that would have no admin without this node: all others if it is the only one, else none. */
 function leftWithoutAdmin(mesh: Mesh, self: NodeId): string[] {

@@ -116,11 +116,9 @@ export class Inviter {
   }
 }
 
-const refusal = (code: Extract<PairReply, { t: 'pair.refused' }>['code'], message: string): PairReply => ({
-  t: 'pair.refused',
-  code,
-  message: message.slice(0, 490),
-});
+function refusal(code: Extract<PairReply, { t: 'pair.refused' }>['code'], message: string): PairReply {
+  return { t: 'pair.refused', code, message: message.slice(0, 490) };
+}
 
 export function readToken(text: string): InviteToken {
   const token = decodeToken(text);

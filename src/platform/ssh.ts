@@ -41,11 +41,8 @@ export function formatSshUrl({ host, port }: SshDestination): string {
   return `${SCHEME}${host.slice(0, at)}${place}${port === 0 ? '' : `:${port}`}`;
 }
 
-export const destinationWords = ({ host, port }: SshDestination): string[] => [
-  ...(port === 0 ? [] : ['-p', String(port)]),
-  '--',
-  host,
-];
+export const destinationWords = ({ host, port }: SshDestination): string[] =>
+  port === 0 ? ['--', host] : ['-p', String(port), '--', host];
 
 const CONNECT_S_MAX = 10;
 

@@ -1,4 +1,5 @@
 import {
+  attemptKey,
   type AttemptKey,
   type JobId,
   KeyedQueue,
@@ -226,12 +227,7 @@ export class OriginPorts {
     const older = all.filter(({ sinceMs }) => nowMs() - sinceMs >= ASK_MS_MIN / 2);
     for (const node of new Set(older.map((one) => one.node))) {
       const asked = all.filter((one) => one.node === node).slice(0, JOBS_ASKED_MAX);
-      const jobs = asked.map((one) => ({
-        job: one.job,
-        attempt: one.attempt,
-        back: backOf(one),
-        forward: one.forward?.port_there,
-      }));
+      const jobs = asked.map((one) => ({ ...attemptKey(one), back: backOf(one), forward: one.forward?.port_there }));
       if (!this.#busy.has(node)) this.#tunnels.linkTo(node)?.send({ t: 'port.ask', jobs });
     }
     const youngest = all.at(-1);

@@ -32,12 +32,9 @@ interface Terminal {
   kill(signal: string): void;
 }
 
-/** Names of signals by number. Where one has two, as SIGABRT and SIGIOT, the first is the usual one. */
-const SIGNALS = new Map(
-  Object.entries(osConstants.signals)
-    .toReversed()
-    .map(([name, number]) => [number, name]),
-);
+/** Where a signal has two names, as SIGABRT and SIGIOT, the first is the usual one. */
+const signalName = (number: number): string =>
+  Object.entries(osConstants.signals).find(([, each]) => each === number)?.[0] ?? `SIG${number}`;
 const NO_TERMINALS = 'this node has no pseudo-terminals: the library node-pty does not load here. Nothing was run.';
 /** At this much unread output the terminal is paused. It is large because an exit loses output of a paused one. */
 const READ_AHEAD_BYTES = 1024 * 1024;
@@ -167,8 +164,7 @@ function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned
       isOver = true;
       letGo();
       if (!stdout.destroyed) stdout.push(null);
-      const name = signal === undefined || signal === 0 ? null : (SIGNALS.get(signal) ?? `SIG${signal}`);
-      resolve(name === null ? { code: exitCode, signal: null } : { code: null, signal: name });
+      resolve(signal ? { code: null, signal: signalName(signal) } : { code: exitCode, signal: null });
     });
   });
   let isClosed = false;

@@ -26,12 +26,8 @@ export function watchChild(child: ChildProcess): WatchedProcess {
     child.once('error', (error) => end(messageOf(error)));
     child.once('exit', (code, signal) => end(signal === null ? `it exited with ${code}` : `it was ended by ${signal}`));
   });
-  return {
-    pid: child.pid ?? 0,
-    exitMessage: () => message,
-    gone: () => done,
-    kill: (signal) => child.kill(signal),
-  };
+  const { pid = 0 } = child;
+  return { pid, exitMessage: () => message, gone: () => done, kill: (signal) => child.kill(signal) };
 }
 
 /** Null if there is no such process. */

@@ -52,18 +52,12 @@ const asFlag = (text: string): unknown => {
   if (['true', '1', 'yes', 'on'].includes(text.toLowerCase())) return true;
   return ['false', '0', 'no', 'off'].includes(text.toLowerCase()) ? false : text;
 };
-const asList = (text: string): string[] =>
-  text
-    .split(',')
-    .map((item) => item.trim())
-    .filter((item) => item !== '');
+const asList = (text: string): string[] => text.split(',').flatMap((item) => item.trim() || []);
 /** Reads `KEY=VALUE,KEY=VALUE`. An entry without `=` gets an empty value. */
-const asTable = (text: string): unknown =>
-  Object.fromEntries(
-    asList(text)
-      .map(splitAtEquals)
-      .map(([key, value = '']) => [key.trim(), value.trim()]),
-  );
+function asTable(text: string): unknown {
+  const pairs = asList(text).map(splitAtEquals);
+  return Object.fromEntries(pairs.map(([key, value = '']) => [key.trim(), value.trim()]));
+}
 
 /** Units that people may write in a setting. The description of a setting begins with the unit that it is stored in. */
 const UNITS: Readonly<Record<string, { readonly example: string; readonly read: (text: string) => number | null }>> = {

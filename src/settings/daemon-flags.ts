@@ -24,12 +24,10 @@ export function daemonArguments(cliPath: string, home: Home, flags: readonly str
 }
 
 /** The variables whose names begin with `MESHWORK_`. */
-export const settingsOfEnv = (env: NodeJS.ProcessEnv): Record<string, string> =>
-  Object.fromEntries(
-    Object.entries(env).flatMap(([name, value]) =>
-      name.startsWith('MESHWORK_') && value !== undefined ? [[name, value]] : [],
-    ),
-  );
+export function settingsOfEnv(env: NodeJS.ProcessEnv): Record<string, string> {
+  const ours = Object.entries(env).filter(([name]) => name.startsWith('MESHWORK_'));
+  return Object.fromEntries(ours.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
+}
 
 /** Options of which the last one counts. Of labels, the last one of each key does. */
 const ONCE: readonly string[] = ['--name', '--listen', '--slots'];

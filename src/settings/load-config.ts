@@ -34,21 +34,12 @@ export interface ConfigFlags {
   readonly labels?: Readonly<Record<string, string>> | undefined;
 }
 
-export interface LoadedConfig {
-  readonly config: Config;
-  /** Variables that look like settings but are none. They are logged and ignored. */
-  readonly warnings: readonly string[];
-}
-
 /**
  * Reads the settings of a node. Flags win over the environment (`MESHWORK_KEY`, `MESHWORK_SECTION_KEY`; lists and
  * tables with commas), and that wins over config.toml, which may be absent. Peers and labels of flags are added.
+ * `warnings` name variables that look like settings but are none, and so are ignored.
  */
-export function loadConfig(
-  file: string,
-  env: Readonly<Record<string, string | undefined>>,
-  flags: ConfigFlags = {},
-): LoadedConfig {
+export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFlags = {}) {
   const read = readSettingsFile(file);
   if (!read.ok) throw badConfig(read.error);
   const fromFile = readTexts(read.value ?? {});

@@ -59,15 +59,11 @@ export function limitsToCarry(own: Limits, parent: Limits | null, session: Limit
   return carried;
 }
 
-export interface FittedLimits {
-  /** Lines for sh(1) that set the limits which differ from the node's. */
-  readonly lines: readonly string[];
-  /** A text for each limit that the node can't give. Each is shown after the node's name. */
-  readonly unmet: readonly string[];
-}
-
-/** Fits a command's limits under the hard limits of the node that runs it. */
-export function fitLimits(wanted: Readonly<CarriedLimits>, node: Limits): FittedLimits {
+/**
+ * Fits a command's limits under the hard limits of the node that runs it. `lines` for sh(1) set those that differ from
+ * the node's. `unmet` has a text for each that the node can't give, to be shown after the node's name.
+ */
+export function fitLimits(wanted: Readonly<CarriedLimits>, node: Limits): Record<'lines' | 'unmet', string[]> {
   const [lines, unmet]: [string[], string[]] = [[], []];
   for (const [option, { name, unit }] of Object.entries(LIMITS)) {
     const [limit, own] = [wanted[option], node[option]];

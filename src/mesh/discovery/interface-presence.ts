@@ -246,11 +246,8 @@ export class InterfacePresence {
       if (record.type === 'A' || record.type === 'AAAA') return advertised.some((address) => address === record.data);
       return record.ttl > 0 || !record.name.startsWith('_services.');
     };
-    return {
-      ...packet,
-      answers: packet.answers?.filter(isOurs) ?? [],
-      additionals: packet.additionals?.filter(isOurs) ?? [],
-    };
+    const { answers = [], additionals = [] } = packet;
+    return { ...packet, answers: answers.filter(isOurs), additionals: additionals.filter(isOurs) };
   }
 
   #onSent(error: unknown): void {
@@ -291,19 +288,15 @@ export const WAIT_MS_MAX = 3600 * MS_PER_SECOND;
 /** When to query an interface again (RFC 6762 §5.2): each wait is at least twice the last, up to an hour. */
 export class QuerySchedule {
   #askedMs = Number.NEGATIVE_INFINITY;
-  #waitMs = 0;
-
-  get waitMs(): number {
-    return this.#waitMs;
-  }
+  waitMs = 0;
 
   isDue(nowMs: number): boolean {
-    return nowMs - this.#askedMs >= this.#waitMs;
+    return nowMs - this.#askedMs >= this.waitMs;
   }
 
   asked(nowMs: number): void {
-    const waitedMs = this.#waitMs === 0 ? FIRST_WAIT_MS / 2 : Math.max(this.#waitMs, nowMs - this.#askedMs);
-    this.#waitMs = Math.min(2 * waitedMs, WAIT_MS_MAX);
+    const waitedMs = this.waitMs === 0 ? FIRST_WAIT_MS / 2 : Math.max(this.waitMs, nowMs - this.#askedMs);
+    this.waitMs = Math.min(2 * waitedMs, WAIT_MS_MAX);
     this.#askedMs = nowMs;
   }
 }

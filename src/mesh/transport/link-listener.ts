@@ -176,13 +176,8 @@ export class LinkListener {
     const { key } = upgrade;
     if (upgrade.kind === 'control') return this.#half.takeControl(socket, key, inbound, protocols);
     if (upgrade.kind === 'bulk') return this.#half.takeBulk(socket, key, inbound, upgrade.linkId);
-    const context = {
-      peer: key.peer,
-      peerSpki: key.spki,
-      exporter: exporterOf(request.socket as TLSSocket),
-      remoteAddress: inbound.remoteAddress,
-      protocol: commonProtocol(protocols),
-    };
+    const from = { peer: key.peer, peerSpki: key.spki, remoteAddress: inbound.remoteAddress };
+    const context = { ...from, exporter: exporterOf(request.socket as TLSSocket), protocol: commonProtocol(protocols) };
     const onFault = (detail: string): void => this.#logRefusal('bad_pairing', inbound, { detail });
     servePairing(socket, { onPair: this.#options.onPair, context, onFault });
   }

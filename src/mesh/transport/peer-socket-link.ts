@@ -78,7 +78,7 @@ export class PeerSocketLink implements PeerLink {
   #handlers: PeerLinkHandlers | null = null;
   readonly #waiting: LinkMessage[] = [];
   #waitingBytes = 0;
-  #endReason: string | null = null;
+  endReason: string | null = null;
   readonly #heardAtMs = new Map<WebSocket, number>();
   #lastHeardAtMs = performance.now();
   #tickedAtMs = performance.now();
@@ -100,10 +100,6 @@ export class PeerSocketLink implements PeerLink {
     facts.linkState.links.add(this);
   }
 
-  get endReason(): string | null {
-    return this.#endReason;
-  }
-
   get heardAtMs(): number {
     return this.#lastHeardAtMs;
   }
@@ -113,7 +109,7 @@ export class PeerSocketLink implements PeerLink {
   }
 
   ping(socket = this.#control): void {
-    if (this.#endReason === null) socket.ping(`${performance.now()} ${this.#sentBytes}`);
+    if (this.endReason === null) socket.ping(`${performance.now()} ${this.#sentBytes}`);
   }
 
   #onPong(socket: WebSocket, stamp: Buffer): void {
@@ -129,13 +125,13 @@ export class PeerSocketLink implements PeerLink {
     assert(this.#bulk === null, 'a link has one bulk socket');
     this.#bulk = bulk;
     this.#watch(bulk, 'bulk');
-    if (this.#endReason !== null) closeSocket(bulk, CLOSE_ASKED, this.#endReason);
+    if (this.endReason !== null) closeSocket(bulk, CLOSE_ASKED, this.endReason);
     this.ping();
   }
 
   /** Ends the link if too much waits to be sent. @returns false if the link has ended */
   sendControl(json: string): boolean {
-    if (this.#endReason !== null) return false;
+    if (this.endReason !== null) return false;
     assert(json.length > 0 && json.length <= MESSAGE_BYTES_MAX, `a control message of ${json.length} characters`);
     this.#control.send(json);
     if (this.#control.bufferedAmount <= CONTROL_QUEUED_BYTES_MAX) return true;
@@ -145,7 +141,7 @@ export class PeerSocketLink implements PeerLink {
 
   /** Drops the frame if the link has ended or lacks its bulk socket. */
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void {
-    if (this.#endReason !== null || this.#bulk === null) return;
+    if (this.endReason !== null || this.#bulk === null) return;
     this.#unsent.push([header, payload ?? new Uint8Array()]);
     this.#unsentBytes += header.byteLength + (payload?.byteLength ?? 0);
     if (this.#unsentBytes <= BULK_QUEUED_BYTES_MAX) return this.#writeBulk();
@@ -159,7 +155,7 @@ export class PeerSocketLink implements PeerLink {
       const [header, payload] = parts;
       const end = this.#lentBytes + header.byteLength + payload.byteLength;
       const fits = end <= SEND_BUFFER_BYTES;
-      if (!fits && this.#lentBytes > 0 && this.#endReason === null) return;
+      if (!fits && this.#lentBytes > 0 && this.endReason === null) return;
       const frame = fits ? this.#sendBuffer.subarray(this.#lentBytes, end) : Buffer.alloc(end - this.#lentBytes);
       frame.set(header);
       frame.set(payload, header.byteLength);
@@ -182,10 +178,10 @@ export class PeerSocketLink implements PeerLink {
   attach(handlers: PeerLinkHandlers): void {
     assert(this.#handlers === null, 'a link is attached once');
     this.#handlers = handlers;
-    const reason = this.#endReason;
+    const reason = this.endReason;
     for (const message of this.#waiting.splice(0)) {
       // Messages that came before the end of the link are still delivered, unless a handler has closed it.
-      if (this.#endReason !== reason) return;
+      if (this.endReason !== reason) return;
       deliver(handlers, message);
     }
     if (reason !== null) queueMicrotask(() => handlers.onClose(reason));
@@ -203,7 +199,7 @@ export class PeerSocketLink implements PeerLink {
     };
     socket.on('message', (data, isBinary) => {
       heard();
-      if (this.#endReason === null) this.#receive(kind, bytesOf(data), isBinary);
+      if (this.endReason === null) this.#receive(kind, bytesOf(data), isBinary);
     });
     socket.on('ping', heard);
     socket.on('pong', (stamp) => {
@@ -244,8 +240,8 @@ export class PeerSocketLink implements PeerLink {
   }
 
   #end(code: number, reason: string): void {
-    if (this.#endReason !== null) return;
-    this.#endReason = reason;
+    if (this.endReason !== null) return;
+    this.endReason = reason;
     this.#stopChecking();
     this.#writeBulk();
     closeSocket(this.#control, code, reason);

@@ -127,10 +127,7 @@ export class LocalDirectories {
 
 const GO_ALONG = 'Files go along with a project alone: run `git init` in that folder, or add `--sync .`';
 
-interface Place {
-  readonly device: string;
-  readonly inode: string;
-}
+type Place = Pick<CwdEvidence, 'device' | 'inode'>;
 
 /** The directory's device and inode; else the end of a sentence that says what is wrong with the path. */
 async function findDirectory(path: string): Promise<Place | string> {
@@ -215,16 +212,9 @@ async function inspectTree(top: string, options: GitOptions): Promise<TreeState>
   if (git === null) return { commit: null, why: 'git is not on PATH here' };
   const env: Record<string, string> = { ...options.env, ...GIT_ENVIRONMENT };
   for (const name of GIT_REDIRECTIONS) delete env[name];
+  const limits = { timeoutMs: options.timeoutMs ?? GIT_TIMEOUT_MS, outputBytesMax: GIT_OUTPUT_BYTES_MAX };
   const run = (args: readonly string[]): Promise<ProgramEnd> =>
-    runProgram({
-      file: git,
-      args: [...QUIET, '-C', top, ...args],
-      env,
-      timeoutMs: options.timeoutMs ?? GIT_TIMEOUT_MS,
-      outputBytesMax: GIT_OUTPUT_BYTES_MAX,
-      isUrgent: true,
-      user: options.user,
-    });
+    runProgram({ file: git, args: [...QUIET, '-C', top, ...args], env, user: options.user, isUrgent: true, ...limits });
   const [status, files] = await Promise.all([
     run(['status', '--porcelain=v2', '--branch', '-unormal', '--no-renames', '--ignore-submodules=none', '-z']),
     run(['ls-files', '-v', '-z']),

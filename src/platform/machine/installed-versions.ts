@@ -138,10 +138,9 @@ export class InstalledVersions {
   async #hasRustupFirst(): Promise<boolean> {
     const cargo = await findExecutable('cargo', this.#env['PATH'] ?? '');
     if (cargo === null) return false;
-    const [one, other] = await Promise.all(
-      [cargo, join(dirname(cargo), 'rustup')].map((file) => whenThere(userFiles.stat(file), UNREADABLE)),
-    );
-    return one != null && one.ino === other?.ino;
+    const statOf = (file: string) => whenThere(userFiles.stat(file), UNREADABLE);
+    const [one, other] = await Promise.all([statOf(cargo), statOf(join(dirname(cargo), 'rustup'))]);
+    return one !== null && one.ino === other?.ino;
   }
 }
 

@@ -80,9 +80,8 @@ async function runLoginShell(shell: string, env: Record<string, string>, options
 function whyNoEnvironment(end: ProgramEnd, timeoutMs: number): string {
   if (end.kind === 'exited') return `ended with ${end.code ?? 'a signal'} and gave no environment`;
   if (end.kind === 'not_started') return `could not be started (${end.message})`;
-  return end.kind === 'timeout'
-    ? `did not end within ${timeoutMs} ms`
-    : `printed more than ${LOGIN_OUTPUT_BYTES_MAX} bytes`;
+  if (end.kind === 'timeout') return `did not end within ${timeoutMs} ms`;
+  return `printed more than ${LOGIN_OUTPUT_BYTES_MAX} bytes`;
 }
 
 /** A command that prints the environment. It does so between two marks, since profiles may print, too. */
@@ -156,11 +155,7 @@ export function currentUser(env: Readonly<Record<string, string | undefined>>): 
 }
 
 /** Finds the user that `exec.user` names; '' is this process's own. Throws if commands can't be run as that user. */
-export async function resolveExecUser(
-  name: string,
-  env: Readonly<Record<string, string | undefined>>,
-  runId = runLookup,
-): Promise<ExecUser> {
+export async function resolveExecUser(name: string, env: NodeJS.ProcessEnv, runId = runLookup): Promise<ExecUser> {
   const own = currentUser(env);
   if (name === '' || name === own.name) return own;
   if (!USER_NAME.test(name)) throw badUser(name, 'is not a user name');

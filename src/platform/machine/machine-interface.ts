@@ -1,10 +1,9 @@
 // The interfaces by which the daemon learns about its machine: facts, load and login environment.
 import type { Facts, Load } from '../../protocol/facts.ts';
 
-export type MeasuredLoad = Omit<
-  Load,
-  'jobs_running' | 'jobs_slotless' | 'jobs_queued' | 'slots_free' | 'overloaded'
-> & {
+type CountedByDaemon = 'jobs_running' | 'jobs_slotless' | 'jobs_queued' | 'slots_free' | 'overloaded';
+
+export type MeasuredLoad = Omit<Load, CountedByDaemon> & {
   /** The system's own verdict, which macOS gives. It counts instead of `memory_percent`, and is not sent to peers. */
   readonly isMemoryShort?: boolean | undefined;
 };

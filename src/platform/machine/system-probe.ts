@@ -252,9 +252,8 @@ export class MachineProbe {
 /** Compares without symbolic links, since /bin is often one to /usr/bin. True if both are null. */
 async function isSameFile(one: string | null, other: string | null): Promise<boolean> {
   if (one === null || other === null || one === other) return one === other;
-  const [real, otherReal] = await Promise.all(
-    [one, other].map((path) => whenThere(userFiles.realpath(path), UNREADABLE)),
-  );
+  const realOf = (path: string): Promise<string | null> => whenThere(userFiles.realpath(path), UNREADABLE);
+  const [real, otherReal] = await Promise.all([realOf(one), realOf(other)]);
   return real !== null && real === otherReal;
 }
 

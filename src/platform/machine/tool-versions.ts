@@ -91,11 +91,7 @@ export class ToolVersions {
 }
 
 /** '' if the tool does not tell its version, null if it did not answer in time. */
-async function versionByRunning(
-  path: string,
-  question: VersionQuestion,
-  options: ToolVersionsOptions,
-): Promise<string | null> {
+async function versionByRunning(path: string, question: VersionQuestion, options: ToolVersionsOptions) {
   const end = await runProgram({
     ...throughShell(options.cwd, path, question.args),
     env: { ...options.env, ...QUIET_ENVIRONMENT },

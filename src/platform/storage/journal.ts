@@ -33,7 +33,7 @@ const FILE_MODE = 0o600;
 
 const forceToDisk = promisify(fdatasync);
 
-export type Journal = Pick<FileJournal, keyof FileJournal>;
+export type Journal = Readonly<FileJournal>;
 
 export interface OpenedJournal {
   /** Parsed JSON in the order in which it was appended. Its shape is not checked. */
@@ -68,7 +68,7 @@ class FileJournal {
   readonly #path: string;
   readonly #bytesMax: number;
   #fd: number;
-  #bytes: number;
+  bytes: number;
   /** True if a failed append left an incomplete record that could not be cut off yet. */
   #hasTornEnd = false;
   #isClosed = false;
@@ -82,12 +82,8 @@ class FileJournal {
   constructor(path: string, fd: number, bytes: number, bytesMax: number) {
     this.#path = path;
     this.#fd = fd;
-    this.#bytes = bytes;
+    this.bytes = bytes;
     this.#bytesMax = bytesMax;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
   }
 
   get isRewriting(): boolean {
@@ -103,7 +99,7 @@ class FileJournal {
     const line = encodeEntry(entry);
     if (line.byteLength > RECORD_BYTES_MAX)
       throw new MeshError('limit', `a record of ${line.byteLength} bytes is too long for the journal ${this.#path}`);
-    if (this.#bytes + line.byteLength > this.#bytesMax)
+    if (this.bytes + line.byteLength > this.#bytesMax)
       throw new MeshError('limit', `the journal ${this.#path} is full (${this.#bytesMax} bytes)`);
     try {
       if (this.#hasTornEnd) this.#cutTornEnd();
@@ -113,7 +109,7 @@ class FileJournal {
     } catch (error) {
       throw this.#undoAppend(error);
     }
-    this.#bytes += line.byteLength;
+    this.bytes += line.byteLength;
     this.#appended += 1;
     if (this.#rewriting !== null) this.#behindRewrite.push(line);
   }
@@ -181,7 +177,7 @@ class FileJournal {
       const old = this.#fd;
       this.#fd = fd;
       fd = null;
-      this.#bytes = bytes;
+      this.bytes = bytes;
       this.#hasTornEnd = false;
       this.#synced = this.#appended;
       await Promise.allSettled([this.#syncing]);
@@ -197,7 +193,7 @@ class FileJournal {
   }
 
   #cutTornEnd(): void {
-    ftruncateSync(this.#fd, this.#bytes);
+    ftruncateSync(this.#fd, this.bytes);
     this.#hasTornEnd = false;
   }
 

@@ -42,19 +42,15 @@ export class AttemptOutput {
   readonly #handlers: OutputHandlers;
   readonly #aheadBytesMax: number;
   readonly #isRecorded: boolean;
-  #durable: boolean;
+  isDurable: boolean;
   #isDropped = false;
 
   constructor(folder: string, order: OutputOrder, handlers: OutputHandlers, log: Logger) {
-    this.#durable = order.durable;
+    this.isDurable = order.durable;
     this.#isRecorded = order.log_bytes_max > 0;
     this.#aheadBytesMax = order.terminal === null ? AHEAD_BYTES_MAX : FAR_AHEAD_BYTES_MAX;
     this.#handlers = handlers;
     this.log = new OutputLog(folder, order.log_bytes_max, (end) => this.#mayDrop(end), log);
-  }
-
-  get isDurable(): boolean {
-    return this.#durable;
   }
 
   /** Output is missing: the disk refused it, or the log was full and nobody had read it in time. */
@@ -64,7 +60,7 @@ export class AttemptOutput {
 
   /** The disk refused output, and no reader will get it from memory. */
   get isLost(): boolean {
-    return this.#durable && this.#isRecorded && this.log.isInMemory;
+    return this.isDurable && this.#isRecorded && this.log.isInMemory;
   }
 
   isAhead(stream: OutputStream): boolean {
@@ -78,7 +74,7 @@ export class AttemptOutput {
   /** Sends output to a reader. A foreground command waits for a reader that `holds`, which replaces the earlier one. */
   read(mux: StreamMux, order: ReadOrder, onEnd: (end: ReadEnd) => void): void {
     const { stream, offset } = order;
-    if (!order.holds || this.#durable || this.log.isEnded)
+    if (!order.holds || this.isDurable || this.log.isEnded)
       return new LogReader(this.log, mux, order, { onEnd }).start();
     const holder = this.#holders.get(stream) ?? { reader: null, offset: 0 };
     cutOff(holder);
@@ -106,7 +102,7 @@ export class AttemptOutput {
 
   /** Moves the command to the background: from now on, it waits for no reader. */
   detach(): void {
-    this.#durable = true;
+    this.isDurable = true;
     this.#holders.clear();
     this.#handlers.onCapacity();
   }
@@ -122,7 +118,7 @@ export class AttemptOutput {
     if (holder.reader !== reader) return;
     holder.reader = null;
     if (cutBy === 'link') this.#handlers.onCapacity();
-    if (this.#durable || cutBy !== 'reader') return;
+    if (this.isDurable || cutBy !== 'reader') return;
     this.#holders.delete(stream);
     this.#handlers.onReaderGone(stream);
     this.#handlers.onCapacity();
@@ -144,7 +140,7 @@ export class AttemptOutput {
     for (const [stream, { offset }] of this.#holders) {
       if (offsetIn(end, stream) > offset - KEPT_BEHIND_BYTES) return false;
     }
-    if (this.#durable && this.#isRecorded) this.#isDropped = true;
+    if (this.isDurable && this.#isRecorded) this.#isDropped = true;
     return true;
   }
 }

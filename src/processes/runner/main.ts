@@ -25,7 +25,7 @@ const STDERR_FD = 2;
 /** Logs JSON lines to stderr, which is runner.log. No library is used, to keep this process small. */
 function stderrLogger(): Logger {
   let lines = 0;
-  const write = (level: string, message: string, fields?: LogFields): void => {
+  const writer = (level: string) => (message: string, fields?: LogFields) => {
     if (++lines > LINES_MAX) return;
     const line = JSON.stringify({ level, time: new Date().toISOString(), message, ...fields });
     try {
@@ -35,12 +35,7 @@ function stderrLogger(): Logger {
       lines = LINES_MAX;
     }
   };
-  return {
-    debug: () => undefined,
-    info: (message, fields) => write('info', message, fields),
-    warn: (message, fields) => write('warn', message, fields),
-    error: (message, fields) => write('error', message, fields),
-  };
+  return { debug: () => undefined, info: writer('info'), warn: writer('warn'), error: writer('error') };
 }
 
 /** Closes descriptors that the parent leaked: every command would inherit them. Those of Node.js are close-on-exec. */

@@ -66,20 +66,21 @@ export class OutputLog {
   readonly #segmentBytes: number;
   readonly #log: Logger;
   readonly #mayDrop: MayDrop;
-  #segments: Segment[] = [];
-  #ends: Offsets = { stdout: 0, stderr: 0 };
+  readonly segments: Segment[] = [];
+  ends: Offsets = { stdout: 0, stderr: 0 };
   #bytes = 0;
   #uncheckedBytes = CHECK_EVERY_BYTES_MAX;
   #checkEveryBytes = CHECK_EVERY_BYTES_MAX;
   #fd: number | null = null;
-  #isEnded = false;
-  #isInMemory: boolean;
+  isEnded = false;
+  /** True after the disk refused output. Everything since then is in memory, for as long as a reader needs it. */
+  isInMemory: boolean;
 
   /** @param bytesMax limit of the size on disk; what `mayDrop` wants kept may exceed it. 0: all stays in memory */
   constructor(folder: string, bytesMax: number, mayDrop: MayDrop, log: Logger) {
     this.folder = folder;
     this.#bytesMax = bytesMax;
-    this.#isInMemory = bytesMax === 0;
+    this.isInMemory = bytesMax === 0;
     const usual = Math.min(SEGMENT_BYTES_USUAL, Math.floor(bytesMax / SEGMENTS_MIN));
     this.#segmentBytes = Math.max(SEGMENT_BYTES_MIN, usual, Math.floor(bytesMax / SEGMENTS_MAX));
     this.#mayDrop = mayDrop;
@@ -95,38 +96,21 @@ export class OutputLog {
     return { output, result: output.#load(numbers) };
   }
 
-  get segments(): readonly Segment[] {
-    return this.#segments;
-  }
-
-  get ends(): Offsets {
-    return this.#ends;
-  }
-
-  get isEnded(): boolean {
-    return this.#isEnded;
-  }
-
-  /** True after the disk refused output. Everything since then is in memory, for as long as a reader needs it. */
-  get isInMemory(): boolean {
-    return this.#isInMemory;
-  }
-
   /** Adds output, in memory if the disk refuses it, and passes it on to readers that follow. */
   append(stream: OutputStream, chunk: Uint8Array): void {
-    assert(!this.#isEnded, 'output after the result');
+    assert(!this.isEnded, 'output after the result');
     const kind = stream === 'stdout' ? RECORD_STDOUT : RECORD_STDERR;
-    const place = (this.#isInMemory ? null : this.#writeToDisk(kind, chunk)) ?? this.#writeToMemory(kind, chunk);
-    this.#ends = { ...this.#ends, [stream]: this.#ends[stream] + chunk.byteLength };
+    const place = (this.isInMemory ? null : this.#writeToDisk(kind, chunk)) ?? this.#writeToMemory(kind, chunk);
+    this.ends = { ...this.ends, [stream]: this.ends[stream] + chunk.byteLength };
     for (const follower of this.followers) follower.appended(stream, chunk, place);
   }
 
   /** Writes the result as the last record, which often fits even on a full disk. Otherwise it stays in memory. */
   end(result: string): void {
-    if (this.#isEnded) return;
+    if (this.isEnded) return;
     const payload = Buffer.from(result, 'utf8');
     if (this.#writeToDisk(RECORD_RESULT, payload) === null) this.#writeToMemory(RECORD_RESULT, payload);
-    this.#isEnded = true;
+    this.isEnded = true;
     this.#closeFile();
     for (const follower of this.followers) follower.ended();
   }
@@ -135,11 +119,11 @@ export class OutputLog {
   trim(mayDrop: MayDrop = this.#mayDrop): void {
     const head = this.#headCount();
     while (this.#bytes > this.#bytesMax) {
-      const [next, after] = [this.#segments[head], this.#segments[head + 1]];
+      const [next, after] = [this.segments[head], this.segments[head + 1]];
       if (next === undefined || after === undefined || next.memory !== null || !mayDrop(after.base)) return;
       const drop = (): boolean => ifThere(() => unlinkSync(next.path)) ?? true;
       if (tryOrWarn(this.#log, 'cannot drop output', { file: next.path }, drop) === undefined) return;
-      this.#segments.splice(head, 1);
+      this.segments.splice(head, 1);
       this.#bytes -= next.bytes;
     }
   }
@@ -148,7 +132,7 @@ export class OutputLog {
   #headCount(): number {
     let bytes = 0;
     let count = 0;
-    for (const segment of this.#segments) {
+    for (const segment of this.segments) {
       // The head ends at the first gap.
       if (segment.number !== count || segment.memory !== null) break;
       bytes += segment.bytes;
@@ -160,12 +144,12 @@ export class OutputLog {
 
   #writeToMemory(kind: number, payload: Uint8Array): Place {
     const size = RECORD_HEADER_BYTES + payload.byteLength;
-    let segment = this.#segments.at(-1);
+    let segment = this.segments.at(-1);
     if (segment === undefined || segment.memory === null || segment.bytes + size > segment.memory.byteLength) {
       const memory = Buffer.allocUnsafe(Math.max(SEGMENT_BYTES_MIN, SEGMENT_HEADER_BYTES + size));
       const number = (segment?.number ?? -1) + 1;
-      segment = { number, path: 'memory', base: this.#ends, bytes: SEGMENT_HEADER_BYTES, memory };
-      this.#segments.push(segment);
+      segment = { number, path: 'memory', base: this.ends, bytes: SEGMENT_HEADER_BYTES, memory };
+      this.segments.push(segment);
     }
     const at = segment.bytes;
     segment.memory?.set(encodeRecordHeader(kind, payload.byteLength), at);
@@ -178,16 +162,16 @@ export class OutputLog {
   /** Drops segments that the disk refused and no reader needs. The newest one stays. */
   #trimMemory(): void {
     for (;;) {
-      const first = this.#segments.findIndex((each) => each.memory !== null);
-      const after = this.#segments[first + 1];
+      const first = this.segments.findIndex((each) => each.memory !== null);
+      const after = this.segments[first + 1];
       if (first < 0 || after === undefined || !this.#mayDrop(after.base)) return;
-      this.#segments.splice(first, 1);
+      this.segments.splice(first, 1);
     }
   }
 
   /** @returns null if the disk refuses the record; later output then stays in memory */
   #writeToDisk(kind: number, payload: Uint8Array): Place | null {
-    let segment = this.#segments.at(-1);
+    let segment = this.segments.at(-1);
     let sizeBefore: number | null = null;
     try {
       if (kind !== RECORD_RESULT) this.#checkDiskSpace(payload.byteLength);
@@ -222,13 +206,13 @@ export class OutputLog {
 
   /** Begins a file. If the log then exceeds its bound, earlier ones are dropped. */
   #startSegment(): Segment {
-    const number = (this.#segments.at(-1)?.number ?? -1) + 1;
+    const number = (this.segments.at(-1)?.number ?? -1) + 1;
     this.#closeFile();
     if (this.#bytes === 0) mkdirSync(this.folder, { recursive: true, mode: 0o700 });
     const file = path.join(this.folder, segmentName(number));
     const fd = openSync(file, 'ax', 0o600);
     try {
-      const written = writevSync(fd, [encodeSegmentHeader(this.#ends)]);
+      const written = writevSync(fd, [encodeSegmentHeader(this.ends)]);
       if (written !== SEGMENT_HEADER_BYTES) throw new Error('the disk took half a header');
     } catch (error) {
       closeSync(fd);
@@ -236,8 +220,8 @@ export class OutputLog {
       throw error;
     }
     this.#fd = fd;
-    const segment = { number, path: file, base: this.#ends, bytes: SEGMENT_HEADER_BYTES, memory: null };
-    this.#segments.push(segment);
+    const segment = { number, path: file, base: this.ends, bytes: SEGMENT_HEADER_BYTES, memory: null };
+    this.segments.push(segment);
     this.#bytes += SEGMENT_HEADER_BYTES;
     this.trim();
     return segment;
@@ -245,7 +229,7 @@ export class OutputLog {
 
   /** Called when the disk refused a record: cuts it off, and keeps later output in memory. */
   #leaveDisk(error: unknown, sizeBefore: number | null): void {
-    this.#isInMemory = true;
+    this.isInMemory = true;
     const [fd, folder] = [this.#fd, this.folder];
     this.#log.warn('output is not kept: the disk does not take it', { folder, error: messageOf(error) });
     // If this fails, loading the log will cut off what follows the last whole record.
@@ -268,16 +252,16 @@ export class OutputLog {
       // Only the newest segment can lack its header, if its writer died while starting it.
       if (header === null && number === numbers.at(-1)) unlinkSync(file);
       if (header === null) continue;
-      this.#segments.push({ number, path: file, ...header, memory: null });
+      this.segments.push({ number, path: file, ...header, memory: null });
       this.#bytes += header.bytes;
     }
-    const last = this.#segments.at(-1);
+    const last = this.segments.at(-1);
     if (last === undefined) return null;
     const tail = closing(openSync(last.path, 'r+'), (fd) => mendSegment(fd, last.base));
     last.bytes = tail.bytes;
-    this.#ends = tail.end;
+    this.ends = tail.end;
     // `end` may add a result in a new segment: the log's writer is dead, so nobody else appends.
-    this.#isEnded = tail.result !== null;
+    this.isEnded = tail.result !== null;
     return tail.result;
   }
 }

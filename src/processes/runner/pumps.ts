@@ -19,8 +19,9 @@ export class OutputPump {
   readonly #output: AttemptOutput;
   readonly #log: Logger;
   readonly #bytesMax: number;
-  #bytes = 0;
-  #truncated = false;
+  /** Bytes that the command wrote, including dropped ones. */
+  bytes = 0;
+  truncated = false;
   #source: Readable | null = null;
   #sourceEnded = false;
   #staysOpen = false;
@@ -38,15 +39,6 @@ export class OutputPump {
     this.done = new Promise((resolve) => (this.#resolveDone = resolve));
   }
 
-  /** Bytes that the command wrote, including dropped ones. */
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  get truncated(): boolean {
-    return this.#truncated;
-  }
-
   get isHeldBack(): boolean {
     return !this.#sourceEnded && this.#source?.isPaused() === true;
   }
@@ -62,7 +54,7 @@ export class OutputPump {
 
   /** Adds a message of the runner to the output if no process could be started, as a shell would. */
   write(bytes: Uint8Array): void {
-    this.#bytes += bytes.byteLength;
+    this.bytes += bytes.byteLength;
     this.#output.log.append(this.stream, bytes);
   }
 
@@ -104,9 +96,9 @@ export class OutputPump {
   #onData(chunk: Uint8Array): void {
     if (this.#sourceEnded) return;
     if (this.#onDropped !== null) return this.#onDropped();
-    const bytesLeft = Math.max(0, this.#bytesMax - this.#bytes);
-    this.#bytes += chunk.byteLength;
-    if (chunk.byteLength > bytesLeft) this.#truncated = true;
+    const bytesLeft = Math.max(0, this.#bytesMax - this.bytes);
+    this.bytes += chunk.byteLength;
+    if (chunk.byteLength > bytesLeft) this.truncated = true;
     if (bytesLeft > 0) this.#output.log.append(this.stream, chunk.subarray(0, bytesLeft));
     if (this.#drainedBytes === null) {
       if (this.#output.isAhead(this.stream)) this.#source?.pause();
@@ -120,11 +112,11 @@ export class OutputPump {
   #endOnceSilent(): void {
     clearTimeout(this.#idle);
     this.#idle = setTimeout(() => {
-      const bytesBefore = this.#bytes;
+      const bytesBefore = this.bytes;
       // On a busy machine this timer may fire before the pipe was read. `setImmediate` lets it be read once more first.
       setImmediate(() => {
         if (this.#sourceEnded) return;
-        if (this.#bytes === bytesBefore || this.#staysOpen) this.end();
+        if (this.bytes === bytesBefore || this.#staysOpen) this.end();
         else this.#endOnceSilent();
       });
     }, DRAIN_IDLE_MS);
@@ -137,7 +129,8 @@ export class StdinPump {
   readonly #log: Logger;
   #incoming: IncomingStream | null = null;
   #sink: Writable | null = null;
-  #bytes = 0;
+  /** Bytes that have arrived, including those that the command has not read yet. */
+  bytes = 0;
   #pendingCount = 0;
   #ended = false;
   #closed = false;
@@ -145,11 +138,6 @@ export class StdinPump {
   constructor(windowBytes: number, log: Logger) {
     this.#windowBytes = windowBytes;
     this.#log = log;
-  }
-
-  /** Bytes that have arrived, including those that the command has not read yet. */
-  get bytes(): number {
-    return this.#bytes;
   }
 
   /** Reads input from this stream. @returns false, and aborts it, if the command reads no more or all has arrived */
@@ -199,7 +187,7 @@ export class StdinPump {
   #onData(incoming: IncomingStream, bytes: Uint8Array): void {
     const sink = this.#sink;
     if (incoming !== this.#incoming) return;
-    this.#bytes += bytes.byteLength;
+    this.bytes += bytes.byteLength;
     if (sink === null || sink.destroyed) return;
     this.#pendingCount++;
     sink.write(bytes, (error) => {

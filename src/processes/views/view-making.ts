@@ -31,12 +31,9 @@ export interface ViewPlan {
   readonly isRoot: boolean;
 }
 
-export const trialPlan = (isRoot: boolean): ViewPlan => ({
-  tree: '/',
-  shown: [{ folder: 'tmp', path: isRoot ? '/tmp' : TRIAL_PATH }],
-  kept: null,
-  isRoot,
-});
+export function trialPlan(isRoot: boolean): ViewPlan {
+  return { tree: '/', shown: [{ folder: 'tmp', path: isRoot ? '/tmp' : TRIAL_PATH }], kept: null, isRoot };
+}
 
 /** If `path` leads to the project through a symbolic link, gives the project's own path of the same place. */
 function ownPathOf(path: string, shown: readonly ShownFolder[]): string {
@@ -47,12 +44,10 @@ function ownPathOf(path: string, shown: readonly ShownFolder[]): string {
   return own === undefined ? path : join(own.path, relative(join('/', own.folder), inTree));
 }
 
-const unshareOptions = ({ isRoot }: ViewPlan): string[] => [
-  ...(isRoot ? [] : ['--user', '--map-current-user', '--keep-caps']),
-  '--mount',
-  '--propagation',
-  'private',
-];
+function unshareOptions({ isRoot }: ViewPlan): string[] {
+  const user = isRoot ? [] : ['--user', '--map-current-user', '--keep-caps'];
+  return [...user, '--mount', '--propagation', 'private'];
+}
 
 const ownFolderOf = ({ kept }: ViewPlan): string => (kept === null ? '/sys' : `${kept}/own`);
 

@@ -42,14 +42,9 @@ export function parsePattern(source: string): Result<CommandPattern, string> {
   const ends = words.at(-1) === '$';
   const rest = words.slice(1, ends ? -1 : undefined);
   const operands = rest.filter((word) => !word.startsWith('-'));
-  return ok({
-    source: words.join(' '),
-    name,
-    operands,
-    options: rest.filter((word) => word.startsWith('-')),
-    ends,
-    weight: words.length - operands.filter((word) => word.includes('*')).length / 2,
-  });
+  const options = rest.filter((word) => word.startsWith('-'));
+  const weight = words.length - operands.filter((word) => word.includes('*')).length / 2;
+  return ok({ source: words.join(' '), name, operands, options, ends, weight });
 }
 
 export function patternFaults(patterns: readonly string[]): string[] {

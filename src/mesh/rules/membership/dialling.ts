@@ -3,15 +3,10 @@ import { MS_PER_SECOND, type NodeId, type Random } from '../../../util/index.ts'
 
 const DIAL_BACKOFF_MIN_MS = 250;
 const DIAL_BACKOFF_MAX_MS = 30 * MS_PER_SECOND;
-/** Delay between dialling one address of a peer and the next. Used by the code that carries out a `Dial`. */
+/** Delay between dialling one address of a peer and the next. Used by the code that carries out a dial. */
 export const DIAL_STAGGER_MS = 250;
 export const DIAL_TARGETS_MAX = 2048;
 export const DIALS_UNDER_WAY_MAX = 32;
-
-export interface Dial {
-  readonly key: string;
-  readonly addresses: readonly DialAddress[];
-}
 
 interface Target {
   addresses: readonly DialAddress[];
@@ -81,7 +76,7 @@ export class DialSchedule {
   }
 
   /** Returns the dials that are due, the longest overdue first. They count as under way from now on. */
-  takeDue(nowMs: number): Dial[] {
+  takeDue(nowMs: number): { key: string; addresses: readonly DialAddress[] }[] {
     const due = this.#nextInLine().filter(([, { atMs }]) => atMs <= nowMs);
     for (const [, target] of due) target.state = 'dialling';
     return due.map(([key, { addresses }]) => ({ key, addresses }));

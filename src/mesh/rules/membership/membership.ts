@@ -314,7 +314,10 @@ export class Membership {
   }
 
   #passTime(): void {
-    if (this.#hold.kind !== 'none' && this.#nowMs >= this.#hold.untilMs) this.#allowAccusations();
+    if (this.#hold.kind !== 'none' && this.#nowMs >= this.#hold.untilMs) {
+      if (this.#hold.kind === 'syncing') this.#table.restartClocks(this.#nowMs);
+      this.#hold = { kind: 'none' };
+    }
     if (this.#heartbeatAtMs !== null && this.#nowMs >= this.#heartbeatAtMs) {
       this.#lastHeartbeatMs = this.#nowMs;
       this.#heartbeatAtMs = this.#nowMs + HEARTBEAT_MS;
@@ -328,11 +331,6 @@ export class Membership {
       if (peer !== undefined) this.#send(peer, this.#digestMessage(true));
     }
     this.#table.passTime(this.#nowMs, this.#hold.kind === 'none');
-  }
-
-  #allowAccusations(): void {
-    if (this.#hold.kind === 'syncing') this.#table.restartClocks(this.#nowMs);
-    this.#hold = { kind: 'none' };
   }
 
   #syncDelayMs(): number {

@@ -18,10 +18,8 @@ export interface NewInvite {
   readonly termMs?: number | undefined;
 }
 
-export type InviteRefusalCode = 'bad_token' | 'token_expired' | 'token_used' | 'token_guesses_exhausted';
-
 export interface InviteRefusal {
-  readonly code: InviteRefusalCode | 'bad_argument' | 'limit';
+  readonly code: 'bad_token' | 'token_expired' | 'token_used' | 'token_guesses_exhausted' | 'bad_argument' | 'limit';
   readonly message: string;
 }
 

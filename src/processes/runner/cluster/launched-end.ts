@@ -28,10 +28,8 @@ interface Seen {
 /** Derives a command's outcome from the exit and the messages of its launcher. */
 export function launchedEnd({ exit, hasBegun, said, needed }: Seen): LaunchedEnd {
   const lines = (said ?? '').split(/\r?\n/).filter((line) => line !== '' && !ROUTINE.test(line));
-  const words = lines
-    .map((line) => line.replace(/^srun: (error: )?/, ''))
-    .join('; ')
-    .slice(-SAID_CHARS_MAX);
+  const messages = lines.map((line) => line.replace(/^srun: (error: )?/, ''));
+  const words = messages.join('; ').slice(-SAID_CHARS_MAX);
   if (!hasBegun) {
     const ending = `its launcher ended with ${exit.signal ?? exit.code} before the command began`;
     const unseen = `the cluster's machines must see ${needed}: put that on a disk that all of them share`;
