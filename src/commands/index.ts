@@ -10,7 +10,6 @@
 // Begin with `rules/classify.ts`. docs/placement.md has the user's view.
 
 export { IdentityFiles } from './environment/git-identity.ts';
-export { whatGitHolds } from './environment/git-variables.ts';
 export {
   type Applied,
   applyContext,
@@ -24,11 +23,15 @@ export {
 } from './environment/job-context.ts';
 export { environmentHere, jobEnvironment, maySet } from './environment/job-environment.ts';
 export { NOT_SERVED, type ServerAccess, withServers } from './local-servers.ts';
-export { lacking, noticesThere, type ReasonToStay, whatItChanges, whatItSurelyChanges } from './outside-files.ts';
-export { readPins, readScripts } from './package-scripts.ts';
-export { toolsAsCalled } from './tools/caller-tools.ts';
-export { callsOf, directoryFrom } from './tools/tool-calls.ts';
-export { type Caller, toolSettings, whatIsOutside, whatLocks } from './tools/tool-needs.ts';
+export {
+  lacking,
+  noticesThere,
+  type ReasonToStay,
+  whatGitHolds,
+  whatItChanges,
+  whatItSurelyChanges,
+} from './outside-files.ts';
+export { callsOf, directoryFrom, readPins, readScripts } from './tools/tool-calls.ts';
+export { type Caller, toolsAsCalled, toolSettings, viewNeedsOf, whatIsOutside, whatLocks } from './tools/tool-needs.ts';
 export { programsChosen, whatToolsChange } from './tools/tool-writes.ts';
 export { otherSettings, settingsForOlder } from './tools/user-settings.ts';
-export { viewNeedsOf } from './view-needs.ts';

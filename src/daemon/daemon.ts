@@ -24,6 +24,7 @@ import {
   MeshError,
   messageOf,
   seededRandom,
+  tryOrWarn,
   VERSION,
 } from '../util/index.ts';
 import { classListsWith } from '../commands/rules/classify.ts';
@@ -161,15 +162,6 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   }
 }
 
-/** Writes a marker that makes new clients wait for the next daemon. */
-function noteRestart(home: Home, log: Logger): void {
-  try {
-    writeFileSync(home.restarting, '');
-  } catch (error) {
-    log.warn('commands cannot be told that another daemon follows', { error: messageOf(error) });
-  }
-}
-
 async function serveUntilAsked(node: LocalNode, { home, flags }: DaemonOptions, log: Logger): Promise<number> {
   try {
     const stopAsked = firstStopSignal();
@@ -181,7 +173,9 @@ async function serveUntilAsked(node: LocalNode, { home, flags }: DaemonOptions, 
     const { why, comesBack } = await Promise.race([stopAsked, node.whenDown]);
     log.info('going down', { why });
     if (comesBack) {
-      noteRestart(home, log);
+      // This marker makes new clients wait for the next daemon.
+      const mark = (): void => writeFileSync(home.restarting, '');
+      tryOrWarn(log, 'commands cannot be told that another daemon follows', {}, mark);
       void control.stopListening();
     }
     endSoon(0);

@@ -1,5 +1,5 @@
 import { constants, openSync, readFileSync, writeSync } from 'node:fs';
-import { type Logger, messageOf, MS_PER_SECOND } from '../util/index.ts';
+import { type Logger, MS_PER_SECOND, tryOrWarn } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { LOAD_SAMPLE_S, LOAD_SAMPLES_MAX, type LoadSample } from '../protocol/job-query.ts';
 import type { Load } from '../protocol/load-fields.ts';
@@ -69,10 +69,6 @@ export class LoadHistory {
   }
 
   #orWarn(act: () => unknown): void {
-    try {
-      act();
-    } catch (error) {
-      this.#log.warn('the load of the last day is not kept', { path: this.#path, error: messageOf(error) });
-    }
+    tryOrWarn(this.#log, 'the load of the last day is not kept', { path: this.#path }, act);
   }
 }

@@ -5,7 +5,7 @@ import { fullDiskFault } from '../platform/file-fault.ts';
 import { workspaceTrail } from '../platform/thread-position.ts';
 import { MirrorOperations } from '../compat/executors/thread/mirror-operations.ts';
 import { OriginOperations } from '../sync/thread/origin-operations.ts';
-import { keepNotesOfLeftovers, removeLeftovers } from '../sync/repository/stale-locks.ts';
+import { keepNotesOfLeftovers, removeLeftovers } from '../sync/repository/git-files.ts';
 import { largestWalk } from '../sync/scan/walker.ts';
 import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from '../sync/thread/thread-messages.ts';
 import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';

@@ -8,11 +8,12 @@
 // chained log of what other nodes have asked of this one.
 // Begin with `mesh.ts`, which joins these parts. docs/protocol.md and docs/security.md have the formats and the reasons.
 
-export { AuditedRefusals, type AuditEntry, type AuditLog, openAuditLog, type ChainedLog } from './audit/audit-log.ts';
+export { AuditedRefusals, type AuditEntry, type AuditLog, type ChainedLog, openAuditLog } from './audit/audit-log.ts';
 export { Discovery } from './discovery/discovery.ts';
 export { type LoadedIdentity, loadOrCreateIdentity } from './identity/identity.ts';
 export { JoinAndLeave, type MeshSeed } from './join-and-leave.ts';
-export type { Peer } from './link-table.ts';
+export { isOwnHost } from './known-addresses.ts';
+export { type Peer, targetOf } from './link-table.ts';
 export { Mesh, type MeshOptions } from './mesh.ts';
 export { requireAdmin } from './require-admin.ts';
 export { sameNames } from './same-names.ts';

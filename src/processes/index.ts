@@ -8,7 +8,7 @@
 // the command into a mount namespace that shows the executor's copy of a project at the project's own path.
 // Begin with `runner/attempt.ts`, which follows one command from its order to its last byte of output.
 
-export { groupsLeft, leaveJobGroup } from './control-groups.ts';
+export { groupsLeft, groupsTrouble, leaveJobGroup } from './control-groups.ts';
 export { FrameSocket } from './frame-socket.ts';
 export { AS_CHILD, type Launchable, type Launcher, type OtherMachines } from './launcher-interface.ts';
 export { carriesCookie, isServerOfView, type JobTree, killTrees, membersOf } from './process-tree.ts';

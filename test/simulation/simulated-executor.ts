@@ -181,7 +181,8 @@ export class SimulatedExecutor {
   #restore(): void {
     const { records } = this.#journal;
     const { kept } = this.#runner;
-    const { attempts, given, entries, strangers, isWhole } = records.restore(kept, this.#wallMs);
+    const strangers = kept.filter((attempt) => records.get(attempt) === undefined);
+    const { attempts, given, entries, isWhole } = records.restore(kept, this.#wallMs);
     for (const entry of entries) this.#journal.record(entry);
     this.step({
       kind: 'restored',

@@ -1,7 +1,8 @@
 // Sorts a command into a class, which decides whether it is worth running elsewhere: `bound` (must stay on this
 // machine), `heavy`, `other` or `light`.
-import { assert, bounded, err, ok, type Result } from '../../util/index.ts';
+import { append, assert, bounded, err, ok, type Result } from '../../util/index.ts';
 import {
+  baseName,
   canonicalName,
   type CommandArg,
   type CommandClass,
@@ -10,15 +11,17 @@ import {
   operandsOf,
   parsePattern,
   patternMatches,
+  SAME_AS,
 } from '../../settings/rules/command-pattern.ts';
-import { defaultClassTexts } from './default-class-patterns.ts';
+import { defaultClassPatterns, defaultClassTexts } from './default-class-patterns.ts';
 import { goalsOf } from './build-goals.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { asksForHelpOrVersion, RUNNERS, type Verdict } from './inner-commands.ts';
 import { type Invocation, type Typed, typedIn, type Walk, walkCommand, type WalkContext } from './command-walk.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
-import { scriptCallOf, servesByName } from './package-runner.ts';
+import { scriptCallOf, scriptRunners, servesByName } from './package-runner.ts';
 import { isContainerTool, makesImages, type Purpose, purposeOf, purposeOfAll } from './purpose.ts';
+import { taskRunners } from './wrappers.ts';
 
 export type { CommandClass };
 
@@ -26,7 +29,7 @@ export type { CommandClass };
 const CLASS_ORDER: readonly CommandClass[] = ['bound', 'heavy', 'other', 'light'];
 
 /** Word-prefix patterns (see CommandPattern) by class: the shape of `[classes]` in config.toml. */
-export type ClassPatterns = Readonly<Record<CommandClass, readonly string[]>>;
+type ClassPatterns = Readonly<Record<CommandClass, readonly string[]>>;
 
 interface ClassedPattern {
   readonly pattern: CommandPattern;
@@ -49,9 +52,7 @@ function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable,
     for (const source of patterns[name] ?? []) {
       const pattern = parsePattern(source);
       if (!pattern.ok) return pattern;
-      const entries = table.get(pattern.value.name) ?? [];
-      entries.push({ pattern: pattern.value, class: name });
-      table.set(pattern.value.name, entries);
+      append(table, pattern.value.name, { pattern: pattern.value, class: name });
     }
   }
   return ok(table);
@@ -100,13 +101,13 @@ export function classListsWith(settings: Partial<ClassPatterns>): Result<ClassLi
   return table.ok ? ok({ settings: table.value, builtIn: defaultClassLists.builtIn }) : table;
 }
 
-export interface ClassMatch {
+interface ClassMatch {
   readonly class: CommandClass;
   readonly pattern: string;
 }
 
 /** The class that a table gives a command, by the strictest of its goals (`make all install`). Null if none fits. */
-export function matchClass(table: PatternTable, name: string, args: readonly CommandArg[]): ClassMatch | null {
+function matchClass(table: PatternTable, name: string, args: readonly CommandArg[]): ClassMatch | null {
   const canonical = canonicalName(name);
   const patterns = [...(table.get(name) ?? []), ...(canonical === name ? [] : (table.get(canonical) ?? []))];
   if (patterns.length === 0) return null;
@@ -152,7 +153,7 @@ export interface Classification extends LineNeeds {
   readonly containers: Containers | null;
 }
 
-export interface Containers {
+interface Containers {
   /** As they are called on the PATH. */
   readonly tools: readonly string[];
   readonly makesImages: boolean;
@@ -285,4 +286,52 @@ function shorten(text: string): string {
   // The ASCII test comes first, because compiling the Unicode pattern takes a millisecond.
   const plain = /^[ -~]*$/.test(oneLine) ? oneLine : oneLine.replace(/[\p{C}]/gu, '?');
   return bounded(plain, CLASS_REASON_CHARS_MAX);
+}
+
+/** These run the script `test` both as `npm test` and as `npm run test`. */
+const RUN_OF_SCRIPT = /^(npm|pnpm|yarn|bun) (?:run )?(?=\S)/;
+
+/** The names in a project's `[locks]` that have a pattern for one of these commands. */
+export function locksFor(
+  locks: Readonly<Record<string, readonly string[]>>,
+  invocations: readonly Pick<Invocation, 'name' | 'args'>[],
+): string[] {
+  return Object.entries(locks).flatMap(([lock, patterns]) => {
+    const spellings = patterns
+      .map((pattern) => pattern.trim().replace(/^\S+/, baseName))
+      .flatMap((pattern) => [pattern.replace(RUN_OF_SCRIPT, '$1 '), pattern.replace(RUN_OF_SCRIPT, '$1 run ')]);
+    const lists = classListsWith({ heavy: spellings });
+    // Patterns that can't be read must not let a command run without its lock.
+    const fits = invocations.some(({ name, args }) => !lists.ok || matchClass(lists.value.settings, name, args));
+    return fits ? [lock] : [];
+  });
+}
+
+/** A line can be heavy by the built-in lists only if it has one of `programs`, or one of `tools` and one of `goals`. */
+interface HeavyWords {
+  readonly programs: ReadonlySet<string>;
+  readonly tools: ReadonlySet<string>;
+  readonly goals: ReadonlySet<string>;
+}
+
+/** Collects words from the built-in lists, so that a hook need not parse lines that can't be heavy by them. */
+export function heavyWords(): HeavyWords {
+  const programs = new Set([...RUNNERS.keys(), ...scriptRunners(), ...taskRunners()]);
+  const patterns = defaultClassPatterns.heavy
+    .map(parsePattern)
+    .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
+  for (const { name, weight } of patterns) if (weight === 1) programs.add(name);
+  const tools = new Set(['node']);
+  // `node --run SCRIPT` is in none of the lists.
+  const goals = new Set(['--run']);
+  for (const { name, operands, options } of patterns) {
+    if (programs.has(name)) continue;
+    tools.add(name);
+    goals.add(operands[0] ?? options[0] ?? '');
+  }
+  for (const [other, name] of SAME_AS) {
+    if (programs.has(name)) programs.add(other);
+    if (tools.has(name)) tools.add(other);
+  }
+  return { programs, tools, goals };
 }

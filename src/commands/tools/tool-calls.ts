@@ -1,15 +1,17 @@
 // Lists the programs that a command runs, by also reading the makefiles and shell scripts that it calls.
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { RecentMap } from '../../util/index.ts';
+import { z } from 'zod';
+import { parseJson, RecentMap } from '../../util/index.ts';
 import { SHELLS } from '../rules/inner-commands.ts';
 import { canonicalName, type CommandArg, operandsOf } from '../../settings/rules/command-pattern.ts';
 import { type Invocation, walkCommand } from '../rules/command-walk.ts';
 import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
 import { type Recipes, recipesOf } from '../rules/makefile.ts';
 import { FILLED_IN, pathsOf } from '../rules/word-paths.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { readScripts } from '../package-scripts.ts';
+import { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { PIN_FILES, type PinFile } from '../rules/tools/compatible-versions.ts';
+import { withParents } from '../../platform/with-parents.ts';
 
 /** A program that a command runs, itself or by way of a package script, a makefile or a shell script. */
 export interface ToolCall {
@@ -179,4 +181,31 @@ async function follow(source: Source, folder: string, reader: SmallFileReader, a
   };
   walks.set(key, { of, found });
   return found;
+}
+
+/** No real project lies deeper. */
+const LEVELS_UP_MAX = 32;
+
+/** The scripts of the nearest package.json at or above `folder`, by name. */
+export async function readScripts(folder: string, reader = new SmallFileReader()): Promise<Record<string, string>> {
+  for (const here of withParents(folder).slice(0, LEVELS_UP_MAX)) {
+    const manifest = await reader.text(join(here, 'package.json'));
+    if (manifest !== null) return scriptsOf(manifest);
+  }
+  return {};
+}
+
+/** The files at or above `folder` that pin versions of tools, the nearest first. */
+export async function readPins(folder: string, reader = new SmallFileReader()): Promise<PinFile[]> {
+  const read = withParents(folder)
+    .slice(0, LEVELS_UP_MAX)
+    .flatMap((here) => PIN_FILES.map(async (name) => ({ name, text: await reader.text(join(here, name)) })));
+  return (await Promise.all(read)).flatMap(({ name, text }) => (text === null ? [] : { name, text }));
+}
+
+const manifestSchema = z.object({ scripts: z.record(z.string(), z.unknown()) });
+
+function scriptsOf(manifest: string): Record<string, string> {
+  const all = Object.entries(manifestSchema.safeParse(parseJson(manifest)).data?.scripts ?? {});
+  return Object.fromEntries(all.flatMap(([name, line]) => (typeof line === 'string' ? [[name, line]] : [])));
 }

@@ -1,6 +1,6 @@
-// Finds what a command's tools need from outside the project, by checking on the disk what TOOL_READS lists.
+// Finds a command's tools and versions here, and what they need from outside the project, as TOOL_READS lists it.
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { escapeControls, isAtOrBelow, namesOf } from '../../util/index.ts';
+import { escapeControls, familyOf, isAtOrBelow, namesOf } from '../../util/index.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import {
   type Files,
@@ -11,13 +11,22 @@ import {
   SSH_ADDRESS,
   type ToolReads,
 } from '../rules/tools/tool-reads.ts';
-import type { StaysHere } from '../rules/placement-request.ts';
+import type { PlacementRequest, StaysHere } from '../rules/placement-request.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
 import { placesOf, readSettings, settingsIn } from './user-settings.ts';
 import { filesOutside, type Place, type ReasonToStay } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 import { STORES, type Surroundings } from './tool-stores.ts';
+import { CONTAINER_CLIENTS, NEED_ACCOUNTS } from '../rules/environment/server-tools.ts';
+import type { Invocation } from '../rules/command-walk.ts';
+import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
+import type { NodeProbe } from '../../platform/machine/system-probe.ts';
+import type { ToolCaller } from '../../platform/machine/tool-versions.ts';
+import { pinSatisfied } from '../rules/tools/compatible-versions.ts';
+import { UNSEEN, whenThere } from '../../platform/if-there.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import { exportedFunctions } from '../../protocol/inherited-variables.ts';
 
 type Manifests = NonNullable<ToolReads['manifests']>;
 
@@ -184,4 +193,77 @@ export function toolSettings({ calls, reader, env, machine }: Caller, root: stri
       return readSettings(settings, { env, machine, words }, reader);
     }),
   );
+}
+
+/** A view's wrappers are found only through PATH, so a program that is found in another way bypasses its wrapper. */
+const isHindered = ({ name, onPath, privatePath }: Invocation): boolean =>
+  NEED_ACCOUNTS.includes(name) || (CONTAINER_CLIENTS.includes(name) && !onPath && !privatePath);
+
+/**
+ * Finds the programs of a command that don't work in a view.
+ * @param required tools that the submitter requires @param own what the command's words and package scripts run
+ * @param all also what its makefiles and shell scripts run
+ */
+export function viewNeedsOf(
+  required: readonly string[],
+  own: readonly Invocation[],
+  all: readonly Invocation[],
+): ViewNeeds {
+  const certain = required.find((tool) => NEED_ACCOUNTS.includes(tool)) ?? own.find(isHindered)?.name;
+  const program = certain ?? all.find(isHindered)?.name;
+  return {
+    containers: all.some(({ name }) => CONTAINER_CLIENTS.includes(name)),
+    ...(program === undefined ? {} : { without_view: { program, is_certain: certain !== undefined } }),
+  };
+}
+
+const OF_A_MANAGER = /\/(?:shims|versions|installs|toolchains|fnm\w*|\.cargo)\//;
+
+interface Calling {
+  readonly probe: Pick<NodeProbe, 'toolsOf'>;
+  readonly caller: ToolCaller;
+  /** The root of the project whose files are synced; null if none are. */
+  readonly root: string | null;
+}
+
+/**
+ * Finds a command's tools and their versions with its caller's PATH. Tools in the project are synced with it, so other
+ * nodes needn't have them.
+ * @param wanted `tools`, and those that the job requires by name
+ */
+export async function toolsAsCalled(
+  tools: readonly string[],
+  wanted: readonly string[],
+  { probe, caller, root }: Calling,
+): Promise<Pick<PlacementRequest, 'tools' | 'toolsHere' | 'versionsHere' | 'pins'>> {
+  const { env, cwd } = caller;
+  // An empty entry of PATH means the current directory. For its hooks, git adds a folder with a copy of itself.
+  const path = env['PATH']?.split(':').flatMap((entry) => (entry === env['GIT_EXEC_PATH'] ? [] : resolve(cwd, entry)));
+  const withPath = path === undefined ? caller : { ...caller, env: { ...env, PATH: path.join(':') } };
+  const found = await probe.toolsOf(wanted, withPath);
+  const versionsHere = Object.fromEntries([...found].map(([name, { version }]) => [name, version]));
+  // A shell that the command starts, as xargs and parallel do, finds the caller's exported functions, too.
+  const functions = exportedFunctions(env);
+  const needed = new Set(tools.filter((name) => found.has(name) || !Object.hasOwn(functions, name)));
+  const isSent = async (file: string): Promise<boolean> =>
+    (await whenThere(userFiles.realpath(file), UNSEEN))?.startsWith(`${root}/`) === true;
+  for (const [name, { path: file, version }] of found) {
+    if (root === null || file === null || !needed.has(name)) continue;
+    if (await isSent(file)) needed.delete(name);
+    else if (name === 'python' && (await isSent(dirname(file)))) {
+      // A virtual environment links it to a program that the other node must have, too, but maybe only as `python3`.
+      needed.delete(name);
+      needed.add('python3');
+      versionsHere['python3'] = version;
+    }
+  }
+  // A user who has switched to another version than the project pins, as by `nvm use`, wants that version.
+  const pinOf = (name: string): string => (Object.hasOwn(caller.pins, name) && caller.pins[name]) || '';
+  const overruled = [...found]
+    .filter(
+      ([name, { path: file, version }]) => OF_A_MANAGER.test(file ?? '') && !pinSatisfied(pinOf(name), version, name),
+    )
+    .map(([name]) => familyOf(name));
+  const pins = Object.entries(caller.pins).filter(([name]) => !overruled.includes(familyOf(name)));
+  return { tools: [...needed], toolsHere: [...found.keys()], versionsHere, pins: Object.fromEntries(pins) };
 }

@@ -4,7 +4,7 @@ import type { RoundOutcome, RoundProgress, RoundRequest } from '../../sync/threa
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { encodeFrameHeader, type FrameKind } from '../packs/workspace-frame.ts';
 import type { TreeMessage, TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
-import { consentedPaths } from '../../sync/origin/consented-paths.ts';
+import { consentedPaths } from '../../sync/origin/named-paths.ts';
 import type { OldStart, OldStarter } from '../../sync/origin/job-starts.ts';
 import { goneBackText, isOldExecutor } from '../../sync/origin/project-parts.ts';
 import { inTurn, type Mirrors, requestOf, strandedJob } from './mirrors.ts';

@@ -84,7 +84,8 @@ export class ChangePacks {
   }
 
   /** Reads from the file as the stream drains, so that at most one window and one block are in memory. */
-  #send(descriptor: number, { offset, stream, window_bytes: creditBytes }: Fetch, mux: StreamMux): void {
+  #send(descriptor: number, fetch: TreeMessageOf<'ws.fetch'>, mux: StreamMux): void {
+    const { offset, stream, window_bytes: creditBytes } = fetch;
     let [at, isClosed] = [offset, false];
     const close = (): void => {
       if (isClosed) return;
@@ -110,7 +111,5 @@ export class ChangePacks {
     pump();
   }
 }
-
-type Fetch = TreeMessageOf<'ws.fetch'>;
 
 const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder)) ?? [];

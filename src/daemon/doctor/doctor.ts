@@ -10,7 +10,7 @@ import type { Home } from '../../settings/home-paths.ts';
 import { meansNoRoute } from '../../platform/local-network-advice.ts';
 import { claudeFinding } from './agents.ts';
 import { advice, checkOf, commandIn, fault, type Finding, well } from './check.ts';
-import { controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
+import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
 import { multicastFinding, peerChecks, portFinding } from './peers.ts';
 import { auditFinding, diskFindings, homeFindings, limitsFinding, settingsFindings } from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
@@ -18,7 +18,6 @@ import { ifThere } from '../../platform/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
 import { type ApiClient, connectDaemon } from '../../client/api-client.ts';
-import { clusterFinding } from './cluster.ts';
 
 /**
  * Runs `meshwork doctor`: checks this machine, its agents and each peer, and changes nothing.

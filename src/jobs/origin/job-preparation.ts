@@ -9,10 +9,10 @@ import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { familyOf, type JobId, MANAGED_TOOLS, MeshError, type NodeId } from '../../util/index.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { withDefinitions } from '../../commands/rules/environment/shell-functions.ts';
-import { type Classification, classify, type ClassLists } from '../../commands/rules/classify.ts';
+import { type Classification, classify, type ClassLists, locksFor } from '../../commands/rules/classify.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
 import { isChange } from '../../commands/rules/line-needs.ts';
-import { isSlotless } from '../../commands/rules/slotless.ts';
+import { isSlotless } from '../../commands/rules/lasting-jobs.ts';
 import { projectPins } from '../../commands/rules/tools/compatible-versions.ts';
 import type { Submission } from '../rules/scheduling/origin-job.ts';
 import {
@@ -60,7 +60,6 @@ import {
 import type { CommandMarks } from './command-marks.ts';
 import type { HistoryStore } from './history-store.ts';
 import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
-import { locksFor } from '../../commands/rules/command-locks.ts';
 import type { ApiResults } from '../../protocol/control-socket.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 

@@ -1,12 +1,15 @@
-import { hash } from 'node:crypto';
-import { chownSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { createHash, hash } from 'node:crypto';
+import { appendFileSync, chownSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { err, ok, type Result } from '../../util/index.ts';
-import { INDEX } from '../rules/git-state.ts';
+import { INDEX, objectsOf } from '../rules/git-state.ts';
 import { OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
-import { statOrNull, pathOf, readBytes } from '../files/byte-files.ts';
+import { pathOf, readBytes, readByteText, statOrNull } from '../files/byte-files.ts';
 import type { Git } from './run-git.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { foldedPath } from '../../protocol/sync/tree-path.ts';
+import type { GitPlaces } from './git-folders.ts';
 
 /** An index of this size describes about a million files. With a larger one, `.git` is not sent. */
 export const GIT_INDEX_BYTES_MAX = 256 * 1024 * 1024;
@@ -62,7 +65,7 @@ export function parseGitIndex(source: Buffer, format: ObjectFormat): Result<GitI
 const typeOf = (bytes: Buffer, { at }: Entry): number => bytes.readUInt32BE(at + AT.mode) >>> 12;
 
 /** Lists each tracked path once, also one in conflict. Submodules end with a slash. */
-export function pathsInIndex({ bytes, entries }: GitIndex): string[] {
+function pathsInIndex({ bytes, entries }: GitIndex): string[] {
   const endOf = (entry: Entry): string => (typeOf(bytes, entry) === TYPE.submodule ? '/' : '');
   return entries
     .map((one) => bytes.toString('latin1', one.pathAt, one.pathEnd) + endOf(one))
@@ -117,4 +120,49 @@ export function normalisedIndex(content: Uint8Array): Uint8Array | null {
   const isSha1 = endsWithHash('sha1') || source.subarray(-OBJECT_BYTES.sha1).every((byte) => byte === 0);
   const read = isSha1 || endsWithHash('sha256') ? parseGitIndex(source, isSha1 ? 'sha1' : 'sha256') : null;
   return read?.ok === true ? read.value.bytes : null;
+}
+
+/**
+ * Tracked files are sent without a question, but an index entry that a node made is not the user's consent. Such paths
+ * are noted in the git folder, so that the note lasts as long as the index does, wherever the project is moved.
+ */
+
+/** Beyond so many noted paths, the files are not read and all count as untracked. */
+const COMPARED_MAX = 256;
+const SHA1_DIGITS = 40;
+
+const nodeEntriesFile = ({ shared }: GitPlaces): string => `${shared}/meshwork-node-entries`;
+
+const notedIn = (places: GitPlaces): Set<string> =>
+  new Set(ifThere(() => readFileSync(pathOf(nodeEntriesFile(places)), 'latin1'))?.split('\0'));
+
+/** @param paths are bytes, from the top of the work tree */
+export function noteNodeEntries(places: GitPlaces, paths: readonly string[]): void {
+  const noted = notedIn(places);
+  const fresh = paths.filter((path) => !noted.has(path)).map((path) => `\0${path}`);
+  if (fresh.length > 0) appendFileSync(pathOf(nodeEntriesFile(places)), fresh.join(''), 'latin1');
+}
+
+/** Is called with each file on which an answer depends, and returns that file. */
+type Reading = (file: string) => string;
+
+/**
+ * Lists the paths that count as tracked. A noted one counts only while its file is just what the index has, since that
+ * content goes along with the repository anyway.
+ */
+export function trustedTrackedPaths(index: GitIndex, top: string, places: GitPlaces, reading: Reading): string[] {
+  reading(nodeEntriesFile(places));
+  const [all, noted] = [pathsInIndex(index), new Set([...notedIn(places)].map(foldedPath))];
+  const doubted = noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));
+  if (doubted.length === 0) return all;
+  const entries = new Map<string, string>();
+  addIndex(entries, index);
+  const isAsInIndex = (path: string): boolean => {
+    const [id = ''] = objectsOf(INDEX + path, entries.get(INDEX + path));
+    const text = readByteText(reading(`${top}/${path}`));
+    const blob = createHash(id.length === SHA1_DIGITS ? 'sha1' : 'sha256');
+    return text !== null && blob.update(`blob ${text.length}\0${text}`, 'latin1').digest('hex') === id;
+  };
+  const untracked = new Set(doubted.filter((path) => doubted.length > COMPARED_MAX || !isAsInIndex(path)));
+  return all.filter((path) => !untracked.has(path));
 }

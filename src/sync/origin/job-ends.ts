@@ -8,7 +8,7 @@ import { otherPlaceText, type RoundOutcome } from '../thread/origin-interface.ts
 import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { type Ended, endedByItself, type Outcome } from '../../protocol/jobs.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { sendCommand } from './consented-paths.ts';
+import { sendCommand } from './named-paths.ts';
 import { fromOwnFolder } from './project-parts.ts';
 import type { RoundQueue, Wish } from './round-queue.ts';
 import type { TreeJob, TreeJobs } from './tree-jobs.ts';

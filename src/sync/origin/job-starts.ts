@@ -41,16 +41,14 @@ import {
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
-import { consentedPaths, withheldFrom } from './consented-paths.ts';
-import { type Comparison, withWithheld } from './installs.ts';
-import { installFingerprint, missingBuilds, unpreparedNotice } from './preparation-plan.ts';
+import { consentedPaths, unsyncedNotices, withheldFrom } from './named-paths.ts';
+import { type Comparison, installFingerprint, missingBuilds, unpreparedNotice, withWithheld } from './installs.ts';
 import { progressText } from './progress-text.ts';
 import { rootsOf } from './project-parts.ts';
 import type { RoundQueue, Wish } from './round-queue.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } from './project-service.ts';
-import { reportRemoved } from './removed-work-trees.ts';
+import { reportRemoved } from './gone-projects.ts';
 import { RepeatedNotices } from './repeated-notices.ts';
-import { unsyncedNotices } from './unsent-paths.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 

@@ -23,7 +23,7 @@ import {
 import { userFiles, whenAnswering } from '../../platform/user-files.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { type Purpose, wordsWithoutTask } from '../../commands/rules/purpose.ts';
-import { isLive } from '../../commands/rules/live-sync.ts';
+import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { Typed } from '../../commands/rules/command-walk.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import {
@@ -47,20 +47,19 @@ import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
 import type { PrepareStep, ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { PROJECTS_MAX, type ProjectRegistry } from './project-registry.ts';
-import { Installs } from './installs.ts';
 import {
-  needsDependencyInstall,
-  planDependencyInstall,
   installFingerprint,
   installNotice,
-} from './preparation-plan.ts';
+  Installs,
+  needsDependencyInstall,
+  planDependencyInstall,
+} from './installs.ts';
 import type { Wish } from './round-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import type { ExplainReport } from '../../protocol/control-socket.ts';
-import { sendCommand } from './consented-paths.ts';
+import { sendCommand, unsyncedNotices, whyUnsynced } from './named-paths.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './project-parts.ts';
 import { leadsUp, type ProjectSettings } from './project-settings.ts';
-import { unsyncedNotices, whyUnsynced } from './unsent-paths.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 

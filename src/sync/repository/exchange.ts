@@ -36,7 +36,7 @@ import { classifySecret } from '../../commands/rules/secret-files.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { below, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { listNames, lstatOrNull } from '../files/byte-files.ts';
-import { noteNodeEntries } from '../git/node-entries.ts';
+import { noteNodeEntries } from '../git/index-file.ts';
 import { onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
 import type { AgreedStates } from './agreed-states.ts';
 import { GitFailure } from './failure.ts';
@@ -44,8 +44,7 @@ import { changeOf, type GitChange, isWorthKeeping, pinChange, shownGit } from '.
 import { entriesOf, reconcile } from './reconcile-refs.ts';
 import { move } from './move-refs.ts';
 import { NodeRepository, type NodeSnapshot } from './node-repository.ts';
-import type { Repositories } from './repositories.ts';
-import type { Repository, Snapshot } from './repository.ts';
+import type { Repositories, Repository, Snapshot } from './repository.ts';
 import { DAMAGED } from './state-reader.ts';
 import type { GitLink } from './git-link.ts';
 

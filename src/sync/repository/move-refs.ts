@@ -28,8 +28,7 @@ import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
 import { listNames, lstatOrNull, pathOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
-import { digestOf, stampOf } from './git-files.ts';
-import { noteLeftovers } from './stale-locks.ts';
+import { digestOf, noteLeftovers, stampOf } from './git-files.ts';
 import { type Repository, ROOT_REFS, type Snapshot } from './repository.ts';
 import { END_OF_EXCLUDES, UNDER_WAY } from './state-reader.ts';
 

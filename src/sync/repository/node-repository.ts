@@ -20,8 +20,7 @@ import { pathOf } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import type { GitLink } from './git-link.ts';
 import { type Needs, needsOf, packFiles, packLooseObjects, receive, writePack } from './packs.ts';
-import type { Repositories } from './repositories.ts';
-import type { Repository, Snapshot } from './repository.ts';
+import type { Repositories, Repository, Snapshot } from './repository.ts';
 
 /** With more blobs than this, first ask which the receiver has: after a checkout it has most in another branch. */
 const BLOBS_UNASKED_MAX = 32;

@@ -19,10 +19,9 @@ import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { BATCH_BYTES } from './pipeline.ts';
 import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
-import { settleHere } from './intentions.ts';
+import { scanSentAhead, scanThere, settleHere } from './intentions.ts';
 import type { Pair, ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
-import { scanSentAhead, scanThere } from './scan-there.ts';
 import { type ScanThere, RoundError, type TreeClient } from './tree-client.ts';
 
 /** How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until its job ends. */

@@ -2,7 +2,7 @@
 // not the record, the tool would trust the wrong files. So the round deletes such records, and the tool rebuilds.
 import { readdirSync } from 'node:fs';
 import { bytesOfText } from '../../util/index.ts';
-import { outdatedRecords } from '../rules/round/tool-records.ts';
+import { outdatedRecords } from '../rules/round/carried-products.ts';
 import { fileOf, pathsWhere, type SideName, timeOf } from '../rules/round/path-states.ts';
 import { recordOf } from '../rules/tool-caches.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
@@ -10,12 +10,10 @@ import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { nativePath } from '../files/byte-files.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
-import { bringHere } from './place-here.ts';
+import { bringHere, expendableByShelf, shelve } from './shelve-changes.ts';
 import type { RoundParts } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
-import { shelve } from './shelve-changes.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
-import { expendableByShelf } from './shelf-copies.ts';
 import { hashUnread } from './agreed-texts.ts';
 
 /** A tool writes its record after its products, or at most this long before them. */

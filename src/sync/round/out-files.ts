@@ -18,14 +18,12 @@ import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { Placed } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
-import { bringHere } from './place-here.ts';
+import { bringHere, expendableInRound, shelve } from './shelve-changes.ts';
 import type { Compared, RoundParts } from './compare.ts';
 import { type Situation, startOf, holdRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
-import { shelve } from './shelve-changes.ts';
 import { wordFor } from './report.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
-import { expendableInRound } from './shelf-copies.ts';
 import { hashUnread } from './agreed-texts.ts';
 
 interface Outputs {

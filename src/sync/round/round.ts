@@ -14,9 +14,8 @@ import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts'
 import { GitRound } from '../repository/git-round.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
 import { compare, scanBoth, type Scans, type RoundParts } from './compare.ts';
-import { withheldIn } from './consent.ts';
-import { decide, type Decided, type Situation } from './decide.ts';
-import { placeHere, removeEmptied, shelve } from './shelve-changes.ts';
+import { decide, type Decided, type Situation, withheldIn } from './decide.ts';
+import { expendableInRound, placeHere, removeEmptied, shelve } from './shelve-changes.ts';
 import { clearOtherInstalls, sendUvRecords } from './kept-dependencies.ts';
 import { bringOutputs } from './out-files.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
@@ -26,7 +25,6 @@ import { renameFiles, renameFolders, settleRenames } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { Sender } from './place-there.ts';
 import { ShelfWriter } from './shelf-writer.ts';
-import { expendableInRound } from './shelf-copies.ts';
 import { holdsOnlyCopies, startNoticesOf, reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 

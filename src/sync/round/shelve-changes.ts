@@ -4,34 +4,38 @@
 // folder.
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
-  type MaybeEntry,
   fileOf,
   filesOf,
   foldersAbove,
   hasSameContent,
+  isEquivalent,
   isFileOrLink,
   isLog,
   isNewFolderMode,
-  isEquivalent,
+  isSame,
+  type MaybeEntry,
   pathsWhere,
   type SideName,
   sizeOf,
   withWholeUnits,
 } from '../rules/round/path-states.ts';
 import { recordOf } from '../rules/tool-caches.ts';
-import type { Placing } from '../../protocol/sync/tree-calls.ts';
+import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
-import { removeIfEmpty } from '../endpoint/only-copy.ts';
-import { bringHere } from './place-here.ts';
+import { placeOn, removeIfEmpty, type WhyExpendable } from '../endpoint/only-copy.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
 import { type Decided, provenanceOf, type Situation } from './decide.ts';
-import type { Intent } from './project-store.ts';
+import type { Intent, ProjectStore } from './project-store.ts';
 import { clearRemovedHere } from './removed-folders.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
-import { expendableInRound } from './shelf-copies.ts';
 import { keepHere } from './agreed-texts.ts';
+import type { Entry } from '../../protocol/sync/file-entry.ts';
+import { inPlacingOrder } from '../rules/round/reconcile.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import { intendedCall, type Purpose } from './intentions.ts';
+import type { Report } from './report.ts';
 
 const LINK_MODE = 0o120_000;
 
@@ -177,4 +181,83 @@ export async function removeEmptied(
   const folders = repositories.flatMap((folder) => [folder, ...foldersAbove(folder)]);
   const gone = folders.filter((path) => plan.has(path) && plan.get(path) === undefined);
   if (gone.length > 0) await removeIfEmpty(store.endpoint, gone);
+}
+
+// Before a round overwrites or deletes a file, it must name a reason why no data is lost (`endpoint/only-copy.ts`).
+// These functions find that reason in what is really stored, not in the plan, so that a faulty rule loses nothing. A
+// "set" is one group of changes on the shelf, and `seen` is the version that is about to go.
+
+const keyOf = (path: string, entry: Entry | undefined): string =>
+  `${path}\0${entry?.kind === 'link' ? `-> ${entry.target}` : fileOf(entry)?.hash}`;
+
+const isKept = ({ contents }: ProjectStore, seen: Entry | undefined): boolean =>
+  seen?.kind === 'link' || (seen?.kind === 'file' && seen.hash !== null && contents.has(seen.hash));
+
+/**
+ * Allows replacing a file if a set on the shelf names its content at that path, and the content is stored. @param
+ * intended are files that the placing's intention will add to a set
+ */
+export function expendableByShelf(store: ProjectStore, intended: readonly ShelfFile[] = []): WhyExpendable {
+  let named: ReadonlySet<string> | undefined;
+  return (path, seen) => {
+    named ??= new Set(
+      [...store.shelf.all.flatMap(([, { files }]) => files), ...intended].flatMap((file) => [
+        keyOf(file.path, file.before),
+        keyOf(file.path, file.after),
+      ]),
+    );
+    return named.has(keyOf(path, seen)) && isKept(store, seen) ? 'on the shelf' : null;
+  };
+}
+
+/** Also allows replacing agreed and merged files. It serves both endpoints, once the round's sets are on the shelf. */
+export function expendableInRound(
+  { store, pair }: RoundParts,
+  { merged, waits }: Pick<Decided, 'merged' | 'waits'>,
+): WhyExpendable {
+  const byShelf = expendableByShelf(store);
+  return (path, seen) => {
+    if (seen === undefined) return null;
+    const isFromNode = seen.kind === 'file' && seen.hash === store.made.get(path)?.hash;
+    if (isFromNode || hasSameContent(seen, pair.agreed.get(path))) return 'agreed';
+    if (merged.has(path)) return 'merged';
+    // What the node has committed is in no set, since the shelf keeps the commits themselves.
+    return waits.get(path) === 'another branch' && isKept(store, seen) ? 'on the shelf' : byShelf(path, seen);
+  };
+}
+
+// A "placing" writes or deletes one path of the project, if that is still as the scan saw it (`seen`). `whyExpendable`
+// must name a reason why the old content may go, and an intention is stored beforehand.
+
+interface PlaceHereOptions {
+  readonly plan: ReadonlyMap<string, MaybeEntry>;
+  readonly here: ReadonlyMap<string, MaybeEntry>;
+  readonly contentOf: (path: string) => Pick<Placing, 'content' | 'appends'>;
+  readonly areClocksApart: boolean;
+  readonly whyExpendable: WhyExpendable;
+  readonly purpose?: Purpose;
+}
+
+/** Writes the plan into the project's folder. @returns the paths that were not placed, as in `Sender.unplaced` */
+export async function bringHere(store: ProjectStore, report: Report, bringing: PlaceHereOptions) {
+  const { plan, here, contentOf, areClocksApart, whyExpendable, purpose = {} } = bringing;
+  const differing = new Map([...plan].filter(([path, entry]) => !isSame(entry, here.get(path))));
+  const placings = inPlacingOrder(differing).map((path): Placing => {
+    const [entry, seen] = [plan.get(path), here.get(path)];
+    const needsContent = entry?.kind === 'file' && entry.hash !== fileOf(seen)?.hash;
+    return { path, seen, entry, ...(needsContent ? contentOf(path) : {}) };
+  });
+  const unplaced = new Map<string, Exclude<Placed, true>>();
+  if (placings.length === 0) return unplaced;
+  const call = intendedCall(store, store, purpose);
+  const results = await placeOn(store.endpoint, { ...call, placings, body: NO_BYTES, areClocksApart }, whyExpendable);
+  for (const [at, { path, seen, entry }] of placings.entries()) {
+    const result = results[at] ?? false;
+    const isOnlyDated = fileOf(entry)?.hash === null && fileOf(seen)?.mode === fileOf(entry)?.mode;
+    if (result !== true) unplaced.set(path, result);
+    else if (!isEquivalent(seen, entry) && !isOnlyDated) report.placed(path, seen, entry);
+  }
+  call.conclude(placings, results);
+  store.endpoint.receipts.keep([]);
+  return unplaced;
 }

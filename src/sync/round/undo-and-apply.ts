@@ -30,13 +30,12 @@ import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.t
 import { below, isWithin } from '../../protocol/sync/tree-path.ts';
 import { prepareGitChange } from '../repository/git-shelf.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
-import { bringHere } from './place-here.ts';
+import { bringHere, expendableByShelf } from './shelve-changes.ts';
 import { settleHere } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
 import { moveUnrecordedFiles } from './renaming.ts';
 import { applyLosers, namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelf-writer.ts';
-import { expendableByShelf } from './shelf-copies.ts';
 import { hashUnread, keepHere, mergeFile } from './agreed-texts.ts';
 
 interface TakeContext extends TakeRequest {

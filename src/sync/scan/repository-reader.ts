@@ -12,12 +12,11 @@ import { statOrNull, readByteText, readIgnoreFile, resolveLinks } from '../files
 import { mayBeSince } from '../../platform/disk-clock.ts';
 import { createGit, type Git } from '../git/run-git.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
-import { readGitIndex } from '../git/index-file.ts';
-import { trustedTrackedPaths } from '../git/node-entries.ts';
+import { readGitIndex, trustedTrackedPaths } from '../git/index-file.ts';
 import { type GitPlaces, gitPlacesOf, TABLES_LIST } from '../git/git-folders.ts';
 import { Patterns, patternsBelow } from '../patterns/ignore-matcher.ts';
 import { GitFiles } from '../repository/git-files.ts';
-import { SettingsFiles } from '../repository/settings-files.ts';
+import { SettingsFiles } from '../repository/state-reader.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
 import { NO_GIT, PathSet, type Repository } from './path-set.ts';
 

@@ -1,10 +1,19 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { bytesOfText, err, type JobId, KIB, ok, type Result, unreachable } from '../../util/index.ts';
-import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
+import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
-import { type TreeAnswer, type TreeCall, type TreeCallOf, type TreeFault } from '../../protocol/sync/tree-calls.ts';
-import type { LastLook } from '../../protocol/sync/tree-session.ts';
+import {
+  AHEAD_BYTES_MAX,
+  AHEAD_FILE_BYTES_MAX,
+  type FilesAhead,
+  PATHS_PER_CALL_MAX,
+  type TreeAnswer,
+  type TreeCall,
+  type TreeCallOf,
+  type TreeFault,
+} from '../../protocol/sync/tree-calls.ts';
+import type { LastLook, Wanted } from '../../protocol/sync/tree-session.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { unlockForGood } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -14,13 +23,11 @@ import { GitEndpoint } from '../repository/git-endpoint.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
 import { renameAll } from '../endpoint/renamer.ts';
-import { TreeList } from '../endpoint/tree-list.ts';
+import { type Difference, TreeList } from '../endpoint/tree-list.ts';
 import { writeUvRecords } from '../endpoint/install-records.ts';
 import type { TreeQuota } from './tree-quota.ts';
-import { filesAhead } from './files-ahead.ts';
-import { countRound } from './round-count.ts';
+import { countRound, type Tree } from './tree.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
-import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 
 /** What a file or folder costs against the quota beside its content. */
@@ -234,4 +241,51 @@ function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
   if (call.op === 'uv') return call.records.reduce((sum, { text }) => sum + text.length, 0);
   if (call.op !== 'place') return body.length;
   return body.length + call.placings.filter(({ seen }) => seen === undefined).length * ENTRY_BYTES;
+}
+
+type File = FileEntry & { readonly path: string };
+
+const fits = (files: readonly File[]): boolean =>
+  files.length <= PATHS_PER_CALL_MAX &&
+  files.every(({ size }) => size <= AHEAD_FILE_BYTES_MAX) &&
+  files.reduce((sum, { size }) => sum + size, 0) <= AHEAD_BYTES_MAX;
+
+/**
+ * Answers what an origin asks after a scan that shows changed files: their contents, and whether they are open for
+ * writing. Sending only some would save no round trip, so it is all of them, or else all sources, or none.
+ */
+async function filesAhead(
+  endpoint: FolderEndpoint,
+  { entries, difference }: { readonly entries: Entries; readonly difference: Difference },
+  wanted: Wanted,
+  mayBeOpen: boolean,
+): Promise<{ readonly ahead: FilesAhead; readonly body: Uint8Array }> {
+  // A file with a hash was in an earlier round already.
+  const fresh = difference.flatMap(([path, entry]) =>
+    entry?.kind === 'file' && entry.hash === null ? [{ ...entry, path }] : [],
+  );
+  const tops = new Set(fresh.flatMap(({ top }) => top ?? []));
+  const beside = (tops.size === 0 ? [] : [...entries]).flatMap(([path, entry]) =>
+    entry.kind === 'file' && entry.top !== undefined && tops.has(entry.top) ? [{ ...entry, path }] : [],
+  );
+  const builds = new Set(beside.flatMap(({ top, isBuilt }) => (isBuilt === true && wanted !== 'all' ? [top] : [])));
+  const sources = fresh.filter(({ top }) => top === undefined);
+  const all = wanted === 'sources' ? sources : fresh.filter(({ top }) => !builds.has(top));
+  const files = [all, sources].find(fits) ?? [];
+  const contents = await endpoint.read(files.map(({ path, size }) => ({ path, offset: 0, size })));
+  // A file that is still as scanned after it was read has not changed meanwhile.
+  const hashed = await endpoint.hash(files.map((file) => ({ ...file, prefixBytes: 0 })));
+  const sent = files.flatMap(({ path }, at) => {
+    const bytes = contents[at] ?? null;
+    return bytes !== null && hashed[at]?.isSteady === true ? [{ path, bytes }] : [];
+  });
+  // A build folder counts as open if any of its files is.
+  const asked = [...new Set([...sources, ...beside.filter(({ top }) => !builds.has(top))].map(({ path }) => path))];
+  const checked = mayBeOpen && asked.length <= PATHS_PER_CALL_MAX ? asked : [];
+  const open = new Set(checked.length === 0 ? [] : await endpoint.writing(checked));
+  const ahead: FilesAhead = {
+    files: sent.map(({ path, bytes }) => [path, bytes.length]),
+    closed: checked.filter((path) => !open.has(path)),
+  };
+  return { ahead, body: Buffer.concat(sent.map(({ bytes }) => bytes)) };
 }

@@ -5,6 +5,7 @@ import { z } from 'zod';
 import { attemptName, isJobId, type NodeId, parseJson } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
+import { type Counts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';
 
 export const PRIVATE_FOLDER_MODE = 0o700;
 const LEASE = 'lease-';
@@ -189,4 +190,18 @@ export function replaceRecord(path: string, content: string | Uint8Array): void 
 export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
   const read = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'), UNSEEN);
   return schema.safeParse(parseJson(read(path) ?? read(temporaryOf(path)) ?? 'null')).data ?? null;
+}
+
+/**
+ * Advances the round counter of the tree whose records lie in `meta`, unless it differs from the origin's. Then one
+ * node was restored from a backup, and the counter stays until the origin has noted that and adopted it. @returns the
+ * tree's count now; null if it has none, and the disk has no room for one
+ */
+export function countRound(meta: string, { last, next }: Counts): string | null {
+  const file = join(meta, 'rounds');
+  const own = roundCountSchema.safeParse(ifThere(() => readFileSync(file, 'utf8'))).data ?? null;
+  if (own !== null && last !== null && own !== last) return own;
+  // All counts have one length, so one write in place replaces the last one whole.
+  const write = (): void => writeFileSync(file, next, { flag: existsSync(file) ? 'r+' : 'w', mode: 0o600 });
+  return ifThere(write, ['ENOSPC', 'EDQUOT']) === null ? own : next;
 }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { machinesOf } from '../../../src/jobs/cluster/slurm-answers.ts';
 import { SlurmClient } from '../../../src/jobs/cluster/slurm-client.ts';
 import { type JobNeeds, srunWords } from '../../../src/jobs/cluster/srun-words.ts';
-import { slurmFinding } from '../../../src/daemon/doctor/cluster.ts';
+import { slurmFinding } from '../../../src/daemon/doctor/commands.ts';
 import type { Launchable } from '../../../src/processes/launcher-interface.ts';
 import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';
 

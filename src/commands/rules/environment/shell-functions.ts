@@ -3,13 +3,11 @@ import { exportedFunctions, type Functions } from '../../../protocol/inherited-v
 import type { ClientEnvironment, Command } from '../../../protocol/job-spec.ts';
 import { quoted } from '../../../util/index.ts';
 
-const textOf = (command: Command): string => (command.kind === 'line' ? command.line : command.argv.join(' '));
-
 /** The functions that a command's words name, and the functions that their bodies name in turn. */
 export function namedFunctions(command: Command, functions: Functions): Functions {
   if (Object.keys(functions).length === 0) return functions;
   const named = new Map<string, string>();
-  const texts = [textOf(command)];
+  const texts = [command.kind === 'line' ? command.line : command.argv.join(' ')];
   for (const text of texts) {
     for (const word of text.split(/[\s;&|()<>"'`]+/)) {
       const body = Object.hasOwn(functions, word) ? functions[word] : undefined;

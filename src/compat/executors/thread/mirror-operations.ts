@@ -9,9 +9,8 @@ import { runRound } from '../../../sync/round/round.ts';
 import { keepWithinLimit } from '../../../sync/round/shelf-limit.ts';
 import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack, Unpacking } from './unpack.ts';
-import { isGitState, Mirror, type MirrorSettings } from './mirror.ts';
+import { isGitState, Mirror, type MirrorSettings, removeOlder, SentStore } from './mirror.ts';
 import { type MirrorParts, offerOf } from './offer.ts';
-import { removeOlder, SentStore } from './sent-store.ts';
 import {
   type FetchedPack,
   type FilledMirror,

@@ -1,4 +1,4 @@
-import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOfText, err, messageOf } from '../../../util/index.ts';
 import { sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
@@ -18,7 +18,10 @@ import { PRIVATE_FOLDER_MODE, Tree } from '../../../sync/trees/tree.ts';
 import { TreeRegistry } from '../../../sync/trees/tree-registry.ts';
 import type { MirrorKey } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
-import type { Manifest } from '../../packs/manifest-codec.ts';
+import { decodeManifest, type Manifest } from '../../packs/manifest-codec.ts';
+import { ifThere } from '../../../platform/if-there.ts';
+import { replaceFile } from '../../../platform/replace-file.ts';
+import { hashOf } from '../../../sync/files/file-content.ts';
 
 /** If a node damages `.git`, git must not take the project's files for a bare repository and obey their `config`. */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';
@@ -114,3 +117,44 @@ export const plainConfig = (content: Buffer): Buffer =>
 
 /** Whether a path in `.git` holds state, such as a ref or the index, and no objects. */
 export const isGitState = (path: string): boolean => splitAtGit(path)?.inside.startsWith('objects/') === false;
+
+/**
+ * What was sent to old executors, by its hash: manifests in `workspaces/sent`, and the files with git's state in
+ * `workspaces/sent-content`. Earlier releases filled both folders in the same way.
+ */
+export class SentStore {
+  readonly folder: string;
+
+  constructor(workspaces: string, name: 'sent' | 'sent-content') {
+    this.folder = join(workspaces, name);
+  }
+
+  /** @returns the hash */
+  keep(content: Uint8Array): string {
+    const hash = hashOf(content);
+    const path = join(this.folder, hash);
+    if (ifThere(() => utimesSync(path, new Date(), new Date())) !== null) return hash;
+    mkdirSync(this.folder, { recursive: true, mode: 0o700 });
+    replaceFile(path, content);
+    return hash;
+  }
+
+  /** Null if it is missing or damaged. */
+  read(hash: string): Buffer | null {
+    const content = ifThere(() => readFileSync(join(this.folder, hash)));
+    return content !== null && hashOf(content) === hash ? content : null;
+  }
+
+  manifest(hash: string): Manifest | null {
+    const content = this.read(hash);
+    const decoded = content === null ? null : decodeManifest(content);
+    return decoded?.ok === true ? decoded.value : null;
+  }
+}
+
+export function removeOlder(folder: string, beforeMs: (name: string) => number): void {
+  for (const name of ifThere(() => readdirSync(folder)) ?? []) {
+    const path = join(folder, name);
+    if (statSync(path).mtimeMs < beforeMs(name)) rmSync(path, { recursive: true });
+  }
+}

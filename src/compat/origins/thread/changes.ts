@@ -1,5 +1,6 @@
 import type { Stats } from 'node:fs';
-import { textOfBytes } from '../../../util/index.ts';
+import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
+import { append, textOfBytes } from '../../../util/index.ts';
 import { isToolCache } from '../../../sync/rules/tool-caches.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
@@ -7,7 +8,7 @@ import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { mayBeSince } from '../../../platform/disk-clock.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
 import { fitsStamp, FOLDER, GONE, type Ledger, type Row, stampOf } from './tree-state.ts';
-import { foldersAbove, type Found, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
+import { type Found, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
 
 /** Temporary files, logs except that of stashes, and the list of refs that `git gc` makes for web servers. */
 const GIT_NOISE =
@@ -44,7 +45,7 @@ export class TreeChanges {
 
   async find(): Promise<void> {
     const { rows } = this.#ledger;
-    const known = foldersAbove(Array.from(rows.all.keys(), (path) => `${path}/`));
+    const known = foldersAboveAll(Array.from(rows.all.keys(), (path) => `${path}/`));
     const skipped: string[] = [];
     const found = await this.#walk('', (folder) => {
       const isSkipped = !known.has(folder) && this.#staysAnyway(folder, true) && !this.#outputs.mayMatchBelow(folder);
@@ -131,9 +132,7 @@ export class TreeChanges {
       this.changed.push(one);
       if (top !== null && !isNews) this.earlier.add(path);
     } else if (isNews && (isSent || !this.#staysAnyway(path, isEmpty))) {
-      const group = products.get(top) ?? [];
-      products.set(top, group);
-      group.push(one);
+      append(products, top, one);
     }
   }
 

@@ -1,5 +1,6 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
 import {
   type AttemptKey,
   attemptName,
@@ -24,7 +25,7 @@ import { collectTree } from './collect.ts';
 import { earlierNoteOf, hasEarlierRecords, removeEarlierRecords, takeOverEarlierRecords } from './earlier-records.ts';
 import { fillTree } from './fill.ts';
 import { GONE, Ledger, ledgerFolderOf, packFileOf, readFacts, writeFacts } from './tree-state.ts';
-import { foldersAbove, TreeReader } from './tree-reader.ts';
+import { TreeReader } from './tree-reader.ts';
 import { CHANGE_PACKS_FOLDER, type OldTalk } from '../../thread-interface.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';
 
@@ -132,7 +133,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     const rows = new Map([...ledger.rows.all].filter(([, row]) => row.content !== GONE && !ledger.isPending(row.by)));
     return closingAsync(new TreeReader(tree.root, { isGit: false, rules: [] }), async (reader) => {
       const root = bytesOfText(tree.root);
-      const known = foldersAbove(Array.from(rows.keys(), (path) => `${path}/`));
+      const known = foldersAboveAll(Array.from(rows.keys(), (path) => `${path}/`));
       const newer: string[] = [];
       for (const [path, { kind }] of entries) {
         const row = rows.get(path);
@@ -140,7 +141,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
         const isOld = kind === 'folder' ? known.has(path) : (await reader.contentAt(path, stat, row)) === row?.content;
         if (!isOld) newer.push(path);
       }
-      return [...new Set([...newer, ...foldersAbove(newer)])];
+      return [...new Set([...newer, ...foldersAboveAll(newer)])];
     });
   }
 

@@ -1,5 +1,6 @@
 import { renameSync, rmdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
+import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
 import { MeshError } from '../../../util/index.ts';
 import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
@@ -14,7 +15,7 @@ import { clearOn, placeOn, type WhyExpendable } from '../../../sync/endpoint/onl
 import type { Spool } from './object-spool.ts';
 import { ledgerFolderOf } from './tree-state.ts';
 import { type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
-import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
+import { gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
 import type { FileEntry } from '../../packs/manifest-codec.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';
 import { batchesOf } from '../../../sync/round/pipeline.ts';
@@ -53,11 +54,11 @@ export class PlanPlacer {
   async place({ steps, deletions, rows }: Plan, onPlaced: (files: number) => Promise<unknown>): Promise<void> {
     const { ledger, manifest, reader, isBusy } = this.#planning;
     const timeOf = timesOf(steps, this.#planning);
-    const folders = foldersAbove(manifest.entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)));
+    const folders = foldersAboveAll(manifest.entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)));
     if (!isBusy) await reader.unlockForGood(folders);
     await this.#delete(deletions, folders);
     for (const [path, row] of rows) ledger.rows.set(path, row);
-    const above = [...foldersAbove(steps.map(({ entry }) => entry.path))].toSorted();
+    const above = [...foldersAboveAll(steps.map(({ entry }) => entry.path))].toSorted();
     for (const path of above) {
       const stat = reader.statAt(path);
       if (stat?.isDirectory() === true) continue;
@@ -84,7 +85,7 @@ export class PlanPlacer {
     const { reader } = this.#planning;
     const isFolder = (path: string): boolean => reader.statAt(path)?.isDirectory() === true;
     await clearOn(this.#endpoint, paths, (path) => (isFolder(path) ? null : 'agreed'));
-    this.#removeEmpty([...foldersAbove(paths.map((path) => `${path}/`))].filter((path) => !wanted.has(path)));
+    this.#removeEmpty([...foldersAboveAll(paths.map((path) => `${path}/`))].filter((path) => !wanted.has(path)));
   }
 
   #removeEmpty(folders: readonly string[]): void {

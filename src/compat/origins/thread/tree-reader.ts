@@ -29,15 +29,6 @@ export const isInGit = (path: string): boolean => gitPartAt(path) >= 0;
 export const isGitFile = (path: string, name: string): boolean => isInGit(path) && path.slice(gitPartAt(path)) === name;
 export const isDependency = (path: string): boolean => isDependencyFolder(path) && !isBuildFolder(path);
 
-export function foldersAbove(paths: Iterable<string>): Set<string> {
-  const folders = new Set<string>();
-  for (const path of paths) {
-    for (let folder = folderOf(path); folder !== '' && !folders.has(folder); folder = folderOf(folder))
-      folders.add(folder);
-  }
-  return folders;
-}
-
 export interface Found {
   readonly path: string;
   readonly stat: Stats;

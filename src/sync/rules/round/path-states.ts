@@ -66,6 +66,9 @@ export function foldersAbove(path: string): string[] {
   return folders;
 }
 
+/** The folders above any of these paths. A path that ends with a slash counts among them. */
+export const foldersAboveAll = (paths: Iterable<string>): Set<string> => new Set([...paths].flatMap(foldersAbove));
+
 /** Finds the deletions there that belong to a move to one of these paths. @returns each with the move's target */
 export function movedTo({ agreed, there, changed }: States, paths: Iterable<string>): Map<string, string> {
   // A move keeps size and time, and both are known before a file is read.

@@ -1,7 +1,7 @@
 import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { whatGitHolds } from '../../../../src/commands/environment/git-variables.ts';
+import { whatGitHolds } from '../../../../src/commands/outside-files.ts';
 import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
-import { locksFor } from '../../../../src/commands/rules/command-locks.ts';
+import { classify, defaultClassLists, locksFor } from '../../../../src/commands/rules/classify.ts';
 
 const LOCKS = { db: ['npm test', 'make integration'], sim: ['./scripts/ui.sh', 'playwright test'] };
 const scripts = (name: string): string | null => (name === 'e2e' ? 'playwright test' : null);

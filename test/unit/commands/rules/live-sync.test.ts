@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
-import { isLive } from '../../../../src/commands/rules/live-sync.ts';
+import { isLive } from '../../../../src/commands/rules/lasting-jobs.ts';
 import type { Command, SyncSpec } from '../../../../src/protocol/job-spec.ts';
 
 const SYNC: SyncSpec = { root: null, include: [], exclude: [], outputs: [], returns: true, clean: false };

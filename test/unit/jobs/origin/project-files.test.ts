@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { ProjectPlaces } from '../../../../src/jobs/origin/history-store.ts';
-import { readPins, readScripts } from '../../../../src/commands/package-scripts.ts';
+import { readPins, readScripts } from '../../../../src/commands/tools/tool-calls.ts';
 
 const folder = temporaryFolders();
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { consentedPaths, withheldFrom } from '../../../../src/sync/origin/consented-paths.ts';
+import { consentedPaths, withheldFrom } from '../../../../src/sync/origin/named-paths.ts';
 import { typed } from '../../../fixtures/typed.ts';
 
 const consented = (line: string, folder = '') => consentedPaths(typed(line), '/p', folder);

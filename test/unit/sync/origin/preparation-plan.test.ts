@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
-import { needsDependencyInstall, planDependencyInstall } from '../../../../src/sync/origin/preparation-plan.ts';
+import { needsDependencyInstall, planDependencyInstall } from '../../../../src/sync/origin/installs.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { typed } from '../../../fixtures/typed.ts';
 

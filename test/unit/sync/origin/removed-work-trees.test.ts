@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { WorkTree } from '../../../../src/sync/origin/project-registry.ts';
-import { wasRemoved } from '../../../../src/sync/origin/removed-work-trees.ts';
+import { wasRemoved } from '../../../../src/sync/origin/gone-projects.ts';
 import { writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const RECORD = 'app/.git/worktrees/work';

@@ -1,13 +1,17 @@
 // A round holds a job's changes to "protected" files, which tools here obey, and deletions of most sources. It need not
 // if the user's command names the paths, as `rm -r src` does. This file finds the paths in a parsed command (`Typed`).
-import { relative, resolve } from 'node:path';
-import { bytesOfText, escapeControls, ownCommand, textOfBytes } from '../../util/index.ts';
+import { join, relative, resolve, sep } from 'node:path';
+import { bytesOfText, escapeControls, isAtOrBelow, ownCommand, textOfBytes } from '../../util/index.ts';
 import { directoryAt, type Typed } from '../../commands/rules/command-walk.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
-import type { ProjectFacts } from '../thread/executor-interface.ts';
+import type { Project, ProjectFacts } from '../thread/executor-interface.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { isProtected, parseChangedPath } from '../../protocol/sync/tree-path.ts';
+import type { NamedFile } from '../../commands/rules/line-needs.ts';
+import type { StaysHere } from '../../commands/rules/placement-request.ts';
+import type { Survey } from '../thread/origin-interface.ts';
+import { fromOwnFolder, rootsOf } from './project-parts.ts';
 
 /** Of the paths that a command names, only so many count. Changes of the others wait for `meshwork apply`. */
 const CONSENTED_MAX = 64;
@@ -81,4 +85,53 @@ function pathsInWords({ invocations, otherWords }: Typed, root: string, folder: 
     [text, text.slice(text.indexOf('=') + 1)].flatMap((name) => pathOf(directory, name)),
   );
   return { touched, removals };
+}
+
+// A command may also name paths in its project that no round carries.
+
+interface Asked {
+  readonly project: Project;
+  readonly survey: Pick<Survey, 'home' | 'workTrees'>;
+  /** The job's directory relative to the root, one character per byte. */
+  readonly folder: string;
+  readonly files: readonly NamedFile[];
+}
+
+/** Why automatic routing keeps the command here; null if rounds carry all that it names. */
+export function whyUnsynced({ project, survey, folder, files }: Asked): StaysHere | null {
+  const from = join(project.root, textOfBytes(folder));
+  const withHome = (path: string): string => path.replace(/^~(?=\/|$)/, () => survey.home);
+  const placeOf = ({ path }: NamedFile): string => resolve(from, withHome(path));
+  const tree = survey.workTrees.find((one) =>
+    files.some((file) => mayLeadInto(one, relative(project.root, placeOf(file)))),
+  );
+  if (tree !== undefined) {
+    const text = `the command names ${fromOwnFolder(project, tree)}, and other work trees of the repository are not sent`;
+    return { code: 'sync', text: `${text}: start it in that work tree` };
+  }
+  const hasNoMode = (place: string): boolean =>
+    rootsOf(project).some((root) => place === root || isAtOrBelow(join(root, '.git'), place));
+  const changed = files.find((file) => file.access === 'mode' && hasNoMode(placeOf(file)));
+  if (changed === undefined) return null;
+  const rule = "the modes of the project's own folder and of .git do not travel";
+  return { code: 'files', text: `the command changes the mode of \`${changed.word ?? changed.path}\`, and ${rule}` };
+}
+
+export function unsyncedNotices(asked: Asked): string[] {
+  const why = whyUnsynced(asked);
+  return why === null ? [] : [why.text];
+}
+
+/** Whether a path, in which `*` stands for what a shell fills in, may be this folder or lie in it. */
+function mayLeadInto(folder: string, path: string): boolean {
+  const patterns = path.split(sep);
+  return folder.split(sep).every((name, at) => mayBeNamed(name, patterns[at] ?? ''));
+}
+
+/** Only the two ends of a pattern are compared. As in a shell, a `*` at the start finds no hidden name. */
+function mayBeNamed(name: string, pattern: string): boolean {
+  const [start = '', ...rest] = pattern.split('*');
+  const end = rest.at(-1);
+  if (end === undefined) return name === pattern;
+  return name.startsWith(start) && name.endsWith(end) && (start !== '' || !name.startsWith('.'));
 }
