@@ -4,7 +4,7 @@ import { system } from '../platform/system/this-system.ts';
 import { runsUnasked } from './claude-rules.ts';
 import { placesOf, readClaudeRules, readSessionShell, realFolder } from './claude-settings.ts';
 import { allowChanged } from './hook-command.ts';
-import { rewriteLine } from './rewrite-line.ts';
+import { rewriteLine } from './shell-call.ts';
 
 const SLOT_WAIT_MS_MAX = 300 * MS_PER_SECOND;
 /** Claude Code's own limits for a Bash call, where its environment names no others. */

@@ -5,7 +5,7 @@ import { withoutMark } from '../util/index.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
 import type { ClaudeRules } from './claude-rules.ts';
-import type { SessionShell } from './rewrite-line.ts';
+import type { SessionShell } from './shell-call.ts';
 
 interface ClaudePlaces {
   /** `~/.claude`, or CLAUDE_CONFIG_DIR. */

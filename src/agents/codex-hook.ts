@@ -5,7 +5,7 @@ import { withParents } from '../platform/with-parents.ts';
 import { resolveHome } from '../client/home-paths.ts';
 import { readSessionShell, textIfSeen } from './claude-settings.ts';
 import { allowChanged, hookCommand } from './hook-command.ts';
-import { rewriteLine } from './rewrite-line.ts';
+import { rewriteLine } from './shell-call.ts';
 
 const OFF = 'MESHWORK=off ';
 

@@ -9,7 +9,7 @@ import { offsetOfTail } from '../client/log-tail.ts';
 import { SEEN_KEPT_MS, SeenEnds } from '../client/seen-ends.ts';
 import type { JobRecord } from '../client/types.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
-import { nullIfRefused } from '../client/refusal.ts';
+import { nullIfRefused } from '../client/run-reports.ts';
 
 /** With this exit code of a hook, Claude Code gives its stderr to the model, and lets the model go on. */
 const EXIT_WAKE = 2;

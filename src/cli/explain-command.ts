@@ -4,7 +4,7 @@ import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { jobSpecOf, type JobOptions } from './job-options.ts';
 import { checkRunsHere, namedOpenFiles, openFilesText } from './run/open-files.ts';
 import { getsTerminal, terminalSize } from './run/terminal.ts';
-import { type CliContext, askDaemon } from './connect.ts';
+import { type CliContext, askDaemon } from './command-context.ts';
 import { printReport } from './output.ts';
 
 /** Shorter terms of a score are not shown. */

@@ -15,14 +15,12 @@ import {
 import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
 import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client/types.ts';
 import { exportedFunctions } from '../protocol/inherited-variables.ts';
-import { environmentOf, jobTemplateOf, locksAsked } from '../client/job-spec.ts';
-import { sessionOf } from '../client/session-name.ts';
+import { environmentOf, jobTemplateOf, locksAsked, sessionOf } from '../client/job-spec.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX, PRIORITY_MAX, RETRIES_MAX } from '../protocol/limits.ts';
 import { isUtf8, quote, wellFormed } from './argument-bytes.ts';
 import { CAPABILITY } from './command-words.ts';
 import { commandText } from './map/map-arguments.ts';
-import { repeat } from './command-context.ts';
-import type { CliContext } from './connect.ts';
+import { type CliContext, repeat } from './command-context.ts';
 
 export interface JobOptions extends SyncOptions {
   readonly on?: string;

@@ -1,28 +1,32 @@
 import { Option, Argument } from 'commander';
-import { INSTALL_LINE } from '../util/index.ts';
+import { INSTALL_LINE, PORT_MAX } from '../util/index.ts';
 import type { HookedAgent } from '../agents/hook-command.ts';
-import { addAddCommand } from './mesh/add-command.ts';
-import { addAuditCommand } from './mesh/audit-command.ts';
+import { addAddCommand, addLinkCommand } from './mesh/ssh-commands.ts';
+import { addAuditCommand, addDoctorCommand } from './mesh/check-commands.ts';
 import { addCopyCommand } from './transfer/copy-command.ts';
-import { addDoctorCommand } from './mesh/doctor-command.ts';
 import { addCompletionCommands } from './help/completion.ts';
 import { addDrainCommands, addMemberCommands } from './mesh/member-commands.ts';
-import { groupCommands } from './help/help-groups.ts';
-import { addLinkCommand } from './mesh/link-command.ts';
+import { groupCommands } from './help/help-texts.ts';
 import { downCommand, inviteCommand, joinCommand, leaveCommand, upCommand } from './mesh/mesh-commands.ts';
-import { addAttachCommand } from './attach/attach-command.ts';
-import { addShellCommand } from './attach/shell-command.ts';
+import { addAttachCommand, addShellCommand } from './attach/attach-commands.ts';
 import { addPortsCommand } from './transfer/ports-command.ts';
-import { removeWorkspacesCommand, secretsCommand, unmarkCommand, workspacesCommand } from './project-commands.ts';
+import {
+  addShelfCommands,
+  removeWorkspacesCommand,
+  secretsCommand,
+  unmarkCommand,
+  workspacesCommand,
+} from './project-commands.ts';
 import { restartCommand } from './mesh/restart-command.ts';
 import { addServiceCommand } from './mesh/service-command.ts';
 import { addSetupCommand } from './setup-command.ts';
-import { addShelfCommands } from './shelf-commands.ts';
 import type { UpOptions } from './mesh/up-flags.ts';
 import { addUpgradeCommand } from './mesh/upgrade-command.ts';
 import { addUninstallCommand } from './uninstall/uninstall-command.ts';
-import { addUiCommand } from './ui-command.ts';
-import { type CliCommand, type CliParts, repeat } from './command-context.ts';
+import { type CliCommand, type CliContext, type CliParts, repeat, type StartUi } from './command-context.ts';
+import { wholeNumber } from './job-options.ts';
+import { printError, printJson, printLine } from './output.ts';
+import { onSignal } from './run/exit-code.ts';
 
 /** Adds all commands that are not in QUICK of first-word.ts. The build for the quick commands lacks this file. */
 export function addOtherCommands(program: CliCommand, parts: CliParts): void {
@@ -169,4 +173,33 @@ function addHookCommand(program: CliCommand, answer: CliParts['answerHook']): vo
     .addArgument(new Argument('<client>', 'whose hook it is').choices(['claude', 'codex']))
     .example('meshwork hook claude < call.json')
     .action(async (agent: HookedAgent) => void (program.invocation.exitCode = await answer(agent)));
+}
+
+// `meshwork ui`: serves the mesh's web page on localhost, and opens it in the browser.
+
+interface UiFlags {
+  readonly print?: boolean;
+  readonly port?: string;
+}
+
+function addUiCommand(program: CliCommand, start: StartUi): void {
+  program
+    .subcommand('ui', 'show all machines and jobs on a page in the browser, until you press Ctrl-C')
+    .option('--print', 'open no browser: only print the address, which lets one browser in, once')
+    .option('--port <n>', 'serve it on this port of localhost, such as for `ssh -L`; default: a free one')
+    .example('meshwork ui')
+    .runs((context, flags: UiFlags) => uiCommand(context, flags, start));
+}
+
+async function uiCommand(context: CliContext, { print, port }: UiFlags, start: StartUi): Promise<void> {
+  const ui = await start(context, wholeNumber('--port', port, 1, PORT_MAX));
+  const ended = new Promise((resolve) => onSignal(resolve));
+  if (context.json) printJson({ address: ui.address }, 0);
+  else printLine(ui.address);
+  if (print !== true && !context.json) {
+    printError('the page opens in your browser; if not, open the address above. It is served until you press Ctrl-C');
+    ui.open((why) => printError(`no browser was opened, since ${why}: open the address above yourself`));
+  }
+  await ended;
+  ui.close();
 }

@@ -10,7 +10,7 @@ import {
   withShortIds,
   ID_CHARS_SHOWN,
 } from '../util/index.ts';
-import type { RunReport } from '../client/refusal.ts';
+import type { RunReport } from '../client/run-reports.ts';
 import { painter } from './text-table.ts';
 
 /** How much of each stream `--json` holds; beyond it head and tail are kept and `truncated` is set. */

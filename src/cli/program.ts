@@ -17,15 +17,13 @@ import { quote, wordsAsTyped } from './argument-bytes.ts';
 import { misplacedOption, splitAtCommand, type SplitCommand } from './command-words.ts';
 import { shownFolder } from '../platform/current-folder.ts';
 import { fileFault } from '../platform/file-fault.ts';
-import type { CliContext } from './connect.ts';
+import { CliCommand, type CliContext, type CliParts, givenJobId } from './command-context.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { explainCommand } from './explain-command.ts';
 import { firstWord, QUICK } from './first-word.ts';
-import { HELP } from './help/help-groups.ts';
-import { DAILY_HELP, usageFault } from './help/usage-fault.ts';
+import { DAILY_HELP, HELP, usageFault } from './help/help-texts.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
-import { cancelCommand, jobsCommand, waitCommand } from './jobs-command.ts';
-import { logsCommand } from './logs-command.ts';
+import { cancelCommand, jobsCommand, logsCommand, waitCommand } from './job-commands.ts';
 import type { MapOptions } from './map/map-command.ts';
 import { printError, printText } from './output.ts';
 import { ringing } from './run/notify.ts';
@@ -33,7 +31,6 @@ import { runCommand } from './run/run-command.ts';
 import { reportFailure, reportOutputFault, reportRefusal } from './run/run-report.ts';
 import { addShimsCommand } from './shims-command.ts';
 import { statusCommand } from './status-command.ts';
-import { type CliParts, givenJobId, CliCommand } from './command-context.ts';
 
 const INSIDE_CLUSTER_JOB =
   'a command on a cluster cannot call meshwork, since the daemon is on the login machine; nothing was done. Run the program directly, or call meshwork on your own machine';

@@ -2,8 +2,7 @@ import { escapeControls, formatDuration, MS_PER_SECOND } from '../util/index.ts'
 import type { JobEvent } from '../client/types.ts';
 import type { Progress } from '../client/batch/batch.ts';
 import { printDimError } from './output.ts';
-import { ReachLine } from './reach-line.ts';
-import { showNotice } from './run/live-notices.ts';
+import { ReachLine, showNotice } from './run/live-notices.ts';
 
 const REDRAW_MS = 200;
 const PLAIN_MS = 30 * MS_PER_SECOND;

@@ -1,9 +1,20 @@
-import { escapeControls, formatDuration, formatSize, MeshError, ownCommand } from '../util/index.ts';
-import { currentFolder } from '../platform/current-folder.ts';
-import type { SecretsReport, WorkspacesReport } from '../client/types.ts';
-import { withApi, type CliContext, askDaemon } from './connect.ts';
-import { colourWanted, terminalColumns, printReport, printAnswer } from './output.ts';
-import { type Cell, fitted, headerOf, painter, textTable } from './text-table.ts';
+import { resolve } from 'node:path';
+import {
+  escapeControls,
+  formatDuration,
+  formatSize,
+  MeshError,
+  ownCommand,
+  pathWord,
+  withShortIds,
+} from '../util/index.ts';
+import { currentFolder, shownFolder } from '../platform/current-folder.ts';
+import type { ApplyReport, Changes, DiffFile, DiffReport, SecretsReport, WorkspacesReport } from '../client/types.ts';
+import { askDaemon, type CliCommand, type CliContext, givenJobId, withApi } from './command-context.ts';
+import { colourWanted, printAnswer, printError, printJson, printLine, printReport, terminalColumns } from './output.ts';
+import { type Cell, type Colour, fitted, headerOf, type Paint, painter, textTable } from './text-table.ts';
+import type { ApiClient } from '../client/api-client.ts';
+import { leftText } from './run/changes-view.ts';
 
 /** One of the named workspaces was not removed. rm(1) uses 1, too. */
 const EXIT_KEPT = 1;
@@ -117,3 +128,162 @@ export function secretsView(report: SecretsReport): string {
     ...report.notices.map((notice) => `! ${escapeControls(notice)}`),
   ].join('\n');
 }
+
+/** Not all changes could be applied or taken back. patch(1) and git merge use 1, too. */
+const EXIT_CONFLICTS = 1;
+/** Ids of jobs begin with a digit. A file with such a name is given as `./NAME`. */
+const JOB_NAME = /^\d[0-9A-Za-z]*$/;
+
+/** Adds the commands for what jobs changed in a project: `diff`, `undo` and `apply`. */
+export function addShelfCommands(program: CliCommand): void {
+  const jobId = 'its id, or the beginning of it';
+  const lastJob = `${jobId}; default: the last job or map that changed sources of this project`;
+  program
+    .subcommand('diff', 'show what a job on another node did to the project, as a unified diff')
+    .argument('[job]', lastJob, givenJobId)
+    .example('meshwork diff', 'meshwork diff 01JD8Z3K | git apply --stat')
+    .runs(diffCommand);
+  program
+    .subcommand('undo', 'take back what a job on another node did to the project; what was changed since stays')
+    .argument('[job]', lastJob)
+    .argument('[path...]', 'take back only these files or folders')
+    .example('meshwork undo', 'meshwork undo 01JD8Z3K src/main.c')
+    .runs((context, first: string | undefined, rest: string[]) =>
+      undoCommand(context, first === undefined ? [] : [first, ...rest]),
+    );
+  program
+    .subcommand('apply', 'bring changes of a job that were held back or undone; what was changed since stays')
+    .argument('<job>', jobId, givenJobId)
+    .argument('[path...]', "bring only these files or folders, even where the job's version lost a conflict")
+    .example('meshwork apply 01JD8Z3K', 'meshwork apply 01JD8Z3K src/main.c')
+    .runs(applyCommand);
+}
+
+/** `apply`: brings a job's changes that were held back or undone, and losers of conflicts that `paths` name. */
+export async function applyCommand(
+  { connect, json }: CliContext,
+  job: string,
+  paths: readonly string[],
+): Promise<number> {
+  const params = { job, ...pathsOf(paths), cwd: resolve('/', shownFolder()) };
+  return printApplied(await askDaemon(connect, 'apply', params), applyView, json);
+}
+
+/** `undo`: takes a job's changes back. @param words paths, of which the first may name the job instead */
+export async function undoCommand({ connect, json }: CliContext, words: readonly string[]): Promise<number> {
+  const [first = '', ...rest] = words;
+  const named = JOB_NAME.test(first) ? { job: first, ...pathsOf(rest) } : pathsOf(words);
+  const report = await withApi(connect, (api) => api.call('undo', { ...named, cwd: currentFolder() }));
+  return printApplied(report, undoView, json);
+}
+
+function pathsOf(words: readonly string[]): { readonly paths?: string[] } {
+  // An empty word would mean the whole folder, and mostly comes from a variable that is not set.
+  if (words.includes('')) throw new MeshError('bad_argument', 'a path is empty: name a file; nothing was changed');
+  return words.length === 0 ? {} : { paths: words.map((word) => resolve(currentFolder(), word)) };
+}
+
+/** @returns the exit code */
+function printApplied(report: ApplyReport, view: (report: ApplyReport) => string, json: boolean): number {
+  const { job, ...facts } = report;
+  if (json) printJson({ job_id: job, ...facts });
+  else printLine(view(report));
+  return report.changes.conflicts.length > 0 ? EXIT_CONFLICTS : 0;
+}
+
+/** `diff`: prints the patches alone on stdout, so that other tools can read them. */
+export async function diffCommand({ connect, json }: CliContext, name: string | undefined): Promise<void> {
+  return withApi(connect, async (api) => {
+    const first = await api.call('diff', { ...(name === undefined ? {} : { job: name }), cwd: currentFolder() });
+    const { job, notices, git } = first;
+    if (json) {
+      const files: DiffFile[] = [];
+      for await (const file of filesOf(api, first)) files.push(file);
+      return void printJson({ job_id: job, notices, git, files });
+    }
+    const paint = process.stdout.isTTY ? painter(colourWanted()) : null;
+    for await (const file of filesOf(api, first)) if (!printLine(diffView(job, file, paint))) return;
+    const isEmpty = first.files.length + git.length + notices.length === 0;
+    for (const line of isEmpty ? [`job ${job} changed no sources`] : [...git, ...notices]) printError(line);
+  });
+}
+
+/** Asks for the later files by the whole id, because another job may become the project's last one meanwhile. */
+async function* filesOf(api: ApiClient, first: DiffReport): AsyncGenerator<DiffFile> {
+  let part = first;
+  let offset = 0;
+  for (;;) {
+    yield* part.files;
+    if (part.more === 0) return;
+    if (part.files.length === 0) {
+      throw new MeshError('limit', `the daemon gave none of the last ${part.more} files, so the diff is not whole`);
+    }
+    offset += part.files.length;
+    part = await api.call('diff', { job: first.job, cwd: currentFolder(), offset });
+  }
+}
+
+const WORD_CHARS = 10;
+
+export function applyView({ job, changes, notices }: ApplyReport): string {
+  const lines = fileLines(changes, 'applied', 'deleted');
+  return withNotices(lines, notices, `nothing was left to apply of ${job}`);
+}
+
+function undoView({ job, changes, notices }: ApplyReport): string {
+  const lines = fileLines(changes, 'put back', 'removed');
+  if (changes.returned.length + changes.deleted.length > 0) {
+    lines.push(`\`${ownCommand(`apply ${job}`)}\` makes these changes again`);
+  }
+  return withNotices(lines, notices, `nothing was left to undo of ${job}`);
+}
+
+/** One line for each file, as git and rsync print them. */
+function fileLines(changes: Changes, placed: string, removed: string): string[] {
+  const { returned, deleted, conflicts, held_back: held, left_there: left, more } = changes;
+  const list = (word: string, names: readonly string[], beyond = 0): string[] =>
+    [...names.map((name) => escapeControls(name)), ...(beyond > 0 ? [`and ${beyond} more`] : [])].map(
+      (text) => `${word.padEnd(WORD_CHARS)}  ${text}`,
+    );
+  return [
+    ...list(placed, returned, more?.returned),
+    ...list(removed, deleted, more?.deleted),
+    ...list('conflict', conflicts, more?.conflicts),
+    ...list('held back', held, more?.held_back),
+    ...list('left there', left.map(leftText), more?.left_there),
+  ];
+}
+
+/** If no file changed, a notice says why, or that only branches moved. `nothing` stands in for it. */
+function withNotices(lines: readonly string[], notices: readonly string[], nothing: string): string {
+  const all = [...lines, ...notices.map((notice) => `! ${escapeControls(notice)}`)];
+  return all.length === 0 ? nothing : withShortIds(all.join('\n'));
+}
+
+/** Comments above changes that are not in the project. `git apply` and patch(1) pass over such lines. */
+const COMMENTS: Readonly<Record<DiffFile['state'], (job: string, path: string) => readonly string[]>> = {
+  applied: () => [],
+  held: (job) => [`# held back: \`${ownCommand(`apply ${job}`)}\` brings this change`],
+  conflict: (job, path) => [
+    `# lost a conflict: \`${ownCommand(`apply ${job} ${escapeControls(pathWord(path))}`)}\` brings this version`,
+  ],
+  undone: (job) => [`# undone: \`${ownCommand(`apply ${job}`)}\` makes this change again`],
+};
+
+/** A file's patch without its last line end. @param paint null unless for a terminal: programs need every byte */
+export function diffView(job: string, { path, state, patch }: DiffFile, paint: Paint | null): string {
+  const lines = [...COMMENTS[state](job, path).map(withShortIds), ...patch.replace(/\n$/, '').split('\n')];
+  if (paint === null) return lines.join('\n');
+  let isHeader = true;
+  const shown = lines.map((line) => {
+    // Within a hunk, `--- x` is a removed line.
+    isHeader = line.startsWith('diff ') || (isHeader && !line.startsWith('@@'));
+    const colour = LINE_COLOURS[line.charAt(0)] ?? null;
+    const text = escapeControls(line, '\t');
+    if (isHeader && !line.startsWith('#')) return paint('bold', text);
+    return colour === null ? text : paint(colour, text);
+  });
+  return shown.join('\n');
+}
+
+const LINE_COLOURS: Readonly<Record<string, Colour>> = { '#': 'yellow', '@': 'dim', '-': 'red', '+': 'green' };

@@ -3,10 +3,9 @@ import { Argument } from 'commander';
 import { escapeControls, MeshError, ownCommand } from '../util/index.ts';
 import { resolveHome } from '../client/daemon-control.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
-import type { CliContext } from './connect.ts';
+import type { CliCommand, CliContext } from './command-context.ts';
 import { colourWanted, printAnswer, printLine } from './output.ts';
 import { painter } from './text-table.ts';
-import type { CliCommand } from './command-context.ts';
 import { requireConsent } from './ask-yes.ts';
 
 type Agent = 'claude' | 'codex' | AgentByHand;

@@ -1,11 +1,9 @@
 // `meshwork shims`: prints the shell code that routes heavy commands, such as `make`, through meshwork.
 import { Argument } from 'commander';
 import { MeshError } from '../util/index.ts';
-import { makeShims } from '../agents/shims/folder.ts';
-import { SHELL_CODE } from '../agents/shims/shell-code.ts';
-import type { CliContext } from './connect.ts';
+import { makeShims, SHELL_CODE } from '../agents/shims/folder.ts';
+import type { CliCommand, CliContext } from './command-context.ts';
 import { printJson, printText } from './output.ts';
-import type { CliCommand } from './command-context.ts';
 
 type Shell = keyof typeof SHELL_CODE;
 

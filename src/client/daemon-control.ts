@@ -7,19 +7,22 @@ import {
   isTable,
   MeshError,
   messageOf,
+  namesOf,
   nullOn,
   ownCommand,
   parseJson,
   withoutShims,
 } from '../util/index.ts';
 import { environmentOf } from '../platform/system/linux.ts';
-import { pause } from '../platform/pause.ts';
+import { pause, pollFor } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
-import { connectDaemon, type ApiClient } from './api-client.ts';
+import { type ApiClient, connectDaemon } from './api-client.ts';
 import type { ConfigFlags } from '../settings/load-config.ts';
 import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
 import type { SystemService } from './system-service.ts';
 import { ensureHome, type Home, isUsualHome } from '../settings/home-paths.ts';
+import type { PeerFindings } from '../protocol/doctor.ts';
+import { mayBeBarred } from '../platform/local-network-advice.ts';
 
 // The CLI may not import src/settings, so it gets these from here.
 export { mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
@@ -176,4 +179,64 @@ function readFailure(reportPath: string, exit: string): MeshError {
   if (isTable(last) && 'code' in last && 'message' in last)
     return new MeshError(String(last['code']) as ErrorCode, String(last['message']));
   return new MeshError('daemon_start_failed', `the daemon could not start (${exit}): ${text || 'it said nothing'}`);
+}
+
+// Stops the daemon and its service, and waits until its process has gone.
+
+/** A daemon ends its jobs within 12 s, and then writes its state to a disk that may be slow. */
+const DOWN_TIMEOUT_MS = 60_000;
+const POLL_DOWN_MS = 20;
+
+/** Ends the daemon, with `drain` once its jobs have finished, and waits for that. @returns how many jobs were ended */
+export async function bringDown(api: ApiClient, drain: boolean): Promise<number> {
+  try {
+    const { jobs_ended: jobsEnded } = await api.call('down', { drain });
+    await api.whenClosed;
+    await processGone(api.daemon.pid);
+    return jobsEnded;
+  } finally {
+    // If the daemon refused, an open connection would keep this process alive.
+    api.close();
+  }
+}
+
+/** Stops the daemon's service, which would start it again at once. Says when it next does; null if there is none. */
+export async function stopService(home: Home): Promise<'boot' | 'login' | null> {
+  const service = await installedService(home);
+  await service?.host.stop();
+  return service?.startsAt() ?? null;
+}
+
+/** Waits until the daemon's process has ended. @throws MeshError `timeout` */
+export async function processGone(pid: number): Promise<void> {
+  if (await pollFor(() => !isRunning(pid) || null, POLL_DOWN_MS, DOWN_TIMEOUT_MS)) return;
+  const remedy = `\`${ownCommand('doctor')}\` says what to do`;
+  throw new MeshError('timeout', `the daemon (pid ${pid}) is still going down: ${remedy}`);
+}
+
+const LINKS_MS_MAX = 8000;
+const LINKS_POLL_MS = 100;
+
+/** Waits until a new daemon has dialled or linked each peer. @returns notices about the unreachable ones */
+export async function linkNotices(api: ApiClient): Promise<string[]> {
+  const isOpen = ({ state, reachable, dials }: PeerFindings): boolean =>
+    state !== 'left' && !reachable && (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
+  let report = await api.call('doctor', {});
+  for (const untilMs = performance.now() + LINKS_MS_MAX; report.peers.some(isOpen) && performance.now() < untilMs;) {
+    await pause(LINKS_POLL_MS);
+    report = await api.call('doctor', {});
+  }
+  const peers = report.peers.filter(({ state }) => state !== 'left');
+  const unlinked = peers.filter(({ reachable }) => !reachable).map(({ name }) => name);
+  // macOS may block only outgoing connections, so a peer can be linked although this node could not dial it.
+  const barred = peers.filter(({ dials }) => mayBeBarred(dials) && dials.every(({ kind }) => kind !== 'linked'));
+  const names = [
+    ...barred.map(({ name }) => name),
+    ...report.unanswered.filter((dial) => mayBeBarred([dial])).map(({ address }) => address),
+  ];
+  const advice = names.length === 0 ? null : (report.local_network ?? null);
+  return [
+    ...(unlinked.length === 0 ? [] : [`no link stands to ${namesOf(unlinked)}: \`${ownCommand('doctor')}\` says why`]),
+    ...(advice === null ? [] : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`]),
+  ];
 }

@@ -6,9 +6,10 @@ import {
   variableNameFault,
   withoutJobServer,
 } from '../protocol/inherited-variables.ts';
-import { LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX } from '../protocol/limits.ts';
+import { LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX, SUBMITTER_CHARS_MAX } from '../protocol/limits.ts';
 import { callersLimits } from '../platform/system/limits.ts';
 import type { JobSpec, Requirements, SyncSpec } from './types.ts';
+import { terminalOf } from '../platform/system/linux.ts';
 
 export type JobTemplate = Omit<JobSpec, 'command'>;
 
@@ -79,4 +80,22 @@ export function locksAsked(names: readonly string[] = [], option: string): Pick<
   if (odd !== undefined || names.length > LOCKS_MAX)
     throw new MeshError('bad_argument', `${option}${fault}; nothing was run`);
   return names.length === 0 ? {} : { locks: [...names] };
+}
+
+/** Variables in which coding agents name their session. Codex comes first: it may have been started by Claude Code. */
+const AGENT_SESSIONS = [
+  ['codex', 'CODEX_THREAD_ID'],
+  ['claude', 'CLAUDE_CODE_SESSION_ID'],
+] as const;
+
+/** Names the submitter, for fair turns in the queue: by a coding agent's session, or else by the terminal. */
+export const sessionOf = (env: NodeJS.ProcessEnv, otherwise: string): string =>
+  agentSessionOf(env) ?? terminalOf() ?? otherwise;
+
+export function agentSessionOf(env: NodeJS.ProcessEnv): string | null {
+  for (const [agent, variable] of AGENT_SESSIONS) {
+    const id = env[variable];
+    if (id !== undefined && id !== '') return `${agent}:${id}`.slice(0, SUBMITTER_CHARS_MAX);
+  }
+  return null;
 }

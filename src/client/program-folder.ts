@@ -1,6 +1,6 @@
 // The folder of the installed package: how `upgrade` packs it, recognises its build, and decides whether to replace it.
 import { createHash } from 'node:crypto';
-import { accessSync, constants, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { accessSync, constants, cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { hasCode, MeshError, MIB, namesOf } from '../util/index.ts';
@@ -75,4 +75,26 @@ export function whyIrreplaceable(root: string): string | null {
     ifThere(() => accessSync(folder, constants.W_OK), ['EACCES', 'EPERM', 'EROFS']) !== null;
   if (statSync(root).uid === process.geteuid?.() && [root, dirname(root)].every(isWritable)) return null;
   return `runs from ${root}, which is another account's or cannot be written. ${remedy}`;
+}
+
+// Copies the running meshwork package, so that it can be sent to another machine.
+
+/** Identifies a build, even if its version is not new. `hash` is of dist/cli.js, which names all other files by content. */
+export interface Build {
+  readonly version: string;
+  readonly hash: string;
+}
+
+/** The version of a package, and the hash of its program. @param program its dist/cli.js */
+export const buildOf = (program: string): Build => ({
+  version: manifestOf(dirname(dirname(program))).version,
+  hash: sha256Of(readFileSync(program)),
+});
+
+/** Copies the package at `root`, which has all that it needs on every platform. @param to a folder, made if missing */
+export function copyPackage(root: string, to: string): void {
+  for (const name of ['package.json', ...(manifestOf(root).files ?? [])]) {
+    mkdirSync(dirname(join(to, name)), { recursive: true });
+    cpSync(join(root, name), join(to, name), { recursive: true });
+  }
 }

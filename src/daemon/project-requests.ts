@@ -28,7 +28,7 @@ import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-s
 import type { ApiHandlers } from './control/server.ts';
 import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';
-import { changeCounts } from '../client/changes.ts';
+import { changeCounts } from '../client/run-reports.ts';
 import type { LocalProjects } from './local-projects.ts';
 import type { AttemptJournal, CommandMarks, OriginService } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';

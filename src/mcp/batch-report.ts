@@ -8,7 +8,7 @@ import {
   type BatchEntry,
   briefError,
 } from './run-report.ts';
-import type { OutputFile } from './output-files.ts';
+import type { OutputFile } from './output-capture.ts';
 import { fitText, jsonChars, shown, type JsonDocument } from './shown-text.ts';
 
 const COMMAND_CHARS = { full: 2000, compact: 300, minimal: 80 } as const;

@@ -1,10 +1,9 @@
 // The MCP tools that describe the mesh: `cluster_status` and `explain_route`.
 import type { ExplainReport, NodeReport, StatusReport } from '../client/types.ts';
-import { bashArguments, noArguments, requestedJob, shellLineOf } from './tool-arguments.ts';
+import { bashArguments, noArguments, requestedJob, shellLineOf, toolOf } from './tool.ts';
 import { explainSchema, statusSchema } from './result-schemas.ts';
 import { asManyAsFit, briefNotices, ERROR_CHARS_MAX, RESULT_CHARS_MAX, briefError } from './run-report.ts';
 import { inToolWords, jsonChars, shown, shownDeep, type JsonDocument } from './shown-text.ts';
-import { toolOf } from './tool.ts';
 
 /** With more nodes, their capabilities are left out: they would bury what a model looks for. */
 const NODES_WITH_CAPABILITIES_MAX = 10;

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import { fieldSchema } from '../protocol/job-record.ts';
 import { JOB_REASONS, JOB_STATES, mapFields, RESULT_FIELDS, type ResultType } from '../protocol/result-fields.ts';
-import { jsonSchemaOf } from './tool-arguments.ts';
+import { jsonSchemaOf } from './tool.ts';
 import type { JsonDocument } from './shown-text.ts';
 
 const count = z.number();

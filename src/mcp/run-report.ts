@@ -1,8 +1,7 @@
 // Builds the MCP result of one command within the size that clients accept, cutting output where necessary.
 import { countOf, formatSize } from '../util/index.ts';
 import { NO_CHANGES } from '../protocol/sync/changes.ts';
-import { changeCounts } from '../client/changes.ts';
-import type { RunReport } from '../client/refusal.ts';
+import { changeCounts, type RunReport } from '../client/run-reports.ts';
 import type { Changes, LeftThere } from '../client/types.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from './output-capture.ts';
 import { fitText, inToolWords, jsonChars, shown, shownDeep, type JsonDocument } from './shown-text.ts';

@@ -1,12 +1,34 @@
 // The MCP tools that run commands, one at a time or as a batch.
-import { assert } from '../util/index.ts';
-import { parseHalt } from '../client/batch/halt.ts';
+import { assert, MeshError, messageOf, MIB } from '../util/index.ts';
+import { endJob, type Halt, keepHalt, parseHalt } from '../client/batch/halt.ts';
 import { batchDocument } from './batch-report.ts';
-import { runCommands, type CommandsAsked } from './command-batch.ts';
 import { batchSchema, runSchema } from './result-schemas.ts';
-import { meshworkFailed, runDocument } from './run-report.ts';
-import { bashArguments, batchArguments, offloadArguments, shellLineOf } from './tool-arguments.ts';
-import { type ToolResult, toolOf, type ToolCall } from './tool.ts';
+import { type BatchEntry, meshworkFailed, runDocument } from './run-report.ts';
+import {
+  bashArguments,
+  batchArguments,
+  isOutOfTime,
+  offloadArguments,
+  type PlacementArguments,
+  requestedJob,
+  shellLineOf,
+  type ToolCall,
+  type ToolContext,
+  toolOf,
+  type ToolResult,
+  type WaitArguments,
+  waitOf,
+} from './tool.ts';
+import { awayText, awayAfter } from '../jobs/rules/node-away-text.ts';
+import { refusalReport, type RunReport } from '../client/run-reports.ts';
+import type { Away, JobEvent, JobSpec, Target } from '../client/types.ts';
+import { Batch, type Progress } from '../client/batch/batch.ts';
+import type { JobOutput } from '../client/batch/batch-job.ts';
+import type { JobTemplate } from '../client/job-spec.ts';
+import type { DaemonApi } from './daemon-connection.ts';
+import { KEPT_BYTES_MAX, OutputCapture, type OutputFile } from './output-capture.ts';
+import { lineOf } from '../client/split/own-run.ts';
+import { planJob } from './split.ts';
 
 export const clusterBash = toolOf({
   name: 'cluster_bash',
@@ -66,3 +88,249 @@ export const parallelExecute = toolOf({
 
 /** Makes the file names of this server's batches unique. */
 let batches = 0;
+
+/** How many commands a batch submits at once. That is more than a small mesh has slots; the rest are queued. */
+const SUBMITTED_MAX = 64;
+const BATCH_KEPT_BYTES_MAX = 64 * MIB;
+/** Time to submit one command. A batch submits the rest before its wait is over, so that each has an id. */
+const SUBMIT_EACH_MS = 5;
+/** How many streams of one batch get their own file. Other long streams keep only their beginning and end. */
+const STREAM_FILES_MAX = 16;
+
+/** Takes the output of one command, and describes for progress messages what the command is doing. */
+class CommandOutput implements JobOutput {
+  readonly stdout: OutputCapture;
+  readonly stderr: OutputCapture;
+  job: string | null = null;
+  #latest: OutputCapture;
+  #doing = 'submitted';
+  #lost: { readonly away: Away; readonly sinceMs: number } | null = null;
+
+  constructor(keptBytesMax: number, openFile: (name: string) => OutputFile | null) {
+    const captureOf = (stream: 'stdout' | 'stderr'): OutputCapture =>
+      new OutputCapture(keptBytesMax, () => openFile(`${this.job ?? 'job'}.${stream}`));
+    this.stdout = captureOf('stdout');
+    this.stderr = captureOf('stderr');
+    this.#latest = this.stdout;
+  }
+
+  readonly onStdout = (bytes: Uint8Array): void => this.#pushAsLatest(this.stdout, bytes);
+  readonly onStderr = (bytes: Uint8Array): void => this.#pushAsLatest(this.stderr, bytes);
+
+  readonly onEvent = (event: JobEvent): void => {
+    if (event.kind === 'accepted') this.job = event.job;
+    else if (event.away !== undefined) this.#lost = event.away && { away: event.away, sinceMs: performance.now() };
+    else {
+      // A job that waits again is on its way to another node.
+      if (event.state === 'queued') this.#lost = null;
+      // Of a running command, `detail` would only say why it runs there. `describe` adds its last line of output.
+      const where = event.node === null ? '' : ` on ${event.node}`;
+      this.#doing = event.state === 'running' || event.detail === '' ? `${event.state}${where}` : event.detail;
+    }
+  };
+
+  describe(): string {
+    if (this.#lost !== null) return awayText(awayAfter(this.#lost.away, performance.now() - this.#lost.sinceMs));
+    const line = this.#latest.lastLine();
+    return line === '' ? this.#doing : `${this.#doing}: ${line}`;
+  }
+
+  #pushAsLatest(capture: OutputCapture, bytes: Uint8Array): void {
+    capture.push(bytes);
+    this.#latest = capture;
+  }
+}
+
+interface CommandsAsked {
+  /** Should be shell lines. Anything else makes only its own entry fail. */
+  readonly commands: readonly unknown[];
+  readonly target: Target;
+  readonly placement: PlacementArguments & WaitArguments;
+  readonly halt: Halt | null;
+  /** Present if the call is for a single command, which may be a suite to split. */
+  readonly one?: { readonly split?: boolean | undefined };
+}
+
+interface CommandsRan {
+  readonly entries: readonly BatchEntry[];
+  readonly notices: readonly string[];
+  readonly wallMs: number;
+  readonly waitS: number;
+}
+
+/** Runs the commands of one call until they have ended or its wait is over. @returns what `report` makes of them */
+async function runCommands(
+  call: ToolCall,
+  asked: CommandsAsked,
+  report: (ran: CommandsRan) => ToolResult,
+): Promise<ToolResult> {
+  const startedMs = performance.now();
+  const { api, settings, ownName } = await call.connection.daemon();
+  const template = await requestedJob(asked.placement, asked.target, { ...call, settings });
+  const { waitMs, usualS } = waitOf(asked.placement, settings, call.client);
+  const openFile = (name: string): OutputFile => call.files.create(name, settings.output_max_bytes);
+  const planned =
+    asked.one &&
+    (await planJob(api, call.program, { ...template, command: shellLineOf(asked.commands[0]) }, asked.one.split));
+  const commands = planned === undefined ? asked.commands : [lineOf(planned.spec.command)];
+  const plan = { commands, halt: asked.halt, template: planned?.spec ?? template, startedMs, waitMs, openFile };
+  const batch = new CommandBatch(api, plan);
+  const entries = await batch.run(call);
+  const [first] = entries;
+  if (planned !== undefined && first !== undefined) {
+    const run = withPlaceOfFailure(await planned.finish(first.outcome.run), ownName);
+    entries[0] = { ...first, outcome: { ...first.outcome, run } };
+  }
+  const jobs = entries.flatMap(({ outcome: { run } }) =>
+    run.state === 'finished' || run.job_id === null ? [] : [run.job_id],
+  );
+  const notices: string[] = [];
+  // The client cancelled the call, so nobody will learn these ids or want the jobs.
+  if (call.signal.aborted && !isOutOfTime(call.signal)) await Promise.all(jobs.map((job) => endJob(api, job)));
+  else if (asked.halt !== null && jobs.length > 0) {
+    keepHalt(api, asked.halt, jobs, batch.progress).catch((error: unknown) =>
+      call.warn(`the halt of a batch is given up: ${messageOf(error)}`),
+    );
+    notices.push('halt still counts for the commands that go on, for as long as this client stays');
+  }
+  try {
+    return report({ entries, notices, wallMs: performance.now() - startedMs, waitS: usualS });
+  } finally {
+    for (const { outcome } of entries)
+      for (const capture of [outcome.stdout, outcome.stderr]) capture.close(outcome.run.state === 'finished');
+  }
+}
+
+/** Says that a command failed on a node that nobody had asked for, since the cause may lie in that machine. */
+function withPlaceOfFailure(run: RunReport, ownName: string): RunReport {
+  const { auto_routed: isRouted, executed_on: node, reason, return_code: code } = run;
+  const hasFailed = (reason === 'exited' || reason === 'signaled') && code !== 0;
+  // Each failure of a split suite names its own node.
+  if (!hasFailed || isRouted !== true || node === ownName || 'tests' in run) return run;
+  const notice = `this failed on ${node}, not on this machine; auto_route false runs it here`;
+  return { ...run, notices: [notice, ...run.notices] };
+}
+
+interface BatchPlan extends Pick<CommandsAsked, 'commands' | 'halt'> {
+  readonly template: JobTemplate;
+  /** When the call began, by `performance.now()`, and how long it waits from then on. */
+  readonly startedMs: number;
+  readonly waitMs: number;
+  readonly openFile: (name: string) => OutputFile;
+}
+
+/** Runs the commands of one tool call. When its wait is over, unfinished ones go on in the background with an id. */
+class CommandBatch {
+  readonly #plan: BatchPlan;
+  readonly #batch: Batch<readonly [number, unknown], CommandOutput>;
+  readonly #entries: BatchEntry[] = [];
+  #latest: CommandOutput | null = null;
+  #begun = 0;
+  #streamFiles = 0;
+  #timer: NodeJS.Timeout | undefined;
+  #isLeft = false;
+  #whyNotStarted = new MeshError('daemon_not_running', 'the daemon went away before this command; it was not run');
+
+  constructor(api: DaemonApi, plan: BatchPlan) {
+    const { commands, halt, template, openFile } = plan;
+    this.#plan = plan;
+    const keptBytesMax = Math.min(KEPT_BYTES_MAX, Math.floor(BATCH_KEPT_BYTES_MAX / (2 * commands.length)));
+    const openOne = (name: string) => (++this.#streamFiles > STREAM_FILES_MAX ? null : openFile(name));
+    this.#batch = new Batch<readonly [number, unknown], CommandOutput>(api, {
+      items: commands.entries(),
+      commandOf: commands.length > 1 ? ([, command]) => (typeof command === 'string' ? command : '') : undefined,
+      // The ports of a batch's jobs are not opened here, since another of its jobs may run here and need the same port.
+      specOf: ([, command]) => ({ ...this.#specToSubmit(command), ...(commands.length > 1 ? { ports: 'back' } : {}) }),
+      outputOf: () => (this.#latest = new CommandOutput(keptBytesMax, openOne)),
+      cwd: template.cwd,
+      width: SUBMITTED_MAX,
+      halt,
+      onHalt: (failed) => {
+        const text = `not started: ${failed} had failed (halt ${halt?.when},fail=${halt?.failures})`;
+        this.#whyNotStarted = new MeshError('cancelled', text);
+      },
+      print: async (job) => {
+        const [index] = job.item;
+        this.#entries[index] = this.#entry(index, await job.ended, job.output);
+      },
+    });
+  }
+
+  get progress(): Progress {
+    return this.#batch.progress;
+  }
+
+  /** Aborting `signal` ends the commands, or leaves them in the background if the call is out of time. */
+  async run({ signal, progress }: ToolContext): Promise<BatchEntry[]> {
+    const cancel = (): void => {
+      this.#whyNotStarted = new MeshError('cancelled', 'cancelled before it was submitted; nothing was run');
+      this.#batch.stop(true);
+    };
+    const leave = (): void => (isOutOfTime(signal) ? this.#leaveInBackground() : cancel());
+    signal.addEventListener('abort', leave, { once: true });
+    if (signal.aborted) cancel();
+    progress(() => this.#progressText());
+    await this.#batch.run();
+    signal.removeEventListener('abort', leave);
+    clearTimeout(this.#timer);
+    return this.#plan.commands.map((_, index) => this.#entries[index] ?? this.#notStarted(index));
+  }
+
+  /** An invalid command gets its own error, even if something else kept it from being started. */
+  #notStarted(index: number): BatchEntry {
+    let why: unknown = this.#whyNotStarted;
+    try {
+      shellLineOf(this.#plan.commands[index]);
+    } catch (error) {
+      why = error;
+    }
+    return this.#entry(index, refusalReport(why, this.#plan.template.cwd), new CommandOutput(0, () => null));
+  }
+
+  #entry(index: number, run: RunReport, output: CommandOutput): BatchEntry {
+    const command = this.#plan.commands[index];
+    const { stdout, stderr } = output;
+    // The daemon reports sizes only for finished commands, but job_output needs them to continue.
+    const sizes = { stdout_bytes: stdout.totalBytes, stderr_bytes: stderr.totalBytes };
+    const isWhole = run.state === 'finished' && run.job_id !== null;
+    return {
+      index,
+      command: typeof command === 'string' ? command : JSON.stringify(command),
+      outcome: { run: isWhole ? run : { ...run, job_id: run.job_id ?? output.job, ...sizes }, stdout, stderr },
+    };
+  }
+
+  /** Also counts the command as begun. @throws MeshError `bad_command` */
+  #specToSubmit(command: unknown): JobSpec {
+    this.#begun += 1;
+    this.#planToLeave();
+    return { ...this.#plan.template, command: shellLineOf(command), durable: this.#isLeft };
+  }
+
+  /** Sets when the commands are left in the background: in time to submit the rest, so that each gets an id. */
+  #planToLeave(): void {
+    if (this.#isLeft) return;
+    clearTimeout(this.#timer);
+    const { startedMs, waitMs } = this.#plan;
+    const notBegun = Math.max(0, this.#plan.commands.length - this.#begun - SUBMITTED_MAX);
+    const leftMs = startedMs + waitMs - Math.min(waitMs / 2, notBegun * SUBMIT_EACH_MS) - performance.now();
+    // A call that waits at all gives its first command a moment, so that its first output is shown.
+    if (leftMs > 0 || (waitMs > 0 && this.#begun === 1))
+      this.#timer = setTimeout(() => this.#leaveInBackground(), leftMs);
+    else this.#leaveInBackground();
+  }
+
+  #leaveInBackground(): void {
+    if (this.#isLeft) return;
+    this.#isLeft = true;
+    this.#batch.detach();
+  }
+
+  #progressText(): string {
+    const latest = this.#latest?.describe() ?? '';
+    const all = this.#plan.commands.length;
+    if (all === 1) return latest;
+    const { finished, failed } = this.#batch.progress;
+    return [`${finished} of ${all} done${failed === 0 ? '' : `, ${failed} failed`}`, latest].filter(Boolean).join('; ');
+  }
+}

@@ -19,8 +19,7 @@ import {
 import { errorCodeOf, formatDuration, messageOf, MIB, VERSION } from '../util/index.ts';
 import { within } from '../platform/pause.ts';
 import { jobResource, type JobResources } from './job-tools.ts';
-import { resultText } from './result-text.ts';
-import { clip, shown } from './shown-text.ts';
+import { clip, resultText, shown } from './shown-text.ts';
 import type { Tool, ToolContext, ToolResult } from './tool.ts';
 
 /** Size limit of one message: thousands of commands fit, endless lines don't. */

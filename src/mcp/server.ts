@@ -13,18 +13,17 @@ import { MeshError, messageOf } from '../util/index.ts';
 import { shownFolder } from '../platform/current-folder.ts';
 import { ensureDaemon, nodeElsewhere } from '../client/daemon-control.ts';
 import { SeenEnds } from '../client/seen-ends.ts';
-import { sessionOf } from '../client/session-name.ts';
+import { sessionOf } from '../client/job-spec.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
 import { noteUnknown } from '../agents/hook-command.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
 import { DaemonConnection, type DaemonApi } from './daemon-connection.ts';
-import { JobResources, jobCancel, jobList, jobOutput } from './job-tools.ts';
+import { jobCancel, jobDiff, jobList, jobOutput, JobResources, jobUndo } from './job-tools.ts';
 import { clusterStatus, explainRoute } from './mesh-tools.ts';
 import { notingEnds, type ToolParts } from './tool.ts';
-import { OutputFiles } from './output-files.ts';
+import { OutputFiles } from './output-capture.ts';
 import { clusterBash, offloadTo, parallelExecute } from './run-tools.ts';
 import { serveTools } from './sdk-server.ts';
-import { jobDiff, jobUndo } from './shelf-tools.ts';
 import { WorkingDirectory } from './working-directory.ts';
 
 const TOOLS = [

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { whenThere } from '../platform/if-there.ts';
-import type { RunReport } from '../client/refusal.ts';
+import type { RunReport } from '../client/run-reports.ts';
 import { suiteOf } from '../client/split/offer.ts';
 import { askSplitOffer, asOwnJob, reportFileOf, withSplitNotices, type OwnProgram } from '../client/split/own-run.ts';
 import { RunsWhole } from '../client/split/runner.ts';

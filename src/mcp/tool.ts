@@ -1,14 +1,29 @@
-import type { z } from 'zod';
-import { isTable } from '../util/index.ts';
+import { z } from 'zod';
+import {
+  ARCH_ALIASES,
+  DURATION_MS_MAX,
+  err,
+  isTable,
+  KIB,
+  MeshError,
+  MIB,
+  MS_PER_SECOND,
+  ok,
+  OS_ALIASES,
+  type Result,
+} from '../util/index.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
 import type { SeenEnds } from '../client/seen-ends.ts';
-import { refusalReport } from '../client/refusal.ts';
-import type { DaemonConnection } from './daemon-connection.ts';
-import type { OutputFiles } from './output-files.ts';
+import { refusalReport } from '../client/run-reports.ts';
+import type { DaemonConnection, DaemonSettings } from './daemon-connection.ts';
+import type { OutputFiles } from './output-capture.ts';
 import type { WorkingDirectory } from './working-directory.ts';
 import type { JsonDocument } from './shown-text.ts';
-import { jsonSchemaOf, parseArguments } from './tool-arguments.ts';
 import { boundedRun } from './run-report.ts';
+import type { Command, Target } from '../client/types.ts';
+import { environmentOf, type JobTemplate, jobTemplateOf, locksAsked, sessionOf } from '../client/job-spec.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../protocol/limits.ts';
+import { CAPABILITIES_MAX, PATH_CHARS_MAX } from '../protocol/job-spec.ts';
 
 /** What a tool's call gets from the server. Only sdk-server.ts knows the MCP library. */
 export interface ToolContext {
@@ -62,7 +77,7 @@ export interface ToolParts {
 
 export type ToolCall = ToolParts & ToolContext;
 /** A tool's result, which is no error unless it says so. */
-export type Answer = Omit<ToolResult, 'isError'> & Partial<ToolResult>;
+type Answer = Omit<ToolResult, 'isError'> & Partial<ToolResult>;
 
 interface ToolOptions<S extends z.ZodType> extends Omit<Tool, 'inputSchema' | 'run'> {
   readonly arguments: S;
@@ -98,4 +113,188 @@ export function notingEnds(tool: Tool, seen: SeenEnds): Tool {
     return result;
   };
   return { ...tool, run: (args, context) => seen.whileReading(() => tool.run(args, context).then(noted)) };
+}
+
+// The schemas of the MCP tools' arguments, and their conversion into jobs.
+
+/** At least 1,000 commands are promised. The limit bounds the memory for one call's results. */
+export const COMMANDS_MAX = 2000;
+const CAPABILITY_CHARS_MAX = 200;
+const VARIABLES_MAX = 256;
+const TIMEOUT_S_MAX = Math.floor(DURATION_MS_MAX / MS_PER_SECOND);
+const ISSUES_SHOWN_MAX = 5;
+const JOB_ID_CHARS_MAX = 200;
+/** More than a result can show. Clients may ask for more than they get. */
+const READ_BYTES_MAX = MIB;
+const DEFAULT_LISTED_JOBS = 10;
+const DEFAULT_READ_BYTES = 32 * KIB;
+
+/** One of the aliases, in any case: agents write "macOS" and "Linux". */
+const aliasOf = <T extends object>(aliases: T) =>
+  z.preprocess(
+    (given) => (typeof given === 'string' ? given.toLowerCase() : given),
+    z.enum(Object.keys(aliases) as [keyof T & string, ...(keyof T & string)[]]),
+  );
+
+const command = z.string().describe('A bash line.');
+
+const placementShape = {
+  cwd: z.string().min(1).max(PATH_CHARS_MAX).optional().describe('Absolute, inside the project.'),
+  env: z
+    .union([z.record(z.string(), z.string()), z.array(z.string()).max(VARIABLES_MAX).describe('NAME or NAME=VALUE')], {
+      error: 'give {"NAME": "value"} or a list of NAME and NAME=VALUE',
+    })
+    .optional()
+    .describe('More variables.'),
+  timeout_s: z.number().positive().max(TIMEOUT_S_MAX).optional().describe('Limit of the run itself. Default 3600.'),
+  requires_os: aliasOf(OS_ALIASES).optional().describe('Default: as this machine.'),
+  requires_arch: aliasOf(ARCH_ALIASES).optional().describe('Default: as this machine.'),
+  requires: z
+    .array(z.string().min(1).max(CAPABILITY_CHARS_MAX))
+    .max(CAPABILITIES_MAX)
+    .optional()
+    .describe('Such as "tool:docker", "gpu", "label:KEY=VALUE".'),
+  lock: z.string().optional().describe('A name, such as "db", that one job per machine holds at a time. Others wait.'),
+  outputs: z
+    .array(z.string().min(1).max(GLOB_CHARS_MAX))
+    .max(OUTPUT_GLOBS_MAX)
+    .optional()
+    .describe('Globs of git-ignored files to bring back whatever their size.'),
+};
+export type PlacementArguments = z.infer<z.ZodObject<typeof placementShape>>;
+
+const seconds = z.number().min(0).max(TIMEOUT_S_MAX);
+
+const waitShape = {
+  wait_s: seconds.optional().describe('Then the call returns, and the command goes on.'),
+  background: z.boolean().default(false).describe('Return the job id at once.'),
+};
+export type WaitArguments = Partial<z.infer<z.ZodObject<typeof waitShape>>>;
+
+/** Claude Code puts a call aside after 120 s, and others, such as Claude Desktop, give up after 60 s. */
+const CLAUDE_CODE = /^claude[- ]code/i;
+const CLAUDE_CODE_WAIT_S = 110;
+const OTHER_WAIT_S = 45;
+
+/** How long a call waits for its commands, time in the queue included. `usualS` is the default without arguments. */
+export function waitOf(
+  { wait_s, background }: WaitArguments,
+  settings: Pick<DaemonSettings, 'wait_s'>,
+  client: string,
+): { readonly waitMs: number; readonly usualS: number } {
+  const usualS = settings.wait_s > 0 ? settings.wait_s : CLAUDE_CODE.test(client) ? CLAUDE_CODE_WAIT_S : OTHER_WAIT_S;
+  return { waitMs: background === true ? 0 : (wait_s ?? usualS) * MS_PER_SECOND, usualS };
+}
+
+const autoRoute = z.boolean().default(true).describe('False: run on this machine.');
+
+const split = z
+  .boolean()
+  .optional()
+  .describe('true: run a test suite in parts on all capable machines; the result has `tests`. false: never split it.');
+
+export const bashArguments = z.strictObject({ command, ...placementShape, ...waitShape, auto_route: autoRoute, split });
+export const offloadArguments = z.strictObject({
+  command,
+  node_id: z.string().min(1).max(256).describe('Name, or start of the id.'),
+  ...placementShape,
+  ...waitShape,
+});
+
+/** `parseHalt` accepts more; tools offer only these forms. */
+const HALT = /^(now|soon),fail=([1-9]\d{0,3})$/;
+
+export const batchArguments = z.strictObject({
+  commands: z
+    // The schema shows strings but accepts anything, so that a wrong value makes only its own entry fail.
+    .array(z.unknown().meta({ type: 'string' }))
+    .min(1)
+    .max(COMMANDS_MAX),
+  ...placementShape,
+  ...waitShape,
+  halt: z
+    .string()
+    .regex(HALT, { error: 'give "now,fail=N" or "soon,fail=N"' })
+    .optional()
+    .describe('"now,fail=N": after N failures end the rest. "soon,fail=N": start no more.'),
+});
+
+const jobId = z.string().min(1).max(JOB_ID_CHARS_MAX).describe('The id, or its start.');
+
+export const jobOutputArguments = z.strictObject({
+  job_id: jobId,
+  offset: z.int().default(0).describe('The last next_offset.'),
+  stream: z.enum(['stdout', 'stderr', 'merged']).default('merged').describe('Offsets count within it.'),
+  until: z.enum(['output', 'end']).optional().describe('"end": wait for the end, not just for new output.'),
+  wait_s: seconds.optional().describe('How long to wait for output or the end.'),
+  max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
+});
+export const jobCancelArguments = z.strictObject({ job_id: jobId });
+export const jobUndoArguments = z.strictObject({
+  job_id: jobId.optional().describe('Default: the last job that changed sources.'),
+  cwd: placementShape.cwd.describe('Absolute, inside the project.'),
+});
+export const jobDiffArguments = jobUndoArguments.extend({
+  offset: z.int().min(0).default(0).describe('The last next_offset.'),
+});
+export const jobListArguments = z.strictObject({
+  all: z.boolean().default(false).describe('Also older jobs.'),
+  limit: z.int().min(1).default(DEFAULT_LISTED_JOBS),
+});
+export const noArguments = z.strictObject({});
+
+/** Null counts as missing, because some clients send it for arguments that they leave out. */
+export function parseArguments<S extends z.ZodType>(schema: S, args: unknown): Result<z.output<S>, MeshError> {
+  const given = isTable(args) ? Object.fromEntries(Object.entries(args).filter(([, value]) => value !== null)) : args;
+  const parsed = schema.safeParse(given ?? {});
+  if (parsed.success) return ok(parsed.data);
+  const shown = parsed.error.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);
+  const more = parsed.error.issues.length - shown.length;
+  const text = more > 0 ? `${shown.join('; ')}; and ${more} more` : shown.join('; ');
+  return err(new MeshError('bad_argument', `${text}; nothing was run`));
+}
+
+function issueText(issue: z.core.$ZodIssue): string {
+  if (issue.code === 'unrecognized_keys') {
+    return `unknown argument${issue.keys.length === 1 ? '' : 's'} ${issue.keys.map((key) => `\`${key}\``).join(', ')}`;
+  }
+  const where = issue.path.length === 0 ? 'arguments' : `\`${issue.path.join('.')}\``;
+  return issue.message.endsWith('received undefined') ? `${where} is missing` : `${where}: ${issue.message}`;
+}
+
+/** Makes a JSON Schema that every client understands, without naming its dialect. */
+export function jsonSchemaOf(schema: z.ZodType, io: 'input' | 'output'): JsonDocument {
+  const { $schema: _dialect, ...document } = z.toJSONSchema(schema, { target: 'draft-7', io });
+  return document;
+}
+
+export function shellLineOf(line: unknown): Command {
+  const refusal = (what: string): MeshError => new MeshError('bad_command', `${what}; nothing was run`);
+  if (typeof line !== 'string') throw refusal('the command is not a string');
+  if (line.trim() === '') throw refusal('the command is empty');
+  if (line.includes('\0')) throw refusal('the command holds a NUL byte, which no shell can be given');
+  return { kind: 'line', line };
+}
+
+/** Turns a tool's arguments into a job without its command. Throws MeshError if it may not run in that directory. */
+export async function requestedJob(
+  args: PlacementArguments,
+  target: Target,
+  from: { readonly directory: WorkingDirectory; readonly env: NodeJS.ProcessEnv; readonly settings: DaemonSettings },
+): Promise<JobTemplate> {
+  const variables = environmentOf(args.env ?? [], from.env, 'env');
+  return jobTemplateOf({
+    cwd: await from.directory.resolve(args.cwd, from.settings.roots),
+    ...variables,
+    ...locksAsked(args.lock === undefined ? [] : [args.lock], 'lock'),
+    submitter: sessionOf(from.env, `mcp:${process.pid}`),
+    target,
+    requires: {
+      os: args.requires_os === undefined ? null : OS_ALIASES[args.requires_os],
+      arch: args.requires_arch === undefined ? null : ARCH_ALIASES[args.requires_arch],
+      capabilities: args.requires ?? [],
+    },
+    timeout_ms: Math.ceil((args.timeout_s ?? from.settings.timeout_s) * MS_PER_SECOND),
+    sync: { outputs: args.outputs ?? [] },
+  });
 }

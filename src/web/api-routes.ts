@@ -6,8 +6,7 @@ import type { ApiClient } from '../client/api-client.ts';
 import type { ApplyReport, Check, JobRecord } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
-import { Feed } from './feed.ts';
-import { rowOf, shownDeep } from './rows.ts';
+import { Feed, rowOf, shownDeep } from './feed.ts';
 import type { Output, Requests, Act } from './api-types.ts';
 
 /** If more output is new to a page than this, it gets only the end. */

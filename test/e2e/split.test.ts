@@ -4,9 +4,9 @@ import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed, onTestFinished } from 'vitest';
-import { readJunit } from '../../src/client/split/junit.ts';
+import { readJunit } from '../../src/client/split/verdict.ts';
 import type { SplitReport } from '../../src/client/split/split-run.ts';
-import { writeSuiteHistory } from '../../src/client/split/suite-history.ts';
+import { writeSuiteHistory } from '../../src/client/split/offer.ts';
 import { homeAt } from '../../src/settings/home-paths.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync,
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { copyPackage } from '../../src/cli/add/own-package.ts';
+import { copyPackage } from '../../src/client/program-folder.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';

@@ -14,8 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { copyPackage } from '../../src/cli/add/own-package.ts';
-import { buildHashOf, sha256Of } from '../../src/client/program-folder.ts';
+import { buildHashOf, copyPackage, sha256Of } from '../../src/client/program-folder.ts';
 import type { UpgradeStep } from '../../src/protocol/upgrade.ts';
 import { type NodeId, VERSION } from '../../src/util/index.ts';
 import { CLI, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';

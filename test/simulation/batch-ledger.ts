@@ -1,6 +1,6 @@
 import { assert } from '../../src/util/assert.ts';
 import type { JobId } from '../../src/util/ids.ts';
-import { isOutcome, type RunReport } from '../../src/client/refusal.ts';
+import { isOutcome, type RunReport } from '../../src/client/run-reports.ts';
 import type { JobSpec } from '../../src/protocol/job-spec.ts';
 
 /** `leaving` leaves processes behind. A `meeting` item does not end before its partner has begun. */

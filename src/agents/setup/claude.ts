@@ -18,8 +18,15 @@ import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { placesOf, realFolder, textIfSeen } from '../claude-settings.ts';
 import { type AgentClient, type Change, TRIAL } from './agent-interface.ts';
-import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
-import { type Entry, fileChange, unreadable } from './settings-file.ts';
+import {
+  type Entry,
+  fileChange,
+  readObject,
+  unreadable,
+  whyIgnored,
+  withoutValue,
+  withValue,
+} from './settings-file.ts';
 
 const STATUS_LINE = { type: 'command', command: 'meshwork status --short' };
 

@@ -3,15 +3,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { MeshError, withoutMark } from '../../util/index.ts';
+import type { JSONPath } from 'jsonc-parser';
+import { isDeepStrictEqual } from 'node:util';
+import { parse, TomlError } from 'smol-toml';
+import { err, isTable, MeshError, ok, type Result, withoutMark } from '../../util/index.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { codexHome } from '../codex-hook.ts';
 import { textIfSeen } from '../claude-settings.ts';
 import { type AgentClient, TRIAL } from './agent-interface.ts';
-import { hookEntry, othersIn, type OwnHook, ownHook } from './hooks-json.ts';
-import { whyIgnored } from './json-text.ts';
-import { hookState, serverEntry } from './server-table.ts';
-import { fileChange } from './settings-file.ts';
+import { type Entry, fileChange, readObject, whyIgnored, withoutValue, withValue } from './settings-file.ts';
 
 /** How long Codex waits for a hook that names no time. */
 const CODEX_TIMEOUT_S = 600;
@@ -85,3 +85,183 @@ function hashOf({ async, command, matcher, statusMessage, timeout }: OwnHook): s
 
 /** What Codex writes into the record of a session when a turn begins. */
 const TURN = `${JSON.stringify({ type: 'turn_context', payload: { sandbox_policy: { type: 'danger-full-access' } } })}\n`;
+
+// Adds meshwork's hook to an agent's JSON file of hooks, finds it there, and removes it.
+
+interface Handler {
+  readonly type?: string;
+  readonly command?: string;
+  readonly timeout?: number;
+  readonly async?: boolean;
+  readonly statusMessage?: string;
+}
+interface Group {
+  readonly matcher?: string;
+  readonly hooks?: readonly Handler[];
+}
+interface HooksFile {
+  readonly hooks?: { readonly PreToolUse?: readonly Group[] };
+}
+
+const PLACE = ['hooks', 'PreToolUse'] as const;
+
+type IsOurs = (command: string) => boolean;
+
+/** An entry for `PreToolUse` in a JSON file of hooks. It replaces those of other installations that fit `isOurs`. */
+export function hookEntry({ matcher, command }: { matcher: string; command: string }, isOurs: IsOurs): Entry {
+  const remove: Entry['remove'] = (text) => {
+    let rest = text;
+    for (;;) {
+      const read = readHooks(rest);
+      if (!read.ok) return read;
+      const place = placeToRemove(read.value, isOurs);
+      if (place === null) return ok(rest);
+      rest = withoutValue(rest, place);
+    }
+  };
+  return {
+    add: (text) => {
+      const present = ownHook(text, isOurs);
+      const rest = present?.command === command ? null : remove(text);
+      if (rest === null || !rest.ok) return rest ?? ok(text);
+      return ok(withValue(rest.value, [...PLACE, -1], { matcher, hooks: [{ type: 'command', command }] }));
+    },
+    remove,
+  };
+}
+
+interface OwnHook extends Handler {
+  readonly command: string;
+  readonly matcher: string | undefined;
+  /** The index of its group, and its index within that group. */
+  readonly place: readonly number[];
+}
+
+function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
+  const handlers = groupsIn(text).flatMap(({ hooks = [], matcher }, group) =>
+    hooks.map((handler, at) => ({ command: '', ...handler, matcher, place: [group, at] })),
+  );
+  return handlers.find(({ command }) => isOurs(command)) ?? null;
+}
+
+/** Notices about other hooks for Bash calls, since two hooks that change a call interfere with each other. */
+export function othersIn(file: string, text: string, isOurs: IsOurs): string[] {
+  return groupsIn(text)
+    .filter(({ matcher = '' }) => matcher === '' || matcher === '*' || matcher.includes('Bash'))
+    .flatMap(({ hooks = [] }) => hooks.flatMap(({ type, command }) => command ?? type ?? []))
+    .filter((hook) => !isOurs(hook))
+    .map((hook) => {
+      const what = `${file} has another hook for Bash, \`${hook}\``;
+      return `${what}: if it changes commands, too, Codex takes the change of the one that ends last`;
+    });
+}
+
+function groupsIn(text: string): readonly Group[] {
+  const read = readHooks(text);
+  return (read.ok ? read.value.hooks?.PreToolUse : undefined) ?? [];
+}
+
+/** What to cut out next to remove our hooks: a handler, or the group or object that holds nothing else. */
+function placeToRemove(file: HooksFile, isOurs: IsOurs): JSONPath | null {
+  const groups = file.hooks?.PreToolUse ?? [];
+  for (const [at, { hooks = [] }] of groups.entries()) {
+    const handler = hooks.findIndex(({ command = '' }) => isOurs(command));
+    if (handler === -1) continue;
+    if (hooks.length > 1) return [...PLACE, at, 'hooks', handler];
+    if (groups.length > 1) return [...PLACE, at];
+    return Object.keys(file.hooks ?? {}).length > 1 ? [...PLACE] : ['hooks'];
+  }
+  return null;
+}
+
+function readHooks(text: string): Result<HooksFile, string> {
+  const read = readObject(text);
+  if (!read.ok) return read;
+  const { hooks = {} } = read.value as HooksFile;
+  if (!isTable(hooks) || !Array.isArray(hooks.PreToolUse ?? []) || !(hooks.PreToolUse ?? []).every(isTable)) {
+    return err('has `hooks` of another shape than this version of meshwork knows');
+  }
+  return ok(read.value as HooksFile);
+}
+
+const TABLE = 'mcp_servers.meshwork';
+/** This line marks the table as written by setup. A table that the user wrote is left alone. */
+const NOTE = '# Added by `meshwork setup codex`; `meshwork setup codex --remove` takes it out.';
+
+interface HookState {
+  readonly trusted_hash?: string;
+  readonly enabled?: boolean;
+}
+
+interface Settings {
+  readonly mcp_servers?: Readonly<Record<string, unknown>>;
+  readonly hooks?: { readonly state?: Readonly<Record<string, HookState>> };
+}
+
+/** The table of meshwork's server in Codex's `config.toml`, to add or take out. The rest stays as it is written. */
+export function serverEntry(args: readonly string[]): Entry {
+  const lines = [NOTE, `[${TABLE}]`, 'command = "meshwork"', `args = ${JSON.stringify(args)}`, ''];
+  return {
+    add: (text) => {
+      const read = readToml(text);
+      if (!read.ok || read.value.mcp_servers?.['meshwork'] !== undefined) return read.ok ? ok(text) : read;
+      const eol = text.includes('\r\n') ? '\r\n' : '\n';
+      const gap = text === '' ? '' : text.endsWith('\n') ? eol : eol + eol;
+      const added = `${text}${gap}${lines.join(eol)}`;
+      return readToml(added).ok ? ok(added) : err(`has \`mcp_servers\` in one line, which takes no [${TABLE}]`);
+    },
+    remove: (text) => {
+      const read = readToml(text);
+      if (!read.ok || !text.includes(NOTE)) return read.ok ? ok(text) : read;
+      const rest = withoutTable(text);
+      const left = readToml(rest);
+      const isExact = left.ok && isDeepStrictEqual(withoutOurServer(left.value), withoutOurServer(read.value));
+      return isExact ? ok(rest) : err(`has [${TABLE}] in a form that can't be taken out without harm to the rest`);
+    },
+  };
+}
+
+/** What the user has decided about a hook. @param key its file, event and place, as Codex writes them */
+function hookState(configText: string, key: string): HookState {
+  const read = readToml(configText);
+  return (read.ok ? read.value.hooks?.state?.[key] : undefined) ?? {};
+}
+
+function readToml(text: string): Result<Settings, string> {
+  try {
+    return ok(parse(text) as Settings);
+  } catch (error) {
+    if (!(error instanceof TomlError)) throw error;
+    return err(`is no TOML: line ${error.line}, column ${error.column}: ${error.message.split('\n')[0] ?? ''}`);
+  }
+}
+
+function withoutOurServer({ mcp_servers: servers = {}, ...rest }: Settings): object {
+  const { meshwork: _, ...others } = servers;
+  return { ...rest, others };
+}
+
+/** Leaves out the table and those below it. Comments behind its last key belong to what follows. */
+function withoutTable(text: string): string {
+  const kept: string[] = [];
+  let isInside = false;
+  let behind: string[] = [];
+  for (const line of text.split('\n')) {
+    const header = /^\s*\[+\s*([^\]]+?)\s*\]/.exec(line)?.[1];
+    if (line.trim() === NOTE) {
+      // The empty line above was added together with the table.
+      if (kept.at(-1)?.trim() === '') kept.pop();
+      continue;
+    }
+    if (header !== undefined) {
+      const isOurs = header === TABLE || header.startsWith(`${TABLE}.`);
+      if (isInside && !isOurs) kept.push(...behind);
+      isInside = isOurs;
+      behind = [];
+    }
+    if (!isInside) kept.push(line);
+    else if (/^\s*(?:#|$)/.test(line)) behind.push(line);
+    else behind = [];
+  }
+  return [...kept, ...behind].join('\n');
+}

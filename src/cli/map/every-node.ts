@@ -1,11 +1,11 @@
 import { homedir } from 'node:os';
 import { escapeControls, MeshError, NEWLINE } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
-import type { RunReport } from '../../client/refusal.ts';
+import type { RunReport } from '../../client/run-reports.ts';
 import type { JobSpec, NodeReport, StatusReport, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
 import type { Job, JobSource } from '../../client/batch/batch-job.ts';
-import { type Connect, withApi } from '../connect.ts';
+import { type Connect, withApi } from '../command-context.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash } from '../job-options.ts';
 import {
   JsonOutput,
@@ -17,11 +17,11 @@ import {
   writeTo,
   type OutStream,
 } from '../output.ts';
-import { ReachLine } from '../reach-line.ts';
+import { ReachLine } from '../run/live-notices.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';
 import { exitCodeOf, onSignal, signalExitCode } from '../run/exit-code.ts';
 import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
-import { HeldJob } from './map-batch.ts';
+import { HeldJob } from './map-command.ts';
 import { Spool } from './spool.ts';
 
 const ALL = 'all';

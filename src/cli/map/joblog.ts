@@ -1,7 +1,7 @@
 import { closeSync, fstatSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { formatSize, MeshError, messageOf, MIB, MS_PER_SECOND } from '../../util/index.ts';
-import type { RunReport } from '../../client/refusal.ts';
+import type { RunReport } from '../../client/run-reports.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
 import { writeWhole } from '../../platform/descriptors.ts';
 

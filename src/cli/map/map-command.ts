@@ -1,16 +1,23 @@
-import { parseHalt, type Halt } from '../../client/batch/halt.ts';
-import { onSignal } from '../run/exit-code.ts';
+import { type Halt, parseHalt } from '../../client/batch/halt.ts';
+import { mapExitCode, onSignal, signalExitCode } from '../run/exit-code.ts';
 import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';
 import { jobCommandOf, jobSpecOf, wholeNumber, type JobOptions, badArgument } from '../job-options.ts';
 import { CommandTemplate } from './command-template.ts';
 import { Joblog } from './joblog.ts';
-import { argumentsIn } from './map-arguments.ts';
-import { MapBatch, WIDTH_MAX, type MapPlan } from './map-batch.ts';
-import { printError } from '../output.ts';
-import { ProgressBar } from '../progress-bar.ts';
-import type { CliContext } from '../connect.ts';
-import { Spool } from './spool.ts';
+import { ARGUMENT_BYTES_MAX, argumentsIn, commandText } from './map-arguments.ts';
+import { JsonOutput, type OutStream, printDimError, printError, printJson, withOutput, writeTo } from '../output.ts';
+import { ProgressBar, progressLine } from '../progress-bar.ts';
+import type { CliContext } from '../command-context.ts';
+import { HeldOutput, Spool } from './spool.ts';
+import { MeshError, NEWLINE, shortened } from '../../util/index.ts';
+import type { RunReport } from '../../client/run-reports.ts';
+import type { JobEvent, JobSpec, StopSignal } from '../../client/types.ts';
+import { Batch } from '../../client/batch/batch.ts';
+import type { BatchApi, Job, JobOutput } from '../../client/batch/batch-job.ts';
+import type { OutputHandler } from '../../client/streams.ts';
+import { bytesOfArgument, wellFormed } from '../argument-bytes.ts';
+import { ReachLine } from '../run/live-notices.ts';
 
 export interface MapOptions extends JobOptions {
   readonly jobs?: string;
@@ -93,4 +100,286 @@ function haltOf(text: string | undefined): Halt | null {
   const halt = parseHalt(text ?? 'never');
   if (!halt.ok) throw badArgument(`--halt ${halt.error}`);
   return halt.value;
+}
+
+const WIDTH_MAX = 1024;
+const PROGRESS_MS = 250;
+/** How much of its argument a job's message shows. */
+const NAME_CHARS_MAX = 200;
+/** How many different notices are counted. Further ones are printed with each job. */
+const NOTICES_COUNTED_MAX = 100;
+
+export interface MapPlan {
+  readonly command: CommandTemplate;
+  readonly specOf: (words: readonly string[]) => JobSpec;
+  readonly arguments: AsyncIterable<string> | Iterable<string>;
+  readonly width: number;
+  /** Short items may go in groups. */
+  readonly groups?: boolean;
+  readonly halt: Halt | null;
+  readonly joblog: Joblog | null;
+  readonly tag: boolean;
+  readonly json: boolean;
+  readonly bar: ProgressBar | null;
+  readonly onResult?: (run: RunReport) => void;
+  readonly cwd: string;
+}
+
+interface Argument {
+  /** From 1: the number of the job in the joblog. */
+  readonly seq: number;
+  readonly arg: string;
+  /** What `{%}` stands for. It is chosen when the job starts. */
+  slot: number;
+}
+
+/** Buffers the output of one execution until it is that job's turn to be printed. */
+export class HeldJob implements JobOutput {
+  readonly stdout: HeldOutput;
+  readonly stderr: HeldOutput;
+  readonly onEvent: (event: JobEvent) => void;
+
+  /** @param announce gets the notices that must not wait for the job's end */
+  constructor(spool: Spool, announce: (notice: string) => void, reach: ReachLine) {
+    this.onEvent = (event) => {
+      reach.onEvent(event);
+      if (event.kind === 'state' && event.notice !== undefined) announce(event.notice);
+    };
+    this.stdout = new HeldOutput(spool);
+    this.stderr = new HeldOutput(spool);
+  }
+
+  readonly onStdout = (bytes: Uint8Array): void | Promise<void> => this.stdout.push(bytes);
+  readonly onStderr = (bytes: Uint8Array): void | Promise<void> => this.stderr.push(bytes);
+  readonly discard = (): void => {
+    this.stdout.discard();
+    this.stderr.discard();
+  };
+}
+
+/** The batch of one `map`: prints the output grouped by job and in the order of the arguments, and keeps the joblog. */
+export class MapBatch {
+  readonly #plan: MapPlan;
+  readonly #spool: Spool;
+  readonly #batch: Batch<Argument, HeldJob>;
+  readonly #announced = new Set<string>();
+  readonly #reach = new ReachLine((line) => {
+    this.#plan.bar?.clear();
+    printDimError(line);
+  });
+  #hasStarted = false;
+  #isEmpty = true;
+  #neverRan = 0;
+  /** For each notice, how many further jobs had it after the first. */
+  readonly #repeated = new Map<string, number>();
+  readonly #takenSlots = new Set<number>();
+  #signal: string | null = null;
+
+  constructor(api: BatchApi, plan: MapPlan, spool: Spool) {
+    const { command, width, halt, cwd, bar } = plan;
+    this.#plan = plan;
+    this.#spool = spool;
+    this.#batch = new Batch<Argument, HeldJob>(api, {
+      items: this.#arguments(),
+      commandOf: width > 1 || bar !== null ? (item) => commandText(command.wordsFor(item)) : undefined,
+      specOf: (item) => this.#specOf(item),
+      outputOf: () => new HeldJob(spool, (notice) => this.#announce(notice), this.#reach),
+      cwd,
+      width,
+      // With groups, more items are under way than there are numbers for `{%}`.
+      groups: plan.groups === true && !command.hasSlot,
+      halt,
+      onHalt: (failed, finished) => {
+        const what = halt?.when === 'now' ? 'what still ran is ended' : 'what runs still finishes';
+        bar?.clear();
+        printError(`--halt: ${failed} of ${finished} jobs failed; no more are started, ${what}`);
+      },
+      onEnd: (job, run) => this.#onEnd(job, run),
+      print: (job) => this.#print(job),
+      isFull: () => spool.full,
+    });
+  }
+
+  /** @returns the exit code: that of the signal that ended the batch, else the number of failed jobs, at most 101 */
+  async run(): Promise<number> {
+    const timer = setInterval(() => {
+      this.#showProgress(false);
+      // The job that is printed next may have gone back to the queue.
+      if (this.#spool.mustOverflow()) this.#spool.wake();
+    }, PROGRESS_MS);
+    try {
+      await this.#batch.run();
+    } finally {
+      clearInterval(timer);
+      this.#showProgress(true);
+      this.#spool.close();
+      for (const [notice, count] of this.#repeated) if (count > 0) printError(`${count} more: ${notice}`);
+      const unstarted = this.#batch.unstarted + this.#neverRan;
+      if (this.#signal === null && unstarted > 0) printError(`${unstarted} of the arguments read were not started`);
+      if (this.#signal === null && this.#isEmpty) printError('there were no arguments: nothing was run');
+    }
+    return this.#signal === null ? mapExitCode(this.#batch.progress.failed) : signalExitCode(this.#signal);
+  }
+
+  /** Ends all running jobs and starts no more. Their output so far is still printed, if it has a reader. */
+  end(signal: StopSignal | 'SIGPIPE'): void {
+    this.#signal ??= signal;
+    this.#batch.stop(signal === 'SIGPIPE' ? true : signal);
+  }
+
+  /** All arguments except those whose jobs succeeded in an earlier run. */
+  async *#arguments(): AsyncGenerator<Argument, void, undefined> {
+    const { joblog, command } = this.#plan;
+    const slots = Array.from({ length: command.hasSlot ? WIDTH_MAX : 1 }, (_, at) => at + 1);
+    let seq = 0;
+    for await (const arg of this.#plan.arguments) {
+      seq += 1;
+      this.#isEmpty = false;
+      const earlier = joblog?.earlier.get(seq);
+      const lineIn = (slot: number): string => commandText(command.wordsFor({ seq, arg, slot }));
+      if (earlier !== undefined && !slots.some((slot) => lineIn(slot) === earlier.command)) {
+        const what = `job ${seq} was \`${earlier.command}\`, and would now be \`${lineIn(1)}\``;
+        const state = this.#hasStarted ? 'no more jobs are started' : 'nothing was run';
+        const remedy = 'Give the same command and arguments, or another --joblog';
+        throw new MeshError('bad_argument', `the joblog is of another batch: ${what}; ${state}. ${remedy}`);
+      }
+      if (earlier?.succeeded !== true) yield { seq, arg, slot: 1 };
+    }
+  }
+
+  #specOf(item: Argument): JobSpec {
+    const { arg } = item;
+    this.#hasStarted = true;
+    while (this.#plan.command.hasSlot && this.#takenSlots.has(item.slot)) item.slot += 1;
+    this.#takenSlots.add(item.slot);
+    if (arg.length > ARGUMENT_BYTES_MAX)
+      throw new MeshError('limit', `the argument is longer than ${ARGUMENT_BYTES_MAX} bytes; it was not run`);
+    if (arg.includes('\0'))
+      throw new MeshError('bad_argument', 'the arguments end with null bytes: give `-0`; nothing was run');
+    const fault = this.#plan.command.faultOf(item);
+    if (fault !== null) throw new MeshError('bad_argument', `${fault}; it was not run`);
+    // Ports of these jobs are not opened here, since one that runs here may need to listen on the same port.
+    return { ports: 'back', ...this.#plan.specOf(this.#plan.command.wordsFor(item)) };
+  }
+
+  /** Adds a job that has ended to the joblog, unless it was cancelled before it ran. */
+  #onEnd({ item, output, startedMs, hasBegun }: Job<Argument, HeldJob>, run: RunReport): void {
+    this.#takenSlots.delete(item.slot);
+    output.stdout.seal();
+    output.stderr.seal();
+    this.#plan.onResult?.(run);
+    if (run.reason === 'cancelled' && !hasBegun) return void (this.#neverRan += 1);
+    const tookMs = run.job_id === null ? performance.now() - startedMs : run.duration_ms;
+    const command = commandText(this.#plan.command.wordsFor(item));
+    this.#plan.joblog?.append({ seq: item.seq, command, startMs: Date.now() - tookMs, runtimeMs: tookMs, run });
+  }
+
+  /** Prints a job's output when it has ended, or live from now on if the spool has no space for later jobs. */
+  async #print(job: Job<Argument, HeldJob>): Promise<void> {
+    const sink = this.#plan.json ? this.#jsonSink(job.item.arg) : this.#textSink(job.item.arg);
+    this.#spool.mustOverflow = () => !job.hasBegun;
+    await new Promise<void>((resolve) => {
+      this.#spool.whenFull(resolve);
+      void job.ended.then(() => resolve());
+    });
+    job.settle();
+    try {
+      if (this.#signal !== 'SIGPIPE') {
+        await job.output.stdout.drain(sink.stdout);
+        await job.output.stderr.drain(sink.stderr);
+        const run = await job.ended;
+        // Such an item has never become a job. It is counted among those that were not started.
+        if (run.job_id !== null || run.reason !== 'cancelled') sink.end(run);
+      }
+    } catch {
+      // The reader of the output has gone, as in `map … | head`.
+      this.end('SIGPIPE');
+    }
+    job.output.discard();
+    await job.ended;
+    this.#spool.mustOverflow = () => false;
+  }
+
+  /** Prints output at once, as text. `#print` passes a job's output on only when it is the job's turn. */
+  #textSink(arg: string): Sink {
+    const { bar, tag } = this.#plan;
+    const writerTo = (stream: OutStream): OutputHandler => {
+      const write = tag ? tagged(`${arg}\t`, stream) : (bytes: Uint8Array) => writeTo(stream, bytes);
+      return (bytes) => {
+        bar?.clear();
+        return write(bytes);
+      };
+    };
+    return {
+      stdout: writerTo(process.stdout),
+      stderr: writerTo(process.stderr),
+      end: ({ error, job_id: job, notices }) => {
+        bar?.clear();
+        const name = shortened(arg, NAME_CHARS_MAX);
+        if (error !== undefined) printError(`${name}: ${error.message} [${error.code}]`);
+        if (job !== null) for (const notice of notices) this.#printNotice(name, notice);
+      },
+    };
+  }
+
+  #announce(notice: string): void {
+    if (this.#announced.has(notice)) return;
+    if (this.#announced.size < NOTICES_COUNTED_MAX) this.#announced.add(notice);
+    this.#plan.bar?.clear();
+    printError(notice);
+  }
+
+  /** Prints a notice once and then only counts it, because many jobs may have the same one. */
+  #printNotice(arg: string, notice: string): void {
+    if (this.#announced.has(notice)) return;
+    const count = this.#repeated.get(notice);
+    if (count === undefined) printError(`${arg}: ${notice}`);
+    if (count !== undefined || this.#repeated.size < NOTICES_COUNTED_MAX)
+      this.#repeated.set(notice, count === undefined ? 0 : count + 1);
+  }
+
+  #jsonSink(arg: string): Sink {
+    const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
+    return {
+      stdout: (bytes) => stdout.push(bytes),
+      stderr: (bytes) => stderr.push(bytes),
+      end: (run) => {
+        this.#plan.bar?.clear();
+        const facts = run.job_id === null ? { error: run.error } : withOutput(run, stdout, stderr);
+        if (!printJson({ arg: wellFormed(arg), ...facts }, 0)) this.end('SIGPIPE');
+      },
+    };
+  }
+
+  #showProgress(isLast: boolean): void {
+    const { bar } = this.#plan;
+    if (bar === null) return;
+    const { progress } = this.#batch;
+    const share = progress.complete && progress.arguments > 0 ? progress.finished / progress.arguments : null;
+    bar.show(() => progressLine(progress, isLast), share, isLast);
+  }
+}
+
+interface Sink {
+  readonly stdout: OutputHandler;
+  readonly stderr: OutputHandler;
+  readonly end: (run: RunReport) => void;
+}
+
+/** Writes with `tag` at the start of every line, as GNU parallel's --tag. */
+function tagged(tag: string, stream: OutStream): OutputHandler {
+  const prefix = bytesOfArgument(tag);
+  let atLineStart = true;
+  return (bytes) => {
+    const parts: Uint8Array[] = [];
+    for (let from = 0; from < bytes.byteLength;) {
+      if (atLineStart) parts.push(prefix);
+      const newline = bytes.indexOf(NEWLINE, from);
+      const to = newline < 0 ? bytes.byteLength : newline + 1;
+      parts.push(bytes.subarray(from, to));
+      atLineStart = newline >= 0;
+      from = to;
+    }
+    return writeTo(stream, Buffer.concat(parts));
+  };
 }

@@ -3,11 +3,10 @@ import { escapeControls, isNodeName, MeshError, NODE_NAME_CHARS_MAX, ownCommand 
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkSettings, installedService, keepName, mergedFlags } from '../../client/daemon-control.ts';
 import { nodeMeant } from '../../client/nodes.ts';
-import { type CliContext, ifDown, withApi, askDaemon } from '../connect.ts';
+import { askDaemon, type CliCommand, type CliContext, ifDown, withApi } from '../command-context.ts';
 import { requireYes } from '../ask-yes.ts';
 import { printAnswer, nameAndId } from '../output.ts';
 import { quote } from '../argument-bytes.ts';
-import type { CliCommand } from '../command-context.ts';
 import { restartDaemon } from './restart-command.ts';
 import { flagWords } from './up-flags.ts';
 

@@ -1,10 +1,9 @@
 import { MeshError, ownCommand } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
-import { checkSettings, ensureDaemon, installedService } from '../../client/daemon-control.ts';
+import { checkSettings, ensureDaemon, installedService, processGone } from '../../client/daemon-control.ts';
 import type { ApiResults } from '../../client/types.ts';
 import { pollFor } from '../../platform/pause.ts';
-import { type CliContext, ifDown, withApi } from '../connect.ts';
-import { processGone } from './daemon-end.ts';
+import { type CliContext, ifDown, withApi } from '../command-context.ts';
 import { printAnswer } from '../output.ts';
 import { checkUpFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
 

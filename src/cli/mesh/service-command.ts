@@ -1,12 +1,10 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
 import { MeshError, messageOf, ownCommand, countOf } from '../../util/index.ts';
-import { checkSettings, ensureDaemon, isUsualHome, settingsOfEnv } from '../../client/daemon-control.ts';
+import { checkSettings, ensureDaemon, isUsualHome, linkNotices, settingsOfEnv } from '../../client/daemon-control.ts';
 import { lastingSearchPath, SystemService } from '../../client/system-service.ts';
-import { linkNotices } from '../../client/links-after-start.ts';
 import { quote } from '../argument-bytes.ts';
-import { ifDown, withApi, type CliContext, askDaemon } from '../connect.ts';
+import { askDaemon, type CliCommand, type CliContext, ifDown, withApi } from '../command-context.ts';
 import { printAnswer } from '../output.ts';
-import type { CliCommand } from '../command-context.ts';
 import { release, type Released } from './restart-command.ts';
 
 type StartedBy = 'its own' | 'detached' | 'elsewhere';

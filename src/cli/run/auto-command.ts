@@ -20,15 +20,14 @@ import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-vari
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { deadline } from '../../platform/pause.ts';
 import type { JobHandle } from '../../client/job-session.ts';
-import { nullIfRefused } from '../../client/refusal.ts';
+import { nullIfRefused } from '../../client/run-reports.ts';
 import { printAside } from './changes-view.ts';
-import { withApi, askDaemon } from '../connect.ts';
+import { withApi, askDaemon } from '../command-context.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
 import { jobSpecOf, type JobOptions, type JobCall } from '../job-options.ts';
 import { printError } from '../output.ts';
 import { terminalSize } from './terminal.ts';
-import { inOneLine } from './run-report.ts';
-import { tracedInPlace } from './trace-view.ts';
+import { inOneLine, tracedInPlace } from './run-report.ts';
 
 /** How long a busy daemon may take to answer. It is busy when the limit on heavy commands matters most. */
 const ANSWER_MS_MAX = 5000;

@@ -3,7 +3,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { escapeControls, formatSize, literalGlob, countOf, quoted } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { changeCounts } from '../../client/changes.ts';
+import { changeCounts } from '../../client/run-reports.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { printError, stderrColourWanted } from '../output.ts';

@@ -1,7 +1,7 @@
 // The exit codes of `run` and `map`, and how this process ends after a signal.
 import { closeSync } from 'node:fs';
 import { constants } from 'node:os';
-import type { RunReport } from '../../client/refusal.ts';
+import type { RunReport } from '../../client/run-reports.ts';
 import type { StopSignal } from '../../client/types.ts';
 import { ifThere } from '../../platform/if-there.ts';
 

@@ -1,6 +1,11 @@
 // Prints the notices of a running job between its output, without tearing a program that draws the whole screen.
-import { TerminalModes, NEWLINE } from '../../util/index.ts';
-import { type OutStream, printError, writeTo } from '../output.ts';
+import { MS_PER_SECOND, NEWLINE, TerminalModes } from '../../util/index.ts';
+import { type OutStream, printDimError, printError, writeTo } from '../output.ts';
+import { pause } from '../../platform/pause.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { awayAfter, awayText, backText } from '../../jobs/rules/node-away-text.ts';
+import type { Away, JobEvent } from '../../client/types.ts';
+import { nullIfRefused } from '../../client/run-reports.ts';
 
 /** So many notices wait for the screen, and so many are remembered. The oldest go first. */
 const NOTICES_MAX = 64;
@@ -45,4 +50,95 @@ export async function writeJobOutput(stream: OutStream, bytes: Uint8Array): Prom
   }
   await writeTo(stream, bytes.slice());
   if (waiting.length > 0 && !modes.isFullScreen) printWaitingNotices();
+}
+
+/** If stderr is no terminal, a loss is reported only after this time, so that scripts don't see short hiccups. */
+const PLAIN_QUIET_MS = 3 * MS_PER_SECOND;
+/** The jobs of a batch report the same loss one by one, with times that differ by less than this. */
+const SAME_TIME_MS = 2 * MS_PER_SECOND;
+const ASK_AGAIN_MS = 500;
+
+interface Loss {
+  readonly fate: Away['fate'];
+  /** When what `fate` announces will happen, on this process's clock. */
+  readonly atMs: number;
+  /** Null once the line was printed. */
+  timer: NodeJS.Timeout | null;
+}
+
+/** Says on stderr that a job's node is out of reach and what follows from that, and that it is back. */
+export class ReachLine {
+  readonly #losses = new Map<string, Loss>();
+  readonly #print: (line: string) => void;
+  readonly #quietMs: number;
+
+  constructor(
+    print = (line: string): void => showNotice(line, printDimError),
+    isTerminal: boolean = process.stderr.isTTY,
+  ) {
+    this.#print = print;
+    this.#quietMs = isTerminal ? 0 : PLAIN_QUIET_MS;
+  }
+
+  onEvent(event: JobEvent): void {
+    if (event.kind === 'state' && event.away !== undefined && event.node !== null) this.note(event.node, event.away);
+  }
+
+  /** @param away null if the node is in reach */
+  note(node: string, away: Away | null): void {
+    const known = this.#losses.get(node);
+    const sinceMs = performance.now();
+    const atMs = sinceMs + (away?.in_ms ?? 0);
+    if (known !== undefined && known.fate === away?.fate && Math.abs(known.atMs - atMs) < SAME_TIME_MS) return;
+    const wasReported = known?.timer === null;
+    clearTimeout(known?.timer ?? undefined);
+    this.#losses.delete(node);
+    if (away === null) return wasReported ? this.#print(backText(node)) : undefined;
+    const loss: Loss = { fate: away.fate, atMs, timer: null };
+    const tell = (): void => {
+      loss.timer = null;
+      this.#print(awayText(awayAfter(away, performance.now() - sinceMs)));
+    };
+    this.#losses.set(node, loss);
+    if (wasReported || this.#quietMs === 0) tell();
+    else loss.timer = setTimeout(tell, this.#quietMs).unref();
+  }
+
+  /** Drops the lines that have not been printed yet. Call this when the job has ended. */
+  close(): void {
+    for (const { timer } of this.#losses.values()) clearTimeout(timer ?? undefined);
+    this.#losses.clear();
+  }
+}
+
+/**
+ * Reports a job's notices, and when its node goes out of reach or comes back, until `waiting` has settled. It polls the
+ * daemon, for commands that get no events of the job. @param only limits the reports to one of the two kinds
+ */
+export async function tellingNews<T>(
+  api: ApiClient,
+  job: string,
+  waiting: Promise<T>,
+  only?: 'reach' | 'notices',
+): Promise<T> {
+  const [line, over] = [new ReachLine(), new AbortController()];
+  const poll = async (): Promise<T> => {
+    let id = job;
+    for (await pause(ASK_AGAIN_MS, over.signal); !over.signal.aborted; await pause(ASK_AGAIN_MS, over.signal)) {
+      // The caller's own request gets the same error, and reports it if it lasts.
+      const record = await api.call('job', { job: id }).catch(nullIfRefused);
+      if (record === null) continue;
+      if (over.signal.aborted || record.state === 'finished') break;
+      id = record.job;
+      if (only !== 'notices' && record.executed_on !== null) line.note(record.executed_on, record.away ?? null);
+      if (only !== 'reach') for (const notice of record.notices) if (!wasShown(notice)) showNotice(notice);
+    }
+    return waiting;
+  };
+  try {
+    return await Promise.race([waiting, poll()]);
+  } finally {
+    over.abort();
+    line.close();
+  }
 }

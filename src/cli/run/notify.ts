@@ -1,5 +1,5 @@
 import { escapeControls, formatDuration, MS_PER_SECOND } from '../../util/index.ts';
-import { withApi, type Connect } from '../connect.ts';
+import { withApi, type Connect } from '../command-context.ts';
 import { commandText } from '../map/map-arguments.ts';
 import { signalExitCode } from './exit-code.ts';
 

@@ -16,7 +16,7 @@ import {
   whyInPlace,
   runWithoutJob,
 } from './auto-command.ts';
-import { withApi } from '../connect.ts';
+import { withApi } from '../command-context.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash, badArgument } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
@@ -25,17 +25,19 @@ import { writeJobOutput } from './live-notices.ts';
 import { checkRunsHere, namedOpenFiles, openFilesRefusal, openFilesText } from './open-files.ts';
 import {
   failedThereText,
-  saysOneLine,
   otherNodeThatFailed,
   ownNameOf,
+  printTrace,
   reportEnd,
-  reportRefusal,
   reportLeft,
+  reportRefusal,
   reportToPeople,
+  saysOneLine,
+  tracedInPlace,
+  traceOf,
 } from './run-report.ts';
 import { controlJob, getsTerminal, isTyped, LentTerminal, withTerminal } from './terminal.ts';
 import { WaitLine } from '../progress-bar.ts';
-import { printTrace, traceOf, tracedInPlace } from './trace-view.ts';
 
 /** `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends the job. */
 export async function runCommand(call: JobCall): Promise<number> {

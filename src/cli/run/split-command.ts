@@ -6,7 +6,7 @@ import { reportFileOf } from '../../client/split/own-run.ts';
 import type { Write } from '../../client/split/part-jobs.ts';
 import { RunsWhole } from '../../client/split/runner.ts';
 import { SplitRun, type SplitReport } from '../../client/split/split-run.ts';
-import { withApi } from '../connect.ts';
+import { withApi } from '../command-context.ts';
 import { jobSpecOf, type JobCall } from '../job-options.ts';
 import { JsonOutput, printError, printJson, withOutput, writeTo } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';

@@ -6,14 +6,12 @@ import { isStdinNull } from '../../platform/shared-streams.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { isIdInUse } from '../../platform/signals.ts';
 import type { JobEvent, JobSpec, StopSignal, TerminalSize } from '../../client/types.ts';
-import { agentSessionOf } from '../../client/session-name.ts';
+import { agentSessionOf } from '../../client/job-spec.ts';
 import type { JobHandle } from '../../client/job-session.ts';
 import type { JobOptions } from '../job-options.ts';
 import { noteRawTerminal, printText, printError } from '../output.ts';
-import { LeaveKeys } from '../attach/leave-keys.ts';
-import { type Steer, steerOrTell, Suspension } from '../attach/suspension.ts';
+import { KeyDemand, LeaveKeys, type Steer, steerOrTell, Suspension } from '../attach/job-keys.ts';
 import { signalExitCode } from './exit-code.ts';
-import { KeyDemand } from './key-demand.ts';
 
 const CELLS_MAX = 10_000;
 const CTRL_C = 3;

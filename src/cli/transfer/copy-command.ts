@@ -8,10 +8,9 @@ import type { ApiClient } from '../../client/api-client.ts';
 import { nodeNamed } from '../../client/nodes.ts';
 import type { NodeReport, StatusReport } from '../../client/types.ts';
 import { isUtf8, quote, wellFormed } from '../argument-bytes.ts';
-import { type CliContext, withApi } from '../connect.ts';
+import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import SCRIPT from './copy.sh' with { type: 'text' };
 import { printError, printJson } from '../output.ts';
-import type { CliCommand } from '../command-context.ts';
 import { ownJobSpec } from '../job-options.ts';
 
 /** How much of the beginning, and of the end, of what one end says is kept. */

@@ -4,11 +4,10 @@ import { pause } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nodeNamed } from '../../client/nodes.ts';
 import type { ListedPort } from '../../client/types.ts';
-import { type CliContext, withApi, askDaemon } from '../connect.ts';
+import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { ownJobSpec } from '../job-options.ts';
 import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';
 import { cutToWidth, headerOf, painter, textTable, widthOf } from '../text-table.ts';
-import type { CliCommand } from '../command-context.ts';
 
 const COMMAND_CELLS_MIN = 12;
 const OPEN_MS_MAX = 30_000;

@@ -4,11 +4,17 @@ import { dirname } from 'node:path';
 import { escapeControls, MeshError, messageOf, nullOn, ownCommand } from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
 import type { ApiClient } from '../../client/api-client.ts';
-import { ensureDaemon, hasNode, installedService, ownPaths, resolveHome } from '../../client/daemon-control.ts';
-import { linkNotices } from '../../client/links-after-start.ts';
-import type { CliCommand } from '../command-context.ts';
-import type { CliContext } from '../connect.ts';
-import { bringDown, stopService } from '../mesh/daemon-end.ts';
+import {
+  bringDown,
+  ensureDaemon,
+  hasNode,
+  installedService,
+  linkNotices,
+  ownPaths,
+  resolveHome,
+  stopService,
+} from '../../client/daemon-control.ts';
+import type { CliCommand, CliContext } from '../command-context.ts';
 import { removeNode, UNHEARD } from '../mesh/mesh-commands.ts';
 import { release } from '../mesh/restart-command.ts';
 import { printAnswer, printError, printLine } from '../output.ts';

@@ -1,6 +1,6 @@
 import { messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
-import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
+import { isOutcome, refusalReport, type RunReport } from '../run-reports.ts';
 import type { JobSpec, StopSignal } from '../types.ts';
 import type { JobIo } from '../job-session.ts';
 import type { Dispatch, ItemHandle } from './dispatch.ts';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { makeJobId } from '../../util/index.ts';
-import { isOutcome, type RunReport } from '../refusal.ts';
+import { isOutcome, type RunReport } from '../run-reports.ts';
 import { Dispatch } from './dispatch.ts';
 import { Durations } from './durations.ts';
 import { haltReached, type Halt } from './halt.ts';

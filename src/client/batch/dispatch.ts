@@ -1,6 +1,6 @@
 import { MeshError } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
-import { refusalReport, type RunReport } from '../refusal.ts';
+import { refusalReport, type RunReport } from '../run-reports.ts';
 import type { JobSpec, StopSignal } from '../types.ts';
 import { PRIORITY_MAX } from '../../protocol/limits.ts';
 import type { JobHandle, JobIo } from '../job-session.ts';

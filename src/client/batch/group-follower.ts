@@ -1,5 +1,5 @@
 import { MeshError } from '../../util/index.ts';
-import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
+import { isOutcome, refusalReport, type RunReport } from '../run-reports.ts';
 import type { GroupEvent, JobEvent } from '../types.ts';
 import type { JobIo } from '../job-session.ts';
 

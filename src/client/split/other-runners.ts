@@ -1,7 +1,7 @@
 import { basename, join } from 'node:path';
 import { z } from 'zod';
 import { literalGlob, MS_PER_SECOND } from '../../util/index.ts';
-import { readJunit, type JunitCase } from './junit.ts';
+import { readJunit, type JunitCase } from './verdict.ts';
 import {
   Arguments,
   COVERAGE,

@@ -13,7 +13,7 @@ import { partTitle, WHOLE_RUN } from '../../jobs/rules/part-title.ts';
 import type { ApiClient } from '../api-client.ts';
 import type { Home } from '../home-paths.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
-import type { RunReport } from '../refusal.ts';
+import type { RunReport } from '../run-reports.ts';
 import type { Command, JobSpec } from '../types.ts';
 
 export interface OwnProgram {

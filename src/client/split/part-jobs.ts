@@ -7,7 +7,7 @@ import { type JobId, makeJobId, MeshError, MIB } from '../../util/index.ts';
 import { partTitle } from '../../jobs/rules/part-title.ts';
 import { Batch } from '../batch/batch.ts';
 import type { BatchApi, JobOutput } from '../batch/batch-job.ts';
-import { refusalReport, type RunReport } from '../refusal.ts';
+import { refusalReport, type RunReport } from '../run-reports.ts';
 import type { JobEvent, JobSpec, StopSignal } from '../types.ts';
 import type { LeftFiles } from './runner.ts';
 import { lineOf } from './own-run.ts';

@@ -13,18 +13,15 @@ import type { BatchApi } from '../batch/batch-job.ts';
 import { mayFail } from '../connection.ts';
 import type { Home } from '../home-paths.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
-import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
+import { isOutcome, refusalReport, type RunReport } from '../run-reports.ts';
 import type { ExplainReport, JobSpec, StopSignal } from '../types.ts';
-import { junitOf } from './junit.ts';
-import { Lanes, nodesOf, type Node, type Part } from './lanes.ts';
-import { suiteOf, type Found } from './offer.ts';
+import { countsOf, failureOf, type JudgedCase, judgePart, junitOf, type Tests, testsOf } from './verdict.ts';
+import { groupsOf, inOrder, Lanes, type Node, nodesOf, type Part, type Piece, unitsOf } from './lanes.ts';
+import { type Found, readSuiteHistory, type SuiteHistory, suiteOf, writeSuiteHistory } from './offer.ts';
 import { PartJobs, type Order, type PartOutput, type Write } from './part-jobs.ts';
-import { groupsOf, inOrder, unitsOf, type Piece } from './plan.ts';
 import { quoted, RunsWhole, type TestCase, type Unit } from './runner.ts';
 import { lineOf } from './own-run.ts';
 import { asTyped, type Step } from './suite.ts';
-import { readSuiteHistory, writeSuiteHistory, type SuiteHistory } from './suite-history.ts';
-import { countsOf, failureOf, judgePart, testsOf, type JudgedCase, type Tests } from './verdict.ts';
 
 /** What a suite that has never run is taken to need. */
 const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;

@@ -3,7 +3,7 @@ import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { formatDuration } from '../../util/index.ts';
 import type { Check } from '../../client/types.ts';
 import type { Row } from '../api-types.ts';
-import { blockersOf, offloadedTimesOf, matches, type Mesh } from './mesh.ts';
+import { blockersOf, type ListedRow, matches, type Mesh, offloadedTimesOf, withSplitRuns } from './mesh.ts';
 import {
   clockText,
   Copyable,
@@ -18,7 +18,6 @@ import {
   tookText,
   Paragraph,
 } from './parts.tsx';
-import { withSplitRuns, type ListedRow } from './split-rows.ts';
 import { ask, useRepeated } from './server.tsx';
 
 /** The parts of the page that are lists: the queue, all jobs, the work done elsewhere, and health. */

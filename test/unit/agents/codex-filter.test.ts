@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { SAME_AS } from '../../../src/settings/rules/command-pattern.ts';
 import { defaultClassPatterns } from '../../../src/commands/rules/default-class-patterns.ts';
 import { codexFilter } from '../../../src/agents/codex-filter.ts';
-import { rewriteLine } from '../../../src/agents/rewrite-line.ts';
+import { rewriteLine } from '../../../src/agents/shell-call.ts';
 import { lacks } from '../../fixtures/needs.ts';
 import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';
 import { COMMAND_TABLE } from '../commands/rules/command-table.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { rewriteLine } from '../../../src/agents/rewrite-line.ts';
+import { rewriteLine } from '../../../src/agents/shell-call.ts';
 
 const rewritten = (line: string, isZsh = false, defined = ''): string | undefined =>
   rewriteLine(line, () => ({ isZsh, defines: (name) => name === defined }))?.command;

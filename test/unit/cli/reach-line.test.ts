@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { WaitLine } from '../../../src/cli/progress-bar.ts';
-import { ReachLine } from '../../../src/cli/reach-line.ts';
+import { ReachLine } from '../../../src/cli/run/live-notices.ts';
 
 const away = (inMs: number) => ({ node: 'laptop', fate: 'ends', in_ms: inMs }) as const;
 const lost = (seconds: number): string =>

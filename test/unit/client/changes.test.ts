@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { namesOf } from '../../../src/util/text.ts';
-import { changeCounts } from '../../../src/client/changes.ts';
+import { changeCounts } from '../../../src/client/run-reports.ts';
 import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
 
 describe('what is said of changes', () => {

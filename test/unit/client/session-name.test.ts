@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sessionOf } from '../../../src/client/session-name.ts';
+import { sessionOf } from '../../../src/client/job-spec.ts';
 
 test.each([
   [{ CLAUDE_CODE_SESSION_ID: 'c1' }, 'claude:c1'],

@@ -1,6 +1,6 @@
 import { MeshError } from '../../../src/util/errors.ts';
 import { DaemonConnection, type DaemonApi } from '../../../src/mcp/daemon-connection.ts';
-import { OutputFiles } from '../../../src/mcp/output-files.ts';
+import { OutputFiles } from '../../../src/mcp/output-capture.ts';
 import type { ToolContext, ToolParts } from '../../../src/mcp/tool.ts';
 import { homeAt } from '../../../src/settings/home-paths.ts';
 import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';

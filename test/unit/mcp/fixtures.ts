@@ -1,9 +1,8 @@
 import { realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { OutputCapture } from '../../../src/mcp/output-capture.ts';
+import { OutputCapture, type OutputFile } from '../../../src/mcp/output-capture.ts';
 import type { JobOutcome } from '../../../src/mcp/run-report.ts';
-import { refusalReport, type RunReport } from '../../../src/client/refusal.ts';
-import type { OutputFile } from '../../../src/mcp/output-files.ts';
+import { refusalReport, type RunReport } from '../../../src/client/run-reports.ts';
 
 /** A folder that is in no git repository, so that linked work trees of this one change nothing. */
 export const OUTSIDE_GIT = realpathSync(tmpdir());

@@ -1,13 +1,13 @@
 import { mkdirSync, readdirSync, readFileSync, statSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { OutputCapture } from '../../../src/mcp/output-capture.ts';
 import {
   OUTPUT_FILE_BYTES_MAX,
   OUTPUT_FILES_MAX,
   OUTPUT_FOLDER_BYTES_MAX,
+  OutputCapture,
   OutputFiles,
-} from '../../../src/mcp/output-files.ts';
+} from '../../../src/mcp/output-capture.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { refusalReport } from '../../../src/client/refusal.ts';
-import { OutputFiles } from '../../../src/mcp/output-files.ts';
+import { refusalReport } from '../../../src/client/run-reports.ts';
+import { OutputFiles } from '../../../src/mcp/output-capture.ts';
 import { meshworkFailed, RESULT_CHARS_MAX, runDocument } from '../../../src/mcp/run-report.ts';
 import { shownDeep } from '../../../src/mcp/shown-text.ts';
 import { MeshError } from '../../../src/util/errors.ts';

@@ -7,7 +7,7 @@ import {
   offloadArguments,
   parseArguments,
   requestedJob,
-} from '../../../src/mcp/tool-arguments.ts';
+} from '../../../src/mcp/tool.ts';
 import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
 import { OUTSIDE_GIT } from './fixtures.ts';
 import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';

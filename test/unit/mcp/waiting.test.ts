@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
 import { clusterBash, parallelExecute } from '../../../src/mcp/run-tools.ts';
-import { waitOf } from '../../../src/mcp/tool-arguments.ts';
+import { waitOf } from '../../../src/mcp/tool.ts';
 import type { JobSpec, RunObject } from '../../../src/client/types.ts';
 import type { JobIo } from '../../../src/client/job-session.ts';
 import { ENDED, FakeDaemon, of, quiet, recordOf, RUNNING } from './fake-daemon.ts';

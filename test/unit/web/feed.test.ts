@@ -1,9 +1,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
-import { Feed, type FeedApi } from '../../../src/web/feed.ts';
+import { Feed, type FeedApi, rowOf } from '../../../src/web/feed.ts';
 import { barsOf } from '../../../src/web/page/lanes.ts';
 import { offloadedTimesOf, NO_MESH, withChanges } from '../../../src/web/page/mesh.ts';
-import { rowOf } from '../../../src/web/rows.ts';
 import { watchedPage } from '../../../src/jobs/queries/merge-lists.ts';
 import type { WatchQuestion } from '../../../src/protocol/job-query.ts';
 import type { JobRecord } from '../../../src/protocol/job-record.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import { blockersOf } from '../../../src/web/page/mesh.ts';
-import { rowOf } from '../../../src/web/rows.ts';
+import { rowOf } from '../../../src/web/feed.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';
 
 test('the page puts a waiting job behind none that takes no slot', () => {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Row } from '../../../src/web/api-types.ts';
-import { withSplitRuns } from '../../../src/web/page/split-rows.ts';
+import { withSplitRuns } from '../../../src/web/page/mesh.ts';
 
 const PLAIN: Row = {
   id: 'make',

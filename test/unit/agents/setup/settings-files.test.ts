@@ -11,10 +11,8 @@ import {
 import { join } from 'node:path';
 import { parse } from 'jsonc-parser';
 import { describe, expect, it } from 'vitest';
-import { hookEntry, othersIn } from '../../../../src/agents/setup/hooks-json.ts';
-import { whyIgnored } from '../../../../src/agents/setup/json-text.ts';
-import { serverEntry } from '../../../../src/agents/setup/server-table.ts';
-import { type Entry, fileChange } from '../../../../src/agents/setup/settings-file.ts';
+import { hookEntry, othersIn, serverEntry } from '../../../../src/agents/setup/codex.ts';
+import { type Entry, fileChange, whyIgnored } from '../../../../src/agents/setup/settings-file.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { copyPackage } from '../../../../src/cli/add/own-package.ts';
+import { copyPackage } from '../../../../src/client/program-folder.ts';
 import { filesBelow, temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { LeaveKeys } from '../../../../src/cli/attach/leave-keys.ts';
+import { LeaveKeys } from '../../../../src/cli/attach/job-keys.ts';
 
 afterEach(() => vi.useRealTimers());
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { manualPage } from '../../../../src/cli/help/manual-page.ts';
+import { manualPage } from '../../../../src/cli/help/completion.ts';
 import { CliCommand, type Invocation } from '../../../../src/cli/command-context.ts';
 
 it('shows the texts of --help, and none of them can give roff an order', () => {

@@ -7,7 +7,7 @@ import { parseHalt } from '../../../../src/client/batch/halt.ts';
 import { jobSpecOf } from '../../../../src/cli/job-options.ts';
 import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
 import { Joblog } from '../../../../src/cli/map/joblog.ts';
-import { MapBatch, type MapPlan } from '../../../../src/cli/map/map-batch.ts';
+import { MapBatch, type MapPlan } from '../../../../src/cli/map/map-command.ts';
 import { Spool } from '../../../../src/cli/map/spool.ts';
 import { ProgressBar } from '../../../../src/cli/progress-bar.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';

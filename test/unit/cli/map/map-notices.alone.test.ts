@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { parseHalt } from '../../../../src/client/batch/halt.ts';
 import { jobSpecOf } from '../../../../src/cli/job-options.ts';
 import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
-import { MapBatch } from '../../../../src/cli/map/map-batch.ts';
+import { MapBatch } from '../../../../src/cli/map/map-command.ts';
 import { Spool } from '../../../../src/cli/map/spool.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
 

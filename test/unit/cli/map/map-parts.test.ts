@@ -4,9 +4,9 @@ import { joblogEnd, joblogLine, parseJoblog } from '../../../../src/cli/map/jobl
 import { ARGUMENT_BYTES_MAX, argumentsIn, commandText } from '../../../../src/cli/map/map-arguments.ts';
 import { progressLine } from '../../../../src/cli/progress-bar.ts';
 import { HeldOutput, Spool } from '../../../../src/cli/map/spool.ts';
-import { wholeCharsBytes } from '../../../../src/cli/logs-command.ts';
+import { wholeCharsBytes } from '../../../../src/cli/job-commands.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
-import { refusalReport } from '../../../../src/client/refusal.ts';
+import { refusalReport } from '../../../../src/client/run-reports.ts';
 import { runObject } from '../../../fixtures/fake-batch-api.ts';
 
 const KIB = 1024;

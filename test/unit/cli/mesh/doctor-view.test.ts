@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { doctorView } from '../../../../src/cli/mesh/doctor-command.ts';
+import { doctorView } from '../../../../src/cli/mesh/check-commands.ts';
 import type { Check } from '../../../../src/client/types.ts';
 
 const CHECKS: readonly Check[] = [

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { Batch, type BatchPlan } from '../../../../src/client/batch/batch.ts';
 import type { JobOutput } from '../../../../src/client/batch/batch-job.ts';
 import type { Halt } from '../../../../src/client/batch/halt.ts';
-import type { RunReport } from '../../../../src/client/refusal.ts';
+import type { RunReport } from '../../../../src/client/run-reports.ts';
 import type { JobSpec } from '../../../../src/client/types.ts';
 import { FakeBatchApi, type FakeJob, runObject } from '../../../fixtures/fake-batch-api.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';

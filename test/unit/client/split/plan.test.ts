@@ -1,8 +1,15 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { vitest } from '../../../../src/client/split/javascript-runners.ts';
-import { Lanes, type Node } from '../../../../src/client/split/lanes.ts';
+import {
+  groupsOf,
+  inOrder,
+  Lanes,
+  nextPart,
+  type Node,
+  type Piece,
+  unitsOf,
+} from '../../../../src/client/split/lanes.ts';
 import { PartOutput } from '../../../../src/client/split/part-jobs.ts';
-import { groupsOf, inOrder, nextPart, unitsOf, type Piece } from '../../../../src/client/split/plan.ts';
 
 const START_MS = 1000;
 /** 180 files that take a minute together; each tenth is slow. */

@@ -1,10 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { err, ok } from '../../../../src/util/result.ts';
-import { junitOf, readJunit } from '../../../../src/client/split/junit.ts';
+import { type EndedPart, failureOf, judgePart, junitOf, readJunit } from '../../../../src/client/split/verdict.ts';
 import { goTest, ownRunner } from '../../../../src/client/split/other-runners.ts';
 import { PartOutput } from '../../../../src/client/split/part-jobs.ts';
 import { reportOfCases, type LeftFiles, type TestCase } from '../../../../src/client/split/runner.ts';
-import { failureOf, judgePart, type EndedPart } from '../../../../src/client/split/verdict.ts';
 
 const test = (unit: string, status: TestCase['status'] = 'passed'): TestCase => ({
   unit,

@@ -1,6 +1,7 @@
 import { errorCodeOf, messageOf, MeshError } from '../util/index.ts';
 import type { RunObject } from '../protocol/control-socket.ts';
 import { NO_RECORD, runObjectOf } from '../jobs/rules/run-object.ts';
+import type { Changes } from '../protocol/sync/changes.ts';
 
 export type RunReport = Omit<RunObject, 'job_id'> & { readonly job_id: string | null };
 
@@ -22,4 +23,18 @@ export const isOutcome = ({ reason }: RunReport): boolean =>
 export function nullIfRefused(error: unknown): null {
   if (error instanceof MeshError) return null;
   throw error;
+}
+
+type ChangeKind = 'returned' | 'deleted' | 'conflicts' | 'heldBack' | 'leftThere';
+
+/** Counts the changes of each kind, including those that the capped lists leave out. */
+export function changeCounts(changes: Changes): Readonly<Record<ChangeKind, number>> {
+  const { more } = changes;
+  return {
+    returned: changes.returned.length + (more?.returned ?? 0),
+    deleted: changes.deleted.length + (more?.deleted ?? 0),
+    conflicts: changes.conflicts.length + (more?.conflicts ?? 0),
+    heldBack: changes.held_back.length + (more?.held_back ?? 0),
+    leftThere: changes.left_there.length + (more?.left_there ?? 0),
+  };
 }

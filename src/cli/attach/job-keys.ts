@@ -1,0 +1,188 @@
+import { type ErrorCode, hasCode, MeshError, messageOf, TokenBucket } from '../../util/index.ts';
+import { pause, within } from '../../platform/pause.ts';
+import type { Steered, Steering } from '../../client/types.ts';
+import { printError } from '../output.ts';
+
+/** How long this process waits to hear that the command has stopped. The daemon goes on trying without it. */
+const STOP_MS_MAX = 500;
+/** These errors are not reported: the command has ended, or `fg` came before the command could be stopped. */
+const NOTHING_TO_TELL: readonly ErrorCode[] = ['job_finished', 'cancelled', 'lost'];
+
+export type Steer = (steering: Steering) => Promise<Steered>;
+
+/** Steers a job, and says so if that fails although the job runs. @returns null if it failed */
+export async function steerOrTell(steer: Steer, steering: Steering, failure: string): Promise<Steered | null> {
+  try {
+    return await steer(steering);
+  } catch (error) {
+    if (!hasCode(error, ...NOTHING_TO_TELL)) printError(`${failure}: ${messageOf(error)}`);
+    return null;
+  }
+}
+
+/** Gives the terminal back to the user's shell when the job stops, and takes it again when the job continues. */
+interface Lender {
+  onStop(): void;
+  onContinue(): void;
+}
+
+/** Implements Ctrl-Z: stops a job's command together with this process, and continues both after `fg` or `bg`. */
+export class Suspension {
+  readonly #steer: Steer;
+  readonly #lender: Lender | null;
+  #state: 'running' | 'stopping' | 'closed' = 'running';
+
+  constructor(steer: Steer, lender: Lender | null) {
+    this.#steer = steer;
+    this.#lender = lender;
+    process.on('SIGTSTP', this.#onSignal);
+  }
+
+  close(): void {
+    this.#state = 'closed';
+    process.off('SIGTSTP', this.#onSignal);
+  }
+
+  /** Called when Ctrl-Z went to the command's terminal as a key. Its node knows whether that stops the command. */
+  async onKey(): Promise<void> {
+    if (this.#state !== 'running') return;
+    this.#state = 'stopping';
+    const steered = await steerOrTell(this.#steer, { act: 'suspend' }, 'Ctrl-Z does not stop the command');
+    // The terminal would have stopped a script that has called this process, too.
+    this.#finish(steered?.stopped === true ? 0 : null, steered?.stopped === true);
+  }
+
+  readonly #onSignal = (): void => void this.#stopBoth();
+
+  async #stopBoth(): Promise<void> {
+    if (this.#state !== 'running') return;
+    this.#state = 'stopping';
+    // A script that has called this process has stopped already, so `fg` may come before this process stops.
+    let target: number | null = process.pid;
+    const onContinue = (): void => void (target = null);
+    process.once('SIGCONT', onContinue);
+    await within(steerOrTell(this.#steer, { act: 'stop' }, 'the command is not stopped'), STOP_MS_MAX);
+    process.off('SIGCONT', onContinue);
+    this.#finish(target, true);
+  }
+
+  /** @param target what to stop here: the id of a process, 0 for this process's group, or null for nothing */
+  #finish(target: number | null, mayBeStopped: boolean): void {
+    if (this.#state === 'closed') return;
+    if (target !== null) {
+      this.#lender?.onStop();
+      process.off('SIGTSTP', this.#onSignal);
+      // This returns after `fg` or `bg`, or at once if no shell with job control is above this process.
+      process.kill(target, 'SIGTSTP');
+      process.on('SIGTSTP', this.#onSignal);
+    }
+    this.#state = 'running';
+    if (mayBeStopped) void steerOrTell(this.#steer, { act: 'continue' }, 'the command was not told to go on');
+    if (target !== null) this.#lender?.onContinue();
+  }
+}
+
+export const LEAVE_KEYS = 'Ctrl-P Ctrl-Q';
+const CTRL_P = 0x10;
+const CTRL_Q = 0x11;
+/** How long a Ctrl-P is kept from the program, in case Ctrl-Q follows. A later Ctrl-Q still leaves the job. */
+const HOLD_MS = 400;
+
+/** Watches typed keys for Ctrl-P Ctrl-Q, by which the user leaves a job running, and passes all others on. */
+export class LeaveKeys {
+  readonly #pass: (keys: Uint8Array) => void;
+  readonly #leave: () => void;
+  readonly #holds: boolean;
+  #isBegun = false;
+  #holding: NodeJS.Timeout | null = null;
+
+  /** @param holds false where Ctrl-P is in constant use, as in a shell, and must not be late */
+  constructor(pass: (keys: Uint8Array) => void, leave: () => void, holds: boolean) {
+    this.#pass = pass;
+    this.#leave = leave;
+    this.#holds = holds;
+  }
+
+  read(keys: Uint8Array): void {
+    const end = keys.findIndex((key, at) => key === CTRL_Q && (at === 0 ? this.#isBegun : keys[at - 1] === CTRL_P));
+    this.#release(end !== 0);
+    if (end >= 0) {
+      if (end > 1) this.#pass(keys.subarray(0, end - 1));
+      return this.#leave();
+    }
+    this.#isBegun = keys.at(-1) === CTRL_P;
+    const isHeld = this.#isBegun && this.#holds;
+    if (isHeld) this.#holding = setTimeout(() => this.#release(true), HOLD_MS).unref();
+    if (keys.length > Number(isHeld)) this.#pass(isHeld ? keys.subarray(0, -1) : keys);
+  }
+
+  #release(isForProgram: boolean): void {
+    if (this.#holding === null) return;
+    clearTimeout(this.#holding);
+    this.#holding = null;
+    if (isForProgram) this.#pass(Uint8Array.of(CTRL_P));
+  }
+}
+
+const ASK_MS = 100;
+/** Output after such a pause may be a prompt, even if it is a whole line. */
+const QUIET_MS = 1000;
+/** Questions soon become rare, since each costs the job's node a process. */
+const ASKS_PER_S = 2;
+const ASKS_AT_ONCE = 12;
+/** How long output that may be a prompt waits for the answer, so that a password is not echoed here. */
+const PROMPT_MS_MAX = 1000;
+const NEVER_ANSWERED: readonly string[] = ['protocol_mismatch', 'not_permitted', 'bad_argument'];
+
+/**
+ * Finds out when a command first wants keys. Until then its client reads none, because keys that were read can't be
+ * given back to the terminal: a line that is typed ahead stays there for the user's shell.
+ */
+export class KeyDemand {
+  readonly #steer: Steer;
+  readonly #onDemand: () => void;
+  readonly #prompts = new TokenBucket(ASKS_PER_S, ASKS_AT_ONCE, performance.now());
+  readonly #polls = new TokenBucket(ASKS_PER_S, ASKS_AT_ONCE, performance.now());
+  readonly #over = new AbortController();
+  #outputAtMs = -Infinity;
+  #isStarted = false;
+
+  constructor(steer: Steer, onDemand: () => void) {
+    this.#steer = steer;
+    this.#onDemand = onDemand;
+  }
+
+  /** Call this when the command runs. */
+  start(): void {
+    if (!this.#isStarted) void this.#keepAsking();
+    this.#isStarted = true;
+  }
+
+  stop(): void {
+    this.#over.abort();
+  }
+
+  /** Resolves when this output may be shown. */
+  async beforeOutput(text: string): Promise<void> {
+    const nowMs = performance.now();
+    const mayBePrompt = !text.endsWith('\n') || nowMs - this.#outputAtMs > QUIET_MS;
+    this.#outputAtMs = nowMs;
+    if (mayBePrompt && this.#prompts.take(nowMs)) await within(this.#ask(), PROMPT_MS_MAX);
+  }
+
+  async #keepAsking(): Promise<void> {
+    const { signal } = this.#over;
+    for (await pause(ASK_MS, signal); !signal.aborted; await pause(ASK_MS, signal)) {
+      if (this.#polls.take(performance.now())) await this.#ask();
+    }
+  }
+
+  async #ask(): Promise<void> {
+    const isReading = await this.#steer({ act: 'look', asks_reading: true }).then(
+      (steered) => steered.is_reading ?? true,
+      // After other errors the command has ended, or the next question may be answered.
+      (error: unknown) => !(error instanceof MeshError) || NEVER_ANSWERED.includes(error.code),
+    );
+    if (isReading && !this.#over.signal.aborted) this.#onDemand();
+  }
+}
