@@ -4,31 +4,31 @@ import { join, resolve } from 'node:path';
 import { withoutMark } from '../util/index.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
-import type { ClaudeRules } from './claude-rules.ts';
 import type { SessionShell } from './shell-call.ts';
 
-interface ClaudePlaces {
-  /** `~/.claude`, or CLAUDE_CONFIG_DIR. */
-  readonly config: string;
-  /** `.claude.json`: which projects the user trusts. */
-  readonly state: string;
-  readonly project: string;
-  /** Folders with settings of an organization. */
-  readonly managed: readonly string[];
-}
+type ClaudePlaces = ReturnType<typeof placesOf>;
 
 /** Settings that an organization's macOS profile installs. They are not JSON. */
 const PROFILE = '/Library/Managed Preferences/com.anthropic.claudecode.plist';
 
-export function placesOf(env: NodeJS.ProcessEnv, cwd: string): ClaudePlaces {
+export function placesOf(env: NodeJS.ProcessEnv, cwd: string) {
   const home = env['HOME'] ?? '/';
   const own = env['CLAUDE_CONFIG_DIR'];
   return {
     config: own ?? join(home, '.claude'),
+    /** Says which projects the user trusts. */
     state: join(own ?? home, '.claude.json'),
     project: env['CLAUDE_PROJECT_DIR'] ?? cwd,
+    /** Folders with settings of an organization. */
     managed: ['/etc/claude-code', '/Library/Application Support/ClaudeCode'],
   };
+}
+
+/** Permission rules of Claude Code, such as `Bash(npm test *)`, from all of its settings that count. */
+export interface ClaudeRules {
+  readonly allow: readonly string[];
+  /** The rules that deny a call, and those that make Claude Code ask the user. */
+  readonly stop: readonly string[];
 }
 
 interface Settings {

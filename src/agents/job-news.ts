@@ -1,6 +1,6 @@
 // Answers the hooks by which Claude Code learns of the end of jobs that its tool calls left running.
 import { readFileSync } from 'node:fs';
-import { escapeControls, hasCode, isTable, nullOn, parseJson, shortened } from '../util/index.ts';
+import { append, escapeControls, hasCode, isTable, nullOn, parseJson, shortened } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
 import { type ApiClient, connectNextDaemon } from '../client/api-client.ts';
 import { resolveHome } from '../client/home-paths.ts';
@@ -53,7 +53,7 @@ export async function tellJobNews(env: NodeJS.ProcessEnv): Promise<number> {
     for (const record of jobs.filter((one) => asked.has(callOf(one)) && one.background && one.group !== one.job)) {
       const isNews = Date.now() - record.submitted_ms < SEEN_KEPT_MS && !seenBy(record).has(record.job);
       if (isNews && (record.state === 'finished' || !(await isServer(api, record))))
-        calls.set(callOf(record), [...(calls.get(callOf(record)) ?? []), record]);
+        append(calls, callOf(record), record);
     }
     const untilMs = isStop ? performance.now() + STOP_WAIT_MS_MAX : Infinity;
     const ended = await firstToEnd(api, [...calls.values()], untilMs);

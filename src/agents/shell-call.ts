@@ -130,16 +130,11 @@ export interface SessionShell {
   readonly defines: (name: string) => boolean;
 }
 
-interface RewrittenLine {
-  readonly command: string;
-  readonly call: ShellCall;
-}
-
 /**
  * Rewrites an agent's heavy shell line to use `meshwork run --auto`; null if it is not heavy or would not do the
  * same. A leading `cd DIR &&` stays outside, since the agent's shell keeps that directory.
  */
-export function rewriteLine(text: string, sessionShell: () => SessionShell): RewrittenLine | null {
+export function rewriteLine(text: string, sessionShell: () => SessionShell) {
   if (!isHeavy(text)) return null;
   const { isZsh, defines } = sessionShell();
   const call = readShellCall(text, isZsh);

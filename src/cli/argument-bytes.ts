@@ -45,3 +45,10 @@ export const bytesOfArgument = (text: string): Buffer =>
       .split(/(\p{Surrogate})/u)
       .map((part) => (LONE.test(part) ? Buffer.of(part.charCodeAt(0) & 0xff) : Buffer.from(part))),
   );
+
+/** The words of a job as one line for a shell: several are quoted, a single one stays as it is if it is UTF-8. */
+export function commandText(words: readonly string[]): string {
+  const [line, ...rest] = words;
+  if (line === undefined || rest.length > 0) return words.map(quote).join(' ');
+  return isUtf8(line) ? line : `eval ${quote(line)}`;
+}

@@ -1,13 +1,10 @@
-// How a command of the command line is declared, and what all of them share.
+// How a command of the command line is declared, what all of them share, and how they reach or start the daemon.
 import { Command, type CommandOptions } from 'commander';
 import { hasCode, MeshError, nullOn, ownCommand } from '../util/index.ts';
 import { bringDown, ensureDaemon, type Home, stopService } from '../client/daemon-control.ts';
 import type { HookedAgent } from '../agents/hook-command.ts';
-import type { Check } from '../client/types.ts';
+import type { ApiClient, ApiParams, Check, PlainMethod } from '../client/types.ts';
 import type { UpOptions } from './mesh/up-flags.ts';
-import type { ApiClient } from '../client/api-client.ts';
-import type { PlainMethod } from '../client/connection.ts';
-import type { ApiParams } from '../protocol/control-socket.ts';
 
 /** Starts the server of src/web. */
 export type StartUi = (
@@ -81,8 +78,6 @@ export function givenJobId(text: string): string {
   if (text !== '') return text;
   throw new MeshError('bad_argument', 'the id of the job is empty, so nothing was done; `meshwork jobs` lists the ids');
 }
-
-// Connects a subcommand to the daemon, and starts the daemon if the subcommand needs that.
 
 export interface CliContext {
   readonly home: Home;

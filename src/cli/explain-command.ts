@@ -2,10 +2,10 @@ import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../ut
 import type { ExplainReport } from '../client/types.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { jobSpecOf, type JobOptions } from './job-options.ts';
-import { checkRunsHere, namedOpenFiles, openFilesText } from './run/open-files.ts';
 import { getsTerminal, terminalSize } from './run/terminal.ts';
 import { type CliContext, askDaemon } from './command-context.ts';
 import { printReport } from './output.ts';
+import { checkRunsHere, namedOpenFiles, openFilesText } from './run/open-files.ts';
 
 /** Shorter terms of a score are not shown. */
 const TERM_S_MIN = 0.05;

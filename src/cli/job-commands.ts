@@ -1,27 +1,18 @@
-import { escapeControls, MeshError, ownCommand, systemCodeOf } from '../util/index.ts';
-import type { ApiClient } from '../client/api-client.ts';
+// `jobs`, `wait`, `cancel` and `logs`: the commands for jobs that were submitted before.
+import { escapeControls, MeshError, ownCommand } from '../util/index.ts';
 import { nodeNamed } from '../client/nodes.ts';
 import { runObjectOf } from '../jobs/rules/run-object.ts';
-import type { ApiResults, JobRecord, JobsReport, LogStream, RunObject } from '../client/types.ts';
+import type { ApiClient, ApiResults, JobRecord, JobsReport, LogStream, RunObject } from '../client/types.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from './run/changes-view.ts';
 import { shownFolder } from '../platform/current-folder.ts';
 import { withApi, type CliContext } from './command-context.ts';
 import { exitCodeOf, signalExitCode } from './run/exit-code.ts';
-import { jobsView, stateText } from './jobs-view.ts';
-import {
-  colourWanted,
-  JsonOutput,
-  outputFault,
-  printError,
-  printJson,
-  printLine,
-  terminalColumns,
-  withOutput,
-} from './output.ts';
+import { colourWanted, JsonOutput, printError, printJson, printLine, terminalColumns, withOutput } from './output.ts';
 import { tellingNews, writeJobOutput } from './run/live-notices.ts';
-import { reportCancellation, reportEnd, reportOutputFault } from './run/run-report.ts';
+import { endOfReader, reportEnd, reportOutputFault } from './run/run-report.ts';
 import { offsetOfTail } from '../client/log-tail.ts';
 import { gapText, type LogsIo } from '../client/logs.ts';
+import { jobsView, stateText } from './jobs-view.ts';
 
 const ENDED_SHOWN_MAX = 20;
 
@@ -54,8 +45,7 @@ export async function waitCommand({ connect, json }: CliContext, job: string): P
     const result = runObjectOf(await (json ? ended : tellingNews(api, job, ended, 'reach')));
     if (json) printJson(await withLogs(api, result));
     else {
-      reportEnd(result);
-      reportCancellation(result);
+      reportEnd(result, false);
       printChanges(addChanges(NOTHING_SEEN, result.changes, result.executed_on), shownFolder(), null);
     }
     return exitCodeOf(result);
@@ -134,9 +124,7 @@ export async function logsCommand(
       lines?.end(read);
       return 0;
     } catch (error) {
-      // The reader has gone, as in `logs … | head`. Other faults of stdout are reported when the process ends.
-      if (systemCodeOf(error) === 'EPIPE' || outputFault() !== null) return signalExitCode('SIGPIPE');
-      throw error;
+      return endOfReader(error);
     }
   });
 }

@@ -17,9 +17,8 @@ import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client
 import { exportedFunctions } from '../protocol/inherited-variables.ts';
 import { environmentOf, jobTemplateOf, locksAsked, sessionOf } from '../client/job-spec.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX, PRIORITY_MAX, RETRIES_MAX } from '../protocol/limits.ts';
-import { isUtf8, quote, wellFormed } from './argument-bytes.ts';
+import { commandText, isUtf8, quote, wellFormed } from './argument-bytes.ts';
 import { CAPABILITY } from './command-words.ts';
-import { commandText } from './map/map-arguments.ts';
 import { type CliContext, repeat } from './command-context.ts';
 
 export interface JobOptions extends SyncOptions {

@@ -1,8 +1,8 @@
+import { escapeControls, formatDuration, HOUR_MS, namesOf, ownCommand, withShortIds } from '../util/index.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
-import { listedCommand } from '../jobs/rules/part-title.ts';
-import { escapeControls, formatDuration, HOUR_MS, ownCommand, withShortIds, namesOf } from '../util/index.ts';
-import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../jobs/rules/node-away-text.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
+import { listedCommand } from '../jobs/rules/part-title.ts';
+import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../jobs/rules/node-away-text.ts';
 import { type Cell, type Colour, fitted, headerOf, narrowed, painter, textTable, withoutColumn } from './text-table.ts';
 
 /** Ids are shown at least this long. Those of jobs of the same second only differ after that. */

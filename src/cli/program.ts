@@ -1,13 +1,13 @@
 // The command line.
 //
 // This file defines the commands that people type most, and `other-commands.ts` the rest, which is loaded only when it
-// is needed. Each command has a file named `…-command.ts`, and a larger one a folder: `run/`, `map/`, `attach/` for
+// is needed. Commands lie in files named `…-command(s).ts`, and larger ones in a folder: `run/`, `map/`, `attach/` for
 // `shell` and `attach`, `add/` for installing meshwork through ssh, and `mesh/` for the daemon and its mesh. `help/` makes
 // the help, the manual page and the completions from the same definitions.
-// A command parses its words, asks the daemon through `src/client`, and prints the answer as text (the files named
-// `…-view.ts`) or as JSON. The options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
+// A command parses its words, asks the daemon through `src/client`, and prints the answer as text or as JSON. The
+// options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
 
-import { type Command, CommanderError } from 'commander';
+import { Argument, type Command, CommanderError } from 'commander';
 import { COMMIT, MeshError, nameOwnHome, VERSION } from '../util/index.ts';
 import { PROTOCOLS } from '../protocol/version.ts';
 import { NO_HOME } from '../protocol/launch-files.ts';
@@ -25,12 +25,12 @@ import { DAILY_HELP, HELP, usageFault } from './help/help-texts.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
 import { cancelCommand, jobsCommand, logsCommand, waitCommand } from './job-commands.ts';
 import type { MapOptions } from './map/map-command.ts';
-import { printError, printText } from './output.ts';
+import { printError, printJson, printText } from './output.ts';
 import { ringing } from './run/notify.ts';
 import { runCommand } from './run/run-command.ts';
 import { reportFailure, reportOutputFault, reportRefusal } from './run/run-report.ts';
-import { addShimsCommand } from './shims-command.ts';
 import { statusCommand } from './status-command.ts';
+import { makeShims, SHELL_CODE } from '../agents/shims/folder.ts';
 
 const INSIDE_CLUSTER_JOB =
   'a command on a cluster cannot call meshwork, since the daemon is on the login machine; nothing was done. Run the program directly, or call meshwork on your own machine';
@@ -191,4 +191,33 @@ function addJobCommands(program: CliCommand): void {
     .usage('[options] -- COMMAND…')
     .example("meshwork explain -- 'cargo test'");
   addJobOptions(explain, 'run').runs(explainCommand);
+}
+
+type Shell = keyof typeof SHELL_CODE;
+
+function addShimsCommand(program: CliCommand): void {
+  program
+    .subcommand(
+      'shims',
+      'print lines that have make, npm and other heavy commands of a shell share slots and find the best node',
+    )
+    .addArgument(new Argument('<shell>', 'the shell that reads the lines').choices(Object.keys(SHELL_CODE)))
+    .example(
+      `echo 'eval "$(meshwork shims bash)"' >> ~/.bashrc`,
+      `echo 'meshwork shims fish | source' >> ~/.config/fish/config.fish`,
+    )
+    .runs(shimsCommand);
+}
+
+async function shimsCommand({ home, cliPath, json }: CliContext, shell: Shell): Promise<void> {
+  if (home.path.includes(':'))
+    throw new MeshError(
+      'bad_argument',
+      `no PATH can hold ${home.path}, which has a colon: choose another MESHWORK_HOME`,
+    );
+  // A shell within a job reads its start file, too, but needs no shims: it has its slot already.
+  const shims = process.env['MESHWORK_JOB_ID'] ? null : makeShims(home, cliPath, process.env);
+  const code = shims === null ? '' : SHELL_CODE[shell](shims);
+  if (json) printJson({ folder: shims?.folder ?? null, code });
+  else printText(code);
 }

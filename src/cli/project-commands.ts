@@ -21,6 +21,54 @@ const EXIT_KEPT = 1;
 
 const NAMES_MAX = 64;
 
+/** Adds `workspaces`, `unmark` and `secrets`. */
+export function addProjectCommands(program: CliCommand): void {
+  const workspaces = program
+    .subcommand('workspaces', "list or remove what this node keeps of other nodes' projects, and for its own")
+    .example('meshwork workspaces rm');
+  workspaces
+    .subcommand('ls', 'list these projects, with their size and last use', { isDefault: true })
+    .example('meshwork workspaces ls --json')
+    .runs(workspacesCommand);
+  workspaces
+    .subcommand(
+      'rm',
+      "remove copies of other nodes' projects, and what `undo` needs of your own; with a name, held changes too",
+    )
+    .argument('[name...]', 'projects, as `ls` shows them; default: all that no job uses')
+    .example('meshwork workspaces rm')
+    .runs(removeWorkspacesCommand);
+  program
+    .subcommand(
+      'unmark',
+      'let a command leave again that stays here since it failed, or left processes, on another node',
+    )
+    .argument('<id>', 'the mark, as `explain` names it')
+    .example('meshwork unmark 3f9c0a17d2b4e865')
+    .runs(unmarkCommand);
+  const secrets = program
+    .subcommand(
+      'secrets',
+      'choose which secrets are sent with commands of this project: git-ignored files and variables',
+    )
+    .example('meshwork secrets send .env');
+  secrets
+    .subcommand('ls', 'list the secrets, and whether they are sent', { isDefault: true })
+    .example('meshwork secrets ls')
+    .runs((context) => secretsCommand(context, 'ask', []));
+  for (const [decision, what] of [
+    ['send', 'send these to the node that runs a command; only its account can read the files there'],
+    ['skip', 'keep these on this machine'],
+    ['forget', 'take back what was decided about these'],
+  ] as const) {
+    secrets
+      .subcommand(decision, what)
+      .argument('<name...>', 'names of files or folders, relative to the current one, or of variables')
+      .example(`meshwork secrets ${decision} .env`)
+      .runs((context, names: string[]) => secretsCommand(context, decision === 'forget' ? 'ask' : decision, names));
+  }
+}
+
 /** `workspaces [ls]`: what this node keeps of the projects of others, and for its own. */
 export async function workspacesCommand(context: CliContext): Promise<void> {
   const report = await askDaemon(context.connect, 'workspaces', {});
@@ -43,16 +91,13 @@ export async function removeWorkspacesCommand(context: CliContext, names: string
 /** `secrets`: decides on files or variables, and lists this project's secrets. `ask` takes a decision back. */
 export async function secretsCommand(context: CliContext, decision: Decision, files: string[]): Promise<void> {
   refuseEmptyNameOrTooMany(files, 'name');
-  const report = await withApi(context.connect, (api) =>
-    api.call('secrets', { cwd: currentFolder(), decision, files }),
-  );
-  printReport(context, report, secretsView);
+  const ask = (api: ApiClient) => api.call('secrets', { cwd: currentFolder(), decision, files });
+  printReport(context, await withApi(context.connect, ask), secretsView);
 }
 
-export async function unmarkCommand(context: CliContext, id: string): Promise<void> {
-  printAnswer(context, await askDaemon(context.connect, 'unmark', { id }), [
-    'the command may run on other nodes again',
-  ]);
+async function unmarkCommand(context: CliContext, id: string): Promise<void> {
+  const report = await askDaemon(context.connect, 'unmark', { id });
+  printAnswer(context, report, ['the command may run on other nodes again']);
 }
 
 function refuseEmptyNameOrTooMany(names: readonly string[], noun: string): void {
@@ -160,13 +205,9 @@ export function addShelfCommands(program: CliCommand): void {
 }
 
 /** `apply`: brings a job's changes that were held back or undone, and losers of conflicts that `paths` name. */
-export async function applyCommand(
-  { connect, json }: CliContext,
-  job: string,
-  paths: readonly string[],
-): Promise<number> {
+export async function applyCommand(context: CliContext, job: string, paths: readonly string[]): Promise<number> {
   const params = { job, ...pathsOf(paths), cwd: resolve('/', shownFolder()) };
-  return printApplied(await askDaemon(connect, 'apply', params), applyView, json);
+  return printApplied(await askDaemon(context.connect, 'apply', params), applyView, context.json);
 }
 
 /** `undo`: takes a job's changes back. @param words paths, of which the first may name the job instead */
@@ -186,8 +227,7 @@ function pathsOf(words: readonly string[]): { readonly paths?: string[] } {
 /** @returns the exit code */
 function printApplied(report: ApplyReport, view: (report: ApplyReport) => string, json: boolean): number {
   const { job, ...facts } = report;
-  if (json) printJson({ job_id: job, ...facts });
-  else printLine(view(report));
+  printReport({ json }, { job_id: job, ...facts }, () => view(report));
   return report.changes.conflicts.length > 0 ? EXIT_CONFLICTS : 0;
 }
 

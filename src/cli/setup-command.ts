@@ -4,9 +4,8 @@ import { escapeControls, MeshError, ownCommand } from '../util/index.ts';
 import { resolveHome } from '../client/daemon-control.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
 import type { CliCommand, CliContext } from './command-context.ts';
-import { colourWanted, printAnswer, printLine } from './output.ts';
+import { colourWanted, printAnswer, printLine, requireConsent } from './output.ts';
 import { painter } from './text-table.ts';
-import { requireConsent } from './ask-yes.ts';
 
 type Agent = 'claude' | 'codex' | AgentByHand;
 const AGENTS: readonly Agent[] = ['claude', 'codex', ...AGENTS_BY_HAND];
@@ -66,15 +65,12 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
     const undo = `\`${ownCommand(`setup ${agent} --remove`)}\` takes it out again`;
     throw new MeshError('refused', `${client.name} is set up, but ${fault.why}. ${undo}`);
   }
-  const what = isRemoval
-    ? changes.length > 0
-      ? 'no longer has anything of meshwork in its settings'
-      : 'had nothing of setup in its settings'
-    : `is set up${changes.length > 0 ? '' : ' already'}, and a test shows that it works: heavy commands wait for a slot`;
+  const removed = changes.length > 0 ? 'no longer has anything of meshwork' : 'had nothing of setup';
+  const added = `is set up${changes.length > 0 ? '' : ' already'}, and a test shows that it works: heavy commands wait for a slot`;
   const todo = isRemoval ? null : client.todo();
   const all = [...notices, ...(todo === null ? [] : [todo])];
   printAnswer(context, { agent, changed: changes.map(({ path }) => path), notices: all }, [
-    `${client.name} ${what}`,
+    `${client.name} ${isRemoval ? `${removed} in its settings` : added}`,
     ...all.map((notice) => `! ${notice}`),
   ]);
 }

@@ -1,14 +1,12 @@
 // `meshwork status`: shows the nodes and their jobs, once or every second.
 import { escapeControls, hasCode, nullOn, ownCommand } from '../util/index.ts';
-import type { ApiClient } from '../client/api-client.ts';
 import { nodeNamed } from '../client/nodes.ts';
-import type { JobRecord, NodeReport, StatusReport } from '../client/types.ts';
+import type { ApiClient, JobRecord, NodeReport, StatusReport } from '../client/types.ts';
 import { pause } from '../platform/pause.ts';
 import { withApi, type CliContext, askDaemon } from './command-context.ts';
 import { colourWanted, printError, printJson, printLine, printText, terminalColumns } from './output.ts';
 import { listedCommand } from '../jobs/rules/part-title.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
-import { ageText, awayNotices, idCharsOf } from './jobs-view.ts';
 import {
   displayWidth,
   fitted,
@@ -21,6 +19,7 @@ import {
   wrapped,
   cutCell,
 } from './text-table.ts';
+import { ageText, awayNotices, idCharsOf } from './jobs-view.ts';
 
 const WATCH_MS = 1000;
 /** Moves the cursor to the top left. Each line then clears its own rest, which flickers less than clearing all. */
@@ -283,10 +282,8 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
 }
 
 /** A one-line status for prompts and status lines: `meshwork: 2/2 slots here, 3 wait, 1/8 elsewhere` */
-export function shortStatus(
-  { nodes, local_node: own }: Pick<StatusReport, 'nodes' | 'local_node'>,
-  only?: NodeReport,
-): string {
+export function shortStatus(status: Pick<StatusReport, 'nodes' | 'local_node'>, only?: NodeReport): string {
+  const { nodes, local_node: own } = status;
   if (only?.reachable === false) return `meshwork: ${only.name} is unreachable`;
   const here = nodes.filter(({ id }) => id === (only?.id ?? own));
   const others = only === undefined ? nodes.filter(({ id, reachable }) => id !== own && reachable) : [];

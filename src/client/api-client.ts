@@ -27,7 +27,7 @@ import { JobSession, type JobHandle, type JobIo, NO_IO } from './job-session.ts'
 import { readLogs, type LogsIo, type LogsRequest } from './logs.ts';
 
 /** How long clients wait for a daemon that went away: as long as a start or `restart` may take. */
-export const COME_BACK_MS = DEFAULT_TIMINGS.restoreMs;
+const COME_BACK_MS = DEFAULT_TIMINGS.restoreMs;
 const COME_BACK_POLL_MS = 50;
 /** What reading and writing fail with if the other side has closed the socket. */
 const CUT_OFF: readonly string[] = ['ECONNRESET', 'EPIPE'];
@@ -104,9 +104,7 @@ export class ApiClient {
   /** Connects again after a lost connection. All who ask meanwhile get the same new one. */
   #nextConnection(): Promise<ApiConnection> {
     if (!this.#connection.closed) return Promise.resolve(this.#connection);
-    this.#comingBack ??= this.#reconnect().finally(() => {
-      this.#comingBack = null;
-    });
+    this.#comingBack ??= this.#reconnect().finally(() => (this.#comingBack = null));
     return this.#comingBack;
   }
 

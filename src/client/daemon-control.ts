@@ -1,4 +1,4 @@
-// Finds the daemon of a MESHWORK_HOME, or starts one: as a detached process or through the system's service manager.
+// Finds the daemon of a MESHWORK_HOME, starts one (detached, or through the system's service manager), or stops it.
 import { spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -26,7 +26,7 @@ import { mayBeBarred } from '../platform/local-network-advice.ts';
 
 // The CLI may not import src/settings, so it gets these from here.
 export { mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
-export { hasNode, type Home, isUsualHome, ownPaths, removeHome, resolveHome } from '../settings/home-paths.ts';
+export { type Home, isUsualHome, resolveHome } from '../settings/home-paths.ts';
 export { keepName } from '../settings/host-name.ts';
 
 /** Whether a process runs. A zombie, which has ended but was not reaped by its parent, does not count. */
@@ -180,8 +180,6 @@ function readFailure(reportPath: string, exit: string): MeshError {
     return new MeshError(String(last['code']) as ErrorCode, String(last['message']));
   return new MeshError('daemon_start_failed', `the daemon could not start (${exit}): ${text || 'it said nothing'}`);
 }
-
-// Stops the daemon and its service, and waits until its process has gone.
 
 /** A daemon ends its jobs within 12 s, and then writes its state to a disk that may be slow. */
 const DOWN_TIMEOUT_MS = 60_000;

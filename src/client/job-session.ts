@@ -228,11 +228,8 @@ export class JobSession {
     if (next !== null) return next;
     const how = this.#cancelled.signal.aborted ? 'its end was asked for meanwhile' : 'it did not come back';
     const fate = `job ${job} is ended when it starts again, or by the node it runs on`;
-    throw new MeshError(
-      'lost',
-      `the connection to this machine's daemon was lost, and ${how}: ${fate}; ${remedy}`,
-      lost,
-    );
+    const text = `the connection to this machine's daemon was lost, and ${how}: ${fate}; ${remedy}`;
+    throw new MeshError('lost', text, lost);
   }
 
   /** @returns null if the job is cancelled first, or if the daemon does not come back */

@@ -8,8 +8,9 @@ import {
 } from '../protocol/inherited-variables.ts';
 import { LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX, SUBMITTER_CHARS_MAX } from '../protocol/limits.ts';
 import { callersLimits } from '../platform/system/limits.ts';
-import type { JobSpec, Requirements, SyncSpec } from './types.ts';
+import type { ApiClient, JobSpec, Requirements, SyncSpec } from './types.ts';
 import { terminalOf } from '../platform/system/linux.ts';
+import { nullIfRefused } from './run-reports.ts';
 
 export type JobTemplate = Omit<JobSpec, 'command'>;
 
@@ -98,4 +99,10 @@ export function agentSessionOf(env: NodeJS.ProcessEnv): string | null {
     if (id !== undefined && id !== '') return `${agent}:${id}`.slice(0, SUBMITTER_CHARS_MAX);
   }
   return null;
+}
+
+/** The locks of a command, with those that its project gives it; undefined if it has none. */
+export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {
+  // If the daemon is older, or the project's settings are wrong, the job itself says so.
+  return ((await api.call('classify', { spec }).catch(nullIfRefused)) ?? spec).locks?.slice();
 }

@@ -14,7 +14,7 @@ export async function offsetOfTail(api: ApiClient, log: Log, lines: number): Pro
   let wanted = lines;
   // A newline that is the last byte begins no further line.
   for (let to = size - 1, bytes = FIRST_PIECE_BYTES; to > 0; to -= bytes, bytes *= 2) {
-    const starts = await lineStarts(api, log, { from: Math.max(0, to - bytes), to }, wanted);
+    const starts = await lineStarts(api, log, Math.max(0, to - bytes), to, wanted);
     const start = starts.at(-wanted);
     if (start !== undefined) return start;
     wanted -= starts.length;
@@ -40,12 +40,7 @@ async function sizeOf(api: ApiClient, log: Log): Promise<number> {
 }
 
 /** The offsets behind the newlines of a piece, in order: all of them, or at least the last `wanted`. */
-async function lineStarts(
-  api: ApiClient,
-  log: Log,
-  { from, to }: { readonly from: number; readonly to: number },
-  wanted: number,
-): Promise<number[]> {
+async function lineStarts(api: ApiClient, log: Log, from: number, to: number, wanted: number): Promise<number[]> {
   const enough = new AbortController();
   let starts: number[] = [];
   let offset = from;

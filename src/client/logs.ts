@@ -68,16 +68,10 @@ function gapsIn(answer: ApiResults['logs'], offset: number, nextOffset: number):
   return answer.next_offset > nextOffset ? [...before, [nextOffset, answer.next_offset]] : before;
 }
 
-interface Piece {
-  /** Null if the connection was lost and the read may go on over the next one. */
-  readonly answer: ApiResults['logs'] | null;
-  readonly nextOffset: number;
-}
-
 type PieceRequest = LogsRequest & { readonly attempt: number | null };
 
-/** Reads up to a gap, a new attempt, the end, or the loss of the connection. */
-async function readPiece(link: DaemonLink, request: PieceRequest, io: LogsIo): Promise<Piece> {
+/** Reads up to a gap, a new attempt, the end, or the loss of the connection: then `answer` is null. */
+async function readPiece(link: DaemonLink, request: PieceRequest, io: LogsIo) {
   const connection = await link.connection();
   if (connection.closed) throw connectionLost('the connection is closed');
   const stop = (): void => reader.drop();

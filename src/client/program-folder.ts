@@ -1,4 +1,4 @@
-// The folder of the installed package: how `upgrade` packs it, recognises its build, and decides whether to replace it.
+// The folder of the installed package: how `add` and `upgrade` pack it, recognise its build, and replace it.
 import { createHash } from 'node:crypto';
 import { accessSync, constants, cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -76,8 +76,6 @@ export function whyIrreplaceable(root: string): string | null {
   if (statSync(root).uid === process.geteuid?.() && [root, dirname(root)].every(isWritable)) return null;
   return `runs from ${root}, which is another account's or cannot be written. ${remedy}`;
 }
-
-// Copies the running meshwork package, so that it can be sent to another machine.
 
 /** Identifies a build, even if its version is not new. `hash` is of dist/cli.js, which names all other files by content. */
 export interface Build {

@@ -36,7 +36,7 @@ interface Transfer {
 
 /**
  * The daemon's part of `upgrade`: passes a client's steps on to another node, and receives a package from an admin.
- * A process of its own installs that (src/cli/mesh/upgrade-install.ts), since it must outlive this daemon.
+ * A process of its own installs that (src/cli/mesh/upgrade-command.ts), since it must outlive this daemon.
  */
 export class UpgradeControl {
   readonly #node: UpgradeControlOptions;

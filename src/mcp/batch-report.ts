@@ -1,15 +1,8 @@
 import { messageOf } from '../util/index.ts';
-import {
-  boundedRun,
-  brief,
-  briefChanges,
-  isNoChange,
-  RESULT_CHARS_MAX,
-  type BatchEntry,
-  briefError,
-} from './run-report.ts';
+import { type BatchEntry, boundedRun, brief, briefChanges, briefError, RESULT_CHARS_MAX } from './run-report.ts';
 import type { OutputFile } from './output-capture.ts';
 import { fitText, jsonChars, shown, type JsonDocument } from './shown-text.ts';
+import { changeCounts } from '../client/run-reports.ts';
 
 const COMMAND_CHARS = { full: 2000, compact: 300, minimal: 80 } as const;
 const COMPACT_CHANGES_MAX = 5;
@@ -97,10 +90,7 @@ const emptySlot = (entry: BatchEntry, bare: JsonDocument): Slot => ({
 });
 
 /** Chooses the fullest form of entries that leaves space for outputs. If even the shortest is too long, omits some. */
-function resultsWithin(
-  entries: readonly BatchEntry[],
-  charsMax: number,
-): { readonly results: readonly JsonDocument[]; readonly cut: boolean } {
+function resultsWithin(entries: readonly BatchEntry[], charsMax: number): { results: JsonDocument[]; cut: boolean } {
   for (const form of BATCH_FORMS) {
     const slots = entries.map((entry) => emptySlot(entry, bareEntry(entry, form)));
     const bareChars = charsOf(slots);
@@ -203,7 +193,8 @@ export function bareEntry(entry: BatchEntry, form: BatchForm): JsonDocument {
   if (form === 'minimal') return { command, return_code: run.return_code, ...outcome };
   const notices = run.notices.length === 0 ? {} : { notices: boundedRun(run).notices.slice(0, 2) };
   const { return_code, executed_on, success } = boundedRun(run);
-  const changes = isNoChange(run.changes) ? {} : { changes: briefChanges(run.changes, COMPACT_CHANGES_MAX) };
+  const hasChanges = Object.values(changeCounts(run.changes)).some((count) => count > 0);
+  const changes = hasChanges ? { changes: briefChanges(run.changes, COMPACT_CHANGES_MAX) } : {};
   return { command, ...notices, return_code, executed_on, stdout: '', stderr: '', ...changes, success, ...outcome };
 }
 

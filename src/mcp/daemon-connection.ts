@@ -1,7 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { hasCode, MeshError, messageOf } from '../util/index.ts';
-import type { ApiClient } from '../client/api-client.ts';
-import type { SettingsReport } from '../client/types.ts';
+import type { ApiClient, SettingsReport } from '../client/types.ts';
 
 export type DaemonApi = Pick<ApiClient, 'call' | 'submit' | 'logs' | 'closed' | 'whenClosed' | 'close'>;
 

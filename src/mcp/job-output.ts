@@ -1,89 +1,17 @@
 // The MCP tool `job_output`: reads a piece of a job's output, and says how to read on.
+import { readFile } from 'node:fs/promises';
 import { hasCode, MeshError } from '../util/index.ts';
-import { listedCommand, readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
-import type { OwnProgram } from '../client/split/own-run.ts';
+import { readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
+import { type OwnProgram, reportFileOf } from '../client/split/own-run.ts';
 import { gapText, type LogsIo } from '../client/logs.ts';
 import type { JobRecord, LogStream } from '../client/types.ts';
 import { pause } from '../platform/pause.ts';
 import type { DaemonApi } from './daemon-connection.ts';
-import { brief, briefChanges, briefError, briefNotices, NOTICES_MAX, RESULT_CHARS_MAX } from './run-report.ts';
-import {
-  bytesOfText,
-  CHARACTER_BYTES_MAX,
-  inToolWords,
-  jsonChars,
-  type JsonDocument,
-  prefixWithin,
-  shown,
-  shownDeep,
-  textSlice,
-} from './shown-text.ts';
-import { splitReportOf } from './split.ts';
-import { hasSucceeded } from '../jobs/rules/run-object.ts';
-import { pickFields, RESULT_FIELDS } from '../protocol/result-fields.ts';
-
-// Describes a job for the MCP tools, and names it as an MCP resource.
-
-const COMMAND_CHARS_MAX = 1000;
-const LISTED_COMMAND_CHARS_MAX = 200;
-const LINE_CHARS_MAX = 1000;
-const ERROR_CHARS_MAX = 4000;
-
-/** Addresses of jobs as MCP resources begin with this. Clients show it. */
-export const JOB_URI_PREFIX = 'meshwork://jobs/';
-
-/** The job id in an argument, which may also be a resource's address. */
-export const jobNameOf = (given: string): string =>
-  given.startsWith(JOB_URI_PREFIX) ? given.slice(JOB_URI_PREFIX.length) : given.trim();
-
-const briefOrNull = (text: string | null, charsMax = LINE_CHARS_MAX): string | null =>
-  text === null ? null : brief(text, charsMax);
-
-/** The state of any job of the mesh: the fields of the run object, without output. */
-export function jobFacts(record: JobRecord): JsonDocument {
-  const isFinished = record.state === 'finished';
-  const { notices: _notices, changes, ...fields } = pickFields(RESULT_FIELDS, record);
-  return {
-    ...shownDeep(fields),
-    return_code: isFinished ? record.return_code : null,
-    success: isFinished ? hasSucceeded(record) : null,
-    reason: isFinished ? record.reason : null,
-    job_id: record.job,
-    command: brief(listedCommand(record.command), COMMAND_CHARS_MAX),
-    submitted_at: shown(record.origin),
-    cwd: briefOrNull(record.cwd, 2 * LINE_CHARS_MAX),
-    ...(isFinished ? {} : { detail: brief(record.detail, LINE_CHARS_MAX), queue_position: record.queue_position }),
-    route: brief(inToolWords(record.route), LINE_CHARS_MAX),
-    ...(changes === null ? {} : { changes: briefChanges(changes) }),
-    ...(record.late ? { late: true } : {}),
-    ...briefError(record.error, ERROR_CHARS_MAX),
-  };
-}
-
-export function jobNotices(record: JobRecord, own: readonly string[] = []): string[] {
-  // A server may run for days. Its latest notices matter most, and earlier calls have shown the others.
-  const ofJob = record.state === 'finished' ? record.notices : record.notices.slice(own.length - NOTICES_MAX);
-  return briefNotices([...own, ...ofJob]);
-}
-
-export function listedJob(record: JobRecord): JsonDocument {
-  const isFinished = record.state === 'finished';
-  return {
-    job_id: record.job,
-    state: record.state,
-    command: brief(listedCommand(record.command), LISTED_COMMAND_CHARS_MAX),
-    submitted_at: shown(record.origin),
-    submitted: new Date(record.submitted_ms).toISOString(),
-    executed_on: briefOrNull(record.executed_on),
-    return_code: isFinished ? record.return_code : null,
-    reason: isFinished ? record.reason : null,
-    ...(isFinished
-      ? { duration_ms: record.duration_ms }
-      : { detail: brief(record.detail, LISTED_COMMAND_CHARS_MAX), queue_position: record.queue_position }),
-    ...(record.ports === undefined ? {} : { ports: shownDeep(record.ports) }),
-    ...(record.late ? { late: true } : {}),
-  };
-}
+import { brief, RESULT_CHARS_MAX } from './run-report.ts';
+import { bytesOfText, jsonChars, type JsonDocument, prefixWithin, shown, textSlice } from './shown-text.ts';
+import { whenThere } from '../platform/if-there.ts';
+import type { SplitReport } from '../client/split/split-run.ts';
+import { jobFacts, jobNotices } from './job-facts.ts';
 
 /** How long to wait for a job's final state after its output has ended. That state comes by way of the job's origin. */
 const END_WAIT_MS_MAX = 2000;
@@ -174,6 +102,7 @@ function nextCall(record: JobRecord, piece: Piece, wish: OutputWish): string | n
 const GATHER_MS = 1000;
 /** A job that waits for a slot has no output to follow, so it is checked at this interval. */
 const RECHECK_MS = 1000;
+const CHARACTER_BYTES_MAX = 4;
 
 interface ReadWish {
   readonly job: string;
@@ -190,17 +119,7 @@ interface Gap {
   readonly to: number;
 }
 
-interface Piece {
-  /** Offset of the first byte. It is later than the requested one if bytes were dropped there. */
-  readonly offset: number;
-  readonly text: string;
-  /** The offset to read on from: after the last byte, or after a gap that follows it. */
-  readonly nextOffset: number;
-  /** Whether the output has ended and nothing follows `nextOffset`. */
-  readonly isEnd: boolean;
-  /** The attempt that the job was run again in, if so. Its output starts at offset 0. */
-  readonly runAgain: number | null;
-}
+type Piece = ReturnType<Reading['piece']>;
 
 /** Reads output of a job. If there is none yet, waits up to `waitMs`. @throws MeshError as ApiClient.logs does */
 export async function readOutput(api: DaemonApi, wish: ReadWish): Promise<Reading> {
@@ -296,7 +215,7 @@ class Reading {
   }
 
   /** The text to show, of at most `charsMax` as JSON. Its first character is shown even if it exceeds `bytesMax`. */
-  piece(bytesMax: number, charsMax: number): Piece {
+  piece(bytesMax: number, charsMax: number) {
     const all = Buffer.concat(this.#chunks);
     const nothingFollows = this.#behindGap !== null || this.runAgain !== null || this.hasEnded;
     const slice = textSlice(all, bytesMax, nothingFollows);
@@ -304,11 +223,34 @@ class Reading {
     const bytes = text.length === slice.text.length ? slice.bytes : bytesOfText(all, text.length);
     const isWhole = bytes === all.byteLength;
     return {
+      /** Offset of the first byte. It is later than the requested one if bytes were dropped there. */
       offset: this.offset,
       text,
+      /** The offset to read on from: after the last byte, or after a gap that follows it. */
       nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : this.offset + bytes,
       isEnd: isWhole && this.#behindGap === null && this.hasEnded,
+      /** The attempt that the job was run again in, if so. Its output starts at offset 0. */
       runAgain: isWhole ? this.runAgain : null,
     };
   }
+}
+
+/** With these bounds, failures take at most half of a result. */
+const FAILURES_MAX = 15;
+const MESSAGE_CHARS_MAX = 700;
+const NAME_CHARS_MAX = 200;
+
+/** What a split run has left, with its failures cut to size; null if this batch is none, or has not ended. */
+export async function splitReportOf({ home }: OwnProgram, batch: string): Promise<SplitReport | null> {
+  const text = await whenThere(readFile(reportFileOf(home, batch), 'utf8'));
+  if (text === null) return null;
+  const report = JSON.parse(text) as SplitReport;
+  const failures = report.tests.failures.slice(0, FAILURES_MAX).map(({ name, file, node, message, rerun }) => ({
+    name: brief(name, NAME_CHARS_MAX),
+    file: brief(file, NAME_CHARS_MAX),
+    node: brief(node, NAME_CHARS_MAX),
+    message: brief(message, MESSAGE_CHARS_MAX),
+    rerun: brief(rerun, 2 * NAME_CHARS_MAX),
+  }));
+  return { ...report, tests: { ...report.tests, failures } };
 }

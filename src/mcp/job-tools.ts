@@ -1,35 +1,30 @@
-// The MCP tools and resources for jobs that were submitted earlier.
-import { hasCode, MeshError, MS_PER_SECOND, ownCommand } from '../util/index.ts';
+// The MCP tools and resources for jobs that were submitted earlier, and for what they changed in a project.
+import { z } from 'zod';
+import { hasCode, KIB, MeshError, MIB, MS_PER_SECOND, ownCommand } from '../util/index.ts';
 import type { DiffFile, DiffReport, JobRecord } from '../client/types.ts';
 import { endJob } from '../client/batch/halt.ts';
 import type { Daemon, DaemonApi, DaemonConnection } from './daemon-connection.ts';
-import {
-  JOB_URI_PREFIX,
-  jobFacts,
-  jobNameOf,
-  jobNotices,
-  listedJob,
-  outputDocument,
-  outputless,
-  readOutput,
-} from './job-output.ts';
+import { outputDocument, outputless, readOutput } from './job-output.ts';
 import { jobDiffSchema, jobListSchema, jobOutputSchema, jobSchema, jobUndoSchema } from './result-schemas.ts';
 import { asManyAsFit, brief, briefChanges, briefNotices, RESULT_CHARS_MAX } from './run-report.ts';
 import { fitText, jsonChars, type JsonDocument, shown } from './shown-text.ts';
-import {
-  jobCancelArguments,
-  jobDiffArguments,
-  jobListArguments,
-  jobOutputArguments,
-  jobUndoArguments,
-  toolOf,
-  type ToolParts,
-  waitOf,
-} from './tool.ts';
+import { cwdArgument, seconds, toolOf, type ToolParts, waitOf } from './tool.ts';
 import type { WorkingDirectory } from './working-directory.ts';
+import { JOB_URI_PREFIX, jobFacts, jobNameOf, jobNotices, listedJob } from './job-facts.ts';
 
 /** SIGTERM, 5 s, SIGKILL, and the way there and back. */
 const CANCEL_WAIT_MS_MAX = 8000;
+const JOB_ID_CHARS_MAX = 200;
+/** More than a result can show. Clients may ask for more than they get. */
+const READ_BYTES_MAX = MIB;
+const DEFAULT_LISTED_JOBS = 10;
+const DEFAULT_READ_BYTES = 32 * KIB;
+
+const jobId = z.string().min(1).max(JOB_ID_CHARS_MAX).describe('The id, or its start.');
+const jobUndoArguments = z.strictObject({
+  job_id: jobId.optional().describe('Default: the last job that changed sources.'),
+  cwd: cwdArgument,
+});
 
 const NO_JOB = { notices: [], state: null, return_code: null, success: null, reason: null, job_id: null };
 
@@ -37,7 +32,14 @@ export const jobOutput = toolOf({
   name: 'job_output',
   title: 'Output and state of a job',
   description: `Reads a job's output from offset on, and says how the job stands. Use it for a job that goes on, instead of starting it again, and for output that was cut. \`next\` says how to read on.`,
-  arguments: jobOutputArguments,
+  arguments: z.strictObject({
+    job_id: jobId,
+    offset: z.int().default(0).describe('The last next_offset.'),
+    stream: z.enum(['stdout', 'stderr', 'merged']).default('merged').describe('Offsets count within it.'),
+    until: z.enum(['output', 'end']).optional().describe('"end": wait for the end, not just for new output.'),
+    wait_s: seconds.optional().describe('How long to wait for output or the end.'),
+    max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
+  }),
   outputSchema: jobOutputSchema,
   readOnly: true,
   alwaysLoad: true,
@@ -82,7 +84,7 @@ export const jobCancel = toolOf({
   name: 'job_cancel',
   title: 'End a job',
   description: `Ends a job that runs or waits on any machine, with all its processes, and says how it ended. Its output stays readable.`,
-  arguments: jobCancelArguments,
+  arguments: z.strictObject({ job_id: jobId }),
   outputSchema: jobSchema,
   readOnly: false,
   none: NO_JOB,
@@ -107,7 +109,10 @@ export const jobList = toolOf({
   name: 'job_list',
   title: 'Jobs of the mesh',
   description: `Lists the jobs of all machines: those that wait or run, then those that ended, newest first. Use it to find a job_id.`,
-  arguments: jobListArguments,
+  arguments: z.strictObject({
+    all: z.boolean().default(false).describe('Also older jobs.'),
+    limit: z.int().min(1).default(DEFAULT_LISTED_JOBS),
+  }),
   outputSchema: jobListSchema,
   readOnly: true,
   none: { notices: [], jobs: [], jobs_left_out: 0 },
@@ -188,8 +193,6 @@ async function jobWithLastOutput(api: DaemonApi, name: string): Promise<JsonDocu
   return { ...facts, stream: 'merged', offset: piece.offset, next_offset: piece.nextOffset, output: shown(piece.text) };
 }
 
-// The MCP tools that show, take back or apply what a job changed in a project.
-
 /** Small enough that one file always fits into a result beside the notices, so that every call makes progress. */
 const PATCH_CHARS_MAX = 20_000;
 const PATH_CHARS_MAX = 1000;
@@ -198,7 +201,9 @@ export const jobDiff = toolOf({
   name: 'job_diff',
   title: 'What a job changed in the project',
   description: `Shows what a job on another machine did to the project's sources and branches, as a diff for each file. A file that is "held" or a "conflict" waits for \`meshwork apply JOB PATH\`.`,
-  arguments: jobDiffArguments,
+  arguments: jobUndoArguments.extend({
+    offset: z.int().min(0).default(0).describe('The last next_offset.'),
+  }),
   outputSchema: jobDiffSchema,
   readOnly: true,
   none: { notices: [], job_id: null, git: [], files: [] },
@@ -245,10 +250,10 @@ export const jobUndo = toolOf({
 
 /** @throws MeshError if no command could run in that directory either */
 async function jobInProject(
-  args: { readonly job_id?: string | undefined; readonly cwd?: string | undefined },
+  args: z.output<typeof jobUndoArguments>,
   { settings }: Daemon,
   directory: WorkingDirectory,
-): Promise<{ readonly job?: string; readonly cwd: string }> {
+) {
   const cwd = await directory.resolve(args.cwd, settings.roots);
   return { ...(args.job_id === undefined ? {} : { job: jobNameOf(args.job_id) }), cwd };
 }

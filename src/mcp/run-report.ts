@@ -156,9 +156,6 @@ export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes 
   return Object.values(more).some((count) => count > 0) ? { ...listed, more } : listed;
 }
 
-export const isNoChange = (changes: Changes): boolean =>
-  Object.values(changeCounts(changes)).every((count) => count === 0);
-
 const LEFT_NAMED_MAX = 3;
 
 /** A notice about products that stayed on the executor: a model may try to run one of them here next. */

@@ -27,8 +27,11 @@ import type { JobOutput } from '../client/batch/batch-job.ts';
 import type { JobTemplate } from '../client/job-spec.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import { KEPT_BYTES_MAX, OutputCapture, type OutputFile } from './output-capture.ts';
-import { lineOf } from '../client/split/own-run.ts';
-import { planJob } from './split.ts';
+import { askSplitOffer, asOwnJob, lineOf, type OwnProgram, withSplitNotices } from '../client/split/own-run.ts';
+import { suiteOf } from '../client/split/offer.ts';
+import { RunsWhole } from '../client/split/runner.ts';
+import type { Tests } from '../client/split/verdict.ts';
+import { splitReportOf } from './job-output.ts';
 
 export const clusterBash = toolOf({
   name: 'cluster_bash',
@@ -174,8 +177,7 @@ async function runCommands(
     (await planJob(api, call.program, { ...template, command: shellLineOf(asked.commands[0]) }, asked.one.split));
   const commands = planned === undefined ? asked.commands : [lineOf(planned.spec.command)];
   const plan = { commands, halt: asked.halt, template: planned?.spec ?? template, startedMs, waitMs, openFile };
-  const batch = new CommandBatch(api, plan);
-  const entries = await batch.run(call);
+  const { entries, batch } = await runBatch(api, plan, call);
   const [first] = entries;
   if (planned !== undefined && first !== undefined) {
     const run = withPlaceOfFailure(await planned.finish(first.outcome.run), ownName);
@@ -219,118 +221,118 @@ interface BatchPlan extends Pick<CommandsAsked, 'commands' | 'halt'> {
   readonly openFile: (name: string) => OutputFile;
 }
 
-/** Runs the commands of one tool call. When its wait is over, unfinished ones go on in the background with an id. */
-class CommandBatch {
-  readonly #plan: BatchPlan;
-  readonly #batch: Batch<readonly [number, unknown], CommandOutput>;
-  readonly #entries: BatchEntry[] = [];
-  #latest: CommandOutput | null = null;
-  #begun = 0;
-  #streamFiles = 0;
-  #timer: NodeJS.Timeout | undefined;
-  #isLeft = false;
-  #whyNotStarted = new MeshError('daemon_not_running', 'the daemon went away before this command; it was not run');
-
-  constructor(api: DaemonApi, plan: BatchPlan) {
-    const { commands, halt, template, openFile } = plan;
-    this.#plan = plan;
-    const keptBytesMax = Math.min(KEPT_BYTES_MAX, Math.floor(BATCH_KEPT_BYTES_MAX / (2 * commands.length)));
-    const openOne = (name: string) => (++this.#streamFiles > STREAM_FILES_MAX ? null : openFile(name));
-    this.#batch = new Batch<readonly [number, unknown], CommandOutput>(api, {
-      items: commands.entries(),
-      commandOf: commands.length > 1 ? ([, command]) => (typeof command === 'string' ? command : '') : undefined,
-      // The ports of a batch's jobs are not opened here, since another of its jobs may run here and need the same port.
-      specOf: ([, command]) => ({ ...this.#specToSubmit(command), ...(commands.length > 1 ? { ports: 'back' } : {}) }),
-      outputOf: () => (this.#latest = new CommandOutput(keptBytesMax, openOne)),
-      cwd: template.cwd,
-      width: SUBMITTED_MAX,
-      halt,
-      onHalt: (failed) => {
-        const text = `not started: ${failed} had failed (halt ${halt?.when},fail=${halt?.failures})`;
-        this.#whyNotStarted = new MeshError('cancelled', text);
-      },
-      print: async (job) => {
-        const [index] = job.item;
-        this.#entries[index] = this.#entry(index, await job.ended, job.output);
-      },
-    });
-  }
-
-  get progress(): Progress {
-    return this.#batch.progress;
-  }
-
-  /** Aborting `signal` ends the commands, or leaves them in the background if the call is out of time. */
-  async run({ signal, progress }: ToolContext): Promise<BatchEntry[]> {
-    const cancel = (): void => {
-      this.#whyNotStarted = new MeshError('cancelled', 'cancelled before it was submitted; nothing was run');
-      this.#batch.stop(true);
-    };
-    const leave = (): void => (isOutOfTime(signal) ? this.#leaveInBackground() : cancel());
-    signal.addEventListener('abort', leave, { once: true });
-    if (signal.aborted) cancel();
-    progress(() => this.#progressText());
-    await this.#batch.run();
-    signal.removeEventListener('abort', leave);
-    clearTimeout(this.#timer);
-    return this.#plan.commands.map((_, index) => this.#entries[index] ?? this.#notStarted(index));
-  }
-
-  /** An invalid command gets its own error, even if something else kept it from being started. */
-  #notStarted(index: number): BatchEntry {
-    let why: unknown = this.#whyNotStarted;
-    try {
-      shellLineOf(this.#plan.commands[index]);
-    } catch (error) {
-      why = error;
-    }
-    return this.#entry(index, refusalReport(why, this.#plan.template.cwd), new CommandOutput(0, () => null));
-  }
-
-  #entry(index: number, run: RunReport, output: CommandOutput): BatchEntry {
-    const command = this.#plan.commands[index];
-    const { stdout, stderr } = output;
-    // The daemon reports sizes only for finished commands, but job_output needs them to continue.
-    const sizes = { stdout_bytes: stdout.totalBytes, stderr_bytes: stderr.totalBytes };
-    const isWhole = run.state === 'finished' && run.job_id !== null;
-    return {
-      index,
-      command: typeof command === 'string' ? command : JSON.stringify(command),
-      outcome: { run: isWhole ? run : { ...run, job_id: run.job_id ?? output.job, ...sizes }, stdout, stderr },
-    };
-  }
-
-  /** Also counts the command as begun. @throws MeshError `bad_command` */
-  #specToSubmit(command: unknown): JobSpec {
-    this.#begun += 1;
-    this.#planToLeave();
-    return { ...this.#plan.template, command: shellLineOf(command), durable: this.#isLeft };
-  }
-
+/**
+ * Runs the commands of one tool call. When its wait is over, unfinished ones go on in the background with an id.
+ * Aborting `signal` ends the commands, or leaves them in the background if the call is out of time.
+ */
+async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: ToolContext) {
+  const { commands, halt, template, startedMs, waitMs, openFile } = plan;
+  const ended: BatchEntry[] = [];
+  let latest: CommandOutput | undefined;
+  let begun = 0;
+  let streamFiles = 0;
+  let timer: NodeJS.Timeout | undefined;
+  let isLeft = false;
+  let whyNotStarted = new MeshError('daemon_not_running', 'the daemon went away before this command; it was not run');
+  const leaveInBackground = (): void => {
+    if (isLeft) return;
+    isLeft = true;
+    batch.detach();
+  };
   /** Sets when the commands are left in the background: in time to submit the rest, so that each gets an id. */
-  #planToLeave(): void {
-    if (this.#isLeft) return;
-    clearTimeout(this.#timer);
-    const { startedMs, waitMs } = this.#plan;
-    const notBegun = Math.max(0, this.#plan.commands.length - this.#begun - SUBMITTED_MAX);
+  const planToLeave = (): void => {
+    clearTimeout(timer);
+    const notBegun = Math.max(0, commands.length - begun - SUBMITTED_MAX);
     const leftMs = startedMs + waitMs - Math.min(waitMs / 2, notBegun * SUBMIT_EACH_MS) - performance.now();
     // A call that waits at all gives its first command a moment, so that its first output is shown.
-    if (leftMs > 0 || (waitMs > 0 && this.#begun === 1))
-      this.#timer = setTimeout(() => this.#leaveInBackground(), leftMs);
-    else this.#leaveInBackground();
-  }
+    if (leftMs > 0 || (waitMs > 0 && begun === 1)) timer = setTimeout(leaveInBackground, leftMs);
+    else leaveInBackground();
+  };
+  const keptBytesMax = Math.min(KEPT_BYTES_MAX, Math.floor(BATCH_KEPT_BYTES_MAX / (2 * commands.length)));
+  const openOne = (name: string) => (++streamFiles > STREAM_FILES_MAX ? null : openFile(name));
+  const batch: Batch<Numbered, CommandOutput> = new Batch<Numbered, CommandOutput>(api, {
+    items: commands.entries(),
+    commandOf: commands.length > 1 ? ([, command]) => (typeof command === 'string' ? command : '') : undefined,
+    specOf: ([, command]) => {
+      begun += 1;
+      if (!isLeft) planToLeave();
+      const spec = { ...template, command: shellLineOf(command), durable: isLeft };
+      // The ports of a batch's jobs are not opened here, since another of its jobs may run here and need the same port.
+      return commands.length > 1 ? { ...spec, ports: 'back' } : spec;
+    },
+    outputOf: () => (latest = new CommandOutput(keptBytesMax, openOne)),
+    cwd: template.cwd,
+    width: SUBMITTED_MAX,
+    halt,
+    onHalt: (failed) => {
+      const text = `not started: ${failed} had failed (halt ${halt?.when},fail=${halt?.failures})`;
+      whyNotStarted = new MeshError('cancelled', text);
+    },
+    print: async (job) => void (ended[job.item[0]] = entryOf(job.item, await job.ended, job.output)),
+  });
+  const cancel = (): void => {
+    whyNotStarted = new MeshError('cancelled', 'cancelled before it was submitted; nothing was run');
+    batch.stop(true);
+  };
+  const leave = (): void => (isOutOfTime(signal) ? leaveInBackground() : cancel());
+  signal.addEventListener('abort', leave, { once: true });
+  if (signal.aborted) cancel();
+  progress(() => progressText(latest?.describe() ?? '', commands.length, batch.progress));
+  await batch.run();
+  signal.removeEventListener('abort', leave);
+  clearTimeout(timer);
+  const entries = commands.map((command, at) => ended[at] ?? notStarted([at, command], whyNotStarted, template.cwd));
+  return { entries, batch };
+}
 
-  #leaveInBackground(): void {
-    if (this.#isLeft) return;
-    this.#isLeft = true;
-    this.#batch.detach();
-  }
+type Numbered = readonly [index: number, command: unknown];
 
-  #progressText(): string {
-    const latest = this.#latest?.describe() ?? '';
-    const all = this.#plan.commands.length;
-    if (all === 1) return latest;
-    const { finished, failed } = this.#batch.progress;
-    return [`${finished} of ${all} done${failed === 0 ? '' : `, ${failed} failed`}`, latest].filter(Boolean).join('; ');
+/** An invalid command gets its own error, even if something else kept it from being started. */
+function notStarted(item: Numbered, why: unknown, cwd: string): BatchEntry {
+  try {
+    shellLineOf(item[1]);
+  } catch (error) {
+    why = error;
   }
+  return entryOf(item, refusalReport(why, cwd), new CommandOutput(0, () => null));
+}
+
+function entryOf([index, command]: Numbered, run: RunReport, { job, stdout, stderr }: CommandOutput): BatchEntry {
+  // The daemon reports sizes only for finished commands, but job_output needs them to continue.
+  const sizes = { stdout_bytes: stdout.totalBytes, stderr_bytes: stderr.totalBytes };
+  const isWhole = run.state === 'finished' && run.job_id !== null;
+  const outcome = { run: isWhole ? run : { ...run, job_id: run.job_id ?? job, ...sizes }, stdout, stderr };
+  return { index, command: typeof command === 'string' ? command : JSON.stringify(command), outcome };
+}
+
+function progressText(latest: string, all: number, { finished, failed }: Progress): string {
+  if (all === 1) return latest;
+  return [`${finished} of ${all} done${failed === 0 ? '' : `, ${failed} failed`}`, latest].filter(Boolean).join('; ');
+}
+
+/** The job for one command, and what completes its result. */
+interface Planned {
+  readonly spec: JobSpec;
+  readonly finish: (run: RunReport) => Promise<RunReport & { readonly tests?: Tests }>;
+}
+
+/** @param split undefined leaves it to the project's settings */
+async function planJob(api: DaemonApi, program: OwnProgram, spec: JobSpec, split?: boolean): Promise<Planned> {
+  const whole = (...why: string[]): Planned => ({ spec, finish: (run) => withSplitNotices(api, spec, run, why) });
+  if (!(split ?? (await askSplitOffer(api, spec, null)).auto)) return whole();
+  try {
+    await suiteOf(spec);
+  } catch (error) {
+    if (!(error instanceof RunsWhole)) throw error;
+    return whole(`the suite runs whole: ${error.message}`);
+  }
+  const own = asOwnJob(spec, program);
+  const finish: Planned['finish'] = async (run) => {
+    const report = run.reason === 'exited' ? await splitReportOf(program, own.batch) : null;
+    if (report === null) return run;
+    const { notices, tests, ...rest } = report;
+    const { job_id, stdout_bytes, stderr_bytes } = run;
+    return { notices: [...run.notices, ...notices], tests, ...rest, job_id, stdout_bytes, stderr_bytes };
+  };
+  return { spec: own, finish };
 }

@@ -40,13 +40,6 @@ const AFTER_PROGRESS_MS = 50;
 /** How long the first calls wait for the client's roots. A client that names roots does so at once. */
 const ROOTS_MS_MAX = 3000;
 
-interface ServedTools {
-  /** Resolves after `end`, or once a message was too long. The end of stdin does not count. */
-  readonly whenClosed: Promise<void>;
-  /** Aborts every call, waits for them for at most `waitMsMax`, and closes the transport. */
-  end(waitMsMax: number): Promise<void>;
-}
-
 interface ServeOptions {
   readonly resources: JobResources;
   /** The tool that the client's hooks call by name. It is in no list, so no model sees it. */
@@ -61,7 +54,7 @@ interface ServeOptions {
  * Begins to serve tools over stdio; the result ends that. The low-level `Server` is used because arguments are checked
  * in this product: a refusal is then a result that says what to do, and no protocol error.
  */
-export async function serveTools(tools: readonly Tool[], options: ServeOptions): Promise<ServedTools> {
+export async function serveTools(tools: readonly Tool[], options: ServeOptions) {
   const server = new Server(
     { name: 'meshwork', title: 'meshwork', version: VERSION },
     { capabilities: { tools: {}, resources: {} }, instructions: INSTRUCTIONS },
@@ -106,8 +99,10 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions):
   Object.assign(transport, { onmessage: (message: JSONRPCMessage) => (protocol = protocolOf(message) ?? protocol) });
   await server.connect(transport);
   return {
+    /** Resolves after `end`, or once a message was too long. The end of stdin does not count. */
     whenClosed,
-    end: async (waitMsMax) => {
+    /** Aborts every call, waits for them for at most `waitMsMax`, and closes the transport. */
+    end: async (waitMsMax: number): Promise<void> => {
       ending.abort();
       await within(Promise.allSettled(calls), waitMsMax);
       // The results of these calls are written in the next turn of the event loop.

@@ -1,11 +1,10 @@
 // The MCP server, by which coding agents use the mesh.
 //
 // An agent starts `meshwork mcp`, and talks to it on stdin and stdout. This file lists the tools. `run-tools.ts` has
-// those that run commands, `job-tools.ts` those about jobs that go on in the background, `shelf-tools.ts` those about
-// changed files, and `mesh-tools.ts` the status. Each asks the daemon through `src/client`.
-// A model pays for every word, so results are cut to a size, and long output goes to files (`output-files.ts`).
-// `tool-arguments.ts` checks what a model sends, and `sdk-server.ts` is the only file that knows the MCP library.
-// docs/mcp.md is the contract.
+// those that run commands, `job-tools.ts` those about earlier jobs and their changes, and `mesh-tools.ts` the status.
+// Each asks the daemon through `src/client`, and `tool.ts` checks what a model sends.
+// A model pays for every word, so results are cut to a size, and long output goes to files (`output-capture.ts`).
+// `sdk-server.ts` is the only file that knows the MCP library. docs/mcp.md is the contract.
 
 import { Console } from 'node:console';
 import { join } from 'node:path';

@@ -42,18 +42,12 @@ export function clip(text: string, charsMax: number): string {
   return `${text.slice(0, charsMax - 1).replace(/[\uD800-\uDBFF]$/, '')}…`;
 }
 
-interface FittedText {
-  readonly text: string;
-  readonly cut: boolean;
-  /** How much of `head` comes before the mark, in UTF-16 units of the original text. */
-  readonly headChars: number;
-}
-
 /**
  * Leaves out the middle of a text, so that it takes at most `charsMax` within JSON. `mark` stands for what is missing.
  * If `tail` is null, `head` is the whole text; else the middle is missing already.
+ * In the result, `headChars` is how much of `head` comes before the mark, in UTF-16 units of the original text.
  */
-export function fitText(head: string, tail: string | null, mark: string, charsMax: number): FittedText {
+export function fitText(head: string, tail: string | null, mark: string, charsMax: number) {
   if (tail === null && textCharsUpTo(head, charsMax) <= charsMax)
     return { text: shown(head), cut: false, headChars: head.length };
   const charsLeft = charsMax - textChars(mark);
@@ -107,11 +101,7 @@ export function bytesOfText(bytes: Uint8Array, chars: number): number {
 }
 
 /** Decodes up to `bytesMax` bytes, or a longer first character. An incomplete one becomes U+FFFD only at the end. */
-export function textSlice(
-  bytes: Uint8Array,
-  bytesMax: number,
-  isEnd: boolean,
-): { readonly text: string; readonly bytes: number } {
+export function textSlice(bytes: Uint8Array, bytesMax: number, isEnd: boolean): { text: string; bytes: number } {
   const wanted = bytes.subarray(0, bytesMax);
   const isWhole = isEnd && wanted.byteLength === bytes.byteLength;
   const text = decode(wanted, isWhole);
@@ -120,8 +110,6 @@ export function textSlice(
   const [first = ''] = decode(bytes, isEnd);
   return { text: first, bytes: bytesOfText(bytes, first.length) };
 }
-
-export const CHARACTER_BYTES_MAX = 4;
 
 const NODE_ID_CHARS = 10;
 const LONG_JOB_ID = /(?<=job_id ")[0-9A-Z]{26}(?=")/g;

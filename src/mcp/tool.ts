@@ -1,12 +1,11 @@
+// How an MCP tool is declared, how its arguments are checked, and how they become a job.
 import { z } from 'zod';
 import {
   ARCH_ALIASES,
   DURATION_MS_MAX,
   err,
   isTable,
-  KIB,
   MeshError,
-  MIB,
   MS_PER_SECOND,
   ok,
   OS_ALIASES,
@@ -115,19 +114,12 @@ export function notingEnds(tool: Tool, seen: SeenEnds): Tool {
   return { ...tool, run: (args, context) => seen.whileReading(() => tool.run(args, context).then(noted)) };
 }
 
-// The schemas of the MCP tools' arguments, and their conversion into jobs.
-
 /** At least 1,000 commands are promised. The limit bounds the memory for one call's results. */
 export const COMMANDS_MAX = 2000;
 const CAPABILITY_CHARS_MAX = 200;
 const VARIABLES_MAX = 256;
 const TIMEOUT_S_MAX = Math.floor(DURATION_MS_MAX / MS_PER_SECOND);
 const ISSUES_SHOWN_MAX = 5;
-const JOB_ID_CHARS_MAX = 200;
-/** More than a result can show. Clients may ask for more than they get. */
-const READ_BYTES_MAX = MIB;
-const DEFAULT_LISTED_JOBS = 10;
-const DEFAULT_READ_BYTES = 32 * KIB;
 
 /** One of the aliases, in any case: agents write "macOS" and "Linux". */
 const aliasOf = <T extends object>(aliases: T) =>
@@ -137,9 +129,10 @@ const aliasOf = <T extends object>(aliases: T) =>
   );
 
 const command = z.string().describe('A bash line.');
+export const cwdArgument = z.string().min(1).max(PATH_CHARS_MAX).optional().describe('Absolute, inside the project.');
 
 const placementShape = {
-  cwd: z.string().min(1).max(PATH_CHARS_MAX).optional().describe('Absolute, inside the project.'),
+  cwd: cwdArgument,
   env: z
     .union([z.record(z.string(), z.string()), z.array(z.string()).max(VARIABLES_MAX).describe('NAME or NAME=VALUE')], {
       error: 'give {"NAME": "value"} or a list of NAME and NAME=VALUE',
@@ -163,7 +156,7 @@ const placementShape = {
 };
 export type PlacementArguments = z.infer<z.ZodObject<typeof placementShape>>;
 
-const seconds = z.number().min(0).max(TIMEOUT_S_MAX);
+export const seconds = z.number().min(0).max(TIMEOUT_S_MAX);
 
 const waitShape = {
   wait_s: seconds.optional().describe('Then the call returns, and the command goes on.'),
@@ -181,7 +174,7 @@ export function waitOf(
   { wait_s, background }: WaitArguments,
   settings: Pick<DaemonSettings, 'wait_s'>,
   client: string,
-): { readonly waitMs: number; readonly usualS: number } {
+) {
   const usualS = settings.wait_s > 0 ? settings.wait_s : CLAUDE_CODE.test(client) ? CLAUDE_CODE_WAIT_S : OTHER_WAIT_S;
   return { waitMs: background === true ? 0 : (wait_s ?? usualS) * MS_PER_SECOND, usualS };
 }
@@ -219,28 +212,6 @@ export const batchArguments = z.strictObject({
     .describe('"now,fail=N": after N failures end the rest. "soon,fail=N": start no more.'),
 });
 
-const jobId = z.string().min(1).max(JOB_ID_CHARS_MAX).describe('The id, or its start.');
-
-export const jobOutputArguments = z.strictObject({
-  job_id: jobId,
-  offset: z.int().default(0).describe('The last next_offset.'),
-  stream: z.enum(['stdout', 'stderr', 'merged']).default('merged').describe('Offsets count within it.'),
-  until: z.enum(['output', 'end']).optional().describe('"end": wait for the end, not just for new output.'),
-  wait_s: seconds.optional().describe('How long to wait for output or the end.'),
-  max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
-});
-export const jobCancelArguments = z.strictObject({ job_id: jobId });
-export const jobUndoArguments = z.strictObject({
-  job_id: jobId.optional().describe('Default: the last job that changed sources.'),
-  cwd: placementShape.cwd.describe('Absolute, inside the project.'),
-});
-export const jobDiffArguments = jobUndoArguments.extend({
-  offset: z.int().min(0).default(0).describe('The last next_offset.'),
-});
-export const jobListArguments = z.strictObject({
-  all: z.boolean().default(false).describe('Also older jobs.'),
-  limit: z.int().min(1).default(DEFAULT_LISTED_JOBS),
-});
 export const noArguments = z.strictObject({});
 
 /** Null counts as missing, because some clients send it for arguments that they leave out. */

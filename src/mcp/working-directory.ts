@@ -104,15 +104,11 @@ async function folderAt(path: string): Promise<string | null> {
 
 const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREADABLE);
 
-/** A git repository, read from its files without running git (gitrepository-layout(5), git-worktree(1)). */
-interface Repository {
-  readonly top: string;
-  /** The real paths of all work trees that exist, the main one first. */
-  readonly worktrees: readonly string[];
-}
-
-/** Finds the top and all work trees of a folder's repository. @returns null if the folder is in no git work tree */
-export async function repositoryAround(folder: string): Promise<Repository | null> {
+/**
+ * Finds the top of a folder's repository, and the real paths of its work trees, the main one first; null outside of git.
+ * It reads git's files, and does not run git (gitrepository-layout(5), git-worktree(1)).
+ */
+export async function repositoryAround(folder: string): Promise<{ top: string; worktrees: string[] } | null> {
   for (const top of withParents(folder).slice(0, LEVELS_UP_MAX)) {
     const gitFolder = await gitFolderOf(top);
     if (gitFolder !== null) return { top, worktrees: await worktreesOf(top, gitFolder) };

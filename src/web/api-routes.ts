@@ -2,8 +2,7 @@
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { KIB, MeshError, namesOf, withoutShims } from '../util/index.ts';
-import type { ApiClient } from '../client/api-client.ts';
-import type { ApplyReport, Check, JobRecord } from '../client/types.ts';
+import type { ApiClient, ApplyReport, Check, JobRecord } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
 import { Feed, rowOf, shownDeep } from './feed.ts';

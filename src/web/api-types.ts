@@ -1,5 +1,8 @@
 // The messages between the server of `meshwork ui` and its page. Texts of other nodes come with controls escaped.
-import type { Check, DiffReport, JobRecord, LoadSample, NodeReport } from '../client/types.ts';
+import type { Check } from '../protocol/doctor.ts';
+import type { DiffReport, NodeReport } from '../protocol/control-socket.ts';
+import type { JobRecord } from '../protocol/job-record.ts';
+import type { LoadSample } from '../protocol/job-query.ts';
 
 export type Result = 'waiting' | 'running' | 'ok' | 'failed' | 'cancelled';
 

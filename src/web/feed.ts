@@ -1,8 +1,7 @@
-import { escapeControls, MeshError, messageOf, MS_PER_SECOND, namesOf, shortened } from '../util/index.ts';
+import { append, escapeControls, MeshError, messageOf, MS_PER_SECOND, namesOf, shortened } from '../util/index.ts';
 import { isListed } from '../protocol/groups.ts';
 import { within } from '../platform/pause.ts';
-import type { ApiClient } from '../client/api-client.ts';
-import type { JobRecord, LoadSample, StatusReport } from '../client/types.ts';
+import type { ApiClient, JobRecord, LoadSample, StatusReport } from '../client/types.ts';
 import type { Changes, Result, Row } from './api-types.ts';
 import { listedCommand, readPartTitle } from '../jobs/rules/part-title.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
@@ -98,7 +97,7 @@ export class Feed {
     const names = new Map<string, string[]>();
     for (const { id, name, reachable } of this.#status?.nodes ?? []) {
       const why = this.#nodes.get(id)?.fault ?? null;
-      if (reachable && why !== null) names.set(why, [...(names.get(why) ?? []), name]);
+      if (reachable && why !== null) append(names, why, name);
     }
     return [...names].map(
       ([why, all]) => `jobs of ${namesOf(all, all.length, NAMES_SHOWN_MAX)} may be missing here: ${why}`,

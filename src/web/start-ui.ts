@@ -27,15 +27,8 @@ interface UiOptions {
   readonly port: number;
 }
 
-interface Ui {
-  readonly address: string;
-  /** Has the user's browser open the page. @param onFailure gets why that did not work */
-  open(onFailure: (why: string) => void): void;
-  close(): void;
-}
-
 /** Serves the page of the mesh until `close`. @throws MeshError `port_in_use` */
-export async function startUi(options: UiOptions): Promise<Ui> {
+export async function startUi(options: UiOptions) {
   let client: ApiClient | undefined;
   let connecting: Promise<ApiClient> | null = null;
   // All requests share one connection, which is made anew when it is lost.
@@ -51,7 +44,8 @@ export async function startUi(options: UiOptions): Promise<Ui> {
   void server.whenEntered.then(removeFolder);
   return {
     address,
-    open(onFailure) {
+    /** Has the user's browser open the page. @param onFailure gets why that did not work */
+    open(onFailure: (why: string) => void): void {
       // Other accounts can read a browser's arguments, so the address goes into a file that only the user can read.
       // A snap, as Ubuntu's browsers are, sees neither /tmp nor the hidden folders of the home.
       const made = (parent: string): string => mkdtempSync(join(parent, 'meshwork-ui-'));
@@ -64,7 +58,7 @@ export async function startUi(options: UiOptions): Promise<Ui> {
         .on('exit', (code) => code !== 0 && onFailure(`${program} has failed`))
         .unref();
     },
-    close() {
+    close(): void {
       server.close();
       removeFolder();
       client?.close();

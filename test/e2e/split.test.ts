@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed, onTestFinished } from 'vitest';
 import { readJunit } from '../../src/client/split/verdict.ts';
 import type { SplitReport } from '../../src/client/split/split-run.ts';
-import { writeSuiteHistory } from '../../src/client/split/offer.ts';
 import { homeAt } from '../../src/settings/home-paths.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
@@ -15,6 +14,7 @@ import { startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
 import { someOf, soak } from '../fixtures/soak.ts';
 import { GO_FOLDER, NAMES, SUITES } from '../fixtures/split-suites.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
+import { writeSuiteHistory } from '../../src/client/split/suite-history.ts';
 
 type Variables = Readonly<Record<string, string>>;
 

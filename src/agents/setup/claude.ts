@@ -18,15 +18,8 @@ import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { placesOf, realFolder, textIfSeen } from '../claude-settings.ts';
 import { type AgentClient, type Change, TRIAL } from './agent-interface.ts';
-import {
-  type Entry,
-  fileChange,
-  readObject,
-  unreadable,
-  whyIgnored,
-  withoutValue,
-  withValue,
-} from './settings-file.ts';
+import { type Entry, fileChange, unreadable } from './settings-file.ts';
+import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
 
 const STATUS_LINE = { type: 'command', command: 'meshwork status --short' };
 
@@ -128,11 +121,9 @@ function planLink(link: string, before: string | null, after: string | null): Ch
 
 function conflictNotices(settingsFile: string, stateFile: string, wantsStatusLine: boolean): string[] {
   const { statusLine } = settingsIn(settingsFile);
-  const { mcpServers: servers } = (ifThere(() => readJson(stateFile), UNSEEN) ?? {}) as {
-    readonly mcpServers?: { readonly meshwork?: object };
-  };
+  const state = ifThere(() => readJson(stateFile), UNSEEN) as { mcpServers?: { meshwork?: object } } | null;
   return [
-    ...(servers?.meshwork === undefined
+    ...(state?.mcpServers?.meshwork === undefined
       ? []
       : ['the plugin brings the MCP server meshwork: `claude mcp remove meshwork` takes out the one that is there']),
     ...(wantsStatusLine && statusLine !== undefined && !isDeepStrictEqual(statusLine, STATUS_LINE)

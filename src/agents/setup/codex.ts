@@ -1,3 +1,4 @@
+// The setup of Codex: meshwork's hook in its `hooks.json`, and the MCP server in its `config.toml`.
 import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,12 +12,13 @@ import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { codexHome } from '../codex-hook.ts';
 import { textIfSeen } from '../claude-settings.ts';
 import { type AgentClient, TRIAL } from './agent-interface.ts';
-import { type Entry, fileChange, readObject, whyIgnored, withoutValue, withValue } from './settings-file.ts';
+import { type Entry, fileChange } from './settings-file.ts';
+import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
 
 /** How long Codex waits for a hook that names no time. */
 const CODEX_TIMEOUT_S = 600;
 const PROGRAM = 'dist/codex-hook';
-const isOurs = (command: string): boolean => command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
+const isOwnProgram = (command: string): boolean => command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
 
 /** The setup of Codex. `packageFolder` is a path that an upgrade of the package keeps. */
 export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serverArgs: readonly string[]): AgentClient {
@@ -24,16 +26,16 @@ export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serve
   const hooksFile = join(home, 'hooks.json');
   const configFile = join(home, 'config.toml');
   const hook = { matcher: '^Bash$', command: quoteWord(join(packageFolder, PROGRAM)) };
-  const present = (): OwnHook | null => ownHook(textIfSeen(hooksFile), isOurs);
+  const present = (): OwnHook | null => ownHook(textIfSeen(hooksFile), isOwnProgram);
   return {
     name: 'Codex',
     isSetUp: () => present() !== null,
     plan: (isRemoval) => ({
       changes: [
-        fileChange(hooksFile, hookEntry(hook, isOurs), isRemoval),
+        fileChange(hooksFile, hookEntry(hook, isOwnProgram), isRemoval),
         fileChange(configFile, serverEntry(serverArgs), isRemoval),
       ].filter((change) => change !== null),
-      notices: isRemoval ? [] : othersIn(hooksFile, textIfSeen(hooksFile), isOurs),
+      notices: isRemoval ? [] : othersIn(hooksFile, textIfSeen(hooksFile), isOwnProgram),
     }),
     todo: () =>
       whyIgnored(hooksFile, textIfSeen(hooksFile), 'Codex') ?? whyNotRun(present(), hooksFile, textIfSeen(configFile)),
@@ -72,21 +74,14 @@ function whyNotRun(hook: OwnHook | null, hooksFile: string, config: string): str
 
 /** The hash by which Codex recognises a hook: that of its JSON with sorted keys and with the defaults filled in. */
 function hashOf({ async, command, matcher, statusMessage, timeout }: OwnHook): string {
-  const handler = {
-    async: async ?? false,
-    command,
-    statusMessage,
-    timeout: timeout ?? CODEX_TIMEOUT_S,
-    type: 'command',
-  };
+  const seconds = timeout ?? CODEX_TIMEOUT_S;
+  const handler = { async: async ?? false, command, statusMessage, timeout: seconds, type: 'command' };
   const text = JSON.stringify({ event_name: 'pre_tool_use', hooks: [handler], matcher });
   return `sha256:${createHash('sha256').update(text).digest('hex')}`;
 }
 
 /** What Codex writes into the record of a session when a turn begins. */
 const TURN = `${JSON.stringify({ type: 'turn_context', payload: { sandbox_policy: { type: 'danger-full-access' } } })}\n`;
-
-// Adds meshwork's hook to an agent's JSON file of hooks, finds it there, and removes it.
 
 interface Handler {
   readonly type?: string;

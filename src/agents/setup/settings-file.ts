@@ -11,19 +11,7 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { createTwoFilesPatch } from 'diff';
-import {
-  applyEdits,
-  createScanner,
-  findNodeAtLocation,
-  type JSONPath,
-  modify,
-  type Node,
-  parse,
-  type ParseError,
-  parseTree,
-  printParseErrorCode,
-} from 'jsonc-parser';
-import { BYTE_ORDER_MARK, err, isTable, MeshError, messageOf, ok, type Result, withoutMark } from '../../util/index.ts';
+import { BYTE_ORDER_MARK, MeshError, ok, type Result, withoutMark } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
 import type { Change } from './agent-interface.ts';
@@ -105,70 +93,4 @@ function put(file: string, text: string): void {
 function targetOf(file: string): string {
   const link = ifThere(() => readlinkSync(file), ['ENOENT', 'EINVAL']);
   return link === null ? file : targetOf(resolve(realpathSync(dirname(file)), link));
-}
-
-// Edits JSON settings files in place, and keeps their comments and formatting.
-
-const OPTIONS = { allowTrailingComma: true };
-
-/** Reads a JSON object that may have comments. An empty file is an empty object. */
-export function readObject(text: string): Result<Readonly<Record<string, unknown>>, string> {
-  if (text.trim() === '') return ok({});
-  const errors: ParseError[] = [];
-  const value: unknown = parse(text, errors, OPTIONS);
-  const [first] = errors;
-  if (first !== undefined) {
-    const line = text.slice(0, first.offset).split('\n').length;
-    return err(`is no JSON: ${printParseErrorCode(first.error)} in line ${line}`);
-  }
-  return isTable(value) ? ok(value) : err('holds no JSON object');
-}
-
-/** Agents ignore a whole settings file if it has a fault or a comment. @returns null if they read it */
-export function whyIgnored(file: string, text: string, agent: string): string | null {
-  if (text.startsWith(BYTE_ORDER_MARK)) {
-    return `${agent} ignores all of ${file}, since it begins with a byte order mark: save it as UTF-8 without one`;
-  }
-  try {
-    if (text !== '') JSON.parse(text);
-    return null;
-  } catch (error) {
-    return `${agent} ignores all of ${file}, since it is no plain JSON: ${messageOf(error)}`;
-  }
-}
-
-/** Adds a value, written as the rest of the text is. @param path ends with -1 to add to an array */
-export function withValue(text: string, path: JSONPath, value: object): string {
-  const start = text.trim() === '' ? '{}\n' : text;
-  const indent = /^([ \t]+)\S/m.exec(start)?.[1] ?? '  ';
-  const formattingOptions = {
-    insertSpaces: !indent.startsWith('\t'),
-    tabSize: indent.length,
-    eol: start.includes('\r\n') ? '\r\n' : '\n',
-  };
-  return applyEdits(start, modify(start, path, value, { formattingOptions, isArrayInsertion: path.at(-1) === -1 }));
-}
-
-/** Cuts out one value, with its name and one comma. The library's own removal takes comments before it along. */
-export function withoutValue(text: string, path: JSONPath): string {
-  const root = parseTree(text, [], OPTIONS);
-  const value = root && findNodeAtLocation(root, path);
-  const node = value?.parent?.type === 'property' ? value.parent : value;
-  if (node === undefined) return text;
-  const siblings = node.parent?.children ?? [];
-  const earlier = siblings[siblings.indexOf(node) - 1];
-  const comma = commaBehind(text, node) ?? (earlier === undefined ? null : commaBehind(text, earlier));
-  const lineStart = /\r?\n?[ \t]*$/.exec(text.slice(0, node.offset))?.index ?? node.offset;
-  const cuts = [
-    [lineStart, node.offset + node.length] as const,
-    ...(comma === null ? [] : [[comma, comma + 1] as const]),
-  ];
-  return cuts.toSorted(([a], [b]) => b - a).reduce((rest, [from, to]) => rest.slice(0, from) + rest.slice(to), text);
-}
-
-function commaBehind(text: string, { offset, length }: Node): number | null {
-  const scanner = createScanner(text, true);
-  scanner.setPosition(offset + length);
-  scanner.scan();
-  return text.charAt(scanner.getTokenOffset()) === ',' ? scanner.getTokenOffset() : null;
 }

@@ -16,7 +16,7 @@ const POLL_MS_MAX = 10 * MS_PER_SECOND;
 /** A test command that the built-in lists call heavy, and that nobody's permission rules mention. */
 const TRIAL_COMMAND = 'ninja -C planted-by-meshwork';
 
-export interface SetupOptions {
+interface SetupOptions {
   readonly env: NodeJS.ProcessEnv;
   readonly packageFolder: string;
   /** How the MCP server is started, behind `meshwork`. */

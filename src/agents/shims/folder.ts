@@ -1,4 +1,4 @@
-// Creates the folder of shims: small scripts that come first in PATH and send heavy calls of a program to meshwork.
+// Creates the folder of shims, small scripts that send heavy calls to meshwork, and the code that puts it first in PATH.
 import { createHash } from 'node:crypto';
 import {
   accessSync,
@@ -112,8 +112,6 @@ export function neededByShims(folder: string): string[] {
   const paths = / mw_node='(.*)' mw_cli='(.*)'$/m.exec(script)?.slice(1) ?? [];
   return paths.map((path) => path.replaceAll(String.raw`'\''`, "'"));
 }
-
-// The code that `meshwork shims` prints for bash, zsh and fish, which puts the shims first in the shell's PATH.
 
 interface Shims {
   readonly folder: string;

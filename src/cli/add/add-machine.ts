@@ -1,25 +1,15 @@
+// The steps of `meshwork add`, for new machines and for updates, and how they are undone.
 import { once } from 'node:events';
-import {
-  countOf,
-  isNodeName,
-  MeshError,
-  messageOf,
-  MIB,
-  NODE_NAME_CHARS_MAX,
-  type NodeId,
-  ownCommand,
-} from '../../util/index.ts';
+import { countOf, isNodeName, MeshError, messageOf, MIB, type NodeId, ownCommand } from '../../util/index.ts';
 import { formatSshUrl, parseSshDestination, type SshDestination } from '../../platform/ssh.ts';
-import type { JoinReport, NodeReport, StatusReport } from '../../client/types.ts';
+import type { ApiClient, JoinReport, NodeReport, StatusReport } from '../../client/types.ts';
 import { ifDown } from '../command-context.ts';
-import { type MachineSurvey, readSurvey, RemoteNode, SURVEY_MS_MAX, surveyCommand } from './remote-node.ts';
+import { type MachineSurvey, remoteNode, type RemoteNode, surveyMachine } from './remote-node.ts';
 import { linkKey, linksWithoutAgent, SshSession } from './ssh-session.ts';
 import { buildOf } from '../../client/program-folder.ts';
-import type { ApiClient } from '../../client/api-client.ts';
 import { pollFor } from '../../platform/pause.ts';
 import { quote } from '../argument-bytes.ts';
-
-// The steps of `meshwork add` that new machines and updates share, and the state that they pass on.
+import { NAME_RULE } from '../mesh/up-flags.ts';
 
 /** How long the first facts of a new member, and then its link, may take. */
 const SEEN_MS_MAX = 30_000;
@@ -65,7 +55,7 @@ interface Adding {
 
 /** Copies meshwork to the machine and installs it there, in place of an earlier version. Both can be undone. */
 export async function install(survey: MachineSurvey, { ssh, cliPath, host, say, undo }: Adding): Promise<RemoteNode> {
-  const remote = new RemoteNode(ssh, host, survey);
+  const remote = remoteNode(ssh, host, survey);
   undo.push({ what: 'its copy of meshwork', act: () => remote.removeUnpacked() });
   await remote.unpack(cliPath);
   undo.push({ what: 'its copy of meshwork', act: () => remote.restoreOld() });
@@ -136,10 +126,8 @@ export async function addMachine(
   if (!to.ok) throw new MeshError('bad_argument', `${to.error}; nothing was changed`);
   const { host } = to.value;
   const { api, stop } = parts;
-  if (options.name !== undefined && !isNodeName(options.name)) {
-    const accepts = `1 to ${NODE_NAME_CHARS_MAX} of A-Z, a-z, 0-9, ".", "_" and "-"`;
-    throw new MeshError('bad_argument', `--name ${options.name}: give ${accepts}; nothing was changed`);
-  }
+  if (options.name !== undefined && !isNodeName(options.name))
+    throw new MeshError('bad_argument', `--name ${options.name}: give ${NAME_RULE}; nothing was changed`);
   const before = await api.call('status', {});
   // Only an admin gets a token, so this comes before anything is changed on the other machine.
   const { token } = await api.call('invite', { ttl_ms: TOKEN_MS, admin: false });
@@ -172,12 +160,12 @@ export async function addMachine(
 /** Makes the machine a node: surveys it, installs, starts, joins and links. A member is only updated. */
 async function takeSteps(token: string, adding: Adding): Promise<Steps> {
   const { to, host, options, before, sshKey, stop } = adding;
-  const survey = await surveyMachine(adding);
+  const survey = await checkedSurvey(adding);
   if (survey.meshId === before.mesh_id) return updateMember(survey, adding);
   requireFreeName(options.name, before, host);
   const remote = await install(survey, adding);
   const { id, name } = await startNode(remote, survey, adding);
-  const joined = await joinMesh(remote, { id, name, token }, adding);
+  const joined = await joinMesh(remote, { id, name }, token, adding);
   const sshUrl = formatSshUrl(to);
   if (options.linkKey === true) await allowLinkKey(adding);
   const address = await orStop(stop, link(id, sshUrl, adding));
@@ -188,21 +176,9 @@ async function takeSteps(token: string, adding: Adding): Promise<Steps> {
   return { remote, change: 'added', node: id, name, host, address, notices };
 }
 
-function requireFreeName(name: string | undefined, { nodes }: StatusReport, host: string): void {
-  const other = nodes.find((node) => node.name === name && node.state !== 'left');
-  if (other === undefined) return;
-  const text = `this mesh has a node of the name ${name} already (${other.id.slice(0, 8)}); nothing was changed at ${host}. Give another one with --name`;
-  throw new MeshError('refused', text);
-}
-
 /** @throws MeshError if the machine can't be a node, or is in another mesh that has other nodes */
-async function surveyMachine({ ssh, host, before, say }: Adding): Promise<MachineSurvey> {
-  const { stdout, timedOut } = await ssh.run(surveyCommand(), { msMax: SURVEY_MS_MAX });
-  if (timedOut) {
-    const text = `the login shell of ${host} gave no answer within ${SURVEY_MS_MAX / 1000} s; nothing was changed there. See where \`ssh ${host}\` hangs: a profile there, such as ~/.profile, may wait for something`;
-    throw new MeshError('timeout', text);
-  }
-  const survey = readSurvey(stdout, host);
+async function checkedSurvey({ ssh, host, before, say }: Adding): Promise<MachineSurvey> {
+  const survey = await surveyMachine(ssh, host);
   if (survey.members > 1 && survey.meshId !== before.mesh_id) {
     const text = `${host} is in another mesh, with ${countOf(survey.members - 1, 'other node')}; nothing was changed there. Run \`meshwork leave\` there first`;
     throw new MeshError('already_in_mesh', text);
@@ -212,12 +188,19 @@ async function surveyMachine({ ssh, host, before, say }: Adding): Promise<Machin
   return survey;
 }
 
+function requireFreeName(name: string | undefined, { nodes }: StatusReport, host: string): void {
+  const other = nodes.find((node) => node.name === name && node.state !== 'left');
+  if (other === undefined) return;
+  const text = `this mesh has a node of the name ${name} already (${other.id.slice(0, 8)}); nothing was changed at ${host}. Give another one with --name`;
+  throw new MeshError('refused', text);
+}
+
+type NewNode = Readonly<Record<'id' | 'name', string>>;
+
 /** Starts the node, or restarts it with the meshwork that was just installed. */
-async function startNode(
-  remote: RemoteNode,
-  { hasHome }: MachineSurvey,
-  { host, options: { name }, before, say, undo }: Adding,
-): Promise<{ readonly id: string; readonly name: string }> {
+async function startNode(remote: RemoteNode, { hasHome }: MachineSurvey, adding: Adding): Promise<NewNode> {
+  const { host, options, before, say, undo } = adding;
+  const { name } = options;
   const running = hasHome ? await remote.status().catch(ifDown) : null;
   if (running === null) {
     const words = hasHome ? ['down'] : ['leave', '--purge', '--force'];
@@ -236,11 +219,8 @@ async function startNode(
 }
 
 /** Has the new node join this mesh. It reaches this node through the connection of ssh. */
-async function joinMesh(
-  remote: RemoteNode,
-  { id, name, token }: Readonly<Record<'id' | 'name' | 'token', string>>,
-  { api, ssh, before, say, undo }: Adding,
-): Promise<JoinReport> {
+async function joinMesh(remote: RemoteNode, { id, name }: NewNode, token: string, adding: Adding): Promise<JoinReport> {
+  const { api, ssh, before, say, undo } = adding;
   const here = before.nodes.find((node) => node.id === before.local_node)?.addresses[0] ?? '';
   const port = await ssh.forward(here);
   undo.push({
@@ -261,10 +241,8 @@ async function joinMesh(
 }
 
 /** Undoes the steps that were done. @returns the error for the user, with the state of the machine */
-async function undoSteps(
-  fault: unknown,
-  { host, undo, stop }: Pick<Adding, 'host' | 'undo' | 'stop'>,
-): Promise<unknown> {
+async function undoSteps(fault: unknown, adding: Pick<Adding, 'host' | 'undo' | 'stop'>): Promise<unknown> {
+  const { host, undo, stop } = adding;
   // Ctrl-C also ends each ssh, so the step may have failed because of that first.
   const error: unknown = stop.aborted ? stop.reason : fault;
   const left: string[] = [];
@@ -293,7 +271,7 @@ async function updateMember(survey: MachineSurvey, adding: Adding): Promise<Step
   const { ssh, to, host, options, before, stop, say, undo } = adding;
   const own = buildOf(adding.cliPath);
   checkInstalled(survey, own.version, host);
-  const remote = new RemoteNode(ssh, host, survey);
+  const remote = remoteNode(ssh, host, survey);
   const running = await remote.status().catch(ifDown);
   if (running === null) {
     undo.push({ what: 'its node', act: () => remote.command(['down']) });

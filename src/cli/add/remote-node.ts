@@ -8,7 +8,7 @@ import { type Build, copyPackage } from '../../client/program-folder.ts';
 import type { SshSession } from './ssh-session.ts';
 import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
 
-// Finds out over ssh whether a machine can become a node: its platform, Node.js, disk space and earlier installs.
+// The other machine of `meshwork add`: finds out whether it can become a node, and installs and runs meshwork there.
 
 export interface MachineSurvey {
   /** As Node.js names them: `linux`, `x64`. */
@@ -35,9 +35,19 @@ export interface MachineSurvey {
 /** Space for the package with its dependencies, twice while it is replaced, and for the node's first files. */
 const FREE_BYTES_MIN = 200 * MIB;
 /** A login shell that reads slow profiles takes a few seconds. */
-export const SURVEY_MS_MAX = 30_000;
+const SURVEY_MS_MAX = 30_000;
 /** survey.sh begins each line of its report with this. */
 const MARK = 'meshwork:';
+
+/** @throws MeshError if the machine does not answer, or can't be a node */
+export async function surveyMachine(ssh: SshSession, host: string): Promise<MachineSurvey> {
+  const { stdout, timedOut } = await ssh.run(surveyCommand(), { msMax: SURVEY_MS_MAX });
+  if (timedOut) {
+    const text = `the login shell of ${host} gave no answer within ${SURVEY_MS_MAX / 1000} s; nothing was changed there. See where \`ssh ${host}\` hangs: a profile there, such as ~/.profile, may wait for something`;
+    throw new MeshError('timeout', text);
+  }
+  return readSurvey(stdout, host);
+}
 
 /** Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs the script. */
 export const surveyCommand = (): string =>
@@ -92,97 +102,66 @@ function installLine({ platform, arch }: MachineSurvey): string {
   return `mkdir -p ~/.local && curl -fsSL ${url} | tar -xz -C ~/.local --strip-components=1`;
 }
 
+export type RemoteNode = ReturnType<typeof remoteNode>;
+
 /** Installs, restores and runs meshwork in ~/.local of another machine, over ssh. */
-export class RemoteNode {
-  readonly #ssh: SshSession;
-  readonly #host: string;
-  readonly #survey: MachineSurvey;
-  readonly #lib: string;
-  readonly #bin: string;
-
-  constructor(ssh: SshSession, host: string, survey: MachineSurvey) {
-    this.#ssh = ssh;
-    this.#host = host;
-    this.#survey = survey;
-    this.#lib = `${survey.home}/.local/lib/meshwork`;
-    this.#bin = `${survey.home}/.local/bin/meshwork`;
-  }
-
-  /** Copies this process's package to the machine, beside an earlier one. */
-  async unpack(cliPath: string): Promise<void> {
-    const folder = join(this.#ssh.folder, 'package');
-    copyPackage(dirname(dirname(cliPath)), folder);
-    const next = quote(`${this.#lib}.new`);
-    const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], { buffer: false, reject: false });
-    try {
-      await this.#ssh.must('copying', `rm -rf ${next} && mkdir -p ${next} && tar -xzof - -C ${next}`, tar.stdout);
-    } catch (error) {
-      tar.kill();
-      throw error;
-    }
-    const { failed, shortMessage } = await tar;
-    if (failed) throw new MeshError('io', `packing meshwork here failed: ${shortMessage}`);
-  }
-
-  async removeUnpacked(): Promise<void> {
-    await this.#ssh.must('removing what was copied', `rm -rf ${quote(`${this.#lib}.new`)}`);
-  }
-
-  /** Puts the copied package in place of an earlier one, which is kept until `forgetOld` or `restoreOld`. */
-  async install(): Promise<void> {
-    await this.#step('installing', `put_in_place ${quote(this.#launcher())}`);
-  }
-
-  /** Undoes `install`, even if that stopped halfway. */
-  async restoreOld(): Promise<void> {
-    await this.#step('removing what was installed', 'restore_old');
-  }
-
-  async forgetOld(): Promise<void> {
-    await this.#step('removing the earlier version', 'forget_old');
-  }
-
+export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey) {
+  const lib = `${survey.home}/.local/lib/meshwork`;
+  const bin = `${survey.home}/.local/bin/meshwork`;
+  const next = quote(`${lib}.new`);
   /** @param call of a function of install.sh */
-  async #step(what: string, call: string): Promise<void> {
-    await this.#ssh.must(what, `${filled(INSTALL, { lib: quote(this.#lib), bin: quote(this.#bin) })}\n${call}`);
-  }
-
-  async status(): Promise<StatusReport> {
-    return (await this.command(['status'])) as StatusReport;
-  }
-
-  /** Restarts the daemon with the earlier version of meshwork, wherever that is installed. */
-  async restartOld(name: string | undefined): Promise<void> {
-    const restart = 'env PATH="$HOME/.local/bin:$PATH" meshwork restart';
-    // A daemon that something else started, such as systemd, refuses `--name`.
-    const words = name === undefined ? restart : `${restart} --name ${name} || ${restart}`;
-    await this.#ssh.must('restarting its node', `exec "\${SHELL:-sh}" -lc ${quote(words)}`);
-  }
-
+  const step = (what: string, call: string): Promise<string> =>
+    ssh.must(what, `${filled(INSTALL, { lib: quote(lib), bin: quote(bin) })}\n${call}`);
   /** Runs a command of meshwork there. @returns its JSON @throws MeshError with the code that it gave */
-  async command(words: readonly string[], input = ''): Promise<unknown> {
-    const script = `exec ${[this.#bin, '--json', ...words].map(quote).join(' ')}`;
-    const { code, stdout, stderr } = await this.#ssh.run(script, { input });
+  async function command(words: readonly string[], input = ''): Promise<unknown> {
+    const script = `exec ${[bin, '--json', ...words].map(quote).join(' ')}`;
+    const { code, stdout, stderr } = await ssh.run(script, { input });
     const answer = parseJson(stdout) ?? null;
     if (code === 0 && answer !== null) return answer;
     const error = (answer as { error?: { code: ErrorCode; message: string } } | null)?.error;
     const text = error?.message ?? (stderr.trim() || `meshwork ended with ${code}`);
-    throw new MeshError(error?.code ?? 'io', `${this.#host}: ${text}`);
+    throw new MeshError(error?.code ?? 'io', `${host}: ${text}`);
   }
+  return {
+    command,
+    status: async () => (await command(['status'])) as StatusReport,
+    /** Copies this process's package to the machine, beside an earlier one. */
+    async unpack(cliPath: string): Promise<void> {
+      const folder = join(ssh.folder, 'package');
+      copyPackage(dirname(dirname(cliPath)), folder);
+      const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], { buffer: false, reject: false });
+      try {
+        await ssh.must('copying', `rm -rf ${next} && mkdir -p ${next} && tar -xzof - -C ${next}`, tar.stdout);
+      } catch (error) {
+        tar.kill();
+        throw error;
+      }
+      const { failed, shortMessage } = await tar;
+      if (failed) throw new MeshError('io', `packing meshwork here failed: ${shortMessage}`);
+    },
+    removeUnpacked: () => ssh.must('removing what was copied', `rm -rf ${next}`),
+    /** Puts the copied package in place of an earlier one, which is kept until `forgetOld` or `restoreOld`. */
+    install: () => step('installing', `put_in_place ${quote(launcherOf(lib, survey))}`),
+    /** Undoes `install`, even if that stopped halfway. */
+    restoreOld: () => step('removing what was installed', 'restore_old'),
+    forgetOld: () => step('removing the earlier version', 'forget_old'),
+    /** Restarts the daemon with the earlier version of meshwork, wherever that is installed. */
+    async restartOld(name: string | undefined): Promise<void> {
+      const restart = 'env PATH="$HOME/.local/bin:$PATH" meshwork restart';
+      // A daemon that something else started, such as systemd, refuses `--name`.
+      const words = name === undefined ? restart : `${restart} --name ${name} || ${restart}`;
+      await ssh.must('restarting its node', `exec "\${SHELL:-sh}" -lc ${quote(words)}`);
+    },
+  };
+}
 
-  /** The script `meshwork`. It also works in shells that know neither Node.js nor MESHWORK_HOME, as with `ssh HOST`. */
-  #launcher(): string {
-    const { node, meshworkHome } = this.#survey;
-    const home =
-      meshworkHome === ''
-        ? []
-        : [`[ -n "$MESHWORK_HOME" ] || MESHWORK_HOME=${quote(meshworkHome)}; export MESHWORK_HOME`];
-    return [
-      '# Made by `meshwork add`.',
-      `node=${quote(node ?? 'node')}; [ -x "$node" ] || node=node`,
-      ...home,
-      `exec "$node" ${quote(`${this.#lib}/dist/cli.js`)} "$@"`,
-      '',
-    ].join('\n');
-  }
+/** The script `meshwork`. It also works in shells that know neither Node.js nor MESHWORK_HOME, as with `ssh HOST`. */
+function launcherOf(lib: string, { node, meshworkHome: home }: MachineSurvey): string {
+  return [
+    '# Made by `meshwork add`.',
+    `node=${quote(node ?? 'node')}; [ -x "$node" ] || node=node`,
+    ...(home === '' ? [] : [`[ -n "$MESHWORK_HOME" ] || MESHWORK_HOME=${quote(home)}; export MESHWORK_HOME`]),
+    `exec "$node" ${quote(`${lib}/dist/cli.js`)} "$@"`,
+    '',
+  ].join('\n');
 }

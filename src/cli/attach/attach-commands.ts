@@ -1,35 +1,25 @@
-// `meshwork attach`: follows a running job and, if it has a terminal, lets the user type into it.
+// `meshwork attach` follows a running job and lets the user type into it; `meshwork shell` starts a shell as such a job.
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { homedir } from 'node:os';
 import { basename } from 'node:path';
 import type { Command } from 'commander';
-import {
-  type ErrorCode,
-  hasCode,
-  MeshError,
-  messageOf,
-  ownCommand,
-  systemCodeOf,
-  TerminalModes,
-} from '../../util/index.ts';
+import { type ErrorCode, hasCode, MeshError, messageOf, ownCommand, TerminalModes } from '../../util/index.ts';
 import { pause, within } from '../../platform/pause.ts';
-import type { ApiClient } from '../../client/api-client.ts';
 import { gapText, type LogsIo } from '../../client/logs.ts';
-import type { JobRecord, NodeReport, Steered, Steering, TerminalSize } from '../../client/types.ts';
+import type { ApiClient, JobRecord, NodeReport, Steered, Steering, TerminalSize } from '../../client/types.ts';
 import { SHELL_COMMAND } from '../../jobs/rules/run-object.ts';
 import { type CliCommand, type CliContext, repeat, withApi } from '../command-context.ts';
 import { waitCommand } from '../job-commands.ts';
-import { stateText } from '../jobs-view.ts';
-import { outputFault, printError } from '../output.ts';
+import { printError } from '../output.ts';
 import { noteModes, tellingNews, writeJobOutput } from '../run/live-notices.ts';
-import { signalExitCode } from '../run/exit-code.ts';
 import { LentTerminal } from '../run/terminal.ts';
 import { cutToWidth } from '../text-table.ts';
-import { reportLeft } from '../run/run-report.ts';
+import { endOfReader, reportLeft } from '../run/run-report.ts';
 import { LEAVE_KEYS, type Steer, steerOrTell } from './job-keys.ts';
 import { type JobOptions, jobSpecOf } from '../job-options.ts';
 import { runCommand } from '../run/run-command.ts';
+import { stateText } from '../jobs-view.ts';
 
 const TRY_AGAIN_MS = 200;
 /** How long keys that were typed before leaving may take to arrive. */
@@ -78,10 +68,9 @@ async function attachCommand(
     // A user who has waited for the job to start wants all of its output.
     const offset = fromStart || found.state !== 'running' ? 0 : (seen?.offset ?? null);
     try {
-      if (offset !== null && (await follow(api, record, seen, offset)) === 'left') return reportLeft(job);
+      if (offset !== null && (await follow(api, record, seen, offset))) return reportLeft(job);
     } catch (error) {
-      if (systemCodeOf(error) === 'EPIPE' || outputFault() !== null) return signalExitCode('SIGPIPE');
-      throw error;
+      return endOfReader(error);
     }
     return waitCommand(context, job);
   });
@@ -136,13 +125,8 @@ function greetingOf({ job, command, executed_on: node }: JobRecord, seen: Steere
   return `${what}${why === undefined ? '' : `, without your keys: ${why}`}; Ctrl-C leaves it running`;
 }
 
-/** Shows the output from `offset` on, and gives the job this terminal or stdin if it takes keys. */
-async function follow(
-  api: ApiClient,
-  record: JobRecord,
-  seen: Steered | null,
-  offset: number,
-): Promise<'left' | 'ended'> {
+/** Shows the output from `offset` on, and passes keys on if the job takes them. @returns whether the user has left */
+async function follow(api: ApiClient, record: JobRecord, seen: Steered | null, offset: number): Promise<boolean> {
   const { job } = record;
   const takesKeys = seen !== null && seen.modes !== null && seen.barred === undefined;
   const terminal = takesKeys && process.stdin.isTTY && process.stdout.isTTY ? LentTerminal.open({}) : null;
@@ -172,11 +156,10 @@ async function follow(
   const read = api.logs({ job, stream: 'merged', offset, follow: true }, io);
   try {
     const ends = [read.then(() => 'ended' as const), ...(left === null ? [] : [left])];
-    const end = await tellingNews(api, job, Promise.race(ends));
-    hasLeft = end === 'left';
+    hasLeft = (await tellingNews(api, job, Promise.race(ends))) === 'left';
     terminal?.takeBack();
     if (hasLeft) await within(Promise.allSettled([typed, once({ act: 'leave' })]), LEAVE_MS_MAX);
-    return end;
+    return hasLeft;
   } finally {
     terminal?.takeBack();
     over.abort();
@@ -271,11 +254,7 @@ function shellLine(shellHere = ''): string {
 }
 
 /** Names the best other node for the shell: one of this platform before others, then the idlest. */
-async function bestOtherNode(
-  api: ApiClient,
-  words: readonly string[],
-  options: JobOptions,
-): Promise<Pick<NodeReport, 'id' | 'name'>> {
+async function bestOtherNode(api: ApiClient, words: readonly string[], options: JobOptions) {
   const { nodes, local_node: self } = await api.call('status', {});
   const here = nodes.find(({ id }) => id === self);
   const unlike = ({ os, arch }: NodeReport): number => Number(os !== here?.os || arch !== here.arch);

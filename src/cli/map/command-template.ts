@@ -3,7 +3,7 @@ import { MeshError } from '../../util/index.ts';
 import { indexOfMark, markOf, MARKS, type TextPlace, textPlaces } from '../../commands/rules/quoting-contexts.ts';
 import { quote } from '../argument-bytes.ts';
 
-export interface Item {
+interface Item {
   readonly arg: string;
   /** From 1, in the order of the arguments. */
   readonly seq: number;

@@ -1,11 +1,9 @@
 import { homedir } from 'node:os';
 import { escapeControls, MeshError, NEWLINE } from '../../util/index.ts';
-import type { ApiClient } from '../../client/api-client.ts';
-import type { RunReport } from '../../client/run-reports.ts';
-import type { JobSpec, NodeReport, StatusReport, StopSignal } from '../../client/types.ts';
+import type { ApiClient, JobSpec, NodeReport, RunReport, StatusReport, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
 import type { Job, JobSource } from '../../client/batch/batch-job.ts';
-import { type Connect, withApi } from '../command-context.ts';
+import { askDaemon, type Connect, withApi } from '../command-context.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash } from '../job-options.ts';
 import {
   JsonOutput,
@@ -20,24 +18,21 @@ import {
 import { ReachLine } from '../run/live-notices.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';
 import { exitCodeOf, onSignal, signalExitCode } from '../run/exit-code.ts';
+import { HeldJob, Spool } from './spool.ts';
 import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
-import { HeldJob } from './map-command.ts';
-import { Spool } from './spool.ts';
 
 const ALL = 'all';
 
 /** The mesh, if `--on` means each of its nodes; else null. A node that is named `all` wins. */
 export async function meshIfAll(connect: Connect, { on, isShell }: JobOptions): Promise<StatusReport | null> {
   if (on?.toLowerCase() !== ALL || isShell === true) return null;
-  const status = await withApi(connect, (api) => api.call('status', {}));
+  const status = await askDaemon(connect, 'status', {});
   return status.nodes.some(({ name, state }) => name.toLowerCase() === ALL && state !== 'left') ? null : status;
 }
 
 /** `run --on all`: runs the command on each node that takes jobs, at once. @returns the highest exit code */
-export async function runOnEveryNode(
-  { connect, words, options, json }: JobCall,
-  status: StatusReport,
-): Promise<number> {
+export async function runOnEveryNode(call: JobCall, status: StatusReport): Promise<number> {
+  const { connect, words, options, json } = call;
   const other = (['tty', 'trace', 'background'] as const).find((name) => options[name] === true);
   if (other !== undefined) throw clash('--on all', `--${other}`, 'name one node');
   const open = namedOpenFiles(words);
@@ -115,11 +110,7 @@ function endOf(run: RunReport): string {
 }
 
 /** Runs one job on each node. The output of one node at a time is shown live, and that of the others waits. */
-async function runOnEach(
-  api: ApiClient,
-  plan: NodesPlan,
-  json: boolean,
-): Promise<{ exitCode: number; runs: NodeRun[] }> {
+async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
   const [spool, reach] = [new Spool(), new ReachLine(printDimError)];
   const runs: NodeRun[] = [];
   let endedBy: string | null = null;

@@ -78,14 +78,9 @@ export class Joblog {
   readonly #path: string;
   readonly #fd: number;
 
-  private constructor(path: string, fd: number, earlier: ReadonlyMap<number, JoblogOutcome>) {
-    this.#path = path;
-    this.#fd = fd;
-    this.earlier = earlier;
-  }
-
   /** Opens the log. Without `resume`, empties it first, as GNU parallel does, but changes no file that is no joblog. */
-  static open(path: string, resume: boolean): Joblog {
+  constructor(path: string, resume: boolean) {
+    this.#path = path;
     let fd: number | null = null;
     try {
       fd = openSync(path, 'a+', 0o666);
@@ -101,7 +96,8 @@ export class Joblog {
       if (kept !== text) ftruncateSync(fd, Buffer.byteLength(kept));
       if (kept === '') writeSync(fd, `${HEADER}\n`);
       else if (!kept.endsWith('\n')) writeSync(fd, '\n');
-      return new Joblog(path, fd, resume ? jobs : new Map());
+      this.#fd = fd;
+      this.earlier = resume ? jobs : new Map();
     } catch (error) {
       if (fd !== null) closeSync(fd);
       if (error instanceof MeshError) throw error;

@@ -2,7 +2,6 @@
 import type { Readable } from 'node:stream';
 import { TextDecoder } from 'node:util';
 import { escapedText, KIB } from '../../util/index.ts';
-import { isUtf8, quote } from '../argument-bytes.ts';
 
 /** Linux takes no longer argument. The rest of a longer line is dropped, and its job is refused. */
 export const ARGUMENT_BYTES_MAX = 128 * KIB;
@@ -48,11 +47,4 @@ async function* asUtf8(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, vo
     }
     yield decoder === null ? chunk : Buffer.from(decoder.decode(chunk, { stream: true }));
   }
-}
-
-/** The words of a job as one line for a shell: several are quoted, a single one stays as it is if it is UTF-8. */
-export function commandText(words: readonly string[]): string {
-  const [line, ...rest] = words;
-  if (line === undefined || rest.length > 0) return words.map(quote).join(' ');
-  return isUtf8(line) ? line : `eval ${quote(line)}`;
 }

@@ -1,23 +1,21 @@
 import { type Halt, parseHalt } from '../../client/batch/halt.ts';
 import { mapExitCode, onSignal, signalExitCode } from '../run/exit-code.ts';
-import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';
 import { jobCommandOf, jobSpecOf, wholeNumber, type JobOptions, badArgument } from '../job-options.ts';
 import { CommandTemplate } from './command-template.ts';
 import { Joblog } from './joblog.ts';
-import { ARGUMENT_BYTES_MAX, argumentsIn, commandText } from './map-arguments.ts';
+import { ARGUMENT_BYTES_MAX, argumentsIn } from './map-arguments.ts';
 import { JsonOutput, type OutStream, printDimError, printError, printJson, withOutput, writeTo } from '../output.ts';
 import { ProgressBar, progressLine } from '../progress-bar.ts';
 import type { CliContext } from '../command-context.ts';
-import { HeldOutput, Spool } from './spool.ts';
+import { HeldJob, Spool } from './spool.ts';
 import { MeshError, NEWLINE, shortened } from '../../util/index.ts';
-import type { RunReport } from '../../client/run-reports.ts';
-import type { JobEvent, JobSpec, StopSignal } from '../../client/types.ts';
+import type { JobSpec, OutputHandler, RunReport, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
-import type { BatchApi, Job, JobOutput } from '../../client/batch/batch-job.ts';
-import type { OutputHandler } from '../../client/streams.ts';
-import { bytesOfArgument, wellFormed } from '../argument-bytes.ts';
+import type { BatchApi, Job } from '../../client/batch/batch-job.ts';
+import { bytesOfArgument, commandText, wellFormed } from '../argument-bytes.ts';
 import { ReachLine } from '../run/live-notices.ts';
+import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
 
 export interface MapOptions extends JobOptions {
   readonly jobs?: string;
@@ -37,7 +35,8 @@ export async function mapCommand({ connect, words, json }: CliContext, options: 
   const separator = words.indexOf(':::');
   const command = separator < 0 ? words : words.slice(0, separator);
   const width = options.jobs === undefined ? WIDTH_DEFAULT : wholeNumber('-j', options.jobs, 1, WIDTH_MAX);
-  const halt = haltOf(options.halt);
+  const halt = parseHalt(options.halt ?? 'never');
+  if (!halt.ok) throw badArgument(`--halt ${halt.error}`);
   if (options.resumeFailed === true && options.joblog === undefined)
     throw badArgument('--resume-failed needs the --joblog of the earlier run');
   // Reports a wrong option or an empty command before anything is read or run.
@@ -55,14 +54,14 @@ export async function mapCommand({ connect, words, json }: CliContext, options: 
   let joblog: Joblog | null = null;
   let seen = NOTHING_SEEN;
   try {
-    joblog = options.joblog === undefined ? null : Joblog.open(options.joblog, options.resumeFailed === true);
+    joblog = options.joblog === undefined ? null : new Joblog(options.joblog, options.resumeFailed === true);
     const plan: MapPlan = {
       command: checked,
       specOf: (filled) => ({ ...template, command: jobCommandOf(filled, options) }),
       arguments: given ?? argumentsIn(process.stdin, options.null === true ? '\0' : '\n'),
       width,
       groups: true,
-      halt,
+      halt: halt.value,
       joblog,
       tag: options.tag === true,
       json,
@@ -96,12 +95,6 @@ function checkedCommand(words: readonly string[], given: readonly string[]): Com
   return command;
 }
 
-function haltOf(text: string | undefined): Halt | null {
-  const halt = parseHalt(text ?? 'never');
-  if (!halt.ok) throw badArgument(`--halt ${halt.error}`);
-  return halt.value;
-}
-
 const WIDTH_MAX = 1024;
 const PROGRESS_MS = 250;
 /** How much of its argument a job's message shows. */
@@ -131,30 +124,6 @@ interface Argument {
   readonly arg: string;
   /** What `{%}` stands for. It is chosen when the job starts. */
   slot: number;
-}
-
-/** Buffers the output of one execution until it is that job's turn to be printed. */
-export class HeldJob implements JobOutput {
-  readonly stdout: HeldOutput;
-  readonly stderr: HeldOutput;
-  readonly onEvent: (event: JobEvent) => void;
-
-  /** @param announce gets the notices that must not wait for the job's end */
-  constructor(spool: Spool, announce: (notice: string) => void, reach: ReachLine) {
-    this.onEvent = (event) => {
-      reach.onEvent(event);
-      if (event.kind === 'state' && event.notice !== undefined) announce(event.notice);
-    };
-    this.stdout = new HeldOutput(spool);
-    this.stderr = new HeldOutput(spool);
-  }
-
-  readonly onStdout = (bytes: Uint8Array): void | Promise<void> => this.stdout.push(bytes);
-  readonly onStderr = (bytes: Uint8Array): void | Promise<void> => this.stderr.push(bytes);
-  readonly discard = (): void => {
-    this.stdout.discard();
-    this.stderr.discard();
-  };
 }
 
 /** The batch of one `map`: prints the output grouped by job and in the order of the arguments, and keeps the joblog. */

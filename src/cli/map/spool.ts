@@ -3,7 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GIB, HeadAndTail, KIB, MeshError, MIB, systemCodeOf } from '../../util/index.ts';
 import { writeWhole } from '../../platform/descriptors.ts';
-import type { OutputHandler } from '../../client/streams.ts';
+import type { JobEvent, OutputHandler } from '../../client/types.ts';
+import type { JobOutput } from '../../client/batch/batch-job.ts';
+import type { ReachLine } from '../run/live-notices.ts';
 
 interface SpoolLimits {
   readonly memoryBytesMax: number;
@@ -218,4 +220,28 @@ export class HeldOutput {
     this.#buffer = new HeadAndTail(BLOCK_BYTES, 0);
     this.#spool.wake();
   }
+}
+
+/** Buffers the output of one execution until it is that job's turn to be printed. */
+export class HeldJob implements JobOutput {
+  readonly stdout: HeldOutput;
+  readonly stderr: HeldOutput;
+  readonly onEvent: (event: JobEvent) => void;
+
+  /** @param announce gets the notices that must not wait for the job's end */
+  constructor(spool: Spool, announce: (notice: string) => void, reach: ReachLine) {
+    this.onEvent = (event) => {
+      reach.onEvent(event);
+      if (event.kind === 'state' && event.notice !== undefined) announce(event.notice);
+    };
+    this.stdout = new HeldOutput(spool);
+    this.stderr = new HeldOutput(spool);
+  }
+
+  readonly onStdout = (bytes: Uint8Array): void | Promise<void> => this.stdout.push(bytes);
+  readonly onStderr = (bytes: Uint8Array): void | Promise<void> => this.stderr.push(bytes);
+  readonly discard = (): void => {
+    this.stdout.discard();
+    this.stderr.discard();
+  };
 }

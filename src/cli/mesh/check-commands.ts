@@ -1,3 +1,4 @@
+// `meshwork doctor` and `meshwork audit`, which look for faults and change nothing.
 import { countOf, escapeControls } from '../../util/index.ts';
 import type { Check } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, type Connect, type Examine } from '../command-context.ts';

@@ -1,16 +1,13 @@
 import { existsSync } from 'node:fs';
-import { escapeControls, isNodeName, MeshError, NODE_NAME_CHARS_MAX, ownCommand } from '../../util/index.ts';
+import { escapeControls, isNodeName, MeshError, ownCommand } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkSettings, installedService, keepName, mergedFlags } from '../../client/daemon-control.ts';
 import { nodeMeant } from '../../client/nodes.ts';
 import { askDaemon, type CliCommand, type CliContext, ifDown, withApi } from '../command-context.ts';
-import { requireYes } from '../ask-yes.ts';
-import { printAnswer, nameAndId } from '../output.ts';
+import { nameAndId, printAnswer, requireYes } from '../output.ts';
 import { quote } from '../argument-bytes.ts';
-import { restartDaemon } from './restart-command.ts';
-import { flagWords } from './up-flags.ts';
-
-const NAME_RULE = `1 to ${NODE_NAME_CHARS_MAX} of A-Z, a-z, 0-9, ".", "_" and "-"`;
+import { restartDaemon } from './mesh-commands.ts';
+import { flagWords, NAME_RULE } from './up-flags.ts';
 
 /** Adds the commands that change a node's name and its rights. */
 export function addMemberCommands(program: CliCommand): void {

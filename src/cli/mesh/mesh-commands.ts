@@ -1,4 +1,5 @@
-// The commands `up`, `down`, `invite`, `join` and `leave`.
+// The commands `up`, `down`, `restart`, `invite`, `join` and `leave`.
+import { Option } from 'commander';
 import { existsSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import {
@@ -7,26 +8,37 @@ import {
   durationMs,
   formatDuration,
   hasCode,
+  INSTALL_LINE,
   MeshError,
   ownCommand,
   parseDuration,
 } from '../../util/index.ts';
-import type { ApiClient } from '../../client/api-client.ts';
 import {
   bringDown,
   checkSettings,
   ensureDaemon,
   installedService,
   keepName,
-  removeHome,
+  processGone,
   stopService,
 } from '../../client/daemon-control.ts';
-import { type CliContext, ifDown, withApi, withDaemon, askDaemon } from '../command-context.ts';
-import { commandText } from '../map/map-arguments.ts';
-import { printAnswer, printError, nameAndId, printReport } from '../output.ts';
+import {
+  askDaemon,
+  type CliCommand,
+  type CliContext,
+  type CliParts,
+  ifDown,
+  repeat,
+  withApi,
+  withDaemon,
+} from '../command-context.ts';
+import { nameAndId, printAnswer, printError, printReport } from '../output.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
-import { restartDaemon } from './restart-command.ts';
-import { checkUpFlags, conflictingFlags, flagWords, type UpOptions } from './up-flags.ts';
+import { checkUpFlags, conflictingFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
+import { commandText } from '../argument-bytes.ts';
+import { removeHome } from '../../client/home-paths.ts';
+import type { ApiClient, ApiResults } from '../../client/types.ts';
+import { pollFor } from '../../platform/pause.ts';
 
 const TTL_MS_MIN = 1000;
 /** Longer than any valid address. */
@@ -34,8 +46,67 @@ const PEER_CHARS_MAX = 300;
 const TERM_DAYS_MIN = 1;
 const TERM_DAYS_MAX = 3650;
 
+const PEER_ADDRESS = 'HOST:PORT, or ssh://[USER@]HOST if only ssh reaches it; may be repeated';
+
+const addDaemonFlags = (command: CliCommand): CliCommand =>
+  command
+    .option('--name <name>', "name of this node; default: the host's name")
+    .option('--listen <host:port>', 'where other nodes connect; default: 0.0.0.0:47470, on all addresses')
+    .option('--peer <address>', `a node that mDNS does not find: ${PEER_ADDRESS}`, repeat)
+    .option('--no-mdns', 'do not use mDNS to announce this node and to find others')
+    .option('--slots <n>', 'how many jobs may run here at once; default: one per core')
+    .option('--label <key=value>', 'a label that `--need label:KEY=VALUE` finds; may be repeated', repeat);
+
+export function addMeshCommands(program: CliCommand, parts: CliParts): void {
+  addDaemonFlags(
+    program
+      .subcommand('up', "start this node's daemon; the first start makes its identity and a mesh of one")
+      .option('--foreground', 'stay in the foreground and log to stderr')
+      .addOption(new Option('--detached-child', 'internal: started by `up`').hideHelp()),
+  )
+    .example('meshwork up --name desk --label room=office')
+    .runs((context, options: UpOptions) =>
+      options.foreground === true ? parts.runDaemon(context.home, options) : upCommand(context, options),
+    );
+  program
+    .subcommand('down', 'end all jobs, then the daemon')
+    .option('--drain', 'let jobs finish first')
+    .example('meshwork down --drain')
+    .runs(downCommand);
+  program
+    .subcommand('invite', 'print a one-use token that lets one machine join this mesh')
+    .option('--ttl <duration>', 'how long the token is valid, such as 5m; at most 24h', '10m')
+    .option('--admin', 'let the new node invite and revoke nodes, too')
+    .option('--for <duration>', 'end its membership after this time, such as 90d, if no admin can renew it')
+    .example('meshwork invite --ttl 5m')
+    .runs(inviteCommand);
+  program
+    .subcommand('join', 'join the mesh of the node that made the token')
+    .argument('[token]', 'better given on stdin or when asked, since other accounts can see it here')
+    .option('--name <name>', 'new name of this node')
+    .option('--peer <address>', `another address of the node that made the token: ${PEER_ADDRESS}`, repeat)
+    .option('--submit-only', 'run no jobs of other nodes here')
+    .addOption(new Option('--passing-peer <host:port>', 'internal: the end of a tunnel of `add`').hideHelp())
+    .example('meshwork join')
+    .runs(joinCommand);
+  program
+    .subcommand('leave', 'take this node out of its mesh')
+    .option('--purge', 'then end the daemon and remove all files of this node')
+    .option('--force', 'leave even if the other nodes then have no admin')
+    .example('meshwork leave')
+    .runs(leaveCommand);
+  addDaemonFlags(
+    program.subcommand(
+      'restart',
+      "restart this node's daemon with its earlier flags and those given here; jobs run on meanwhile",
+    ),
+  )
+    .example(INSTALL_LINE)
+    .runs(restartCommand);
+}
+
 /** `up`: starts the daemon. If one runs already, it must have the flags that are given. */
-export async function upCommand(context: CliContext, options: UpOptions): Promise<void> {
+async function upCommand(context: CliContext, options: UpOptions): Promise<void> {
   checkUpFlags(options);
   const flags = flagWords(options);
   const { api, started } = await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags });
@@ -58,7 +129,7 @@ async function requireFlags(api: ApiClient, options: UpOptions): Promise<void> {
 }
 
 /** `down`: ends the daemon, with `drain` after its jobs. Its service starts it again only at the next boot or login. */
-export async function downCommand(context: CliContext, { drain = false }: { readonly drain?: boolean }): Promise<void> {
+async function downCommand(context: CliContext, { drain = false }: { readonly drain?: boolean }): Promise<void> {
   const api = await context.connect().catch(ifDown);
   if (api !== null && drain) await nameEndlessJobs(api);
   const jobsEnded = api === null ? 0 : await bringDown(api, drain);
@@ -82,11 +153,10 @@ async function nameEndlessJobs(api: ApiClient): Promise<void> {
       printError(`waits for \`${command}\`, which may not end by itself: \`${ownCommand(`cancel ${job}`)}\` ends it`);
 }
 
+type InviteOptions = { readonly ttl?: string; readonly admin?: boolean; readonly for?: string };
+
 /** `invite`: prints just the token on stdout, and on stderr how to use it. `for` limits the membership. */
-export async function inviteCommand(
-  context: CliContext,
-  options: { readonly ttl?: string; readonly admin?: boolean; readonly for?: string },
-): Promise<void> {
+async function inviteCommand(context: CliContext, options: InviteOptions): Promise<void> {
   const termMs = options.for === undefined ? undefined : termOf(options.for);
   const ttl = parseDuration(options.ttl ?? '10m');
   if (!ttl.ok) throw new MeshError('bad_argument', `--ttl: ${ttl.error}; no token was made`);
@@ -123,7 +193,7 @@ interface JoinOptions {
 }
 
 /** `join`: without `word`, reads the token from stdin. Starts the daemon, or restarts it if `--name` is a new name. */
-export async function joinCommand(context: CliContext, word: string | undefined, options: JoinOptions): Promise<void> {
+async function joinCommand(context: CliContext, word: string | undefined, options: JoinOptions): Promise<void> {
   const wrongPeer = options.peer?.find((peer) => peer === '' || peer.length > PEER_CHARS_MAX);
   if (wrongPeer !== undefined) {
     const what = wrongPeer === '' ? 'is empty' : `has ${wrongPeer.length} characters`;
@@ -163,7 +233,7 @@ interface LeaveOptions {
 export const UNHEARD = ['--listen', '127.0.0.1:0', '--no-mdns'];
 
 /** `leave`: takes this node out of its mesh, into one of its own with a new key. `--purge` then removes the node. */
-export async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
+async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
   const { purge = false, force = false } = options;
   if (purge && !existsSync(context.home.identity)) {
     const nothing = { left_mesh_id: null, mesh_id: null, notices: [], purged: true };
@@ -252,10 +322,7 @@ async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string>
 }
 
 /** The token at a text's start. A terminal may have wrapped it: it goes on in the next line while `mayGoOn` is true. */
-function tokenIn(
-  text: string,
-  mayGoOn: (token: string) => boolean,
-): { readonly token: string; readonly isOver: boolean } {
+function tokenIn(text: string, mayGoOn: (token: string) => boolean): { token: string; isOver: boolean } {
   const lines = text.split('\n').map((line) => line.replaceAll(/\s/g, ''));
   const unfinished = lines.pop() ?? '';
   let token = '';
@@ -264,4 +331,73 @@ function tokenIn(
     if (line === '' || !mayGoOn(token)) return { token, isOver: true };
   }
   return { token: token + unfinished, isOver: false };
+}
+
+/** How long a supervisor such as systemd may take to start a daemon in the foreground again. */
+const SUPERVISOR_MS_MAX = 30_000;
+const RECHECK_MS = 100;
+
+/** `restart`: a new daemon takes over, with the earlier flags and those given. Jobs run on in the runner meanwhile. */
+async function restartCommand(context: CliContext, options: UpOptions): Promise<void> {
+  const { api, jobs } = await restartDaemon(context, options);
+  const { daemon } = api;
+  api.close();
+  const ran = jobs === 0 ? 'no job was running' : `${jobs} ${jobs === 1 ? 'job ran' : 'jobs ran'} on meanwhile`;
+  printAnswer(context, { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs }, [
+    `restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`,
+  ]);
+}
+
+/** How the daemon that has ended was started, and how many of its jobs run on. */
+export type Released = ApiResults['restart'];
+
+/** Ends the daemon so that another one can take over. Its jobs run on. */
+export async function release(api: ApiClient): Promise<Released> {
+  const released = await api.call('restart', {});
+  await api.whenClosed;
+  await processGone(api.daemon.pid);
+  return released;
+}
+
+export async function restartDaemon(context: CliContext, options: UpOptions) {
+  checkUpFlags(options);
+  const service = await installedService(context.home);
+  const answer = await withApi(context.connect, async (before) => {
+    await checkSettings(context.home, daemonFlagsOf(options));
+    const isOfService = service !== null && (await service.host.state()).pid === before.daemon.pid;
+    if (flagWords(options).length > 0) {
+      if (isOfService) service.requireOwnFile();
+      else if ((await before.call('settings', {})).detached === false) {
+        const text =
+          'the daemon runs in the foreground, so only the command that starts it can set its flags; nothing was changed';
+        throw new MeshError('refused', text);
+      }
+    }
+    if (isOfService) service.requireDiskSpace();
+    const released = await release(before);
+    return { ...released, isOurs: released.detached || isOfService };
+  });
+  const api = answer.isOurs ? await startAgain(context, answer, options) : await waitForSupervisor(context);
+  return { api, jobs: answer.jobs_running };
+}
+
+/** If the daemon does not start with the new flags, starts it with the earlier ones and throws. */
+async function startAgain(context: CliContext, { flags, env }: Released, options: UpOptions): Promise<ApiClient> {
+  const start = async (words: readonly string[]): Promise<ApiClient> =>
+    (await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags: words, env })).api;
+  try {
+    return await start(withFlags(flags, options));
+  } catch (error) {
+    if (!(error instanceof MeshError) || flagWords(options).length === 0) throw error;
+    (await start(flags)).close();
+    throw new MeshError(error.code, `${error.message}. The daemon runs again with the flags it had`, error);
+  }
+}
+
+/** Waits until a supervisor, such as systemd, has started the daemon. @throws MeshError after SUPERVISOR_MS_MAX */
+async function waitForSupervisor(context: CliContext): Promise<ApiClient> {
+  const api = await pollFor(() => context.connect().catch(ifDown), RECHECK_MS, SUPERVISOR_MS_MAX);
+  if (api !== null) return api;
+  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${ownCommand('up')}\``;
+  throw new MeshError('daemon_not_running', text);
 }

@@ -5,10 +5,12 @@ import { lastingSearchPath, SystemService } from '../../client/system-service.ts
 import { quote } from '../argument-bytes.ts';
 import { askDaemon, type CliCommand, type CliContext, ifDown, withApi } from '../command-context.ts';
 import { printAnswer } from '../output.ts';
-import { release, type Released } from './restart-command.ts';
+import { release, type Released } from './mesh-commands.ts';
 
 type StartedBy = 'its own' | 'detached' | 'elsewhere';
 type StartedWith = Pick<Released, 'flags' | 'env'>;
+
+type Installed = { readonly changed: boolean; readonly jobs: number };
 
 interface InstallOptions {
   readonly system?: boolean;
@@ -51,18 +53,26 @@ async function installCommand(context: CliContext, { system = false, force = fal
   const path = process.env['PATH'] ?? '';
   const wasInstalled = service.isInstalled;
   const isCurrent = wasInstalled && service.isCurrent({ cliPath: context.cliPath, path });
+  const already = 'the service is installed already, and nothing had to change';
   if (isCurrent && running === 'its own' && (await service.host.state()).enabled)
-    return finishInstall(context, service, false, 'the service is installed already, and nothing had to change');
+    return finishInstall(context, service, already, { changed: false, jobs: 0 });
   const released = running === null ? null : await withApi(context.connect, release);
   const restore = wasInstalled ? service.asItIs() : null;
   try {
     await service.write({ ...startOf(context, service, released), path });
     await startDaemon(context, service);
   } catch (error) {
-    throw await undoInstall(context, service, released, restore, error);
+    // The service is removed or restored, and the earlier daemon is started again.
+    await service.host.stop();
+    await (restore === null ? service.remove() : restore());
+    if (released !== null) await startDaemon(context, released);
+    const code = error instanceof MeshError ? error.code : 'io';
+    const state = restore === null ? 'No service was installed' : 'The service is as it was';
+    const after = released === null ? '' : ', and the daemon runs again';
+    throw new MeshError(code, `${messageOf(error).replace(/\.$/, '')}. ${state}${after}`, error);
   }
-  const what = wasInstalled ? 'renewed' : 'installed';
-  await finishInstall(context, service, true, `${what} the service ${service.file}`, released);
+  const summary = `${wasInstalled ? 'renewed' : 'installed'} the service ${service.file}`;
+  await finishInstall(context, service, summary, { changed: true, jobs: released?.jobs_running ?? 0 });
 }
 
 /** How the service starts the daemon: as the earlier daemon was started, if one ran. */
@@ -102,23 +112,6 @@ function runningDaemon(context: CliContext, service: SystemService): Promise<Sta
   }).catch(ifDown);
 }
 
-/** Removes the service or restores the earlier one, and starts the earlier daemon again. Returns the error to throw. */
-async function undoInstall(
-  context: CliContext,
-  service: SystemService,
-  released: Released | null,
-  restore: (() => Promise<void>) | null,
-  error: unknown,
-): Promise<unknown> {
-  await service.host.stop();
-  await (restore === null ? service.remove() : restore());
-  if (released !== null) await startDaemon(context, released);
-  const code = error instanceof MeshError ? error.code : 'io';
-  const state = restore === null ? 'No service was installed' : 'The service is as it was';
-  const after = released === null ? '' : ', and the daemon runs again';
-  return new MeshError(code, `${messageOf(error).replace(/\.$/, '')}. ${state}${after}`, error);
-}
-
 async function startDaemon({ home, cliPath }: CliContext, { flags, env }: StartedWith): Promise<number> {
   const { api } = await ensureDaemon(home, 'cli', { cliPath, flags, env });
   api.close();
@@ -126,31 +119,22 @@ async function startDaemon({ home, cliPath }: CliContext, { flags, env }: Starte
 }
 
 /** Has the service start at boot if the system allows it, then prints `summary` and how the service is installed. */
-async function finishInstall(
-  context: CliContext,
-  service: SystemService,
-  isChanged: boolean,
-  summary: string,
-  released: Released | null = null,
-): Promise<void> {
+async function finishInstall(context: CliContext, service: SystemService, summary: string, done: Installed) {
   const refusal = await service.host.requestStartAtBoot();
   const startsAt = await service.startsAt();
-  const jobs = released?.jobs_running ?? 0;
+  const { changed, jobs } = done;
   const unlinked = await withApi(context.connect, linkNotices).catch((error: unknown) => [
     `the links could not be checked: ${messageOf(error)}`,
   ]);
   const noLingering = `without lingering the daemon starts when you log in and ends when you log out, with its jobs: \`sudo loginctl enable-linger $USER\` lets it start at boot (${refusal})`;
-  const notices = [...unlinked, refusal === null ? null : noLingering, service.upgradeWarning].filter(
-    (one) => one !== null,
-  );
+  const notices = unlinked.concat(refusal === null ? [] : noLingering, service.upgradeWarning ?? []);
   const { pid } = await service.host.state();
   const runs = pid === null ? '' : `, and runs it now (pid ${pid})`;
   const jobsRunOn = jobs === 0 ? '' : `; ${countOf(jobs, 'job runs', 'jobs run')} on`;
-  printAnswer(
-    context,
-    { changed: isChanged, ...serviceFacts(service), starts_at: startsAt, daemon_pid: pid, notices },
-    [`${summary}: it starts the daemon at ${startsAt}${runs}${jobsRunOn}`, ...notices.map((notice) => `! ${notice}`)],
-  );
+  printAnswer(context, { changed, ...serviceFacts(service), starts_at: startsAt, daemon_pid: pid, notices }, [
+    `${summary}: it starts the daemon at ${startsAt}${runs}${jobsRunOn}`,
+    ...notices.map((notice) => `! ${notice}`),
+  ]);
 }
 
 const serviceFacts = (service: SystemService) => ({

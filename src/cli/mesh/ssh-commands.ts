@@ -1,3 +1,4 @@
+// `meshwork add` and `meshwork link`, by which machines that ssh reaches become nodes and stay linked.
 import { connect } from 'node:net';
 import { once } from 'node:events';
 import { escapeControls, MeshError, messageOf, ownCommand } from '../../util/index.ts';
@@ -33,9 +34,7 @@ async function addCommand(context: CliContext, host: string, options: AddOptions
   let added;
   try {
     added = await withDaemon(context, (api) => {
-      stoppedBy = onSignal((signal) => {
-        stop.abort(new MeshError('cancelled', `ended by ${signal}`));
-      });
+      stoppedBy = onSignal((signal) => stop.abort(new MeshError('cancelled', `ended by ${signal}`)));
       const { cliPath, home } = context;
       return addMachine(host, options, { api, cliPath, sshKey: home.sshKey, say, stop: stop.signal });
     });

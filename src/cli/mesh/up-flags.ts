@@ -1,9 +1,10 @@
 // Checks the options of `meshwork up`, and compares them with the settings of a daemon that already runs.
-import { MeshError, splitAtEquals } from '../../util/index.ts';
+import { MeshError, NODE_NAME_CHARS_MAX, splitAtEquals } from '../../util/index.ts';
 import { mergedFlags } from '../../client/daemon-control.ts';
 import type { SettingsReport } from '../../client/types.ts';
 
 const DEFAULT_PORT = ':47470';
+export const NAME_RULE = `1 to ${NODE_NAME_CHARS_MAX} of A-Z, a-z, 0-9, ".", "_" and "-"`;
 
 export interface UpOptions {
   readonly foreground?: boolean;

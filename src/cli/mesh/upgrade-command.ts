@@ -37,7 +37,7 @@ import { type CliCommand, type CliContext, withApi } from '../command-context.ts
 import { printAnswer } from '../output.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { checkSettings, daemonsOf, ensureDaemon, installedService, processGone } from '../../client/daemon-control.ts';
-import { release } from './restart-command.ts';
+import { release } from './mesh-commands.ts';
 
 /** Longer than a node takes to end its daemon, wait in vain for the new one, and start the old one. */
 const RESULT_MS_MAX = 180_000;
@@ -95,10 +95,10 @@ async function upgradeNode(
   send: Send,
 ): Promise<UpgradeResult> {
   if (!reachable) throw new MeshError('node_unreachable', `it is not linked, and \`${ownCommand('doctor')}\` says why`);
-  const release = earlierRelease(protocol);
-  if (release !== null) {
+  const earlier = earlierRelease(protocol);
+  if (earlier !== null) {
     const ifAdded = `If \`add\` installed it, run \`${ownCommand(`add ${name}`)}\` here instead`;
-    const message = `runs ${release}, which takes no upgrades. Copy the package there and run \`${INSTALL_LINE}\`. ${ifAdded}`;
+    const message = `runs ${earlier}, which takes no upgrades. Copy the package there and run \`${INSTALL_LINE}\`. ${ifAdded}`;
     return { outcome: 'refused', message };
   }
   const id = randomUUID();

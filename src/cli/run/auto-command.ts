@@ -1,4 +1,5 @@
 // `run --auto`, which shims and hooks use: a command that needs no job, or can't get one, simply runs here.
+import { once } from 'node:events';
 import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import type { Writable } from 'node:stream';
@@ -6,28 +7,27 @@ import { isatty } from 'node:tty';
 import {
   droppedByShell,
   fitLimits,
+  formatDuration,
   MeshError,
   messageOf,
   MS_PER_SECOND,
+  nullOn,
   shellStart,
   withoutShims,
-  nullOn,
 } from '../../util/index.ts';
-import type { ApiClient } from '../../client/api-client.ts';
 import { askSplitOffer, splitWords } from '../../client/split/own-run.ts';
-import type { JobSpec } from '../../client/types.ts';
+import type { ApiClient, JobHandle, JobSpec } from '../../client/types.ts';
 import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-variables.ts';
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { deadline } from '../../platform/pause.ts';
-import type { JobHandle } from '../../client/job-session.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import { printAside } from './changes-view.ts';
-import { withApi, askDaemon } from '../command-context.ts';
+import { askDaemon, withApi } from '../command-context.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
-import { jobSpecOf, type JobOptions, type JobCall } from '../job-options.ts';
+import { type JobCall, type JobOptions, jobSpecOf } from '../job-options.ts';
 import { printError } from '../output.ts';
 import { terminalSize } from './terminal.ts';
-import { inOneLine, tracedInPlace } from './run-report.ts';
+import { inOneLine } from './run-report.ts';
 
 /** How long a busy daemon may take to answer. It is busy when the limit on heavy commands matters most. */
 const ANSWER_MS_MAX = 5000;
@@ -91,12 +91,6 @@ async function needsNoSlot(api: ApiClient, spec: JobSpec): Promise<boolean> {
   return (await api.call('classify', { spec }).catch(nullOn('protocol_mismatch')))?.stays === true;
 }
 
-/** The locks of a command, with those that its project gives it; undefined if it has none. */
-export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {
-  // If the daemon is older, or the project's settings are wrong, the job itself says so.
-  return ((await api.call('classify', { spec }).catch(nullIfRefused)) ?? spec).locks?.slice();
-}
-
 /** Codes with which a daemon refuses a job before anything runs. */
 const REFUSALS: readonly string[] = [
   'refused',
@@ -154,7 +148,7 @@ export async function runWithoutJob({ connect, words, options }: JobCall, why: s
   const tell = (code: number | null) =>
     askDaemon(connect, 'run_in_place', { spec, exit_code: code }).catch(nullIfRefused);
   const isWatched = process.env['MESHWORK'] === 'off' && (await tell(null)) !== null;
-  const code = await tracedInPlace(options, () => runInPlace(spec, options, why));
+  const code = await runInPlace(spec, options, why);
   if (isWatched) for (const notice of (await tell(code))?.notices ?? []) printError(notice);
   return code;
 }
@@ -171,6 +165,7 @@ export async function runInPlace(
   begun: readonly Uint8Array[] | null = null,
   open: readonly number[] = [],
 ): Promise<number> {
+  const startedMs = performance.now();
   const cause = why.replace(/(?:; nothing was run|\.)$/, '');
   const shown = process.stderr.isTTY ? cause : inOneLine([cause], '`meshwork explain` says more', CAUSE_CHARS_MAX);
   if (cause !== '') printAside([`${shown}. So the command runs here, without waiting for a slot`]);
@@ -189,10 +184,11 @@ export async function runInPlace(
   if (begun !== null && child.stdin !== null) passOn(begun, child.stdin);
   // Ctrl-C at the terminal reaches the command by itself.
   onSignal((signal) => signal !== 'SIGINT' && child.kill(signal), options.nohup);
-  return new Promise((resolve, reject) => {
-    child.once('error', reject);
-    child.once('close', (code, signal) => resolve(signal === null ? (code ?? 0) : signalExitCode(signal)));
-  });
+  const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
+  const [took, before] = [performance.now() - startedMs, startedMs].map(formatDuration);
+  if (options.trace === true)
+    printAside([`ran here, as a child of this program and no job, in ${took}; deciding that took ${before}`]);
+  return signal === null ? (code ?? 0) : signalExitCode(signal);
 }
 
 function passOn(begun: readonly Uint8Array[], input: Writable): void {

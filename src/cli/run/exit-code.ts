@@ -1,8 +1,7 @@
 // The exit codes of `run` and `map`, and how this process ends after a signal.
 import { closeSync } from 'node:fs';
 import { constants } from 'node:os';
-import type { RunReport } from '../../client/run-reports.ts';
-import type { StopSignal } from '../../client/types.ts';
+import type { RunReport, StopSignal } from '../../client/types.ts';
 import { ifThere } from '../../platform/if-there.ts';
 
 /** meshwork itself failed, or does not know how the command ended. `docker run` and `env` use 125 in the same way. */

@@ -2,9 +2,8 @@
 import { MS_PER_SECOND, NEWLINE, TerminalModes } from '../../util/index.ts';
 import { type OutStream, printDimError, printError, writeTo } from '../output.ts';
 import { pause } from '../../platform/pause.ts';
-import type { ApiClient } from '../../client/api-client.ts';
 import { awayAfter, awayText, backText } from '../../jobs/rules/node-away-text.ts';
-import type { Away, JobEvent } from '../../client/types.ts';
+import type { ApiClient, Away, JobEvent } from '../../client/types.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 
 /** So many notices wait for the screen, and so many are remembered. The oldest go first. */
@@ -112,13 +111,13 @@ export class ReachLine {
 }
 
 /**
- * Reports a job's notices, and when its node goes out of reach or comes back, until `waiting` has settled. It polls the
+ * Reports a job's notices, and when its node goes out of reach or comes back, until `awaited` has settled. It polls the
  * daemon, for commands that get no events of the job. @param only limits the reports to one of the two kinds
  */
 export async function tellingNews<T>(
   api: ApiClient,
   job: string,
-  waiting: Promise<T>,
+  awaited: Promise<T>,
   only?: 'reach' | 'notices',
 ): Promise<T> {
   const [line, over] = [new ReachLine(), new AbortController()];
@@ -133,10 +132,10 @@ export async function tellingNews<T>(
       if (only !== 'notices' && record.executed_on !== null) line.note(record.executed_on, record.away ?? null);
       if (only !== 'reach') for (const notice of record.notices) if (!wasShown(notice)) showNotice(notice);
     }
-    return waiting;
+    return awaited;
   };
   try {
-    return await Promise.race([waiting, poll()]);
+    return await Promise.race([awaited, poll()]);
   } finally {
     over.abort();
     line.close();

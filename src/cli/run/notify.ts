@@ -1,7 +1,7 @@
 import { escapeControls, formatDuration, MS_PER_SECOND } from '../../util/index.ts';
-import { withApi, type Connect } from '../command-context.ts';
-import { commandText } from '../map/map-arguments.ts';
+import { askDaemon, type Connect } from '../command-context.ts';
 import { signalExitCode } from './exit-code.ts';
+import { commandText } from '../argument-bytes.ts';
 
 /** During a shorter command, its user has most likely stayed at the terminal. */
 const LONG_MS = 60 * MS_PER_SECOND;
@@ -44,13 +44,10 @@ export async function ringing(
 }
 
 /** False if the daemon can't say: the command has ended, and its result must not depend on the daemon. */
-async function isWantedBySettings(connect: Connect): Promise<boolean> {
-  try {
-    return (await withApi(connect, (api) => api.call('settings', {}))).notify === true;
-  } catch {
-    return false;
-  }
-}
+const isWantedBySettings = (connect: Connect): Promise<boolean> =>
+  askDaemon(connect, 'settings', {})
+    .then(({ notify }) => notify === true)
+    .catch(() => false);
 
 /** The escape sequence by which the terminal shows a text as a desktop notification; '' if it is not known to do so. */
 export function messageFor(env: Readonly<Record<string, string | undefined>>, text: string): string {

@@ -2,10 +2,10 @@
 // such a command runs as a child of this process, or is refused.
 import { fstatSync, lstatSync, readdirSync, type Stats } from 'node:fs';
 import { MeshError } from '../../util/index.ts';
-import { nodeMeant } from '../../client/nodes.ts';
+import { askDaemon, type Connect } from '../command-context.ts';
 import type { JobOptions } from '../job-options.ts';
+import { nodeMeant } from '../../client/nodes.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { type Connect, askDaemon } from '../command-context.ts';
 
 /** The ways to name a descriptor: `/dev/fd/3`, `/proc/self/fd/3`, `<&3`, `>&3` and `read -u 3`. */
 const NAMED = /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-\w*u\s*)(\d{1,4})(?![\w.])/g;

@@ -2,42 +2,22 @@ import { fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { ownCommand } from '../../util/index.ts';
 import { asOwnJob, withSplitNotices } from '../../client/split/own-run.ts';
-import type { JobSpec } from '../../client/types.ts';
+import type { JobHandle, JobSpec } from '../../client/types.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
 import type { Stream } from '../../client/split/part-jobs.ts';
-import type { JobHandle } from '../../client/job-session.ts';
-import {
-  allLocks,
-  mayRunInPlace,
-  refusalOf,
-  runInPlace,
-  runSplitUnasked,
-  whyInPlace,
-  runWithoutJob,
-} from './auto-command.ts';
+import { mayRunInPlace, refusalOf, runInPlace, runSplitUnasked, runWithoutJob, whyInPlace } from './auto-command.ts';
 import { withApi } from '../command-context.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash, badArgument } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
 import { JsonOutput, printDimError, printError, printJson, printLine, withOutput } from '../output.ts';
 import { writeJobOutput } from './live-notices.ts';
-import { checkRunsHere, namedOpenFiles, openFilesRefusal, openFilesText } from './open-files.ts';
-import {
-  failedThereText,
-  otherNodeThatFailed,
-  ownNameOf,
-  printTrace,
-  reportEnd,
-  reportLeft,
-  reportRefusal,
-  reportToPeople,
-  saysOneLine,
-  tracedInPlace,
-  traceOf,
-} from './run-report.ts';
+import { ownNameOf, reportEnd, reportLeft, reportRefusal, reportToPeople, saysOneLine, traceOf } from './run-report.ts';
 import { controlJob, getsTerminal, isTyped, LentTerminal, withTerminal } from './terminal.ts';
 import { WaitLine } from '../progress-bar.ts';
+import { allLocks } from '../../client/job-spec.ts';
+import { checkRunsHere, namedOpenFiles, openFilesRefusal, openFilesText } from './open-files.ts';
 
 /** `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends the job. */
 export async function runCommand(call: JobCall): Promise<number> {
@@ -87,7 +67,7 @@ async function runWithOpenFiles({ connect, words, options, json }: JobCall, open
   await checkRunsHere(open, options, connect);
   if (json) throw openFilesRefusal(open, 'a job with --json');
   const why = options.local === true || options.on !== undefined ? '' : openFilesText(open);
-  return tracedInPlace(options, () => runInPlace(spec, options, why, null, open));
+  return runInPlace(spec, options, why, null, open);
 }
 
 /** Submits a job and prints its id. Its stdin is empty, or with `--tty` a terminal that waits for `attach`. */
@@ -102,7 +82,7 @@ async function runInBackground(call: JobCall): Promise<number> {
   if (json) printJson(result);
   else {
     if (isAccepted) printLine(result.job_id);
-    reportEnd(result);
+    reportEnd(result, true);
     if (isAccepted && process.stdout.isTTY && process.stderr.isTTY)
       printDimError(`\`${ownCommand('attach')}\` joins it; \`${ownCommand('ports')}\` lists the ports that it opens`);
   }
@@ -152,7 +132,7 @@ async function runJob(call: JobCall, terminal: LentTerminal | null, notices: rea
     if (refusal !== null && begun !== null) {
       release();
       const unread = stdin === null || terminal !== null ? null : begun;
-      return await tracedInPlace(options, () => runInPlace(spec, options, refusal, unread));
+      return await runInPlace(spec, options, refusal, unread);
     }
     const result = await withSplitNotices(api, spec, await job.result, notices);
     release();
@@ -162,13 +142,10 @@ async function runJob(call: JobCall, terminal: LentTerminal | null, notices: rea
       if (options.tty === true) printError(`${result.error.message} It is run with pipes instead.`);
       return await runJob(call, null);
     }
-    const isTraced = options.trace === true;
     const isOwnEnd = interrupted() !== null || output.isReaderGone() || terminal?.hasEndedJob === true;
-    const failedOn = options.auto === true && !json && !isOwnEnd ? await otherNodeThatFailed(api, result) : null;
-    const last = failedOn === null ? null : failedThereText(failedOn, spec.command, await allLocks(api, spec));
-    if (json) printJson({ ...withOutput(result, stdout, stderr), ...(isTraced ? await traceOf(api, result) : {}) });
-    else await reportToPeople(result, spec, { isOwnEnd, ownName, isOneLine: saysOneLine(options), last });
-    if (!json && isTraced) await printTrace(api, result);
+    const trace = json && options.trace === true ? await traceOf(api, result) : {};
+    if (json) printJson({ ...withOutput(result, stdout, stderr), ...trace });
+    else await reportToPeople(api, result, { spec, options, isOwnEnd, ownName });
     // A job may end well before it learns that its reader has gone. The real program would have failed at that write.
     const isCutShort = result.reason === 'cancelled' || (options.shim === true && exitCodeOf(result) === 0);
     if (output.isReaderGone() && isCutShort) return signalExitCode('SIGPIPE');

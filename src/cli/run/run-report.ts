@@ -7,23 +7,25 @@ import {
   formatSize,
   messageOf,
   ownCommand,
+  systemCodeOf,
 } from '../../util/index.ts';
-import type { ApiClient } from '../../client/api-client.ts';
 import { adviceOf } from '../../jobs/rules/node-away-text.ts';
 import { changeCounts, nullIfRefused, refusalReport } from '../../client/run-reports.ts';
-import type { JobSpec, JobTrace, RunObject } from '../../client/types.ts';
+import type { ApiClient, JobSpec, JobTrace, RunObject } from '../../client/types.ts';
 import { addChanges, folderInProject, leftLines, NOTHING_SEEN, printAside, printChanges } from './changes-view.ts';
 import { EXIT_MESHWORK, signalExitCode } from './exit-code.ts';
 import { printWaitingNotices, wasShown } from './live-notices.ts';
 import { outputFault, printError, printJson } from '../output.ts';
-import { quote } from '../argument-bytes.ts';
+import { commandText, quote } from '../argument-bytes.ts';
 import type { JobOptions } from '../job-options.ts';
-import { commandText } from '../map/map-arguments.ts';
 import { painter, textTable } from '../text-table.ts';
+import { allLocks } from '../../client/job-spec.ts';
 
-export function reportEnd(result: RunObject): void {
+/** @param isOwnEnd whether a cancellation is no news, as when this process has ended the job */
+export function reportEnd(result: RunObject, isOwnEnd: boolean): void {
   printWaitingNotices();
-  for (const line of [...otherNotices(result), ...failureOf(result)]) printError(line);
+  const cancellation = isOwnEnd ? [] : cancellationOf(result);
+  for (const line of [...otherNotices(result), ...failureOf(result), ...cancellation]) printError(line);
 }
 
 /** If a job was cut off from this node, finds its notice with the command that helps. The error line ends with it. */
@@ -46,43 +48,42 @@ function failureOf(result: RunObject): string[] {
 }
 
 /** Says so if a job was cancelled, because its exit code of 130 alone looks like a Ctrl-C here. */
-export function reportCancellation(result: RunObject): void {
-  for (const line of cancellationOf(result)) printError(line);
-}
-
 function cancellationOf({ error, reason, executed_on: node }: RunObject): string[] {
   if (reason !== 'cancelled' || error !== undefined) return [];
   return [`the job was cancelled${node === null ? ' before it ran' : ` on ${node}`}`];
 }
 
 interface Telling {
+  readonly spec: JobSpec;
+  readonly options: JobOptions;
   /** Whether this process has ended the job. */
   readonly isOwnEnd: boolean;
   /** Null if the summary of where the command ran is not shown. */
   readonly ownName: Promise<string | null> | null;
-  readonly isOneLine: boolean;
-  /** What is said at the very end. It is never cut. */
-  readonly last: string | null;
 }
 
-export async function reportToPeople(result: RunObject, { cwd, sync }: JobSpec, telling: Telling): Promise<void> {
-  const root = sync?.root ?? null;
+export async function reportToPeople(api: ApiClient, result: RunObject, telling: Telling): Promise<void> {
+  const { spec, options, isOwnEnd, ownName } = telling;
+  const failedOn = options.auto === true && !isOwnEnd ? await otherNodeThatFailed(api, result) : null;
+  // This is said at the very end, and is never cut.
+  const last = failedOn === null ? null : failedThereText(failedOn, spec.command, await allLocks(api, spec));
+  const root = spec.sync?.root ?? null;
   const seen = addChanges(NOTHING_SEEN, result.changes, result.executed_on, result.notices);
   // A refusal is printed with all its reasons, since there is no output of the command that they could displace.
-  if (telling.isOneLine && result.reason !== 'refused') {
-    const cancellation = telling.isOwnEnd ? [] : cancellationOf(result);
-    const left = leftLines(seen, folderInProject(cwd, root));
+  if (saysOneLine(options) && result.reason !== 'refused') {
+    const cancellation = isOwnEnd ? [] : cancellationOf(result);
+    const left = leftLines(seen, folderInProject(spec.cwd, root));
     const end = endLine(result, [...failureOf(result), ...cancellation, ...otherNotices(result), ...left]);
-    const line = [end, telling.last].filter((part) => part !== null).join('; ');
+    const line = [end, last].filter((part) => part !== null).join('; ');
     if (line !== '') printError(line);
     return;
   }
-  reportEnd(result);
-  if (!telling.isOwnEnd) reportCancellation(result);
-  const summary = telling.ownName === null ? null : summaryOf(result, await telling.ownName);
+  reportEnd(result, isOwnEnd);
+  const summary = ownName === null ? null : summaryOf(result, await ownName);
   if (summary !== null) printAside([summary]);
-  printChanges(seen, cwd, root);
-  if (telling.last !== null) printError(telling.last);
+  printChanges(seen, spec.cwd, root);
+  if (last !== null) printError(last);
+  if (options.trace === true) await printTrace(api, result);
 }
 
 /** Reports why nothing was run. With `--json` that is a run object, too, so that scripts read a single shape. */
@@ -119,7 +120,7 @@ export const ownNameOf = (api: ApiClient): Promise<string | null> =>
   api.call('settings', {}).then(({ name }) => name, nullIfRefused);
 
 /** The node on which a command has failed by itself; null if it has not, if that is this node, or after Ctrl-C. */
-export async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<string | null> {
+async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<string | null> {
   const { reason, return_code: code, executed_on: node } = result;
   if ((reason !== 'exited' && reason !== 'signaled') || code === 0 || code === signalExitCode('SIGINT')) return null;
   return node === (await ownNameOf(api)) ? null : node;
@@ -247,19 +248,16 @@ export async function traceOf(api: ApiClient, { job_id: job }: RunObject): Promi
   return trace === undefined ? {} : { trace };
 }
 
-export async function printTrace(api: ApiClient, result: RunObject): Promise<void> {
+async function printTrace(api: ApiClient, result: RunObject): Promise<void> {
   const wholeMs = performance.now();
   const { trace } = await traceOf(api, result);
   const unknown = `how long each step took is not known: this machine's daemon started anew meanwhile, or is older than this program (\`${ownCommand('restart')}\` mends that)`;
   printAside(trace === undefined ? [unknown] : traceView(trace, result, wholeMs).split('\n'));
 }
 
-/** Runs a command that is no job, and says with `--trace` how long it took. @returns its exit code */
-export async function tracedInPlace({ trace }: JobOptions, run: () => Promise<number>): Promise<number> {
-  const startedMs = performance.now();
-  const code = await run();
-  const [took, before] = [performance.now() - startedMs, startedMs].map(formatDuration);
-  if (trace === true)
-    printAside([`ran here, as a child of this program and no job, in ${took}; deciding that took ${before}`]);
-  return code;
+/** For a command that prints a job's output: the exit code if that output can't be written. Throws other errors. */
+export function endOfReader(error: unknown): number {
+  // The reader has gone, as in `logs … | head`. Other faults of stdout are reported when the process ends.
+  if (systemCodeOf(error) === 'EPIPE' || outputFault() !== null) return signalExitCode('SIGPIPE');
+  throw error;
 }

@@ -10,9 +10,9 @@ import { withApi } from '../command-context.ts';
 import { jobSpecOf, type JobCall } from '../job-options.ts';
 import { JsonOutput, printError, printJson, withOutput, writeTo } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';
-import { allLocks } from './auto-command.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from './changes-view.ts';
 import { exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
+import { allLocks } from '../../client/job-spec.ts';
 
 const FAILURES_SHOWN_MAX = 20;
 const MESSAGE_CHARS_MAX = 200;

@@ -5,12 +5,11 @@ import { KeyedQueue, MeshError, TerminalModes, hasCode, messageOf } from '../../
 import { isStdinNull } from '../../platform/shared-streams.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { isIdInUse } from '../../platform/signals.ts';
-import type { JobEvent, JobSpec, StopSignal, TerminalSize } from '../../client/types.ts';
+import type { JobEvent, JobHandle, JobSpec, StopSignal, TerminalSize } from '../../client/types.ts';
 import { agentSessionOf } from '../../client/job-spec.ts';
-import type { JobHandle } from '../../client/job-session.ts';
 import type { JobOptions } from '../job-options.ts';
 import { noteRawTerminal, printText, printError } from '../output.ts';
-import { KeyDemand, LeaveKeys, type Steer, steerOrTell, Suspension } from '../attach/job-keys.ts';
+import { KeyDemand, type Steer, steerOrTell, Suspension, watchLeaveKeys } from '../attach/job-keys.ts';
 import { signalExitCode } from './exit-code.ts';
 
 const CELLS_MAX = 10_000;
@@ -95,7 +94,7 @@ export class LentTerminal {
   #lastShown = '';
   #job: Borrower | null = null;
   #suspension: Suspension | null = null;
-  #leaveKeys: LeaveKeys | null = null;
+  #leaveKeys: ((keys: Uint8Array) => void) | null = null;
   #modes = new TerminalModes();
   #wantsRaw = false;
   #isRaw = false;
@@ -128,7 +127,7 @@ export class LentTerminal {
   lendTo(job: Borrower): void {
     this.#job = job;
     this.#suspension = new Suspension(job.steer, this);
-    this.#leaveKeys = job.leave === null ? null : new LeaveKeys(this.#pass, job.leave, !this.#isShell);
+    this.#leaveKeys = job.leave === null ? null : watchLeaveKeys(this.#pass, job.leave, !this.#isShell);
     this.keys.on('drain', this.#read);
     if (this.#sparesKeys && job.leave === null) this.#demand = new KeyDemand(job.steer, () => this.#takeKeys());
     if (this.#demand !== null) process.stdin.pause();
@@ -279,8 +278,7 @@ export class LentTerminal {
   }
 
   readonly #onTyped = (bytes: Uint8Array): void => {
-    if (this.#leaveKeys === null) this.#pass(bytes);
-    else this.#leaveKeys.read(bytes);
+    (this.#leaveKeys ?? this.#pass)(bytes);
     if (!this.#isRaw) return;
     if (bytes.includes(CTRL_Z) && !this.#isShell) void this.#suspension?.onKey();
     this.#countInterrupts(bytes);

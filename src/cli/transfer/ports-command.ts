@@ -1,9 +1,8 @@
 // `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, and opens or closes one.
 import { escapeControls, JOB_ID_CHARS, MeshError, ownCommand, PORT_MAX } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
-import type { ApiClient } from '../../client/api-client.ts';
 import { nodeNamed } from '../../client/nodes.ts';
-import type { ListedPort } from '../../client/types.ts';
+import type { ApiClient, ListedPort } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { ownJobSpec } from '../job-options.ts';
 import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';

@@ -1,27 +1,16 @@
 // `meshwork uninstall`: shows all that meshwork has made on this machine and for it elsewhere, asks, and removes it.
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { escapeControls, MeshError, messageOf, nullOn, ownCommand } from '../../util/index.ts';
+import { escapeControls, formatSize, MeshError, messageOf, nullOn, ownCommand } from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
-import type { ApiClient } from '../../client/api-client.ts';
-import {
-  bringDown,
-  ensureDaemon,
-  hasNode,
-  installedService,
-  linkNotices,
-  ownPaths,
-  resolveHome,
-  stopService,
-} from '../../client/daemon-control.ts';
+import { bringDown, ensureDaemon, installedService, linkNotices, stopService } from '../../client/daemon-control.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
-import { removeNode, UNHEARD } from '../mesh/mesh-commands.ts';
-import { release } from '../mesh/restart-command.ts';
-import { printAnswer, printError, printLine } from '../output.ts';
+import { release, removeNode, UNHEARD } from '../mesh/mesh-commands.ts';
+import { printAnswer, printError, printLine, requireConsent } from '../output.ts';
 import { signalExitCode } from '../run/exit-code.ts';
-import { requireConsent } from '../ask-yes.ts';
-import { nodeFindings, type NodeFindings, storedFindings } from './node-findings.ts';
 import type { Trace } from './traces.ts';
+import { hasNode, ownPaths, resolveHome } from '../../client/home-paths.ts';
+import type { ApiClient, Home } from '../../client/types.ts';
 
 interface UninstallOptions {
   readonly yes?: boolean;
@@ -170,4 +159,87 @@ async function leaveMesh(api: ApiClient, jobs: readonly string[]): Promise<strin
   const left = await api.call('leave', { force: true, purge: true });
   await bringDown(api, false);
   return 'already' in left ? [] : [...left.notices];
+}
+
+// What `meshwork uninstall` finds in a node: work that would be lost, and what other nodes keep of it.
+
+/** Each list has lines for people, except `jobs` and `roots`. */
+interface NodeFindings {
+  /** The ids of the unfinished jobs that this node submitted or runs. */
+  readonly jobs: readonly string[];
+  /** The folders of the projects that this node has sent. */
+  readonly roots: readonly string[];
+  readonly removes: readonly string[];
+  /** Work that may have no other copy, each with the way to save it. Only `--force` gives it up. */
+  readonly losses: readonly string[];
+  readonly notices: readonly string[];
+}
+
+/** What the node's files alone tell. @param running these jobs are named elsewhere */
+async function storedFindings(home: Home, running: readonly string[] = []): Promise<NodeFindings> {
+  const { projectRecords } = await import('../../client/project-records.ts');
+  const { projects, pending } = projectRecords(home);
+  const changes = pending
+    .filter(({ job }) => !running.includes(job))
+    .map(
+      ({ job, terms }) => `changes of job ${job} are still on ${terms.nodeName}: ${advice('apply', job)} brings them`,
+    );
+  const products = projects.flatMap(({ root, products_at: at }) =>
+    at === null ? [] : `${root} lacks ${at.what}: ${advice('cp', 'NODE:PATH PATH')} fetches such files`,
+  );
+  const roots = projects.flatMap(({ root, repository }) => [root, repository ?? root]);
+  return { jobs: [], roots, removes: [], losses: [...changes, ...products], notices: [] };
+}
+
+const advice = (command: string, words: string): string => `\`${ownCommand(`${command} ${words}`)}\``;
+
+async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
+  const { nodes, local_node: self } = await api.call('status', {});
+  const known = await api.call('jobs', { all: false });
+  const { workspaces, projects = [], unfetched = [] } = await api.call('workspaces', {});
+  const running = known.jobs.filter(
+    (job) => job.state !== 'finished' && (job.origin_id === self || job.executed_on_id === self),
+  );
+  const jobs = running.map(({ job }) => job);
+  const stored = await storedFindings(home, jobs);
+  const others = nodes.filter(({ id, state }) => id !== self && state !== 'left');
+  const reached = others.filter(({ reachable }) => reachable).map(({ name }) => name);
+  const admins = nodes.filter(({ roles, state }) => roles.includes('admin') && state !== 'left');
+  const isOnlyAdmin = others.length > 0 && admins.length === 1 && admins[0]?.id === self;
+  return {
+    jobs,
+    roots: [...stored.roots, ...projects.map(({ root }) => root)],
+    removes: [
+      ...(others.length === 0 ? [] : ["this node's membership of its mesh"]),
+      ...reached.map((name) => `on ${name}: the copies of this node's projects, and the output of its jobs`),
+      ...workspaces.map(({ root, origin }) => `the copy of ${origin}:${root}, with files that jobs left only here`),
+      ...projects.map(
+        ({ root, bytes }) => `the shelf of ${root} (${formatSize(bytes)}): the versions that \`undo\` would bring back`,
+      ),
+    ],
+    losses: [
+      ...running.map(
+        ({ job, command }) =>
+          `job ${job} (${command}) has not finished: ${advice('wait', job)} waits for it, and \`cancel\` ends it`,
+      ),
+      ...projects.flatMap(({ root, waiting }) =>
+        waiting.map(
+          (job) => `changes of job ${job} to ${root} are held: ${advice('apply', job)} takes them, \`diff\` shows them`,
+        ),
+      ),
+      ...unfetched.map((job) => `the node that submitted job ${job} has not fetched its result: start that node`),
+      ...stored.losses,
+    ],
+    notices: [
+      ...others
+        .filter(({ reachable }) => !reachable)
+        .map(
+          ({ name }) =>
+            `${name} cannot be reached, and keeps its copies of this node's projects: run \`meshwork workspaces rm\` there. An admin ends this node's membership by \`meshwork revoke ${self.slice(0, 8)}\``,
+        ),
+      ...(isOnlyAdmin
+        ? [`this is the only admin: the others can invite no node afterwards. ${advice('promote', 'NODE')} avoids that`]
+        : []),
+    ],
+  };
 }

@@ -1,22 +1,8 @@
 import { basename, dirname } from 'node:path';
 import { z } from 'zod';
-import {
-  Arguments,
-  COVERAGE,
-  FILTERS,
-  jsonLines,
-  line,
-  literalPattern,
-  quoted,
-  REPORT,
-  RunsWhole,
-  writing,
-  type Call,
-  type LeftFiles,
-  type Report,
-  type Runner,
-  type TestCase,
-} from './runner.ts';
+import { type Call, type LeftFiles, type Report, type Runner, RunsWhole, type TestCase } from './runner.ts';
+import { COVERAGE, jsonLines, line, literalPattern, quoted, REPORT, writing } from './shell-lines.ts';
+import { Arguments, FILTERS } from './runner-arguments.ts';
 
 /** The JSON report of jest, which vitest writes, too. */
 const jestReport = z.object({

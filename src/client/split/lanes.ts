@@ -3,7 +3,7 @@ import { MS_PER_SECOND } from '../../util/index.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
 import type { Started } from './part-jobs.ts';
 import type { Runner, Unit } from './runner.ts';
-import type { SuiteHistory } from './offer.ts';
+import type { SuiteHistory } from './suite-history.ts';
 
 /**
  * Decides which units go into the next part. A cost is the time that a unit adds to a run on the first node, which is
@@ -54,11 +54,7 @@ export function groupsOf(units: readonly Unit[], alsoRuns: Runner['alsoRuns']): 
 }
 
 /** Gives each piece to the lane that would end it first (Graham's list scheduling). The first lane wins a tie. */
-function deal(
-  pieces: readonly Piece[],
-  lanes: readonly Lane[],
-  startMs: number,
-): { readonly shares: Piece[][]; readonly endMs: number } {
+function deal(pieces: readonly Piece[], lanes: readonly Lane[], startMs: number) {
   const loads = lanes.map(({ speed, freeInMs }) => ({ speed, endMs: freeInMs + startMs, share: new Array<Piece>() }));
   for (const piece of pieces) {
     const endWith = ({ endMs, speed }: (typeof loads)[number]): number => endMs + piece.costMs / speed;

@@ -1,21 +1,15 @@
 /** Finds out whether a command is a suite that can be split, before anything runs. */
 import { join } from 'node:path';
-import { createHash } from 'node:crypto';
-import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
-import { z } from 'zod';
-import { MeshError, ownCommand, parseJson } from '../../util/index.ts';
+import { MeshError, ownCommand } from '../../util/index.ts';
 import { LONG_SUITE_MS } from '../../protocol/timings.ts';
-import type { SplitOffer } from '../../protocol/control-socket.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { readProjectSettings } from '../../sync/origin/project-settings.ts';
-import type { Home } from '../home-paths.ts';
-import type { ExplainReport, JobSpec } from '../types.ts';
-import { quoted, RunsWhole } from './runner.ts';
+import type { ExplainReport, Home, JobSpec, SplitOffer } from '../types.ts';
+import { RunsWhole } from './runner.ts';
 import { findSuite, type Suite } from './suite.ts';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
-import { lineOf } from './own-run.ts';
+import { quoted } from './shell-lines.ts';
+import { readSuiteHistory, writeSuiteHistory } from './suite-history.ts';
 
 export interface Found extends Suite {
   readonly root: string;
@@ -42,11 +36,8 @@ interface Known {
  * Whether a command is split without being asked. With `tookMs` it has just run whole, and may get its one hint instead.
  * Most commands are known to be short, and for them only one file is looked for.
  */
-export async function offerFor(
-  spec: JobSpec,
-  tookMs: number | null,
-  { home, lastMs, explain }: Known,
-): Promise<SplitOffer> {
+export async function offerFor(spec: JobSpec, tookMs: number | null, known: Known): Promise<SplitOffer> {
+  const { home, lastMs, explain } = known;
   const none = { auto: false, hint: null };
   const history = await readSuiteHistory(home, spec);
   const splitMs = history.costs_ms.reduce((sum, [, ms]) => sum + ms, 0);
@@ -73,44 +64,4 @@ async function rootOf(cwd: string): Promise<string> {
     for (const mark of ['.meshwork.toml', '.git', '.meshworkignore'])
       if (await userFiles.exists(join(folder, mark))) return folder;
   return cwd;
-}
-
-/** What earlier runs of each suite took, in MESHWORK_HOME. It only saves time, so a damaged file counts as none. */
-
-const SUITES_MAX = 200;
-
-const historySchema = z.object({
-  /** By unit. See plan.ts for costs and speeds. */
-  costs_ms: z.array(z.tuple([z.string(), z.number().nonnegative()])).default([]),
-  /** By the id of a node. */
-  speeds: z.record(z.string(), z.number().positive()).default({}),
-  failed: z.array(z.string()).default([]),
-  /** The time of the longest unit, below which no split gets. */
-  longest_ms: z.number().default(0),
-  was_hinted: z.boolean().default(false),
-});
-export type SuiteHistory = z.infer<typeof historySchema>;
-
-type Named = Pick<JobSpec, 'cwd' | 'command'>;
-
-function fileOf(home: Home, { cwd, command }: Named): string {
-  const hash = createHash('sha256').update(`${cwd}\0${lineOf(command)}`);
-  return join(home.suites, `${hash.digest('hex')}.json`);
-}
-
-export async function readSuiteHistory(home: Home, suite: Named): Promise<SuiteHistory> {
-  const text = await whenThere(readFile(fileOf(home, suite), 'utf8'), UNREADABLE);
-  return historySchema.safeParse(parseJson(text ?? '')).data ?? historySchema.parse({});
-}
-
-/** Also forgets the suites that have not run for the longest time. @throws system errors */
-export async function writeSuiteHistory(home: Home, suite: Named, history: SuiteHistory): Promise<void> {
-  await mkdir(home.suites, { recursive: true, mode: 0o700 });
-  replaceFile(fileOf(home, suite), JSON.stringify(history));
-  const files = (await readdir(home.suites)).map((name) => join(home.suites, name));
-  if (files.length <= SUITES_MAX) return;
-  const aged = await Promise.all(
-    files.map(async (file) => ({ file, ms: (await whenThere(stat(file)))?.mtimeMs ?? 0 })),
-  );
-  for (const { file } of aged.toSorted((a, b) => b.ms - a.ms).slice(SUITES_MAX)) await rm(file, { force: true });
 }

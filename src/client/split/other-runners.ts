@@ -2,24 +2,9 @@ import { basename, join } from 'node:path';
 import { z } from 'zod';
 import { literalGlob, MS_PER_SECOND } from '../../util/index.ts';
 import { readJunit, type JunitCase } from './verdict.ts';
-import {
-  Arguments,
-  COVERAGE,
-  FILTERS,
-  jsonLines,
-  line,
-  linesOf,
-  literalPattern,
-  quoted,
-  REPORT,
-  reportOfCases,
-  RunsWhole,
-  writing,
-  type Call,
-  type Report,
-  type Runner,
-  type TestCase,
-} from './runner.ts';
+import { type Call, type Report, reportOfCases, type Runner, RunsWhole, type TestCase } from './runner.ts';
+import { COVERAGE, jsonLines, line, linesOf, literalPattern, quoted, REPORT, writing } from './shell-lines.ts';
+import { Arguments, FILTERS } from './runner-arguments.ts';
 
 /** Lists and reports, and keeps a part to its files. So the user's arguments stay as they are, whatever plugins mean by them. */
 const PYTEST_PLUGIN = `import json, os, pytest

@@ -5,21 +5,20 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { KIB, makeJobId } from '../../util/index.ts';
-import type { SplitOffer } from '../../protocol/control-socket.ts';
 import { LONG_SUITE_MS } from '../../protocol/timings.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { partTitle, WHOLE_RUN } from '../../jobs/rules/part-title.ts';
-import type { ApiClient } from '../api-client.ts';
-import type { Home } from '../home-paths.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
-import type { RunReport } from '../run-reports.ts';
-import type { Command, JobSpec } from '../types.ts';
+import type { ApiClient, Command, Home, JobSpec, RunReport, SplitOffer } from '../types.ts';
 
 export interface OwnProgram {
   readonly home: Home;
   readonly cliPath: string;
 }
+
+type Asking = Pick<ApiClient, 'call'>;
+type OwnJob = JobSpec & { readonly batch: string };
 
 export const lineOf = (command: Command): string =>
   command.kind === 'line' ? command.line : command.argv.map(quoteWord).join(' ');
@@ -61,11 +60,7 @@ export function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: r
 }
 
 /** The job that runs this job split. It shares its batch with the parts. */
-export function asOwnJob(
-  spec: JobSpec,
-  program: OwnProgram,
-  more: readonly string[] = [],
-): JobSpec & { batch: string } {
+export function asOwnJob(spec: JobSpec, program: OwnProgram, more: readonly string[] = []): OwnJob {
   const batch = makeJobId(Date.now(), randomBytes(16));
   const words = splitWords(spec, program, [...more, '--no-notify', `--split-id=${batch}`]).map(quoteWord);
   const line = `${partTitle(lineOf(spec.command), WHOLE_RUN)}\nexec ${words.join(' ')}`;
@@ -77,11 +72,7 @@ export function asOwnJob(
  * Asks the daemon whether to split a command unasked, or with `tookMs` for the hint after it has run whole. Neither
  * matters enough to fail the command, and a daemon of an earlier release does not know the question.
  */
-export async function askSplitOffer(
-  api: Pick<ApiClient, 'call'>,
-  spec: JobSpec,
-  tookMs: number | null,
-): Promise<SplitOffer> {
+export async function askSplitOffer(api: Asking, spec: JobSpec, tookMs: number | null): Promise<SplitOffer> {
   const none = { auto: false, hint: null };
   if (tookMs === null ? spec.target.kind !== 'bash' : tookMs <= LONG_SUITE_MS) return none;
   return api.call('split_offer', { spec, took_ms: tookMs }).catch(() => none);
@@ -89,7 +80,7 @@ export async function askSplitOffer(
 
 /** Adds to the result of a command that ran whole why it did so, or else its hint if it gets one. */
 export async function withSplitNotices<R extends RunReport>(
-  api: Pick<ApiClient, 'call'>,
+  api: Asking,
   spec: JobSpec,
   run: R,
   why: readonly string[],

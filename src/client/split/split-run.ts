@@ -11,17 +11,18 @@ import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { pause } from '../../platform/pause.ts';
 import type { BatchApi } from '../batch/batch-job.ts';
 import { mayFail } from '../connection.ts';
-import type { Home } from '../home-paths.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
 import { isOutcome, refusalReport, type RunReport } from '../run-reports.ts';
-import type { ExplainReport, JobSpec, StopSignal } from '../types.ts';
+import type { ExplainReport, Home, JobSpec, StopSignal } from '../types.ts';
 import { countsOf, failureOf, type JudgedCase, judgePart, junitOf, type Tests, testsOf } from './verdict.ts';
 import { groupsOf, inOrder, Lanes, type Node, nodesOf, type Part, type Piece, unitsOf } from './lanes.ts';
-import { type Found, readSuiteHistory, type SuiteHistory, suiteOf, writeSuiteHistory } from './offer.ts';
+import { type Found, suiteOf } from './offer.ts';
 import { PartJobs, type Order, type PartOutput, type Write } from './part-jobs.ts';
-import { quoted, RunsWhole, type TestCase, type Unit } from './runner.ts';
+import { RunsWhole, type TestCase, type Unit } from './runner.ts';
 import { lineOf } from './own-run.ts';
 import { asTyped, type Step } from './suite.ts';
+import { quoted } from './shell-lines.ts';
+import { readSuiteHistory, type SuiteHistory, writeSuiteHistory } from './suite-history.ts';
 
 /** What a suite that has never run is taken to need. */
 const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;
@@ -36,7 +37,7 @@ const TAKE_BACK_MS = 20 * MS_PER_SECOND;
 const PLAN_AGAIN_MS = 500;
 const SIGNAL_BASE = 128;
 
-export interface SplitAsked {
+interface SplitAsked {
   readonly spec: JobSpec;
   readonly home: Home;
   /** The absolute path of `--junit`. */

@@ -10,7 +10,8 @@ import type { Command } from '../types.ts';
 import { jest, nodeTest, vitest } from './javascript-runners.ts';
 import { ctest, goTest, ownRunner, pytest, type OwnLines } from './other-runners.ts';
 import { lineOf } from './own-run.ts';
-import { line, quoted, RunsWhole, type Call, type Runner, type Word } from './runner.ts';
+import { type Call, type Runner, RunsWhole, type Word } from './runner.ts';
+import { line, quoted } from './shell-lines.ts';
 
 const SCRIPT_DEPTH_MAX = 8;
 const PATH = String.raw`(?:\S*/)?`;
@@ -47,6 +48,8 @@ export interface Step {
 type ShellNode = NonNullable<ReturnType<typeof parseShellLine>>['commands'][number]['command'];
 type CommandNode = Extract<ShellNode, { type: 'Command' }>;
 type Scope = Omit<Step, 'text' | 'words'>;
+/** The lines of `[split]`, and the project's root, in which they run. */
+type OwnSuite = OwnLines & { readonly root: string };
 
 export interface Suite {
   readonly runner: Runner;
@@ -186,15 +189,8 @@ function runnerIn(step: Step, files: SmallFileReader): (() => Runner | Promise<R
   return null;
 }
 
-/**
- * @param own the lines of `[split]` and the project's root, in which they run
- * @throws RunsWhole
- */
-export async function findSuite(
-  command: Command,
-  cwd: string,
-  own: (OwnLines & { readonly root: string }) | null,
-): Promise<Suite> {
+/** @throws RunsWhole */
+export async function findSuite(command: Command, cwd: string, own: OwnSuite | null): Promise<Suite> {
   const files = new SmallFileReader();
   const start: Scope = { setup: [], typed: [], directory: cwd, isInScript: false };
   const steps = await stepsOf(lineOf(command), start, files, 0);

@@ -1,7 +1,7 @@
 /** A suite passes only if each listed unit is in the report of its own part and of no other, and nothing there failed. */
 import { stripVTControlCharacters } from 'node:util';
 import { parseXml, XmlElement } from '@rgrove/parse-xml';
-import { MS_PER_SECOND, namesOf, type Result } from '../../util/index.ts';
+import { append, MS_PER_SECOND, namesOf, type Result } from '../../util/index.ts';
 import type { Report, TestCase, Unit } from './runner.ts';
 
 const FAILURES_MAX = 1000;
@@ -130,8 +130,7 @@ function caseXml({ name, file, ms, status, message }: JudgedCase): string {
 /** One JUnit document, with a suite for each unit. `hostname` is the node that ran it. */
 export function junitOf(cases: readonly JudgedCase[]): string {
   const byUnit = new Map<string, JudgedCase[]>();
-  for (const { unit } of cases) byUnit.set(unit, []);
-  for (const one of cases) byUnit.get(one.unit)?.push(one);
+  for (const one of cases) append(byUnit, one.unit, one);
   const suites = [...byUnit].flatMap(([unit, own]) => [
     `  <testsuite name="${escaped(unit)}" hostname="${escaped(own[0]?.node ?? '')}" ${totalsOf(own)}>`,
     ...own.map(caseXml),

@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatDuration, formatSize, messageOf } from '../../util/index.ts';
-import type { DiffFile, DiffReport, JobRecord } from '../../client/types.ts';
 import type { Act, Requests } from '../api-types.ts';
-import type { JobPort } from '../../protocol/job-record.ts';
+import type { JobPort, JobRecord } from '../../protocol/job-record.ts';
 import { mapFields, RESULT_FIELDS, type ResultType } from '../../protocol/result-fields.ts';
 import { Output } from './output.tsx';
 import { clockText, linkTo, Message, Paragraph, Sign, tookText } from './parts.tsx';
 import { ask, POLL_MS, useRepeated } from './server.tsx';
+import type { DiffFile, DiffReport } from '../../protocol/control-socket.ts';
 
 const PATCH_LINES_MAX = 2000;
 const FILES_OPEN_MAX = 5;
@@ -95,12 +95,7 @@ function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
   );
 }
 
-interface PatchProps {
-  readonly file: DiffFile;
-  readonly isOpen: boolean;
-}
-
-function Patch({ file: { path, state, patch }, isOpen }: PatchProps): JSX.Element {
+function Patch({ path, state, patch, isOpen }: DiffFile & { readonly isOpen: boolean }): JSX.Element {
   const [isShown, setShown] = useState(isOpen);
   const all = isShown ? patch.trimEnd().split('\n') : [];
   const firstHunk = all.findIndex((line) => line.startsWith('@@'));
@@ -122,23 +117,16 @@ function Patch({ file: { path, state, patch }, isOpen }: PatchProps): JSX.Elemen
 }
 
 function Changes({ record, diff }: { readonly record: JobRecord; readonly diff: DiffReport | null }): JSX.Element {
-  const {
-    returned = [],
-    deleted = [],
-    conflicts = [],
-    held_back: held = [],
-    left_there: left = [],
-  } = record.changes ?? {};
   const shown = new Set(diff?.files.map(({ path }) => path));
   const lists = [
-    ['Came home', returned],
-    ['Deleted', deleted],
-    ['In conflict', conflicts],
-    ['Held back', held],
-    ['Left there', left.map(({ path }) => path)],
+    ['Came home', record.changes?.returned],
+    ['Deleted', record.changes?.deleted],
+    ['In conflict', record.changes?.conflicts],
+    ['Held back', record.changes?.held_back],
+    ['Left there', record.changes?.left_there.map(({ path }) => path)],
   ] as const;
   const others = lists
-    .map(([what, paths]) => [what, paths.filter((path) => !shown.has(path))] as const)
+    .map(([what, paths = []]) => [what, paths.filter((path) => !shown.has(path))] as const)
     .filter(([, paths]) => paths.length > 0);
   const ranAtHome = record.executed_on_id === record.origin_id;
   const none = ranAtHome
@@ -153,7 +141,7 @@ function Changes({ record, diff }: { readonly record: JobRecord; readonly diff: 
         <p>{line}</p>
       ))}
       {diff?.files.map((file, at) => (
-        <Patch key={`${file.state} ${file.path}`} file={file} isOpen={at < FILES_OPEN_MAX} />
+        <Patch key={`${file.state} ${file.path}`} {...file} isOpen={at < FILES_OPEN_MAX} />
       ))}
       {diff !== null && diff.more > 0 && (
         <p class="dim">

@@ -1,7 +1,6 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { formatDuration } from '../../util/index.ts';
-import type { Check } from '../../client/types.ts';
 import type { Row } from '../api-types.ts';
 import { blockersOf, type ListedRow, matches, type Mesh, offloadedTimesOf, withSplitRuns } from './mesh.ts';
 import {
@@ -19,6 +18,7 @@ import {
   Paragraph,
 } from './parts.tsx';
 import { ask, useRepeated } from './server.tsx';
+import type { Check } from '../../protocol/doctor.ts';
 
 /** The parts of the page that are lists: the queue, all jobs, the work done elsewhere, and health. */
 

@@ -1,4 +1,5 @@
 import type { Changes, Result, Row } from '../api-types.ts';
+import { append } from '../../util/index.ts';
 
 /** The server keeps to the same bound. */
 const ROWS_MAX = 20_000;
@@ -96,8 +97,7 @@ export type ListedRow = Row & { readonly mark?: string; readonly isOpen?: boolea
 /** Makes one row of the jobs of each split run. Those of the runs in `open` follow it. */
 export function withSplitRuns(rows: readonly Row[], open: ReadonlySet<string>): ListedRow[] {
   const runs = new Map<string, Row[]>();
-  for (const row of rows)
-    if (row.split !== undefined) runs.set(row.split.run, [...(runs.get(row.split.run) ?? []), row]);
+  for (const row of rows) if (row.split !== undefined) append(runs, row.split.run, row);
   return rows.flatMap((row): ListedRow[] => {
     if (row.split === undefined) return [row];
     const { run, command } = row.split;

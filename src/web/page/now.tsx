@@ -2,11 +2,11 @@
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { messageOf } from '../../util/index.ts';
-import type { LoadSample } from '../../client/types.ts';
 import type { Machine, Requests, Row } from '../api-types.ts';
 import { isWork, type Mesh } from './mesh.ts';
 import { clockText, Copyable, JobLink, Section, tookText, Paragraph } from './parts.tsx';
 import { ask } from './server.tsx';
+import type { LoadSample } from '../../protocol/job-query.ts';
 
 const HOUR_S = 3600;
 /** A curve has a point for every half minute, and is broken where one is missing. */

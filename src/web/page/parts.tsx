@@ -22,7 +22,7 @@ export const inPixels = (sizes: Readonly<Record<string, number>>): Record<string
 export const nameOfFolder = (path: string): string => path.slice(path.lastIndexOf('/') + 1) || path;
 export const linkTo = ({ id }: Pick<Row, 'id'>): string => `#job=${id}`;
 /** Formats a time that is still growing. Below a minute it shows whole seconds. */
-export const sinceText = (ms: number): string =>
+const sinceText = (ms: number): string =>
   ms < 59_500 ? `${Math.max(0, Math.round(ms / 1000))} s` : formatDuration(ms);
 
 const CLOCK = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' });

@@ -71,11 +71,8 @@ function JobBar({ row, view, left, top, width }: JobBarProps): JSX.Element {
 }
 
 /** Draws a bar with one job or several, and left of it the time for which the first job waited. */
-function AnyBar({
-  bar: { rows, track, waitsFrom, left, right },
-  view,
-  zoomTo,
-}: Zoomed & { readonly bar: Bar }): JSX.Element {
+function AnyBar({ bar, view, zoomTo }: Zoomed & { readonly bar: Bar }): JSX.Element {
+  const { rows, track, waitsFrom, left, right } = bar;
   const [first] = rows;
   const top = track * TRACK_PX;
   const place = { left, top, width: right - left - 1 };
@@ -120,11 +117,7 @@ function AnyBar({
   );
 }
 
-function Lane({
-  name,
-  rows,
-  ...shown
-}: Zoomed & { readonly name: string; readonly rows: readonly Row[] }): JSX.Element {
+function Lane({ name, rows, ...shown }: Zoomed & Pick<Mesh, 'rows'> & { readonly name: string }): JSX.Element {
   const bars = barsOf(rows, shown.view);
   const height = TRACK_PX * (1 + bars.reduce((most, { track }) => Math.max(most, track), 0));
   return (

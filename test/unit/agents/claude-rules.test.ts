@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { runsUnasked } from '../../../src/agents/claude-rules.ts';
+import { runsUnasked } from '../../../src/agents/claude-hook.ts';
 import { readShellCall } from '../../../src/agents/shell-call.ts';
 
 /** What is expected here was seen of Claude Code 2.1.356, or is stricter. No line is run. */

@@ -12,8 +12,9 @@ import { join } from 'node:path';
 import { parse } from 'jsonc-parser';
 import { describe, expect, it } from 'vitest';
 import { hookEntry, othersIn, serverEntry } from '../../../../src/agents/setup/codex.ts';
-import { type Entry, fileChange, whyIgnored } from '../../../../src/agents/setup/settings-file.ts';
+import { type Entry, fileChange } from '../../../../src/agents/setup/settings-file.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { whyIgnored } from '../../../../src/agents/setup/json-text.ts';
 
 const folder = temporaryFolders();
 const HOOK = hookEntry({ matcher: '^Bash$', command: 'ours' }, (command) => command.startsWith('our'));

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { LeaveKeys } from '../../../../src/cli/attach/job-keys.ts';
+import { watchLeaveKeys } from '../../../../src/cli/attach/job-keys.ts';
 
 afterEach(() => vi.useRealTimers());
 
@@ -15,10 +15,10 @@ it.each([
   vi.useFakeTimers();
   let got = '';
   const pass = (keys: Uint8Array): void => void (got += Buffer.from(keys).toString());
-  const keys = new LeaveKeys(pass, () => (got += '!'), true);
+  const read = watchLeaveKeys(pass, () => (got += '!'), true);
   for (const piece of pieces) {
     if (piece === '.') vi.runAllTimers();
-    else keys.read(Buffer.from(piece.replaceAll('P', '\u0010').replaceAll('Q', '\u0011')));
+    else read(Buffer.from(piece.replaceAll('P', '\u0010').replaceAll('Q', '\u0011')));
   }
   expect(got.replaceAll('\u0010', 'P').replaceAll('\u0011', 'Q')).toBe(expected);
 });

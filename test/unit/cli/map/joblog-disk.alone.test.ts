@@ -30,7 +30,7 @@ const entry = (seq: number): JoblogEntry => ({
 
 test('a full disk leaves no half line in a joblog, which can be resumed', () => {
   const path = join(folder(), 'log');
-  const log = Joblog.open(path, false);
+  const log = new Joblog(path, false);
   log.append(entry(1));
   const before = readFileSync(path, 'utf8');
   disk.isFull = true;
@@ -38,7 +38,7 @@ test('a full disk leaves no half line in a joblog, which can be resumed', () => 
   disk.isFull = false;
   log.close();
   expect(readFileSync(path, 'utf8')).toBe(before);
-  const next = Joblog.open(path, true);
+  const next = new Joblog(path, true);
   expect([...next.earlier]).toEqual([[1, { succeeded: true, command: 'make all' }]]);
   next.close();
 });

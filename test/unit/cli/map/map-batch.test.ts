@@ -281,7 +281,7 @@ describe('--halt', () => {
   });
 
   test('soon: what still waits for a slot does not begin, and counts as not started', async () => {
-    const log = Joblog.open(join(folder, 'log'), false);
+    const log = new Joblog(join(folder, 'log'), false);
     api.onSubmit = (job) => {
       if (argOf(job) === '3' || argOf(job) === '4') return;
       job.run();
@@ -307,7 +307,7 @@ describe('--joblog and --resume-failed', () => {
   const path = () => join(folder, 'log');
 
   test('writes a line a job as GNU parallel does; resuming runs exactly the failures and what never ran', async () => {
-    const first = Joblog.open(path(), false);
+    const first = new Joblog(path(), false);
     api.onSubmit = (job) => job.end({ return_code: argOf(job) === '2' ? 3 : 0, duration_ms: 1234, stdout_bytes: 7 });
     await batchOf(numbers(3), { joblog: first, width: 1 }).run();
     first.close();
@@ -318,7 +318,7 @@ describe('--joblog and --resume-failed', () => {
     writeFileSync(path(), `${[header, ...lines].join('\n')}\n4\tdesk\t12`);
     api = new FakeBatchApi();
     api.onSubmit = (job) => job.end();
-    const second = Joblog.open(path(), true);
+    const second = new Joblog(path(), true);
     expect(await batchOf(numbers(5), { joblog: second, width: 1 }).run()).toBe(0);
     second.close();
     expect(api.jobs.map(argOf)).toEqual(['2', '4', '5']);
@@ -336,7 +336,7 @@ describe('--joblog and --resume-failed', () => {
     ['with a byte-order mark', (text: string) => `\uFEFF${text}`],
     ['with all of that', (text: string) => `\uFEFF${text.replaceAll('\n', '\r\n').trimEnd()}`],
   ])('a log that an editor saved %s is read and goes on', async (_, saved) => {
-    const first = Joblog.open(path(), false);
+    const first = new Joblog(path(), false);
     api.onSubmit = (job) => job.end({ return_code: argOf(job) === '2' ? 3 : 0 });
     await batchOf(numbers(3), { joblog: first, width: 1 }).run();
     first.close();
@@ -344,7 +344,7 @@ describe('--joblog and --resume-failed', () => {
     for (const ran of [['2', '4'], []]) {
       api = new FakeBatchApi();
       api.onSubmit = (job) => job.end();
-      const next = Joblog.open(path(), true);
+      const next = new Joblog(path(), true);
       expect(await batchOf(numbers(4), { joblog: next, width: 1 }).run()).toBe(0);
       next.close();
       expect(api.jobs.map(argOf)).toEqual(ran);
@@ -352,12 +352,12 @@ describe('--joblog and --resume-failed', () => {
   });
 
   test('another command or other arguments than the log has are refused before anything runs', async () => {
-    const first = Joblog.open(path(), false);
+    const first = new Joblog(path(), false);
     api.onSubmit = (job) => job.end();
     await batchOf(['a', 'b'], { joblog: first }).run();
     first.close();
     api = new FakeBatchApi();
-    const second = Joblog.open(path(), true);
+    const second = new Joblog(path(), true);
     await expect(batchOf(['a', 'c'], { joblog: second }).run()).rejects.toThrow(
       /job 2 was `work b`.*`work c`.*nothing was run/,
     );
@@ -367,7 +367,7 @@ describe('--joblog and --resume-failed', () => {
 
   test('a file that is no joblog is left as it is', () => {
     writeFileSync(path(), 'int main() {}\n');
-    expect(() => Joblog.open(path(), false)).toThrow(/no joblog; nothing was run/);
+    expect(() => new Joblog(path(), false)).toThrow(/no joblog; nothing was run/);
     expect(readFileSync(path(), 'utf8')).toBe('int main() {}\n');
   });
 });

@@ -1,13 +1,14 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { joblogEnd, joblogLine, parseJoblog } from '../../../../src/cli/map/joblog.ts';
-import { ARGUMENT_BYTES_MAX, argumentsIn, commandText } from '../../../../src/cli/map/map-arguments.ts';
+import { ARGUMENT_BYTES_MAX, argumentsIn } from '../../../../src/cli/map/map-arguments.ts';
 import { progressLine } from '../../../../src/cli/progress-bar.ts';
 import { HeldOutput, Spool } from '../../../../src/cli/map/spool.ts';
 import { wholeCharsBytes } from '../../../../src/cli/job-commands.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { refusalReport } from '../../../../src/client/run-reports.ts';
 import { runObject } from '../../../fixtures/fake-batch-api.ts';
+import { commandText } from '../../../../src/cli/argument-bytes.ts';
 
 const KIB = 1024;
 

@@ -12,9 +12,9 @@ import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { jobRecordSchema } from '../../../../src/protocol/job-record.ts';
 import { attemptResultSchema, emptyResult, type Ended, type Outcome } from '../../../../src/protocol/jobs.ts';
 import { MEASURED_FIELDS } from '../../../../src/protocol/result-fields.ts';
-import { jobFacts } from '../../../../src/mcp/job-output.ts';
 import { boundedRun } from '../../../../src/mcp/run-report.ts';
 import { runSchema } from '../../../../src/mcp/result-schemas.ts';
+import { jobFacts } from '../../../../src/mcp/job-facts.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const PLACE: AttemptPlace = {

@@ -1,0 +1,62 @@
+/** Reads the arguments that a user gives to a test runner. */
+import { RunsWhole, type Word } from './runner.ts';
+import { line } from './shell-lines.ts';
+
+/** Each list holds names of options with spaces between them. A name that ends with `*` stands for all that begin so. */
+interface Syntax {
+  /** Options without a value, and with one. After any other option, a bare word might be a value or a filter. */
+  readonly flags: string;
+  readonly valued: string;
+  /** Options with which the suite runs whole. */
+  readonly whole: string;
+  /** The filters stay in the line of each part, so it does not matter which words are filters. */
+  readonly keepsFilters?: boolean;
+}
+
+/** The name under which `Arguments` has the words that are no options. */
+export const FILTERS = 'FILTERS';
+
+const isAmong = (names: string, name: string): boolean =>
+  names.split(/\s+/).some((one) => (one.endsWith('*') ? name.startsWith(one.slice(0, -1)) : one === name));
+
+/** The user's arguments of a runner. */
+export class Arguments {
+  readonly #all: { readonly name: string; readonly value: string; readonly text: string }[] = [];
+
+  /** @throws RunsWhole */
+  constructor(words: readonly Word[], { flags, valued, whole, keepsFilters = false }: Syntax) {
+    for (let rest = [...words], word = rest.shift(); word !== undefined; word = rest.shift()) {
+      const [, name = FILTERS, inline] = /^(-[^=]*)(?:=(.*))?$/s.exec(word.value) ?? [];
+      if (word.isDynamic && inline === undefined) throw new RunsWhole(`only the shell knows what ${word.text} is`);
+      if (isAmong(`-- --help -h --version ${whole}`, name) && inline !== 'false')
+        throw new RunsWhole(`the parts of a suite can't keep \`${name}\``);
+      const [next] = rest;
+      const isOpen = name !== FILTERS && inline === undefined && next !== undefined;
+      const isKnown = isAmong(valued, name);
+      const mayBeValue = isOpen && !next.value.startsWith('-') && !isAmong(flags, name);
+      const takesNext = isOpen && (isKnown || /^(?:\d+%?|true|false)$/.test(next.value));
+      if (mayBeValue && !takesNext && !keepsFilters)
+        throw new RunsWhole(`${next.text} may be a filter or a value: write ${name}=VALUE, or put filters first`);
+      const value = takesNext ? rest.shift() : undefined;
+      const text = value === undefined ? word.text : `${word.text} ${value.text}`;
+      this.#all.push({ name, value: name === FILTERS ? word.value : (value?.value ?? inline ?? ''), text });
+    }
+  }
+
+  values(names: string): string[] {
+    return this.#all.filter(({ name }) => isAmong(names, name)).map(({ value }) => value);
+  }
+
+  has(names: string): boolean {
+    return this.values(names).some((value) => value !== 'false');
+  }
+
+  /** These arguments as they were written. */
+  only(names: string): string {
+    return line(...this.#all.filter(({ name }) => isAmong(names, name)).map(({ text }) => text));
+  }
+
+  without(names: string): string {
+    return line(...this.#all.filter(({ name }) => !isAmong(names, name)).map(({ text }) => text));
+  }
+}

@@ -1,0 +1,14 @@
+/** Pieces of the shell lines that list and run units, and of what reads their reports. */
+import { quoteWord } from '../../commands/rules/package-runner.ts';
+
+export const REPORT = '"$mw/out/report"';
+export const COVERAGE = '"$mw/out/coverage"';
+
+export const line = (...parts: readonly string[]): string => parts.filter((part) => part !== '').join(' ');
+export const quoted = (words: readonly string[]): string => words.map(quoteWord).join(' ');
+export const literalPattern = (text: string): string => text.replaceAll(/[\\^$.*+?()[\]{}|]/g, String.raw`\$&`);
+export const linesOf = (text: string): string[] => text.split(/\r?\n/).filter((one) => one.trim() !== '');
+export const jsonLines = (text: string): unknown[] => linesOf(text).map((one): unknown => JSON.parse(one));
+
+/** The start of a line that puts a small program into "$mw". */
+export const writing = (name: string, text: string): string => `printf %s ${quoteWord(text)} >"$mw/${name}" &&`;
