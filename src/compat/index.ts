@@ -8,9 +8,13 @@
 // Only `src/daemon` imports this folder, so it can go as a whole when those releases are no longer supported. It is
 // written to be right and short, not fast.
 
+import type { MirrorFiles } from './executors/thread/mirror-operations.ts';
+import type { OldOriginFiles } from './origins/thread/old-trees.ts';
+
 export { AllJobEnds } from './executors/old-ends.ts';
 export { OldStarts } from './executors/old-starts.ts';
 export { ShippedJobs } from './executors/shipped-jobs.ts';
-export type { MirrorFiles } from './executors/thread/mirror-operations.ts';
 export { OldOrigins } from './origins/old-origins.ts';
-export type { OldOriginFiles } from './origins/thread/old-trees.ts';
+
+/** What the sync thread does for these nodes. */
+export type CompatFiles = MirrorFiles & OldOriginFiles;

@@ -1,7 +1,6 @@
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { MeshError, type NodeId, ownCommand } from '../util/index.ts';
-import { quoteWord } from '../commands/rules/package-runner.ts';
+import { MeshError, type NodeId, ownCommand, quoteWord } from '../util/index.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
 import { flushPath, replaceFile } from '../platform/replace-file.ts';
 import type { ApiParams, DrainReport } from '../protocol/control-socket.ts';

@@ -1,5 +1,11 @@
+/** Environment variables by their names. */
+export type Variables = Readonly<Record<string, string>>;
+
 /** Quotes a word for a POSIX shell. */
 export const quoted = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;
+
+/** Quotes a word only if a shell would not take it as it is. */
+export const quoteWord = (text: string): string => (/^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text));
 
 /**
  * Makes the text of a shell file ready to run: each `@name@` becomes its value, which the caller has quoted if it is a

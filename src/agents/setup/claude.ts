@@ -13,9 +13,8 @@ import {
 import { dirname, join, basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { execa } from 'execa';
-import { isTable, MeshError, ok, withoutMark, isShimFolder } from '../../util/index.ts';
+import { isShimFolder, isTable, MeshError, ok, quoteWord, withoutMark } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { placesOf, realFolder, textIfSeen } from '../claude-settings.ts';
 import { type AgentClient, type Change, TRIAL } from './agent-interface.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';

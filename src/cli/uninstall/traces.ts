@@ -3,12 +3,11 @@ import { existsSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { execa } from 'execa';
-import { ok } from '../../util/index.ts';
+import { ok, quoteWord } from '../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
 import { copyOf, fileChange } from '../../agents/setup/settings-file.ts';
 import { agentClients } from '../../agents/setup/setup.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 
 export interface Trace {
   /** For people. */

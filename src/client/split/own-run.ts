@@ -4,10 +4,9 @@
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { KIB, makeJobId } from '../../util/index.ts';
+import { KIB, makeJobId, quoteWord } from '../../util/index.ts';
 import { LONG_SUITE_MS } from '../../protocol/timings.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { partTitle, WHOLE_RUN } from '../../jobs/rules/part-title.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
 import type { ApiClient, Command, Home, JobSpec, RunReport, SplitOffer } from '../types.ts';

@@ -1,5 +1,5 @@
 /** Pieces of the shell lines that list and run units, and of what reads their reports. */
-import { quoteWord } from '../../commands/rules/package-runner.ts';
+import { quoteWord } from '../../util/index.ts';
 
 export const REPORT = '"$mw/out/report"';
 export const COVERAGE = '"$mw/out/coverage"';

@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { bytesOfText, DAY_MS, type JobId, RecentMap } from '../../util/index.ts';
+import { bytesOfText, DAY_MS, type JobId, RecentMap, type Variables } from '../../util/index.ts';
 import { type GitSetting, parseGitConfig, parseGitConfigList } from '../../protocol/sync/git-config.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { userFiles } from '../../platform/user-files.ts';
@@ -21,7 +21,6 @@ import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { withParents } from '../../platform/with-parents.ts';
 
 type Identity = NonNullable<JobContext['identity']>;
-type Variables = Readonly<Record<string, string>>;
 
 const SYSTEM_FILES = ['/etc/gitconfig', '/opt/homebrew/etc/gitconfig', '/usr/local/etc/gitconfig'];
 const FILES_MAX = 100;

@@ -1,7 +1,7 @@
 // What a command inherits from its caller. The record (`JobContext`) is begun by the client with what only its process
 // knows, completed by the origin, and applied by the node that starts the command. A new item is a field of that type
 // and an entry in `ITEMS`. Variables and umask travel beside the record, where nodes of every release expect them.
-import { fitLimits, type JobId, MeshError, namesOf, quoted } from '../../util/index.ts';
+import { fitLimits, type JobId, MeshError, namesOf, quoted, type Variables } from '../../util/index.ts';
 import { exportedFunctions, type Functions, variableOfFunction } from '../../protocol/inherited-variables.ts';
 import { namedFunctions } from '../rules/environment/shell-functions.ts';
 import { ownLimits } from '../../platform/system/limits.ts';
@@ -18,8 +18,6 @@ import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { type IdentityFiles, identityOf } from './git-identity.ts';
 import { maySet } from './job-environment.ts';
 import { ruleOfZone, zoneOf } from './time-zone.ts';
-
-type Variables = Readonly<Record<string, string>>;
 
 /** The submitter of a job. `env` is the caller's whole environment, and `login` is what a login sets on that node. */
 interface ContextSource {

@@ -1,5 +1,6 @@
 // Walks a shell line without running it, and lists the commands in it with their folders and variables. The walk
 // follows wrappers, functions, `bash -c` and package scripts.
+import { quoteWord } from '../../util/index.ts';
 import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import {
   type Assignment,
@@ -11,7 +12,7 @@ import {
   type Word,
 } from 'unbash';
 import type { Command } from '../../protocol/job-spec.ts';
-import { classOfScriptName, quoteWord, type ScriptCall, scriptCallOf } from './package-runner.ts';
+import { classOfScriptName, type ScriptCall, scriptCallOf } from './package-runner.ts';
 import { type InnerCommands, type Input, NOTHING, seeThroughWrappers, SHELLS, type Verdict } from './inner-commands.ts';
 import { hasParenthesisAfter, parseShellLine, readWord } from './shell-line.ts';
 import {

@@ -1,4 +1,5 @@
 // Finds the shell lines that a makefile runs. All conditions count as true, and make's functions as unknown.
+import type { Variables } from '../../util/index.ts';
 import { CONTAINER_CLIENTS } from './environment/server-tools.ts';
 
 const EXPANSIONS_MAX = 4;
@@ -27,8 +28,6 @@ interface Rule {
   readonly needs: string[];
   readonly lines: string[];
 }
-
-type Variables = Readonly<Record<string, string>>;
 
 export interface Recipes {
   /** The shell lines that may run. */

@@ -1,7 +1,6 @@
 // Recognises calls of package scripts, such as `npm run build`, and guesses a script's class from its name.
 import { type CommandArg, type CommandClass, lookup, operandsOf } from '../../settings/rules/command-pattern.ts';
 import { wordSet } from './word-lists.ts';
-import { quoted } from '../../util/index.ts';
 
 export interface ScriptCall {
   /** As typed, for people: `npm run build`. */
@@ -122,8 +121,4 @@ export function classOfScriptName(name: string): CommandClass {
   const parts = partsOf(name);
   if (parts.some((part) => LIVE_NAMES.has(part) || BOUND_NAMES.has(part))) return 'bound';
   return parts.some((part) => HEAVY_NAMES.has(part)) ? 'heavy' : 'other';
-}
-
-export function quoteWord(text: string): string {
-  return /^[A-Za-z0-9_@%+=:,./-]+$/.test(text) ? text : quoted(text);
 }

@@ -2,7 +2,7 @@
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
-import { parseJson, RecentMap } from '../../util/index.ts';
+import { parseJson, RecentMap, type Variables } from '../../util/index.ts';
 import { SHELLS } from '../rules/inner-commands.ts';
 import { canonicalName, type CommandArg, operandsOf } from '../../settings/rules/command-pattern.ts';
 import { type Invocation, walkCommand } from '../rules/command-walk.ts';
@@ -32,8 +32,6 @@ export interface ToolCall {
   /** The variables that the call's makefile uses, that its words set, or that name its program, as in `$CC x.c`. */
   readonly taken: ReadonlySet<string>;
 }
-
-type Variables = Readonly<Record<string, string>>;
 
 /** What a makefile or a shell script runs. */
 interface Followed extends Omit<Recipes, 'lines'> {

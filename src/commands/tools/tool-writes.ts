@@ -1,6 +1,6 @@
 // Looks up the output paths and the programs that variables and settings choose for the tools of TOOL_READS.
 import { dirname, join, relative, resolve } from 'node:path';
-import { isAtOrBelow, namesOf } from '../../util/index.ts';
+import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
 import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
@@ -11,8 +11,6 @@ import { realPlace, type SmallFileReader } from '../../platform/small-file-reade
 import { placesOf } from './user-settings.ts';
 import { changing, type Place, type ReasonToStay, whatItChanges } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
-
-type Variables = Readonly<Record<string, string>>;
 
 const FILES_MAX = 64;
 const PROGRAMS_MAX = 16;

@@ -1,15 +1,13 @@
 // Compares the settings that tools have in the submitter's home with those in the executor's. Only hashes are sent.
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
-import { isTable, namesOf } from '../../util/index.ts';
+import { isTable, namesOf, type Variables } from '../../util/index.ts';
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { TOOL_READS } from '../rules/tools/tool-reads.ts';
 import type { UserSettings } from '../rules/tools/tool-settings.ts';
 import type { Facts } from '../../protocol/facts.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
-
-type Environment = Readonly<Record<string, string>>;
 
 const HASH_CHARS = 16;
 const KEYS_SHOWN_MAX = 3;
@@ -20,7 +18,7 @@ const FURTHER = 'further settings';
 
 /** Whose settings are read, and for which words of a command. */
 export interface Subject {
-  readonly env: Environment;
+  readonly env: Variables;
   readonly machine: Pick<Facts, 'os' | 'arch'>;
   readonly words: readonly string[];
   /** Whether the other node speaks protocol 3, and so compares fewer settings. */
@@ -34,7 +32,7 @@ const withTarget = ({ words, machine: { os, arch } }: Subject): string[] => [
 ];
 
 /** The paths at which a tool with these variables looks for the file. */
-export function placesOf({ places }: UserSettings, env: Environment): string[] {
+export function placesOf({ places }: UserSettings, env: Variables): string[] {
   const filled = (mark: string): string[] =>
     places.flatMap((place) => {
       const [start = '', name = 'HOME'] = /^(?:~|\$(\w+))/.exec(place) ?? [];

@@ -1,9 +1,8 @@
 // `doctor`'s checks of the settings files, MESHWORK_HOME, the audit log, free disk space and limits.
 import { accessSync, constants, existsSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { countOf, formatSize, messageOf, MIB, ownCommand } from '../../util/index.ts';
+import { countOf, formatSize, messageOf, MIB, ownCommand, quoteWord } from '../../util/index.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { readProjectSettings } from '../../sync/origin/project-settings.ts';

@@ -2,13 +2,11 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type AttemptKey, attemptName } from '../../util/index.ts';
+import { type AttemptKey, attemptName, type Variables } from '../../util/index.ts';
 import { LAUNCH_FILES, NO_HOME } from '../../protocol/launch-files.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { AS_CHILD, type Launchable, type Launcher } from '../../processes/index.ts';
 import type { Home } from '../../settings/home-paths.ts';
-
-type Variables = Readonly<Record<string, string>>;
 
 /** The cluster sets these variables for each job. A caller that runs in a cluster's job would pass on wrong values. */
 const OF_THE_CLUSTER =

@@ -1,11 +1,10 @@
 // Turns the outcome of an attempt into the reason, exit code and error that a job's record shows.
 import { constants } from 'node:os';
-import { unreachable } from '../../util/index.ts';
+import { quoteWord, unreachable } from '../../util/index.ts';
 import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { JobReason } from '../../protocol/result-fields.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import type { Outcome } from '../../protocol/jobs.ts';
 import { NO_RECORD } from '../rules/run-object.ts';

@@ -1,6 +1,6 @@
 // Builds the order by which the runner starts an attempt. If the job runs in a tree (`isShipped`), or is submitted by
 // one that does, its `place` wraps the command so that it enters the view and sees the project at the origin's path.
-import { droppedByShell, isOfMacLoader, MS_PER_SECOND, shellStart } from '../../util/index.ts';
+import { droppedByShell, isOfMacLoader, MS_PER_SECOND, shellStart, type Variables } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
 import { type Command, executionOf } from '../../protocol/job-spec.ts';
 import { groupOrder } from './group-items.ts';
@@ -9,7 +9,6 @@ import { type Applied, environmentHere, jobEnvironment } from '../../commands/in
 import { isUsualHome } from '../../settings/home-paths.ts';
 import type { ResolvedRun } from './executor-streams.ts';
 
-type Variables = Readonly<Record<string, string>>;
 export type RunEffect = Extract<ExecutorEffect, { kind: 'run' }>;
 
 /**

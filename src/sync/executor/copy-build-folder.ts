@@ -1,6 +1,5 @@
 import { join } from 'node:path';
-import { filled, textOfBytes } from '../../util/index.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
+import { filled, quoteWord, textOfBytes } from '../../util/index.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import FUNCTIONS from './copy.sh' with { type: 'text' };
 

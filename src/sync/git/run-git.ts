@@ -1,6 +1,6 @@
 import { spawn, type SpawnOptions } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
-import { err, escapeControls, messageOf, ok, type Result, systemCodeOf } from '../../util/index.ts';
+import { err, escapeControls, messageOf, ok, type Result, systemCodeOf, type Variables } from '../../util/index.ts';
 import { signalGroup } from '../../platform/signals.ts';
 import { deadline } from '../../platform/pause.ts';
 
@@ -17,7 +17,6 @@ const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
 /** Of the commands that are used here, these write refs or an index, and so run hooks. */
 const RUN_HOOKS = /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
 
-type Environment = Readonly<Record<string, string>>;
 export type GitResult = Result<{ readonly stdout: Buffer }, string>;
 
 export interface GitStreams {
@@ -32,15 +31,15 @@ export const GIT_IS_MISSING = 'git is not on PATH';
 
 /** Runs git in one work tree. Failures are returned as texts for people, never thrown. */
 export interface Git {
-  readonly env: Environment;
-  run(args: readonly string[], more?: Environment, streams?: GitStreams): Promise<GitResult>;
+  readonly env: Variables;
+  run(args: readonly string[], more?: Variables, streams?: GitStreams): Promise<GitResult>;
 }
 
 /**
  * Git runs as the owner of the work tree if possible: it executes what the repository's settings say, and refuses those
  * of other owners. All `GIT_*` variables are dropped, since they can point git to another repository.
  */
-export function createGit(top: string, env: Environment): Git {
+export function createGit(top: string, env: Variables): Git {
   const own = Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('GIT_')));
   Object.assign(own, ENVIRONMENT);
   const owner = foreignOwner(top);

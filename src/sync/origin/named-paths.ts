@@ -1,9 +1,8 @@
 // A round holds a job's changes to "protected" files, which tools here obey, and deletions of most sources. It need not
 // if the user's command names the paths, as `rm -r src` does. This file finds the paths in a parsed command (`Typed`).
 import { join, relative, resolve, sep } from 'node:path';
-import { bytesOfText, escapeControls, isAtOrBelow, ownCommand, textOfBytes } from '../../util/index.ts';
+import { bytesOfText, escapeControls, isAtOrBelow, ownCommand, quoteWord, textOfBytes } from '../../util/index.ts';
 import { directoryAt, type Typed } from '../../commands/rules/command-walk.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { Project, ProjectFacts } from '../thread/executor-interface.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';

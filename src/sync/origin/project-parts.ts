@@ -1,7 +1,6 @@
 import { join, relative } from 'node:path';
-import { bytesOfText, literalGlob } from '../../util/index.ts';
+import { bytesOfText, literalGlob, quoteWord } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { readProjectSettings, type ProjectSettings } from './project-settings.ts';

@@ -1,6 +1,6 @@
+import { quoteWord } from '../../util/index.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
 /** How a package manager's folders, which are not sent, are made at the executor. Paths are bytes as in TreePath. */

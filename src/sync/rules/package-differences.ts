@@ -1,6 +1,5 @@
-import { namesOf, textOfBytes } from '../../util/index.ts';
+import { namesOf, quoteWord, textOfBytes } from '../../util/index.ts';
 import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-session.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 
 const SHOWN_MAX = 3;
 /** An executor's notice of differences begins with this text, by which the origin recognises it. */

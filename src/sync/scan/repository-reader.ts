@@ -4,7 +4,7 @@
 // `places.own` is the work tree's git folder, and `places.shared` the one that all work trees share.
 import { dirname, isAbsolute } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { err, escapeControls, isUtf8, ok, type Result, textOfBytes } from '../../util/index.ts';
+import { err, escapeControls, isUtf8, ok, type Result, textOfBytes, type Variables } from '../../util/index.ts';
 import { type GitSetting, parseGitConfigList } from '../../protocol/sync/git-config.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { below, shownPath } from '../../protocol/sync/tree-path.ts';
@@ -23,8 +23,6 @@ import { NO_GIT, PathSet, type Repository } from './path-set.ts';
 /** If git could not be asked, it is tried again after this time. One that hangs costs a minute each time. */
 const RETRY_MS = 300_000;
 const TRUE = /^(?:true|yes|on|1)$/i;
-
-type Environment = Readonly<Record<string, string>>;
 
 /** The stamps (inode, size, times) of the files behind a cached result. It is valid while they are the same. */
 class InputStamps {
@@ -77,12 +75,12 @@ interface Settings {
 export class RepositoryReader {
   readonly #folder: string;
   readonly #absolute: string;
-  readonly #env: Environment;
+  readonly #env: Variables;
   #settings: Settings | null = null;
   #inputs: InputStamps | null = null;
   #last: Repository | null = null;
 
-  constructor(root: string, folder: string, env: Environment) {
+  constructor(root: string, folder: string, env: Variables) {
     this.#folder = folder;
     this.#absolute = folder === '' ? root : `${root}/${folder}`;
     this.#env = env;
@@ -163,7 +161,7 @@ const valueOf = (settings: readonly GitSetting[], wanted: string): string | unde
   settings.findLast(({ key }) => key.toLowerCase() === wanted)?.value;
 
 /** Asks git, which alone knows which conditional includes hold. The files only tell when to ask again. */
-async function settingsOf(tree: WorkTree, env: Environment): Promise<Settings> {
+async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
   const { top, places } = tree;
   const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
   const made = isUtf8(top) ? ifThere(() => createGit(textOfBytes(top), env), UNSEEN) : null;

@@ -1,5 +1,5 @@
 // Replaces a submitter's locale by one that the executor has.
-import type { ClientEnvironment as Variables } from '../../../protocol/job-spec.ts';
+import type { Variables } from '../../../util/index.ts';
 
 const LOCALE_VARIABLE =
   /^(?:LANG|LC_(?:ALL|CTYPE|COLLATE|MESSAGES|MONETARY|NUMERIC|TIME|ADDRESS|IDENTIFICATION|MEASUREMENT|NAME|PAPER|TELEPHONE))$/;
