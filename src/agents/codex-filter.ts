@@ -1,5 +1,5 @@
 import { CROSS_TOOLS, VERSIONED } from '../settings/rules/command-pattern.ts';
-import { heavyWords } from '../commands/rules/classify.ts';
+import { heavyWords } from '../commands/rules/heavy-words.ts';
 
 /** Fills the lists of heavy programs into the text of codex-hook.sh. */
 export function codexFilter(script: string): string {

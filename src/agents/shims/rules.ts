@@ -2,7 +2,7 @@
 import { type CommandPattern, parsePattern, SAME_AS, VERSIONED } from '../../settings/rules/command-pattern.ts';
 import { SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { defaultClassPatterns, smallSteps } from '../../commands/rules/default-class-patterns.ts';
-import { heavyWords } from '../../commands/rules/classify.ts';
+import { heavyWords } from '../../commands/rules/heavy-words.ts';
 import { projectLaunchers } from '../../commands/rules/wrappers.ts';
 
 /** The build derives these from the class lists, so that `meshwork shims` starts quickly. */

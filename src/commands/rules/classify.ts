@@ -11,17 +11,15 @@ import {
   operandsOf,
   parsePattern,
   patternMatches,
-  SAME_AS,
 } from '../../settings/rules/command-pattern.ts';
-import { defaultClassPatterns, defaultClassTexts } from './default-class-patterns.ts';
+import { defaultClassTexts } from './default-class-patterns.ts';
 import { goalsOf } from './build-goals.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { asksForHelpOrVersion, RUNNERS, type Verdict } from './inner-commands.ts';
 import { type Invocation, type Typed, typedIn, type Walk, walkCommand, type WalkContext } from './command-walk.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
-import { scriptCallOf, scriptRunners, servesByName } from './package-runner.ts';
+import { scriptCallOf, servesByName } from './package-runner.ts';
 import { isContainerTool, makesImages, type Purpose, purposeOf, purposeOfAll } from './purpose.ts';
-import { taskRunners } from './wrappers.ts';
 
 export type { CommandClass };
 
@@ -305,33 +303,4 @@ export function locksFor(
     const fits = invocations.some(({ name, args }) => !lists.ok || matchClass(lists.value.settings, name, args));
     return fits ? [lock] : [];
   });
-}
-
-/** A line can be heavy by the built-in lists only if it has one of `programs`, or one of `tools` and one of `goals`. */
-interface HeavyWords {
-  readonly programs: ReadonlySet<string>;
-  readonly tools: ReadonlySet<string>;
-  readonly goals: ReadonlySet<string>;
-}
-
-/** Collects words from the built-in lists, so that a hook need not parse lines that can't be heavy by them. */
-export function heavyWords(): HeavyWords {
-  const programs = new Set([...RUNNERS.keys(), ...scriptRunners(), ...taskRunners()]);
-  const patterns = defaultClassPatterns.heavy
-    .map(parsePattern)
-    .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
-  for (const { name, weight } of patterns) if (weight === 1) programs.add(name);
-  const tools = new Set(['node']);
-  // `node --run SCRIPT` is in none of the lists.
-  const goals = new Set(['--run']);
-  for (const { name, operands, options } of patterns) {
-    if (programs.has(name)) continue;
-    tools.add(name);
-    goals.add(operands[0] ?? options[0] ?? '');
-  }
-  for (const [other, name] of SAME_AS) {
-    if (programs.has(name)) programs.add(other);
-    if (tools.has(name)) tools.add(other);
-  }
-  return { programs, tools, goals };
 }

@@ -1,0 +1,34 @@
+import { RUNNERS } from './inner-commands.ts';
+import { parsePattern, SAME_AS } from '../../settings/rules/command-pattern.ts';
+import { defaultClassPatterns } from './default-class-patterns.ts';
+import { scriptRunners } from './package-runner.ts';
+import { taskRunners } from './wrappers.ts';
+
+/** A line can be heavy by the built-in lists only if it has one of `programs`, or one of `tools` and one of `goals`. */
+export interface HeavyWords {
+  readonly programs: ReadonlySet<string>;
+  readonly tools: ReadonlySet<string>;
+  readonly goals: ReadonlySet<string>;
+}
+
+/** Collects words from the built-in lists, so that a hook need not parse lines that can't be heavy by them. */
+export function heavyWords(): HeavyWords {
+  const programs = new Set([...RUNNERS.keys(), ...scriptRunners(), ...taskRunners()]);
+  const patterns = defaultClassPatterns.heavy
+    .map(parsePattern)
+    .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
+  for (const { name, weight } of patterns) if (weight === 1) programs.add(name);
+  const tools = new Set(['node']);
+  // `node --run SCRIPT` is in none of the lists.
+  const goals = new Set(['--run']);
+  for (const { name, operands, options } of patterns) {
+    if (programs.has(name)) continue;
+    tools.add(name);
+    goals.add(operands[0] ?? options[0] ?? '');
+  }
+  for (const [other, name] of SAME_AS) {
+    if (programs.has(name)) programs.add(other);
+    if (tools.has(name)) tools.add(other);
+  }
+  return { programs, tools, goals };
+}
