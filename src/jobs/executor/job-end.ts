@@ -1,6 +1,6 @@
 // Turns the outcome of an attempt into the reason, exit code and error that a job's record shows.
 import { constants } from 'node:os';
-import { quoteWord, unreachable } from '../../util/index.ts';
+import { quoteWord } from '../../util/index.ts';
 import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { JobReason } from '../../protocol/result-fields.ts';
@@ -41,8 +41,6 @@ export function endOfOutcome(outcome: Outcome, place: Pick<AttemptPlace, 'name'>
       const message = `${outcome.message} on ${place.name}: the command may have run, wholly or in part`;
       return { reason: 'unknown', returnCode: null, signal: null, error: { code: 'unknown_outcome', message } };
     }
-    default:
-      return unreachable(outcome);
   }
 }
 

@@ -9,7 +9,6 @@ import {
   type JobId,
   type MeshId,
   type NodeId,
-  unreachable,
 } from '../../util/index.ts';
 import { staysBecause } from '../rules/scheduling/eligible-nodes.ts';
 import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
@@ -194,8 +193,6 @@ export function outcomeText(outcome: Outcome): string {
     case 'spawn_failed':
     case 'unknown':
       return outcome.message;
-    default:
-      return unreachable(outcome);
   }
 }
 

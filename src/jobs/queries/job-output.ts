@@ -13,6 +13,8 @@ const RECHECK_MS = 300;
 
 export type JobOutputOptions = JobDirectoryOptions & { readonly directory: JobDirectory };
 
+export type LogsParams = Omit<ApiParams<'logs'>, 'stream_id' | 'window_bytes'>;
+
 /** Reads the output of any job of the mesh from the node where its newest attempt runs or ran. */
 export class JobOutput {
   readonly #options: JobOutputOptions;
@@ -26,7 +28,7 @@ export class JobOutput {
    * one; without `follow`, only if that comes at once. If the job is run again, the answer names the new attempt.
    * @throws MeshError as JobDirectory.find, and `offset_out_of_range`, `job_unreachable`, `io`
    */
-  async read(params: ApiParams<'logs'>, sink: OutputSink, signal: AbortSignal): Promise<ApiResults['logs']> {
+  async read(params: LogsParams, sink: OutputSink, signal: AbortSignal): Promise<ApiResults['logs']> {
     const { directory, link, questions } = this.#options;
     const { stream, offset, follow } = params;
     if (offset < 0) {

@@ -4,7 +4,7 @@ import type { PlainQuestion, QueryMessage } from '../../protocol/job-query.ts';
 import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
 import { OutputSink, type LogsTarget } from './output-sink.ts';
-import { JobOutput } from './job-output.ts';
+import { JobOutput, type LogsParams } from './job-output.ts';
 import { OwnJobs, RunnerOutput, type OwnJobsOptions } from './own-jobs.ts';
 import { errorOf, PeerQuestions } from './peer-questions.ts';
 import { OwnSteering } from './own-steering.ts';
@@ -59,7 +59,7 @@ export class MeshJobs {
     return { records, more: isOlder ? 0 : more, now_ms: nowMs, ...(load === undefined ? {} : { load }) };
   }
 
-  async logs(request: ApiParams<'logs'>, to: LogsTarget, signal: AbortSignal): Promise<ApiResults['logs']> {
+  async logs(request: LogsParams, to: LogsTarget, signal: AbortSignal): Promise<ApiResults['logs']> {
     // AbortSignal.any would keep a listener for each link that was tried, and a client may follow a log for days.
     const gone = new AbortController();
     const leave = (): void => gone.abort();

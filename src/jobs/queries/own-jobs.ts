@@ -1,4 +1,4 @@
-import { type AttemptKey, type JobId, type MeshId, type NodeId, unreachable } from '../../util/index.ts';
+import { type AttemptKey, type JobId, type MeshId, type NodeId } from '../../util/index.ts';
 import type { Runner } from '../../processes/index.ts';
 import {
   type JobAnswer,
@@ -61,8 +61,6 @@ export class OwnJobs {
       }
       case 'cancel':
         return this.#cancel(question.job);
-      default:
-        return unreachable(question);
     }
   }
 

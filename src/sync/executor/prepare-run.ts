@@ -1,4 +1,4 @@
-import { escapeControls, formatDuration, HeadAndTail, KIB, MS_PER_SECOND, unreachable } from '../../util/index.ts';
+import { escapeControls, formatDuration, HeadAndTail, KIB, MS_PER_SECOND } from '../../util/index.ts';
 import type { Runner, RunRequest } from '../../processes/index.ts';
 import type { RunResult } from '../../protocol/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
@@ -74,8 +74,6 @@ function failureText({ outcome, duration_ms: durationMs }: RunResult, timeoutMs:
       return `could not be started: ${outcome.message}`;
     case 'unknown':
       return `ended unseen: ${outcome.message}`;
-    default:
-      return unreachable(outcome);
   }
 }
 
