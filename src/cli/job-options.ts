@@ -2,16 +2,8 @@
 import { isAbsolute, resolve } from 'node:path';
 import { homedir } from 'node:os';
 import { type Command as Program, Option } from 'commander';
-import {
-  ARCH_ALIASES,
-  MeshError,
-  MIB,
-  OS_ALIASES,
-  parseDuration,
-  parseSize,
-  splitAtEquals,
-  type Result,
-} from '../util/index.ts';
+import type { Result } from '../util/index.ts';
+import { ARCH_ALIASES, MeshError, MIB, OS_ALIASES, parseDuration, parseSize, splitAtEquals } from '../util/index.ts';
 import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
 import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client/types.ts';
 import { exportedFunctions } from '../protocol/inherited-variables.ts';

@@ -1,18 +1,8 @@
 import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
-import {
-  err,
-  type ErrorCode,
-  KIB,
-  MeshError,
-  messageOf,
-  ok,
-  ownCommand,
-  type Result,
-  systemCodeOf,
-  withoutShims,
-} from '../util/index.ts';
+import type { ErrorCode, Result } from '../util/index.ts';
+import { err, KIB, MeshError, messageOf, ok, ownCommand, systemCodeOf, withoutShims } from '../util/index.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
 import { withoutJobServer } from '../protocol/inherited-variables.ts';
 import { fileFault } from '../platform/file-fault.ts';

@@ -2,17 +2,8 @@
 import { spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
-import {
-  type ErrorCode,
-  isTable,
-  MeshError,
-  messageOf,
-  namesOf,
-  nullOn,
-  ownCommand,
-  parseJson,
-  withoutShims,
-} from '../util/index.ts';
+import type { ErrorCode } from '../util/index.ts';
+import { isTable, MeshError, messageOf, namesOf, nullOn, ownCommand, parseJson, withoutShims } from '../util/index.ts';
 import { environmentOf } from '../platform/system/linux.ts';
 import { pause, pollFor } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';

@@ -2,12 +2,8 @@
 // tunnels can lead their ports back here.
 import { relative, resolve } from 'node:path';
 import { escapeControls, isAtOrBelow, type JobId, KIB, type NodeId } from '../util/index.ts';
-import {
-  localPortsInFile,
-  localPortsInWords,
-  localPortsNamedBy,
-  type NamedPort,
-} from './rules/environment/local-ports.ts';
+import type { NamedPort } from './rules/environment/local-ports.ts';
+import { localPortsInFile, localPortsInWords, localPortsNamedBy } from './rules/environment/local-ports.ts';
 import type { StaysHere, WorkspaceTerms } from './rules/placement-request.ts';
 import { classifySecret } from './rules/secret-files.ts';
 import { system } from '../platform/system/this-system.ts';

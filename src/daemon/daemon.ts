@@ -15,18 +15,8 @@ import { captureLoginEnvironment, resolveExecUser } from '../platform/machine/lo
 import { MachineProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/index.ts';
 import { loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';
-import {
-  base32,
-  errorCodeOf,
-  hasCode,
-  type LeaseId,
-  type Logger,
-  MeshError,
-  messageOf,
-  seededRandom,
-  tryOrWarn,
-  VERSION,
-} from '../util/index.ts';
+import type { LeaseId, Logger } from '../util/index.ts';
+import { base32, errorCodeOf, hasCode, MeshError, messageOf, seededRandom, tryOrWarn, VERSION } from '../util/index.ts';
 import { classListsWith } from '../commands/rules/classify.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { replaceFile } from '../platform/replace-file.ts';

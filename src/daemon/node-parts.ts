@@ -1,15 +1,7 @@
 import { join } from 'node:path';
 import { DAY_MS, type LeaseId, messageOf, type NodeId, type Random, stackOf, VERSION } from '../util/index.ts';
-import {
-  type ChainedLog,
-  Discovery,
-  JoinAndLeave,
-  type LoadedIdentity,
-  Mesh,
-  type MeshOptions,
-  type MeshSeed,
-  type ThisNode,
-} from '../mesh/index.ts';
+import type { ChainedLog, LoadedIdentity, MeshOptions, MeshSeed, ThisNode } from '../mesh/index.ts';
+import { Discovery, JoinAndLeave, Mesh } from '../mesh/index.ts';
 import { PathViews } from '../processes/index.ts';
 import { KNOWN_TOOLS } from '../platform/machine/version-questions.ts';
 import { compatible, pinSatisfied } from '../commands/rules/tools/compatible-versions.ts';

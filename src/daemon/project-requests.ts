@@ -1,29 +1,12 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import {
-  bytesOfText,
-  type ErrorCode,
-  escapeControls,
-  hasCode,
-  type JobId,
-  MeshError,
-  messageOf,
-  ownCommand,
-  textOfBytes,
-} from '../util/index.ts';
+import type { ErrorCode, JobId } from '../util/index.ts';
+import { bytesOfText, escapeControls, hasCode, MeshError, messageOf, ownCommand, textOfBytes } from '../util/index.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { userFiles, whenAnswering } from '../platform/user-files.ts';
 import { describesMachine, isAgentCredential, looksSecret } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
-import {
-  type ExecutorFiles,
-  type Project,
-  type ProjectFiles,
-  settingsOf,
-  type ShelvedJob,
-  type Taken,
-  type TakeRequest,
-  variableKey,
-} from '../sync/index.ts';
+import type { ExecutorFiles, Project, ProjectFiles, ShelvedJob, Taken, TakeRequest } from '../sync/index.ts';
+import { settingsOf, variableKey } from '../sync/index.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-socket.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';

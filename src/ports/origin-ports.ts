@@ -1,15 +1,5 @@
-import {
-  attemptKey,
-  type AttemptKey,
-  type JobId,
-  KeyedQueue,
-  type Logger,
-  MeshError,
-  messageOf,
-  type NodeId,
-  ownCommand,
-  PORT_MAX,
-} from '../util/index.ts';
+import type { AttemptKey, JobId, Logger, NodeId } from '../util/index.ts';
+import { attemptKey, KeyedQueue, MeshError, messageOf, ownCommand, PORT_MAX } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiResults, ListedPort } from '../protocol/control-socket.ts';
 import type { JobPort } from '../protocol/job-record.ts';

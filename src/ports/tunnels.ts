@@ -2,12 +2,8 @@ import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { JobId, Logger, NodeId } from '../util/index.ts';
 import { STREAMS_MAX } from '../protocol/stream-mux.ts';
-import {
-  TUNNEL_WINDOW_BYTES,
-  type TunnelMessageOf,
-  TUNNELS_PROTOCOL,
-  WIDE_TUNNEL_WINDOW_BYTES,
-} from '../protocol/ports.ts';
+import type { TunnelMessageOf } from '../protocol/ports.ts';
+import { TUNNEL_WINDOW_BYTES, TUNNELS_PROTOCOL, WIDE_TUNNEL_WINDOW_BYTES } from '../protocol/ports.ts';
 import { isBeforeProtocol4 } from '../protocol/version.ts';
 import type { Peer } from '../mesh/index.ts';
 import { dialLoopback, type LoopbackHost } from './loopback.ts';

@@ -1,14 +1,7 @@
 import { dirname } from 'node:path';
 import type { Socket } from 'node:net';
-import {
-  attemptKey,
-  type AttemptKey,
-  attemptName,
-  type JobId,
-  type Logger,
-  messageOf,
-  parseJson,
-} from '../util/index.ts';
+import type { AttemptKey, JobId, Logger } from '../util/index.ts';
+import { attemptKey, attemptName, messageOf, parseJson } from '../util/index.ts';
 import { within } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
 import { emptyResult, type ItemEnd, type RunResult, runResultSchema, type StopSignal } from '../protocol/jobs.ts';

@@ -1,18 +1,7 @@
 // The invitation token, and the messages by which a new node joins a mesh with it.
 import { z } from 'zod';
-import {
-  assert,
-  base32,
-  err,
-  type InviteId,
-  isInviteId,
-  isMeshId,
-  isNodeId,
-  type MeshId,
-  type NodeId,
-  ok,
-  type Result,
-} from '../util/index.ts';
+import type { InviteId, MeshId, NodeId, Result } from '../util/index.ts';
+import { assert, base32, err, isInviteId, isMeshId, isNodeId, ok } from '../util/index.ts';
 import { nodeIdSchema, ROLES, statementSchema, type Role } from './trust.ts';
 import type { MemberAddress } from './membership.ts';
 

@@ -8,15 +8,8 @@
 
 import { isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import { type Config, configSchema, SECTION_NAMES, type Setting, SETTINGS } from './config-schema.ts';
-import {
-  didYouMean,
-  faultIn,
-  type KnownSettings,
-  readSettingsFile,
-  type Table,
-  tableOf,
-  valueAt,
-} from './toml-file.ts';
+import type { KnownSettings, Table } from './toml-file.ts';
+import { didYouMean, faultIn, readSettingsFile, tableOf, valueAt } from './toml-file.ts';
 
 /** Variables with the prefix `MESHWORK_` that are no settings. */
 const OTHER_VARIABLES: ReadonlySet<string> = new Set(['MESHWORK_HOME', 'MESHWORK_FACTS_FILE', 'MESHWORK_JOB_ID']);

@@ -5,16 +5,8 @@ import { Batch } from '../../client/batch/batch.ts';
 import type { Job, JobSource } from '../../client/batch/batch-job.ts';
 import { askDaemon, type Connect, withApi } from '../command-context.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash } from '../job-options.ts';
-import {
-  JsonOutput,
-  printDimError,
-  printError,
-  printJson,
-  printLine,
-  withOutput,
-  writeTo,
-  type OutStream,
-} from '../output.ts';
+import type { OutStream } from '../output.ts';
+import { JsonOutput, printDimError, printError, printJson, printLine, withOutput, writeTo } from '../output.ts';
 import { ReachLine } from '../run/live-notices.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';
 import { exitCodeOf, onSignal, signalExitCode } from '../run/exit-code.ts';

@@ -22,16 +22,8 @@ import {
   processGone,
   stopService,
 } from '../../client/daemon-control.ts';
-import {
-  askDaemon,
-  type CliCommand,
-  type CliContext,
-  type CliParts,
-  ifDown,
-  repeat,
-  withApi,
-  withDaemon,
-} from '../command-context.ts';
+import type { CliCommand, CliContext, CliParts } from '../command-context.ts';
+import { askDaemon, ifDown, repeat, withApi, withDaemon } from '../command-context.ts';
 import { nameAndId, printAnswer, printError, printReport } from '../output.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { checkUpFlags, conflictingFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';

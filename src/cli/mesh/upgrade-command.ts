@@ -17,12 +17,8 @@ import {
 } from '../../util/index.ts';
 import { pause, within } from '../../platform/pause.ts';
 import type { NodeReport } from '../../protocol/control-socket.ts';
-import {
-  UPGRADE_MESSAGE_CHARS_MAX,
-  UPGRADE_PART_BYTES_MAX,
-  type UpgradeResult,
-  type UpgradeStep,
-} from '../../protocol/upgrade.ts';
+import type { UpgradeResult, UpgradeStep } from '../../protocol/upgrade.ts';
+import { UPGRADE_MESSAGE_CHARS_MAX, UPGRADE_PART_BYTES_MAX } from '../../protocol/upgrade.ts';
 import { nodeNamed } from '../../client/nodes.ts';
 import {
   buildHashOf,

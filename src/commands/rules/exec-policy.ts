@@ -1,13 +1,8 @@
 import { err, ok, type Result } from '../../util/index.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import type { Reason } from '../../protocol/jobs.ts';
-import {
-  canonicalName,
-  type CommandPattern,
-  operandsOf,
-  parsePattern,
-  patternMatches,
-} from '../../settings/rules/command-pattern.ts';
+import type { CommandPattern } from '../../settings/rules/command-pattern.ts';
+import { canonicalName, operandsOf, parsePattern, patternMatches } from '../../settings/rules/command-pattern.ts';
 import { asksForHelpOrVersion, seeThroughWrappers, SHELLS } from './inner-commands.ts';
 import { type Invocation, type Walk, walkCommand } from './command-walk.ts';
 import { goalsOf } from './build-goals.ts';

@@ -1,13 +1,6 @@
 // Parses shell lines with the library `unbash`, and guards against its slow cases and the errors that it overlooks.
-import {
-  forEachChild,
-  parse,
-  type Assignment,
-  type ParsedScript,
-  type SyntaxNode,
-  type Word,
-  type WordPart,
-} from 'unbash';
+import type { Assignment, ParsedScript, SyntaxNode, Word, WordPart } from 'unbash';
+import { forEachChild, parse } from 'unbash';
 import type { CommandArg } from '../../settings/rules/command-pattern.ts';
 
 /**

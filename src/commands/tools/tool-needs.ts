@@ -2,15 +2,8 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { escapeControls, familyOf, isAtOrBelow, namesOf } from '../../util/index.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
-import {
-  type Files,
-  type Manifest,
-  pathsIn,
-  readsOf,
-  type Search,
-  SSH_ADDRESS,
-  type ToolReads,
-} from '../rules/tools/tool-reads.ts';
+import type { Files, Manifest, Search, ToolReads } from '../rules/tools/tool-reads.ts';
+import { pathsIn, readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
 import type { PlacementRequest, StaysHere } from '../rules/placement-request.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';

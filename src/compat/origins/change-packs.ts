@@ -1,14 +1,7 @@
 import { closeSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import {
-  type AttemptKey,
-  attemptName,
-  DAY_MS,
-  type Logger,
-  messageOf,
-  type NodeId,
-  systemCodeOf,
-} from '../../util/index.ts';
+import type { AttemptKey, Logger, NodeId } from '../../util/index.ts';
+import { attemptName, DAY_MS, messageOf, systemCodeOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';

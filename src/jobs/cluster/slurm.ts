@@ -1,15 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import {
-  type AttemptKey,
-  attemptKey,
-  attemptName,
-  formatSize,
-  type Logger,
-  messageOf,
-  RecentMap,
-} from '../../util/index.ts';
+import type { AttemptKey, Logger } from '../../util/index.ts';
+import { attemptKey, attemptName, formatSize, messageOf, RecentMap } from '../../util/index.ts';
 import { LAUNCH_FILES } from '../../protocol/launch-files.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { whenThere } from '../../platform/if-there.ts';

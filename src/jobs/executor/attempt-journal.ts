@@ -5,12 +5,8 @@
 import { z } from 'zod';
 import { countOf, type Logger, type MeshId, MIB } from '../../util/index.ts';
 import { AttemptRecords, type KeepBounds } from '../rules/executor/attempt-records.ts';
-import {
-  attemptEntrySchema,
-  lackingEntrySchema,
-  type AttemptEntry,
-  type LackingEntry,
-} from '../../protocol/journal-entries.ts';
+import type { AttemptEntry, LackingEntry } from '../../protocol/journal-entries.ts';
+import { attemptEntrySchema, lackingEntrySchema } from '../../protocol/journal-entries.ts';
 import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 

@@ -3,20 +3,8 @@
 // client. `workspaces` manages the trees, and a job `isShipped` if it runs in one. A `launcher`, such as Slurm's
 // `srun`, starts commands on another machine. `instance` is the id of the runner's process.
 import { groupsLeft, type JobTree, killTrees, type RunHandlers, type Runner } from '../../processes/index.ts';
-import {
-  attemptKey,
-  type AttemptKey,
-  attemptName,
-  err,
-  type JobId,
-  type MeshId,
-  MS_PER_SECOND,
-  type NodeId,
-  ok,
-  ownCommand,
-  type Result,
-  unreachable,
-} from '../../util/index.ts';
+import type { AttemptKey, JobId, MeshId, NodeId, Result } from '../../util/index.ts';
+import { attemptKey, attemptName, err, MS_PER_SECOND, ok, ownCommand, unreachable } from '../../util/index.ts';
 import { type AttemptFacts, endedEntry, type KeptAttempt, startedEntry } from '../rules/executor/attempt-records.ts';
 import { RUNNER_SILENT } from '../rules/executor/admission.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';

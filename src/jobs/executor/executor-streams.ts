@@ -5,14 +5,8 @@ import { attemptKey, type AttemptKey, attemptName, type NodeId } from '../../uti
 import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { RunHandlers, Runner, RunRequest } from '../../processes/index.ts';
 import type { JobMessageOf, RunResult, JobMessage } from '../../protocol/jobs.ts';
-import {
-  type IncomingStream,
-  joinStreams,
-  type JointSink,
-  type JointSource,
-  STREAM_WINDOW_BYTES,
-  type StreamMux,
-} from '../../protocol/stream-mux.ts';
+import type { IncomingStream, JointSink, JointSource, StreamMux } from '../../protocol/stream-mux.ts';
+import { joinStreams, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long the last output of a cancelled attempt waits for its reader. The log keeps what is cut off. */

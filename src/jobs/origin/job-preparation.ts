@@ -15,12 +15,8 @@ import { isChange } from '../../commands/rules/line-needs.ts';
 import { isSlotless } from '../../commands/rules/lasting-jobs.ts';
 import { projectPins } from '../../commands/rules/tools/compatible-versions.ts';
 import type { Submission } from '../rules/scheduling/origin-job.ts';
-import {
-  isChosen,
-  type MustLeave,
-  type PlacementRequest,
-  type StaysHere,
-} from '../../commands/rules/placement-request.ts';
+import type { MustLeave, PlacementRequest, StaysHere } from '../../commands/rules/placement-request.ts';
+import { isChosen } from '../../commands/rules/placement-request.ts';
 import { requirementReasons } from '../rules/scheduling/requirements.ts';
 import { UNSEEN, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';

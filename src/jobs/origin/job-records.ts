@@ -1,15 +1,7 @@
 // Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its result.
 import { homedir } from 'node:os';
-import {
-  bounded,
-  countOf,
-  type ErrorCode,
-  escapeControls,
-  isAtOrBelow,
-  type JobId,
-  type MeshId,
-  type NodeId,
-} from '../../util/index.ts';
+import type { ErrorCode, JobId, MeshId, NodeId } from '../../util/index.ts';
+import { bounded, countOf, escapeControls, isAtOrBelow } from '../../util/index.ts';
 import { staysBecause } from '../rules/scheduling/eligible-nodes.ts';
 import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';

@@ -1,31 +1,12 @@
 import { dirname, join } from 'node:path';
-import {
-  countOf,
-  DAY_MS,
-  type JobId,
-  type Logger,
-  MeshError,
-  type MeshId,
-  messageOf,
-  MIB,
-  tryOrWarn,
-} from '../../util/index.ts';
+import type { JobId, Logger, MeshId } from '../../util/index.ts';
+import { countOf, DAY_MS, MeshError, messageOf, MIB, tryOrWarn } from '../../util/index.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
-import {
-  originEntrySchema,
-  type DroppedEntry,
-  type OpenEntry,
-  type OriginEntry,
-} from '../../protocol/journal-entries.ts';
+import type { DroppedEntry, OpenEntry, OriginEntry } from '../../protocol/journal-entries.ts';
+import { originEntrySchema } from '../../protocol/journal-entries.ts';
 import { JobStoreState, type UnresolvedEntry } from './job-store-state.ts';
-import {
-  type JobVariables,
-  type SplitEntry,
-  splitOffVariables,
-  VariableFiles,
-  type VariableStore,
-  withValues,
-} from './variable-files.ts';
+import type { JobVariables, SplitEntry, VariableStore } from './variable-files.ts';
+import { splitOffVariables, VariableFiles, withValues } from './variable-files.ts';
 import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 

@@ -10,16 +10,8 @@ import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { ItemEnd } from '../../protocol/jobs.ts';
 import { endedByDown, lateText } from '../rules/node-away-text.ts';
 import { hasSucceeded, runObjectOf } from '../rules/run-object.ts';
-import {
-  begunEvent,
-  begunItems,
-  type EndedResult,
-  itemOf,
-  itemResults,
-  outcomeForChanges,
-  resultSoFar,
-  withReturned,
-} from './groups.ts';
+import type { EndedResult } from './groups.ts';
+import { begunEvent, begunItems, itemOf, itemResults, outcomeForChanges, resultSoFar, withReturned } from './groups.ts';
 import { lateRecordOf, outcomeText, recordOf, withNotice } from './job-records.ts';
 import { noticesOf, placeEntryOf, type ActiveJob, type OriginParts, factsOfJob } from './active-job.ts';
 import { RepeatedNotices, type Returned } from '../../sync/index.ts';

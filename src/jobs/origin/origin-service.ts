@@ -13,17 +13,8 @@ import { OriginEffects } from './origin-effects.ts';
 import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
 import { StepTimes } from './job-trace.ts';
-import {
-  type ActiveJob,
-  activeJobOf,
-  markToEnd,
-  NOT_PLACED,
-  type OnEvent,
-  openEntryOf,
-  type OriginServiceOptions,
-  type ParentJob,
-  sentOf,
-} from './active-job.ts';
+import type { ActiveJob, OnEvent, OriginServiceOptions, ParentJob } from './active-job.ts';
+import { activeJobOf, markToEnd, NOT_PLACED, openEntryOf, sentOf } from './active-job.ts';
 import { OriginRestore } from './restore-jobs.ts';
 import { type ClientStreams, OriginStreams, type OutputBytes, type PassedOn } from './origin-streams.ts';
 import type { SentFiles } from '../../sync/index.ts';

@@ -1,9 +1,5 @@
-import {
-  STREAM_WINDOW_BYTES,
-  type IncomingStream,
-  type OutgoingStream,
-  type StreamMux,
-} from '../../protocol/stream-mux.ts';
+import type { IncomingStream, OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { StdinBuffer } from './stdin-buffer.ts';
 
 /** The client's streams of a job on the control socket. The client opened them when it submitted the job. */

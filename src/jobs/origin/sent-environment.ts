@@ -1,14 +1,8 @@
 import { readdirSync } from 'node:fs';
 import { type JobId, MeshError, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
 import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
-import {
-  noticesOf,
-  type PassedOn,
-  passOn,
-  type Submitter,
-  variablesThere,
-  withheldNames,
-} from '../../commands/rules/environment/sent-variables.ts';
+import type { PassedOn, Submitter } from '../../commands/rules/environment/sent-variables.ts';
+import { noticesOf, passOn, variablesThere, withheldNames } from '../../commands/rules/environment/sent-variables.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';

@@ -1,10 +1,6 @@
 import { assert } from '../../util/index.ts';
-import {
-  STREAM_WINDOW_BYTES,
-  type IncomingStream,
-  type OutgoingStream,
-  type StreamMux,
-} from '../../protocol/stream-mux.ts';
+import type { IncomingStream, OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 
 /** Sent stdin that is kept to be sent again: each of two hops to the process may lose one window. */
 const KEPT_BYTES_MAX = 2 * STREAM_WINDOW_BYTES;

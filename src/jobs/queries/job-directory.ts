@@ -1,14 +1,6 @@
 import { setMaxListeners } from 'node:events';
-import {
-  isJobId,
-  type JobId,
-  MeshError,
-  type NodeId,
-  nullOn,
-  ownCommand,
-  RecentMap,
-  shortened,
-} from '../../util/index.ts';
+import type { JobId, NodeId } from '../../util/index.ts';
+import { isJobId, MeshError, nullOn, ownCommand, RecentMap, shortened } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiResults, JobsReport } from '../../protocol/control-socket.ts';
 import type { JobAnswer, PlainQuestion } from '../../protocol/job-query.ts';

@@ -1,9 +1,5 @@
-import {
-  STREAM_WINDOW_BYTES,
-  type IncomingStream,
-  type OutgoingStream,
-  type StreamMux,
-} from '../../protocol/stream-mux.ts';
+import type { IncomingStream, OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 
 /** `ended`: the source is complete. `lost`: its stream broke off or was stopped. `gone`: the sink's reader left. */
 type SourceEnd = 'ended' | 'lost' | 'gone';

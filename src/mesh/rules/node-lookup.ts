@@ -1,14 +1,5 @@
-import {
-  editDistance,
-  err,
-  type ErrorCode,
-  ID_CHARS_SHOWN,
-  namesOf,
-  NODE_ID_PREFIX_CHARS_MIN,
-  type NodeId,
-  ok,
-  type Result,
-} from '../../util/index.ts';
+import type { ErrorCode, NodeId, Result } from '../../util/index.ts';
+import { editDistance, err, ID_CHARS_SHOWN, namesOf, NODE_ID_PREFIX_CHARS_MIN, ok } from '../../util/index.ts';
 
 interface Named {
   readonly id: NodeId;

@@ -17,14 +17,8 @@ import {
   REVOKED_TEXT,
 } from '../../protocol/hello.ts';
 import { commonProtocol, PROTOCOLS, PROTOCOLS_HEADER, protocolsOf, protocolsText } from '../../protocol/version.ts';
-import {
-  type AdmissionGate,
-  formatAddress,
-  knockOf,
-  KnockWaiters,
-  type RefusalKind,
-  type Ticket,
-} from './admission-gate.ts';
+import type { AdmissionGate, RefusalKind, Ticket } from './admission-gate.ts';
+import { formatAddress, knockOf, KnockWaiters } from './admission-gate.ts';
 import { HalfLinks, type HalfLinksOptions } from './half-links.ts';
 import { InboundConnection } from './inbound-connection.ts';
 import { servePairing } from './pairing.ts';

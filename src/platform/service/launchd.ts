@@ -3,15 +3,8 @@ import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
 import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import { pause } from '../pause.ts';
-import {
-  askManager,
-  mustSucceed,
-  reasonOf,
-  type ServiceCommand,
-  type ServiceHost,
-  type ServiceScope,
-  type ServiceState,
-} from './service-host.ts';
+import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from './service-host.ts';
+import { askManager, mustSucceed, reasonOf } from './service-host.ts';
 
 /** `bootout` returns before the service has ended. A daemon takes up to 12 s for that. */
 const GONE_MS_MAX = 30_000;

@@ -5,12 +5,8 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { isAtOrBelow, type Logger, messageOf } from '../../util/index.ts';
-import {
-  keptFolderOf,
-  type ServerPlaces,
-  VIEW_VARIABLE,
-  withPlaces,
-} from '../../commands/rules/environment/server-tools.ts';
+import type { ServerPlaces } from '../../commands/rules/environment/server-tools.ts';
+import { keptFolderOf, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { system } from '../../platform/system/this-system.ts';

@@ -20,14 +20,8 @@ import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
-import {
-  BODY_BYTES_MAX,
-  type Hashed,
-  type Piece,
-  type Placed,
-  type Placing,
-  type ToHash,
-} from '../../protocol/sync/tree-calls.ts';
+import type { Hashed, Piece, Placed, Placing, ToHash } from '../../protocol/sync/tree-calls.ts';
+import { BODY_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listFolder } from '../files/byte-files.ts';
 import { ContentChunks } from '../files/chunker.ts';

@@ -1,14 +1,5 @@
-import {
-  appendFileSync,
-  closeSync,
-  constants,
-  linkSync,
-  mkdirSync,
-  openSync,
-  renameSync,
-  rmSync,
-  type Stats,
-} from 'node:fs';
+import type { Stats } from 'node:fs';
+import { appendFileSync, closeSync, constants, linkSync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
 import { bytesOfText, MIB, systemCodeOf } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';

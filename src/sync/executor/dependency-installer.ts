@@ -38,17 +38,8 @@ import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
 import { InstallReader } from './install-reader.ts';
 import type { ProjectPlace } from './project-path.ts';
 import { runPreparation } from './prepare-run.ts';
-import {
-  ENTRIES_MAX,
-  entryOf,
-  keyOf,
-  leftOf,
-  NO_NOTE,
-  NOTE,
-  parseNote,
-  type PrepareNote,
-  stampOf,
-} from './prepare-stamps.ts';
+import type { PrepareNote } from './prepare-stamps.ts';
+import { ENTRIES_MAX, entryOf, keyOf, leftOf, NO_NOTE, NOTE, parseNote, stampOf } from './prepare-stamps.ts';
 
 const NOTICE_FOLDERS_MAX = 3;
 const LABEL_CHARS_MAX = 100;

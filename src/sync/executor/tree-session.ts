@@ -10,14 +10,8 @@ import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import {
-  type AskedPlace,
-  cwdExpected,
-  folderWithin,
-  placeOf,
-  type ProjectPlace,
-  whatShunsView,
-} from './project-path.ts';
+import type { AskedPlace, ProjectPlace } from './project-path.ts';
+import { cwdExpected, folderWithin, placeOf, whatShunsView } from './project-path.ts';
 import { type DependencyInstaller, wrongStepPath } from './dependency-installer.ts';
 import type { ServedChannel, TreeLink } from '../thread/tree-channel.ts';
 import type { ThisNode } from '../../mesh/index.ts';

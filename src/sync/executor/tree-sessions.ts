@@ -6,14 +6,8 @@ import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jo
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { placeOf, type ProjectPlace } from './project-path.ts';
 import { wrongStepPath } from './dependency-installer.ts';
-import {
-  letGo,
-  type SessionNote,
-  type SessionOptions,
-  type TakenTree,
-  type Wish,
-  TreeSession,
-} from './tree-session.ts';
+import type { SessionNote, SessionOptions, TakenTree, Wish } from './tree-session.ts';
+import { letGo, TreeSession } from './tree-session.ts';
 import { serveChannel, type ServedChannel, type TreeLink } from '../thread/tree-channel.ts';
 
 /** Slots bound running sessions; this also counts those that are still letting go of their trees. */

@@ -1,14 +1,5 @@
-import {
-  constants,
-  fstatSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  statSync,
-  lstatSync,
-  type Stats,
-} from 'node:fs';
+import type { Stats } from 'node:fs';
+import { constants, fstatSync, openSync, readdirSync, readFileSync, realpathSync, statSync, lstatSync } from 'node:fs';
 import { hash } from 'node:crypto';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';

@@ -1,16 +1,8 @@
 // If `node_modules` or the like can't be sent, the node installs it from the lockfile, and may get other packages than
 // those here. So the origin adds its own list of packages to each install step, for the node to compare. A node whose
 // install differed or failed is avoided for a while, unless the job has to leave this machine (`mustGo`).
-import {
-  bytesOfText,
-  MIB,
-  namesOf,
-  type NodeId,
-  ok,
-  RecentMap,
-  type Result,
-  type Variables,
-} from '../../util/index.ts';
+import type { NodeId, Result, Variables } from '../../util/index.ts';
+import { bytesOfText, MIB, namesOf, ok, RecentMap } from '../../util/index.ts';
 import { isAgentCredential, looksSecret } from '../../commands/rules/environment/variable-tables.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';

@@ -22,22 +22,12 @@ import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { within } from '../../platform/pause.ts';
 import { tellIfBlocked } from '../../platform/user-files.ts';
 import type { Receiver } from '../rules/sent-dependencies.ts';
-import {
-  type RoundFault,
-  type RoundOutcome,
-  type RoundProgress,
-  type TreeTerms,
-  wantedAhead,
-} from '../thread/origin-interface.ts';
+import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../thread/origin-interface.ts';
+import { wantedAhead } from '../thread/origin-interface.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
-import {
-  PREPARE_STEPS_MAX,
-  type PrepareStep,
-  SHARED_TREE,
-  type TreeWish,
-  type TreeMessageOf,
-} from '../../protocol/sync/tree-session.ts';
+import type { PrepareStep, TreeWish, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
+import { PREPARE_STEPS_MAX, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';

@@ -26,13 +26,8 @@ import { type Purpose, wordsWithoutTask } from '../../commands/rules/purpose.ts'
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { Typed } from '../../commands/rules/command-walk.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
-import {
-  isChosen,
-  type PlacementRequest,
-  SENT_ANYWHERE,
-  type StaysHere,
-  type WorkspaceTerms,
-} from '../../commands/rules/placement-request.ts';
+import type { PlacementRequest, StaysHere, WorkspaceTerms } from '../../commands/rules/placement-request.ts';
+import { isChosen, SENT_ANYWHERE } from '../../commands/rules/placement-request.ts';
 import { FILLED_IN, pathsOf } from '../../commands/rules/word-paths.ts';
 import { namesPath } from '../rules/own-path.ts';
 import { isInProduct } from '../rules/newest-products.ts';

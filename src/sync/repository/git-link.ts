@@ -2,12 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { z } from 'zod';
 import { escapeControls, parseJson } from '../../util/index.ts';
-import {
-  GIT_PIECE_BYTES,
-  gitAnswerSchema,
-  type gitCallSchema,
-  type GitRequest,
-} from '../../protocol/sync/git-calls.ts';
+import type { gitCallSchema, GitRequest } from '../../protocol/sync/git-calls.ts';
+import { GIT_PIECE_BYTES, gitAnswerSchema } from '../../protocol/sync/git-calls.ts';
 import { GitFailure } from './failure.ts';
 import { readPiece, withFile } from './git-files.ts';
 

@@ -6,13 +6,8 @@ import { join, posix } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { bytesOfText, isUtf8, textOfBytes } from '../../util/index.ts';
-import {
-  allowedValues,
-  describesDisk,
-  type GitSetting,
-  parseGitConfigList,
-  refusedKeys,
-} from '../../protocol/sync/git-config.ts';
+import type { GitSetting } from '../../protocol/sync/git-config.ts';
+import { allowedValues, describesDisk, parseGitConfigList, refusedKeys } from '../../protocol/sync/git-config.ts';
 import { CONFIG, EXCLUDE, FILE, type GitState, linesOf, REFUSED, SYMBOLIC, textOf } from '../rules/git-state.ts';
 import { isRepositoryFolder, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';

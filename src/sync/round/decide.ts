@@ -27,14 +27,8 @@ import {
   withWholeUnits,
 } from '../rules/round/path-states.ts';
 import { AHEAD_US_MAX, raiseSources, type TimeRules } from '../rules/round/file-times.ts';
-import {
-  changedThere,
-  type HeldChanges,
-  heldChanges,
-  type HoldRules,
-  needsWarning,
-  targetsOfProtectedLinks,
-} from '../rules/round/held-changes.ts';
+import type { HeldChanges, HoldRules } from '../rules/round/held-changes.ts';
+import { changedThere, heldChanges, needsWarning, targetsOfProtectedLinks } from '../rules/round/held-changes.ts';
 import type { RoundJob } from '../thread/origin-interface.ts';
 import type { ExclusionReason, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { below, folderOf, isProtected, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';

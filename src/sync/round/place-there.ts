@@ -5,15 +5,8 @@ import { closeSync } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
-import {
-  type MaybeEntry,
-  fileOf,
-  hasSameContent,
-  isLog,
-  isSame,
-  seemsTheSame,
-  sizeOf,
-} from '../rules/round/path-states.ts';
+import type { MaybeEntry } from '../rules/round/path-states.ts';
+import { fileOf, hasSameContent, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
 import type { FileEntry } from '../../protocol/sync/file-entry.ts';
 import { BODY_BYTES_MAX, type Placed, type Placing } from '../../protocol/sync/tree-calls.ts';
 import { isSettled } from '../../platform/disk-clock.ts';

@@ -2,13 +2,8 @@
 // versions that lost), or a reason to hold them (kept for `apply`). A "unit" is a build folder or a database.
 import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import {
-  hasSameContent,
-  isFileOrLink,
-  isNewFolderMode,
-  isEquivalent,
-  type SideName,
-} from '../rules/round/path-states.ts';
+import type { SideName } from '../rules/round/path-states.ts';
+import { hasSameContent, isFileOrLink, isNewFolderMode, isEquivalent } from '../rules/round/path-states.ts';
 import { needsWarning, type HoldReason } from '../rules/round/held-changes.ts';
 import { folderOf, isProtected, nameOf } from '../../protocol/sync/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';

@@ -9,12 +9,8 @@ import { posix } from 'node:path';
 import { bytesOfText, isAtOrBelow, KIB, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isCompiledSource } from '../rules/machine-code.ts';
 import { bindsProject } from '../rules/newest-products.ts';
-import {
-  type Budget,
-  type IgnoredFileSet,
-  ignoredFileSetsOf,
-  setsOverBudget,
-} from '../rules/round/carried-products.ts';
+import type { Budget, IgnoredFileSet } from '../rules/round/carried-products.ts';
+import { ignoredFileSetsOf, setsOverBudget } from '../rules/round/carried-products.ts';
 import { isSame, pathsWhere, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
 import { type Installed, isEnvironment } from '../rules/sent-dependencies.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';

@@ -8,12 +8,8 @@ import { needsOwnPath } from '../rules/own-path.ts';
 import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
 import { below, folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
-import {
-  charsOf,
-  RULED_PATHS_CHARS_MAX,
-  RULED_REPOSITORIES_MAX,
-  type TreeRules,
-} from '../../protocol/sync/tree-rules.ts';
+import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
+import { charsOf, RULED_PATHS_CHARS_MAX, RULED_REPOSITORIES_MAX } from '../../protocol/sync/tree-rules.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Remark } from './secret-filter.ts';
 import { type PathClassifier, needsIndex } from './path-classifier.ts';

@@ -1,14 +1,5 @@
-import {
-  type AttemptKey,
-  attemptName,
-  err,
-  KeyedQueue,
-  MeshError,
-  messageOf,
-  type NodeId,
-  ok,
-  type Result,
-} from '../../util/index.ts';
+import type { AttemptKey, NodeId, Result } from '../../util/index.ts';
+import { attemptName, err, KeyedQueue, MeshError, messageOf, ok } from '../../util/index.ts';
 import type { KeptTree, OpenedTree, OldJob, OpenRequest, SiblingTree, TreeRefusal } from './executor-interface.ts';
 import type { ChangePack } from '../../protocol/sync/changes.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';

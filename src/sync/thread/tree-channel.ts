@@ -1,22 +1,9 @@
-import {
-  err,
-  formatDuration,
-  type Logger,
-  MeshError,
-  messageOf,
-  MIB,
-  ok,
-  RecentMap,
-  type Result,
-} from '../../util/index.ts';
+import type { Logger, Result } from '../../util/index.ts';
+import { err, formatDuration, MeshError, messageOf, MIB, ok, RecentMap } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/stream-frame.ts';
-import {
-  type IncomingStream,
-  type OutgoingStream,
-  STREAM_CREDIT_BYTES_MAX,
-  type StreamMux,
-} from '../../protocol/stream-mux.ts';
+import type { IncomingStream, OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
+import { STREAM_CREDIT_BYTES_MAX } from '../../protocol/stream-mux.ts';
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';

@@ -3,16 +3,8 @@ import { join } from 'node:path';
 import { bytesOfText, err, type JobId, KIB, ok, type Result, unreachable } from '../../util/index.ts';
 import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
-import {
-  AHEAD_BYTES_MAX,
-  AHEAD_FILE_BYTES_MAX,
-  type FilesAhead,
-  PATHS_PER_CALL_MAX,
-  type TreeAnswer,
-  type TreeCall,
-  type TreeCallOf,
-  type TreeFault,
-} from '../../protocol/sync/tree-calls.ts';
+import type { FilesAhead, TreeAnswer, TreeCall, TreeCallOf, TreeFault } from '../../protocol/sync/tree-calls.ts';
+import { AHEAD_BYTES_MAX, AHEAD_FILE_BYTES_MAX, PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { LastLook, Wanted } from '../../protocol/sync/tree-session.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { unlockForGood } from '../files/folder-modes.ts';

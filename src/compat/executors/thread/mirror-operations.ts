@@ -11,14 +11,8 @@ import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack, Unpacking } from './unpack.ts';
 import { isGitState, Mirror, type MirrorSettings, removeOlder, SentStore } from './mirror.ts';
 import { type MirrorParts, offerOf } from './offer.ts';
-import {
-  type FetchedPack,
-  type FilledMirror,
-  type MirrorKey,
-  type OnPack,
-  type OnProgress,
-  SPARE_MIRROR,
-} from '../../thread-interface.ts';
+import type { FetchedPack, FilledMirror, MirrorKey, OnPack, OnProgress } from '../../thread-interface.ts';
+import { SPARE_MIRROR } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 import { decodeWant, type FileEntry, type Manifest, objectsOf } from '../../packs/manifest-codec.ts';
 import { closingAsync, readAt } from '../../../platform/descriptors.ts';

@@ -5,13 +5,8 @@ import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/pa
 import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { encodeManifest, type ManifestEntry, sortEntries } from '../../packs/manifest-codec.ts';
-import {
-  MANIFEST_ENTRIES_MAX,
-  type ManifestHash,
-  type ObjectHash,
-  type TreePath,
-  WHOLE_FILE_BYTES_MAX,
-} from '../../../protocol/sync/manifest.ts';
+import type { ManifestHash, ObjectHash, TreePath } from '../../../protocol/sync/manifest.ts';
+import { MANIFEST_ENTRIES_MAX, WHOLE_FILE_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
 import {
   below,
   folderOf,
@@ -24,12 +19,8 @@ import {
   wrongWithPath,
 } from '../../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../../protocol/sync/tree-rules.ts';
-import {
-  IGNORED_APART_MAX,
-  type IgnoreRules,
-  RULE_FILES_MAX,
-  RULES_CHARS_MAX,
-} from '../../../protocol/sync/tree-session.ts';
+import type { IgnoreRules } from '../../../protocol/sync/tree-session.ts';
+import { IGNORED_APART_MAX, RULE_FILES_MAX, RULES_CHARS_MAX } from '../../../protocol/sync/tree-session.ts';
 import { listFolder, lstatOrNull, pathOf, readIgnoreFile } from '../../../sync/files/byte-files.ts';
 import { ContentChunks } from '../../../sync/files/chunker.ts';
 import { hashing, openRegular } from '../../../sync/files/file-content.ts';

@@ -1,14 +1,5 @@
-import {
-  closeSync,
-  fstatSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readlinkSync,
-  renameSync,
-  rmSync,
-  type Stats,
-} from 'node:fs';
+import type { Stats } from 'node:fs';
+import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, readlinkSync, renameSync, rmSync } from 'node:fs';
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import { bytesOfText, GIB, systemCodeOf, textOfBytes } from '../../../util/index.ts';
@@ -24,14 +15,8 @@ import {
   NO_CHANGE_PACK,
 } from '../../../protocol/sync/changes.ts';
 import { type FileEntry, type ManifestEntry, MTIME_MS_MAX, sortEntries } from '../../packs/manifest-codec.ts';
-import {
-  type Chunk,
-  CHUNK_BYTES_MAX,
-  MANIFEST_ENTRIES_MAX,
-  type ObjectHash,
-  type TreePath,
-  WHOLE_FILE_BYTES_MAX,
-} from '../../../protocol/sync/manifest.ts';
+import type { Chunk, ObjectHash, TreePath } from '../../../protocol/sync/manifest.ts';
+import { CHUNK_BYTES_MAX, MANIFEST_ENTRIES_MAX, WHOLE_FILE_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
 import { parseChangedPath, shownPath, wrongWithKind } from '../../../protocol/sync/tree-path.ts';
 import { isSettled } from '../../../platform/disk-clock.ts';
 import { hashOf, isDiskFull, openRegular, withReadable } from '../../../sync/files/file-content.ts';

@@ -1,16 +1,8 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
-import {
-  type AttemptKey,
-  attemptName,
-  bytesOfText,
-  err,
-  KeyedQueue,
-  messageOf,
-  type NodeId,
-  type Result,
-} from '../../../util/index.ts';
+import type { AttemptKey, NodeId, Result } from '../../../util/index.ts';
+import { attemptName, bytesOfText, err, KeyedQueue, messageOf } from '../../../util/index.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import type { OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import { attemptOf, type ExecutorFiles, ExecutorOperations } from '../../../sync/thread/executor-operations.ts';

@@ -1,12 +1,5 @@
-import {
-  attemptKey,
-  type AttemptKey,
-  attemptName,
-  type JobId,
-  type MeshId,
-  RecentMap,
-  unreachable,
-} from '../../../util/index.ts';
+import type { AttemptKey, JobId, MeshId } from '../../../util/index.ts';
+import { attemptKey, attemptName, RecentMap, unreachable } from '../../../util/index.ts';
 import type { AttemptEntry } from '../../../protocol/journal-entries.ts';
 import { attemptResultSchema, emptyResult } from '../../../protocol/jobs.ts';
 import type { AttemptResult, GivenAttempt, RestoredAttempt, RunState } from './executor-state.ts';

@@ -1,11 +1,5 @@
-import {
-  attemptKey,
-  type AttemptKey,
-  type JobId,
-  type LeaseId,
-  type NodeId,
-  unreachable,
-} from '../../../util/index.ts';
+import type { AttemptKey, JobId, LeaseId, NodeId } from '../../../util/index.ts';
+import { attemptKey, unreachable } from '../../../util/index.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import { type Attempt, type AttemptOf, AttemptTable, dueMs, type Holder } from './attempt-table.ts';
 import { ExecutorAnswers } from './executor-answers.ts';
@@ -16,13 +10,8 @@ import { Locks } from './locks.ts';
 import { WaitingOrigins } from './waiting-origins.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import { DEFAULT_TIMINGS, MEMBER_SILENCE_MS, silenceEndsAtMs } from '../../../protocol/timings.ts';
-import {
-  emptyResult,
-  type JobMessage,
-  type JobMessageOf,
-  type Reason,
-  type StopSignal,
-} from '../../../protocol/jobs.ts';
+import type { JobMessage, JobMessageOf, Reason, StopSignal } from '../../../protocol/jobs.ts';
+import { emptyResult } from '../../../protocol/jobs.ts';
 import type { Load } from '../../../protocol/facts.ts';
 
 /** How often free slots are recounted while the machine's owner is busy: no input says when that ends. */

@@ -4,14 +4,8 @@ import type { Reason } from '../../../protocol/jobs.ts';
 import { type Candidate, isDrained, type UnheardMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
 import type { Backlog } from './ranking.ts';
-import {
-  isChosen,
-  type JobHistory,
-  type PlacementRequest,
-  sparedTools,
-  type ToolRules,
-  whatKeepsHere,
-} from '../../../commands/rules/placement-request.ts';
+import type { JobHistory, PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
+import { isChosen, sparedTools, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
 import { missingToolReasons, platformReasons, requirementReasons } from './requirements.ts';
 import { drainedReason, isKnownReason, reasonOf } from '../../../protocol/refusal-reasons.ts';
 

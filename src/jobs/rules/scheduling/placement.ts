@@ -2,26 +2,15 @@
 // the rest by the command's class (`eligible-nodes.ts`), and orders them by estimated finish (`ranking.ts`). A `route`
 // is the sentence that tells the user why a node was chosen. An "unheard" member is one without any report since the
 // start.
-import {
-  assert,
-  type ErrorCode,
-  formatDuration,
-  ID_CHARS_SHOWN,
-  MS_PER_SECOND,
-  type NodeId,
-} from '../../../util/index.ts';
+import type { ErrorCode, NodeId } from '../../../util/index.ts';
+import { assert, formatDuration, ID_CHARS_SHOWN, MS_PER_SECOND } from '../../../util/index.ts';
 import { type Candidate, isDrained, type Rejection, type UnheardMember } from './candidate.ts';
 import { choose } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
 import { assessNode, type Assessment, type PlacementContext, reasonsOf } from './node-objections.ts';
 import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
-import {
-  NO_HISTORY,
-  type PlacementRequest,
-  sparedTools,
-  isChosen,
-  whatKeepsHere,
-} from '../../../commands/rules/placement-request.ts';
+import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
+import { NO_HISTORY, sparedTools, isChosen, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
 import { passedOver, type PassedOver, rank, type Scored } from './ranking.ts';
 import { reasonOf, textOf } from '../../../protocol/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';

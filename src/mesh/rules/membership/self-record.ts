@@ -1,11 +1,7 @@
 import { MeshError, type MeshId, type NodeId } from '../../../util/index.ts';
 import type { Facts } from '../../../protocol/facts.ts';
-import {
-  INCARNATION_MAX,
-  RECORD_BYTES_MAX,
-  type MemberAddress,
-  type MemberRecord,
-} from '../../../protocol/membership.ts';
+import type { MemberAddress, MemberRecord } from '../../../protocol/membership.ts';
+import { INCARNATION_MAX, RECORD_BYTES_MAX } from '../../../protocol/membership.ts';
 import type { MembershipEffect } from './membership-types.ts';
 import { recordBytes, recordFits, type SignedRecord } from './record.ts';
 

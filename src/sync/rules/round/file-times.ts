@@ -4,18 +4,8 @@
 // without it. All times are microseconds since 1970. An entry's `top` is its topmost ignored folder; sources have none.
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
-import {
-  type MaybeEntry,
-  fileOf,
-  hasSameContent,
-  isFileOrLink,
-  largestOf,
-  pathsWhere,
-  roleOf,
-  type SideName,
-  type States,
-  timeOf,
-} from './path-states.ts';
+import type { MaybeEntry, SideName, States } from './path-states.ts';
+import { fileOf, hasSameContent, isFileOrLink, largestOf, pathsWhere, roleOf, timeOf } from './path-states.ts';
 
 /** Build tools take a file with this time for older than all its sources. */
 export const OLDEST_US = 1_000_000;

@@ -6,17 +6,8 @@ import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { below, foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
 import { fromDotName, classifyToolConfig } from '../tool-config-files.ts';
-import {
-  type MaybeEntry,
-  foldersAbove,
-  isFileOrLink,
-  isEquivalent,
-  modeOf,
-  movedTo,
-  pathsWhere,
-  type States,
-  type AtomicUnits,
-} from './path-states.ts';
+import type { MaybeEntry, States, AtomicUnits } from './path-states.ts';
+import { foldersAbove, isFileOrLink, isEquivalent, modeOf, movedTo, pathsWhere } from './path-states.ts';
 
 export type HoldReason =
   | 'restored'

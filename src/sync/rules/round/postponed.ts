@@ -3,16 +3,8 @@
 // "outward" round runs while a job does: it sends edits there, and brings only logs home.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { Reconciled } from './reconcile.ts';
-import {
-  foldersAbove,
-  isLog,
-  isSame,
-  roleOf,
-  type SideName,
-  type States,
-  type AtomicUnits,
-  withWholeUnits,
-} from './path-states.ts';
+import type { SideName, States, AtomicUnits } from './path-states.ts';
+import { foldersAbove, isLog, isSame, roleOf, withWholeUnits } from './path-states.ts';
 
 /** Says whether the file there is new, or begins with the agreed content. */
 type HasGrown = (path: string) => boolean;

@@ -1,14 +1,7 @@
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
-import {
-  type MaybeEntry,
-  fileOf,
-  foldersAbove,
-  isSame,
-  pathsWhere,
-  type SideName,
-  type States,
-} from './path-states.ts';
+import type { MaybeEntry, SideName, States } from './path-states.ts';
+import { fileOf, foldersAbove, isSame, pathsWhere } from './path-states.ts';
 import { append } from '../../../util/index.ts';
 
 /**
