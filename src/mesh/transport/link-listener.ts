@@ -1,3 +1,5 @@
+// A link is two WebSockets, and `HalfLinks` keeps the first until the second has come. The admission gate limits the
+// connections of each address. A member that it refuses may still "knock": its first bytes name the mesh.
 import { once } from 'node:events';
 import { createServer as createHttpServer, type IncomingMessage, STATUS_CODES } from 'node:http';
 import { type AddressInfo, createServer as createNetServer, type Socket } from 'node:net';
@@ -97,7 +99,7 @@ export class LinkListener {
     await new Promise((resolve) => setImmediate(resolve));
   }
 
-  /** Starts TLS. A connection that the gate refuses must knock first. */
+  /** Starts TLS. If the gate refuses the connection, it goes on only once its first bytes have named the mesh. */
   #accept(raw: Socket): void {
     // A 'close' event follows, which does the rest. An error without a listener would end the process.
     raw.on('error', () => raw.destroy());

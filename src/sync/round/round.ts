@@ -2,6 +2,9 @@
 // `outward` round runs while a job does, and brings only logs home. An `overwrite` round resets a tree that one job has
 // to itself. `pair` is the stored state of project and tree, the `plan` says what each path is to hold afterwards, and
 // a `verdict` is a reason to hold all changes there. The fault `rests` means that rounds pause until its cause is gone.
+// Two kinds of paths are left for a later round: `folded` ones, whose names the other disk takes for one (`a` and `A`),
+// and `doubted` ones, whose agreed state is unknown after a crash. `owesGit` says that commits have yet to come home,
+// and `untold` is a notice for the next command. A mirror is a local folder that stands for an old node's tree.
 import { MeshError, messageOf, systemCodeOf, textOfBytes } from '../../util/index.ts';
 import { leftThereOf } from '../rules/round/carried-products.ts';
 import { type MaybeEntry, fileOf, isFileOrLink, isSame, isEquivalent } from '../rules/round/path-states.ts';
@@ -41,7 +44,7 @@ type Result = {
 /**
  * Runs one round: scans both endpoints, plans, writes the shelf, brings git's objects and stashes, places files here
  * and then there, moves git's refs, and stores the agreed state. It may be cut off at any moment: the next round
- * resumes. @param onCounted gets the tree's count of rounds if the round has not waited for it
+ * resumes. @param onCounted gets the tree's answer to `count`, if that comes after the round's end
  */
 export async function runRound(
   store: ProjectStore,
@@ -190,7 +193,7 @@ class Round {
     });
   }
 
-  /** Hashes new files here whose time the plan raises. Without a hash, placing could not tell that the content stays. */
+  /** Hashes the new files here that only get a later time, so that the step which writes knows their content to stay. */
   async #hashRaised({ states }: Situation, { plan, postponed }: Decided): Promise<void> {
     const files = [...plan].flatMap(([path, entry]) => {
       const mine = fileOf(states.here.get(path));

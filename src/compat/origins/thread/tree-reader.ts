@@ -1,3 +1,5 @@
+// Origins of protocols 1 and 2 expect a list of what a job changed. For that, a `Row` records what each path held before
+// the job: its content's hash, and a `stamp` of its metadata, which shows without reading whether the hash still holds.
 import { lstatSync, readlinkSync, type Stats } from 'node:fs';
 import { MIB, systemCodeOf } from '../../../util/index.ts';
 import { isBuildFolder, isDependencyFolder } from '../../../sync/rules/dependency-recipes.ts';
@@ -55,7 +57,10 @@ export class TreeReader {
     return where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
   }
 
-  /** As `contentOf`. A file is read only if its row's stamp is outdated, and it has the row's size or `size`. */
+  /**
+   * The hash of a file, or a marker for anything else. A file is read only if its metadata has changed since `row` was
+   * made, and its size is the recorded one or `size`; any other size shows by itself that it differs.
+   */
   async contentAt(path: string, stat: Stats | undefined, row: Row | undefined, size = -1): Promise<string> {
     if (stat?.isFile() === true && row !== undefined && fitsStamp(row.stamp, stat)) return row.content;
     const where = stat === undefined ? null : this.folders.find(path);

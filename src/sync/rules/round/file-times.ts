@@ -40,7 +40,7 @@ interface IncomingFile {
 }
 
 /**
- * Gives entries of the plan later times, and adds entries for agreed sources that move along.
+ * Dates changed sources after the products that were built without them. Newer sources follow, to keep their order.
  * @returns the sources that were to be raised above all products
  */
 export function raiseSources(states: States, plan: Map<string, MaybeEntry>, rules: TimeRules): readonly string[] {
