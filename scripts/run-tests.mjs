@@ -51,7 +51,8 @@ const quick = options.includes('--quick');
 const agents = options.includes('--agents');
 const arm64 = options.includes('--arm64');
 const changed = options.find((word) => /^--changed(=.+)?$/.test(word));
-// `--all` asks for what is done without any option.
+/** The short run leaves out the tests that are marked `thorough`, see test/fixtures/soak.ts. */
+const isShort = !options.includes('--all') && !soak && !agents && !arm64 && changed === undefined;
 const unknown = options.filter(
   (word) => !['--all', '--soak', '--quick', '--agents', '--arm64', changed].includes(word),
 );
@@ -122,6 +123,7 @@ async function test(title, node, args) {
   const env = {
     MESHWORK_TEST_BUILT: '1',
     NO_COLOR: '1',
+    TEST_SHORT: isShort ? '1' : '',
     ...(soak ? { MESHWORK_SOAK: '1', MESHWORK_SEEDS: '1000' } : {}),
   };
   const vitest = ['node_modules/vitest/vitest.mjs', ...words, `--outputFile.json=${report}`, ...args];
@@ -276,6 +278,7 @@ try {
   else if (arm64) await testArm64(node);
   else await testAll(node);
   printSkipped();
+  if (isShort) console.log('\nThis was the short run. `scripts/test --all` adds the tests that are marked `thorough`.');
 } finally {
   rmSync(work, { recursive: true, force: true });
 }

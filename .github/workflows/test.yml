@@ -32,6 +32,6 @@ jobs:
           # AppArmor of Ubuntu forbids the user namespaces in which ordinary accounts make views.
           sudo sysctl -e -w kernel.apparmor_restrict_unprivileged_userns=0
           sudo git config --system --add safe.directory '*'
-          sudo env "PATH=$PATH" scripts/test
+          sudo env "PATH=$PATH" scripts/test --all
       - if: runner.os == 'macOS'
-        run: scripts/test
+        run: scripts/test --all
