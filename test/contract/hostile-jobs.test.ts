@@ -17,7 +17,7 @@ import {
 import { ended, jobRecord } from '../fixtures/job-record.ts';
 import { processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 64 * MIB;
@@ -73,7 +73,7 @@ async function unharmed(): Promise<void> {
   expect((await friend.run('echo well', { on: 'target' })).out).toBe('well\n');
 }
 
-describe("another node's attempt", () => {
+describe.runIf(thorough)("another node's attempt", () => {
   it('is neither attached, detached, acknowledged, resized nor cancelled', async () => {
     const job = await innocent();
     const link = await open();
@@ -130,7 +130,7 @@ describe("another node's attempt", () => {
   });
 });
 
-describe('its own attempts', () => {
+describe.runIf(thorough)('its own attempts', () => {
   it('attached at offsets beyond all bounds, on streams in use, again and again: answered, and the slot comes back', async () => {
     const link = await open();
     const job = newJob();
@@ -198,7 +198,7 @@ describe('its own attempts', () => {
   });
 });
 
-describe('questions', () => {
+describe.runIf(thorough)('questions', () => {
   it(`${FLOOD} of each kind, dropped or never read: the daemon answers others meanwhile, and stays small`, async () => {
     const job = await innocent([target, 'friend']);
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {
@@ -258,7 +258,7 @@ async function waitedHere(job: string, waitMs: number): Promise<{ record: JobRec
   return { record, tookMs: performance.now() - startedMs };
 }
 
-describe('answers', () => {
+describe.runIf(thorough)('answers', () => {
   it('about jobs of others, painted, or of no date are worth nothing', async () => {
     const job = await innocent();
     const link = await open();
@@ -325,7 +325,7 @@ function unlessGone<T>(look: () => T, gone: T): T {
 const bytesOf = (path: string): Buffer => unlessGone(() => readFileSync(path), Buffer.alloc(0));
 const namesIn = (folder: string): string[] => unlessGone(() => readdirSync(folder), []);
 
-describe('the disk', () => {
+describe.runIf(thorough)('the disk', () => {
   it('keeps what others must not see to the owner, and no name from the outside', async () => {
     const ran = await target.cli('run', '--local', '--background', '--env', 'SECRET=hush', '--', 'echo hello; sleep 3');
     expect(ran.code).toBe(0);

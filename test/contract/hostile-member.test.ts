@@ -24,7 +24,7 @@ import { processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/me
 import { CLI } from '../fixtures/nodes.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 20 * MIB;
@@ -90,7 +90,7 @@ async function endedOverNewLink(job: string): Promise<void> {
 
 describe('what is not a message ends the link, and nothing else', () => {
   const deep = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth);
-  it.each<[string, string]>([
+  it.runIf(thorough).each<[string, string]>([
     ['JSON garbage', '{"t":'],
     ['no object', '42'],
     ['an unknown family', '{"t":"root.shell"}'],
@@ -208,7 +208,7 @@ describe('jobs', () => {
     await unharmed();
   });
 
-  it("cancel, release, or news of somebody else's job changes nothing of it", async () => {
+  it.runIf(thorough)("cancel, release, or news of somebody else's job changes nothing of it", async () => {
     const link = await open();
     let id = '';
     const script = 'for i in 1 2 3 4 5 6; do echo $i; sleep 0.2; done; exit 7';
@@ -304,7 +304,7 @@ describe('jobs', () => {
     await unharmed();
   });
 
-  it(`${FLOOD} reservations: slots stay free, memory and log stay small`, async () => {
+  it.runIf(thorough)(`${FLOOD} reservations: slots stay free, memory and log stay small`, async () => {
     const link = await open();
     const flood = async (count: number): Promise<void> => {
       // In pieces: a link whose answers pile up unread is closed, and this process shares the machine with the daemon.
@@ -328,7 +328,7 @@ describe('jobs', () => {
   });
 });
 
-describe('a hostile executor', () => {
+describe.runIf(thorough)('a hostile executor', () => {
   const idle = {
     cpu_percent: 0,
     memory_percent: 0,
@@ -451,97 +451,109 @@ describe('membership and trust', () => {
     await unharmed();
   });
 
-  it('grants and revocations by a member that is no admin count for nothing, however often they come', async () => {
-    const link = await open();
-    const { spki } = own;
-    const base = { mesh, by: own.nodeId, at: Date.now() };
-    const toSelf = {
-      kind: 'grant' as const,
-      ...base,
-      node: own.nodeId,
-      spki: Buffer.from(spki).toString('base64'),
-      roles: ['submit', 'run', 'admin'] as ('submit' | 'run' | 'admin')[],
-    };
-    const statements = [
-      signGrant(own, toSelf).statement,
-      signRevoke(own, { kind: 'revoke', ...base, node: friend.id as Identity['nodeId'] }).statement,
-      signRevoke(own, { kind: 'revoke', ...base, node: target.id as Identity['nodeId'] }).statement,
-      // In the name of the admin, without its key.
-      { ...signGrant(own, toSelf).statement, by: target.id },
-    ];
-    const linesBefore = target.log.split('\n').length;
-    const flood = Array.from({ length: 128 }, (_, index) => ({ ...statements[0], at: index, sig: statements[3]?.sig }));
-    link.send({ t: 'trust.statements', mesh, statements });
-    for (let i = 0; i < 30 && link.closed === null; i++)
-      link.send({
-        t: 'trust.statements',
-        mesh,
-        statements: flood.map((one) => ({ ...one, at: (one.at ?? 0) + i * 1000 })),
-      });
-    for (let i = 0; i < 500; i++) link.send({ t: 'trust.digest', mesh, have: [], exchange: true });
-    for (let i = 0; i < 500; i++) link.send({ t: 'trust.statements', mesh: own.nodeId, statements });
-    await link.settledOrGone();
-    const again = await open();
-    await again.settled();
-    const roles = Object.fromEntries((await target.status()).nodes.map(({ name, roles: own_ }) => [name, own_.join()]));
-    expect(roles).toEqual({ target: 'submit,run,admin', friend: 'submit,run', hostile: 'submit,run' });
-    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
-    await unharmed();
-  });
-
-  it('statements and records that are genuine and count for nothing leave the daemon time for others', async () => {
-    const grants = Array.from(
-      { length: 512 },
-      (_, at) =>
-        signGrant(own, {
-          kind: 'grant',
+  it.runIf(thorough)(
+    'grants and revocations by a member that is no admin count for nothing, however often they come',
+    async () => {
+      const link = await open();
+      const { spki } = own;
+      const base = { mesh, by: own.nodeId, at: Date.now() };
+      const toSelf = {
+        kind: 'grant' as const,
+        ...base,
+        node: own.nodeId,
+        spki: Buffer.from(spki).toString('base64'),
+        roles: ['submit', 'run', 'admin'] as ('submit' | 'run' | 'admin')[],
+      };
+      const statements = [
+        signGrant(own, toSelf).statement,
+        signRevoke(own, { kind: 'revoke', ...base, node: friend.id as Identity['nodeId'] }).statement,
+        signRevoke(own, { kind: 'revoke', ...base, node: target.id as Identity['nodeId'] }).statement,
+        // In the name of the admin, without its key.
+        { ...signGrant(own, toSelf).statement, by: target.id },
+      ];
+      const linesBefore = target.log.split('\n').length;
+      const flood = Array.from({ length: 128 }, (_, index) => ({
+        ...statements[0],
+        at: index,
+        sig: statements[3]?.sig,
+      }));
+      link.send({ t: 'trust.statements', mesh, statements });
+      for (let i = 0; i < 30 && link.closed === null; i++)
+        link.send({
+          t: 'trust.statements',
           mesh,
-          by: own.nodeId,
-          at,
-          node: own.nodeId,
-          spki: Buffer.from(own.spki).toString('base64'),
-          roles: ['admin'],
-        }).statement,
-    );
-    const statements = JSON.stringify({ t: 'trust.statements', mesh, statements: grants });
-    const items = Array.from({ length: 64 }, (_, version) =>
-      signed({ ...ownRecord.record, incarnation: 2 ** 41, version }),
-    );
-    const records = Array.from({ length: sized(120, 40) }, (_, n) =>
-      JSON.stringify({
-        t: 'member.records',
-        items: items.map((item) => ({ ...item, record: { ...item.record, version: item.record.version + n } })),
-      }),
-    );
-    const link = await open();
-    // As many at a time as are taken from one node; of records there is no such bound.
-    const statementsTwice = Array.from({ length: sized(10, 4) }, () => [statements, statements]);
-    const answersDuring = async (flood: readonly (readonly string[])[]): Promise<number> => {
-      const over = new AbortController();
-      let answers = 0;
-      const flooded = (async () => {
-        for (const part of flood) {
-          for (const text of part) link.sendText(text);
-          await link.settled();
-        }
-      })().finally(() => over.abort());
-      // Looked at below, once it is over.
-      flooded.catch(() => undefined);
-      for (; !over.signal.aborted; answers++) await target.status();
-      await flooded;
-      return answers;
-    };
-    for (const flood of [statementsTwice, [records]]) {
-      // A daemon that reads all of it in one go answers once or twice, however often; who asks may be slow himself.
-      let answers = 0;
-      for (let floods = 0; floods < FLOODS_MAX && answers <= ANSWERS_MIN; floods += 1)
-        answers = await answersDuring(flood);
-      expect(answers).toBeGreaterThan(ANSWERS_MIN);
-    }
-    await unharmed();
-  });
+          statements: flood.map((one) => ({ ...one, at: (one.at ?? 0) + i * 1000 })),
+        });
+      for (let i = 0; i < 500; i++) link.send({ t: 'trust.digest', mesh, have: [], exchange: true });
+      for (let i = 0; i < 500; i++) link.send({ t: 'trust.statements', mesh: own.nodeId, statements });
+      await link.settledOrGone();
+      const again = await open();
+      await again.settled();
+      const roles = Object.fromEntries(
+        (await target.status()).nodes.map(({ name, roles: own_ }) => [name, own_.join()]),
+      );
+      expect(roles).toEqual({ target: 'submit,run,admin', friend: 'submit,run', hostile: 'submit,run' });
+      expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
+      await unharmed();
+    },
+  );
 
-  it('floods of digests and of free slots cost little', async () => {
+  it.runIf(thorough)(
+    'statements and records that are genuine and count for nothing leave the daemon time for others',
+    async () => {
+      const grants = Array.from(
+        { length: 512 },
+        (_, at) =>
+          signGrant(own, {
+            kind: 'grant',
+            mesh,
+            by: own.nodeId,
+            at,
+            node: own.nodeId,
+            spki: Buffer.from(own.spki).toString('base64'),
+            roles: ['admin'],
+          }).statement,
+      );
+      const statements = JSON.stringify({ t: 'trust.statements', mesh, statements: grants });
+      const items = Array.from({ length: 64 }, (_, version) =>
+        signed({ ...ownRecord.record, incarnation: 2 ** 41, version }),
+      );
+      const records = Array.from({ length: sized(120, 40) }, (_, n) =>
+        JSON.stringify({
+          t: 'member.records',
+          items: items.map((item) => ({ ...item, record: { ...item.record, version: item.record.version + n } })),
+        }),
+      );
+      const link = await open();
+      // As many at a time as are taken from one node; of records there is no such bound.
+      const statementsTwice = Array.from({ length: sized(10, 4) }, () => [statements, statements]);
+      const answersDuring = async (flood: readonly (readonly string[])[]): Promise<number> => {
+        const over = new AbortController();
+        let answers = 0;
+        const flooded = (async () => {
+          for (const part of flood) {
+            for (const text of part) link.sendText(text);
+            await link.settled();
+          }
+        })().finally(() => over.abort());
+        // Looked at below, once it is over.
+        flooded.catch(() => undefined);
+        for (; !over.signal.aborted; answers++) await target.status();
+        await flooded;
+        return answers;
+      };
+      for (const flood of [statementsTwice, [records]]) {
+        // A daemon that reads all of it in one go answers once or twice, however often; who asks may be slow himself.
+        let answers = 0;
+        for (let floods = 0; floods < FLOODS_MAX && answers <= ANSWERS_MIN; floods += 1)
+          answers = await answersDuring(flood);
+        expect(answers).toBeGreaterThan(ANSWERS_MIN);
+      }
+      await unharmed();
+    },
+  );
+
+  it.runIf(thorough)('floods of digests and of free slots cost little', async () => {
     const link = await open();
     const load = {
       cpu_percent: 0,
@@ -577,7 +589,7 @@ describe('membership and trust', () => {
     await unharmed();
   });
 
-  it('links that come and go, each with a message that is none: few log lines', async () => {
+  it.runIf(thorough)('links that come and go, each with a message that is none: few log lines', async () => {
     const linesBefore = target.log.split('\n').length;
     for (let links = 0; links < LINKS; links += 1) {
       const link = await open();
@@ -625,39 +637,42 @@ describe('roles', () => {
     expect(existsSync(marker('nosubmit'))).toBe(false);
   });
 
-  it('a revoked key is out at once, with its jobs, and no replay of its grant brings it back', async () => {
-    const { link, grant, made, admin } = await granted('submit', 'run');
-    const mark = `77${process.pid}02`;
-    const job = newJob();
-    const command = line(`sleep ${mark}`);
-    const lease = await leaseFor(link, job, command);
-    link.send(start(job, lease['lease'], command));
-    await link.next('job.started');
-    const other = await open();
-    const revoke = signRevoke(admin, {
-      kind: 'revoke',
-      mesh,
-      by: admin.nodeId,
-      at: Date.now(),
-      node: made.nodeId,
-    }).statement;
-    other.send({ t: 'trust.statements', mesh, statements: [revoke] });
-    expect(await link.gone()).toMatch(/no longer trusted|1006/);
-    await until('its tree is gone', WAIT_MS_MAX, () => processesWith(mark).length === 0);
-    other.send({ t: 'trust.statements', mesh, statements: [grant] });
-    const renewed = signGrant(admin, { ...grant, at: Date.now() + 1000 }).statement;
-    other.send({ t: 'trust.statements', mesh, statements: [renewed] });
-    await other.settled();
-    await expect(hostile.dial(made)).rejects.toThrow(/403|closed/);
-    const token = decodeToken(await target.invite());
-    if (!token.ok) throw new Error(token.error.message);
-    expect((await pairRaw(hostile.port, made, made, token.value)).reply).toBe(null);
-    expect((await target.status()).nodes.some(({ id }) => id === made.nodeId)).toBe(false);
-    await until('the friend knows too', WAIT_MS_MAX, async () => {
-      return !(await friend.status()).nodes.some(({ id }) => id === made.nodeId);
-    });
-    await unharmed();
-  });
+  it.runIf(thorough)(
+    'a revoked key is out at once, with its jobs, and no replay of its grant brings it back',
+    async () => {
+      const { link, grant, made, admin } = await granted('submit', 'run');
+      const mark = `77${process.pid}02`;
+      const job = newJob();
+      const command = line(`sleep ${mark}`);
+      const lease = await leaseFor(link, job, command);
+      link.send(start(job, lease['lease'], command));
+      await link.next('job.started');
+      const other = await open();
+      const revoke = signRevoke(admin, {
+        kind: 'revoke',
+        mesh,
+        by: admin.nodeId,
+        at: Date.now(),
+        node: made.nodeId,
+      }).statement;
+      other.send({ t: 'trust.statements', mesh, statements: [revoke] });
+      expect(await link.gone()).toMatch(/no longer trusted|1006/);
+      await until('its tree is gone', WAIT_MS_MAX, () => processesWith(mark).length === 0);
+      other.send({ t: 'trust.statements', mesh, statements: [grant] });
+      const renewed = signGrant(admin, { ...grant, at: Date.now() + 1000 }).statement;
+      other.send({ t: 'trust.statements', mesh, statements: [renewed] });
+      await other.settled();
+      await expect(hostile.dial(made)).rejects.toThrow(/403|closed/);
+      const token = decodeToken(await target.invite());
+      if (!token.ok) throw new Error(token.error.message);
+      expect((await pairRaw(hostile.port, made, made, token.value)).reply).toBe(null);
+      expect((await target.status()).nodes.some(({ id }) => id === made.nodeId)).toBe(false);
+      await until('the friend knows too', WAIT_MS_MAX, async () => {
+        return !(await friend.status()).nodes.some(({ id }) => id === made.nodeId);
+      });
+      await unharmed();
+    },
+  );
 });
 
 describe('what runs in a job', () => {
@@ -677,7 +692,7 @@ describe('what runs in a job', () => {
     await link.next('job.ended');
   });
 
-  it('may look at the mesh, and steers nothing', async () => {
+  it.runIf(thorough)('may look at the mesh, and steers nothing', async () => {
     const cli = `${process.execPath} ${CLI} --home ${target.home}`;
     const run = async (words: string) => friend.run(`${cli} ${words}`, { on: 'target', cwd: process.cwd() });
     for (const words of ['invite', 'promote target', 'down', 'leave', 'leave --purge', 'join mw1xyz', 'restart']) {
@@ -691,14 +706,16 @@ describe('what runs in a job', () => {
 });
 
 describe('crafted names of nodes', () => {
-  it.each([
-    `-oProxyCommand=touch ${marker('name')}`,
-    `b; touch ${marker('name')}`,
-    '../etc/passwd',
-    `$(touch ${marker('name')})`,
-    '\u001B[2Jx',
-    '',
-  ])('%j is no node, and nothing runs', async (name) => {
+  it
+    .runIf(thorough)
+    .each([
+      `-oProxyCommand=touch ${marker('name')}`,
+      `b; touch ${marker('name')}`,
+      '../etc/passwd',
+      `$(touch ${marker('name')})`,
+      '\u001B[2Jx',
+      '',
+    ])('%j is no node, and nothing runs', async (name) => {
     const ran = await target.cli('run', `--on=${name}`, '--', 'touch', marker('name'));
     expect(ran.code).toBe(125);
     expect(ran.stdout).toBe('');

@@ -15,7 +15,7 @@ import {
   type PemPair,
 } from '../fixtures/hostile-peer.ts';
 import { NodeSet, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../fixtures/test-certificate.ts';
 
 const MIB = 1024 * 1024;
@@ -59,7 +59,7 @@ async function unharmed(): Promise<void> {
 }
 
 describe('who has no place in the mesh is refused before any method', () => {
-  it.each<[string, number, () => string]>([
+  it.runIf(thorough).each<[string, number, () => string]>([
     ['control under an unknown key', 403, () => upgradeText()],
     ['bulk under an unknown key', 403, () => withHeader('Sec-WebSocket-Protocol', 'meshwork.bulk.1')],
     ['an Origin', 403, () => withHeader('Origin', 'https://example.org')],
@@ -91,7 +91,7 @@ describe('who has no place in the mesh is refused before any method', () => {
 });
 
 describe('tokens', () => {
-  it('work once, for one key, which may repeat itself; nobody else may use them', async () => {
+  it.runIf(thorough)('work once, for one key, which may repeat itself; nobody else may use them', async () => {
     const node = await set.start({ name: 'inviter' });
     const [address = ''] = (await node.row(node))?.addresses ?? [];
     const at = Number(address.split(':').at(-1));
@@ -107,7 +107,7 @@ describe('tokens', () => {
     await node.kill();
   });
 
-  it('five wrong guesses use one up: the sixth is refused, right as it is', async () => {
+  it.runIf(thorough)('five wrong guesses use one up: the sixth is refused, right as it is', async () => {
     const token = await tokenOf();
     for (let guess = 1; guess <= 5; guess++) {
       const wrong = { ...token, secret: new Uint8Array(16).fill(guess) };
@@ -138,7 +138,7 @@ describe('tokens', () => {
   });
 });
 
-describe('malformed and huge', () => {
+describe.runIf(thorough)('malformed and huge', () => {
   const pairing = { ...UPGRADE, 'Sec-WebSocket-Protocol': 'meshwork.pair.1' };
   /** After the upgrade of a pairing, which an unknown key may have. */
   async function afterUpgrade(bytes: Buffer): Promise<string> {

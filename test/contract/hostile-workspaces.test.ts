@@ -7,7 +7,7 @@ import { HostileChannel, HostileSession } from '../fixtures/hostile-origin.ts';
 import { type HostileLink, newJob, reserve, start, staysSmall } from '../fixtures/hostile-peer.ts';
 import { until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { packOf, sentOf, sha256, type Sent } from '../fixtures/sent-project.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 128 * MIB;
@@ -73,7 +73,7 @@ describe('sessions that nobody granted', () => {
     await unharmed();
   });
 
-  it('a second one of an attempt is refused, and the first goes on', async () => {
+  it.runIf(thorough)('a second one of an attempt is refused, and the first goes on', async () => {
     const session = await leased();
     const sent = sentOf(FILES);
     session.open(sent);
@@ -116,17 +116,19 @@ describe('sessions that nobody granted', () => {
 });
 
 describe('projects of any name', () => {
-  it.each([
-    '..',
-    '.',
-    'a/b',
-    'a\0b',
-    '\u{1b}[31m',
-    'x'.repeat(255),
-    '\u{e4}'.repeat(255),
-    '.git',
-    '../../../../canary',
-  ])('labelled %j stay in their folder', async (label) => {
+  it
+    .runIf(thorough)
+    .each([
+      '..',
+      '.',
+      'a/b',
+      'a\0b',
+      '\u{1b}[31m',
+      'x'.repeat(255),
+      '\u{e4}'.repeat(255),
+      '.git',
+      '../../../../canary',
+    ])('labelled %j stay in their folder', async (label) => {
     const session = await leased();
     const project = sha256(label).slice(0, 32);
     expect(await session.whole(FILES, { label, project })).toMatchObject({ t: 'ws.ready' });
@@ -162,13 +164,15 @@ describe('manifests', () => {
   const outside = (): string => join(set.folder, 'outside');
   beforeAll(() => void mkdirSync(outside(), { recursive: true }));
 
-  it.each<Record<string, string | { link: string }>>([
-    { '../escaped': 'x' },
-    { '.git/hooks/pre-commit': 'x' },
-    { '.git/config': '[core]\n\tfsmonitor = ./program\n' },
-    { up: { link: '../..' } },
-    { link: { link: 'sub' }, 'link/x': 'x' },
-  ])('with %j are refused', async (files) => {
+  it
+    .runIf(thorough)
+    .each<Record<string, string | { link: string }>>([
+      { '../escaped': 'x' },
+      { '.git/hooks/pre-commit': 'x' },
+      { '.git/config': '[core]\n\tfsmonitor = ./program\n' },
+      { up: { link: '../..' } },
+      { link: { link: 'sub' }, 'link/x': 'x' },
+    ])('with %j are refused', async (files) => {
     const project = sha256(JSON.stringify(files)).slice(0, 32);
     expect(await (await leased()).whole(files, { project })).toMatchObject({ t: 'ws.failed', code: 'refused' });
     await unharmed();
@@ -186,7 +190,7 @@ describe('manifests', () => {
     expect(readdirSync(outside())).toEqual([]);
   });
 
-  it('beyond the quota are refused, also if one small object makes all their files', async () => {
+  it.runIf(thorough)('beyond the quota are refused, also if one small object makes all their files', async () => {
     const { manifest, objects } = sentOf({ large: { text: Buffer.alloc(4 * MIB), chunkBytes: 2 * MIB } });
     const entries = manifest.entries.map((entry) =>
       entry.kind === 'file'
@@ -331,7 +335,7 @@ describe('streams of files', () => {
     await unharmed();
   });
 
-  it('beyond their credit end the link or the session alone', async () => {
+  it.runIf(thorough)('beyond their credit end the link or the session alone', async () => {
     const session = await leased();
     session.open(sentOf(FILES), { project: 'a'.repeat(32) });
     // The stream is open then: what comes for one that isn't is dropped.
@@ -345,7 +349,7 @@ describe('streams of files', () => {
   });
 });
 
-describe('expressions without end', () => {
+describe.runIf(thorough)('expressions without end', () => {
   it('in rules, ignore files and outputs keep nobody waiting', async () => {
     const evil = `${'*a'.repeat(40)}b`;
     const files: Record<string, string> = { '.gitignore': `${evil}\n`, ['a'.repeat(250)]: 'x' };
@@ -364,7 +368,7 @@ describe('expressions without end', () => {
   });
 });
 
-describe('very many', () => {
+describe.runIf(thorough)('very many', () => {
   it('sessions, projects and packs that are half sent leave the executor small and answering', async () => {
     let rounds = 0;
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {

@@ -2,6 +2,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { decodeToken, type InviteToken } from '../../src/protocol/pairing.ts';
 import { pairRaw } from '../fixtures/hostile-peer.ts';
 import { NodeSet, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
 
 const set = new NodeSet();
@@ -37,7 +38,7 @@ describe('a token in hostile hands', () => {
     await until('they are linked again', WAIT_MS_MAX, async () => (await inviter.row(friend))?.reachable);
   });
 
-  it('of the mesh that its inviter was in before opens no other mesh', async () => {
+  it.runIf(thorough)('of the mesh that its inviter was in before opens no other mesh', async () => {
     const [first, second] = await Promise.all([set.start({ name: 'first' }), set.start({ name: 'second' })]);
     const old = await tokenOf(second);
     await second.join(await first.invite(true));

@@ -7,7 +7,7 @@ import { copyPackage } from '../../src/client/program-folder.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, isAlive, startProgram, TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
-import { soak, sized } from '../fixtures/soak.ts';
+import { soak, sized, thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -38,11 +38,14 @@ function machineAndNode(alone: boolean) {
 describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   const made = machineAndNode(false);
 
-  it.each(['-oProxyCommand=touch /tmp/x', 'a b', 'ada@-l', '\u001B[2J'])('refuses %j as a host', async (host) => {
-    const ran = await made.desk.run(['add', '--', host]);
-    expect(ran.stderr.toString()).toMatch(/names no machine for ssh.*nothing was changed \[bad_argument\]/);
-    expect(ran.code).toBe(125);
-  });
+  it.runIf(thorough).each(['-oProxyCommand=touch /tmp/x', 'a b', 'ada@-l', '\u001B[2J'])(
+    'refuses %j as a host',
+    async (host) => {
+      const ran = await made.desk.run(['add', '--', host]);
+      expect(ran.stderr.toString()).toMatch(/names no machine for ssh.*nothing was changed \[bad_argument\]/);
+      expect(ran.code).toBe(125);
+    },
+  );
 
   it('refuses a name that the mesh has, before anything is done', async () => {
     const ran = await made.desk.run(['add', 'box', '--name', 'desk']);
@@ -122,7 +125,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     );
   });
 
-  it('takes everything back where a step fails, and leaves what was there', async () => {
+  it.runIf(thorough)('takes everything back where a step fails, and leaves what was there', async () => {
     writeTree(made.box.home, { '.local/share/meshwork/config.toml': 'nonsense = 1\n', '.local/bin/meshwork': 'mine' });
     const ran = await made.desk.run(['add', 'box']);
     expect(ran.stderr.toString()).toMatch(/nonsense.*box is as it was \[bad_config\]/s);
@@ -132,37 +135,44 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     rmSync(join(made.box.home, '.local'), { recursive: true });
   });
 
-  it('makes the machine a node that runs commands, linked at its port, also from another platform', async () => {
-    const installed = join(made.mesh.root, 'installed');
-    copyPackage('.', installed);
-    made.desk.install(join(installed, 'dist/cli.js'));
-    const env = process.platform === 'linux' ? new ImitatedMac().env : {};
-    const added = await made.desk.json(['add', 'box', '--name', 'box'], { env }).finally(() => made.desk.install(null));
-    expect(added).toMatchObject({
-      name: 'box',
-      host: 'box',
-      address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) as string,
-    });
-    expect((await made.desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
-    // The end of the tunnel that the token went through is none of them.
-    const own = (await made.desk.status()).nodes.find(({ name }) => name === 'desk')?.addresses;
-    const members = join(made.box.home, '.local/share/meshwork/members.json');
-    const kept = (): readonly { readonly addresses: readonly { readonly host: string; readonly port: number }[] }[] =>
-      existsSync(members)
-        ? (JSON.parse(readFileSync(members, 'utf8')) as { peers: ReturnType<typeof kept> }).peers
-        : [];
-    const known = (): string[] =>
-      kept().flatMap(({ addresses }) => addresses.map(({ host, port }) => `${host}:${port}`));
-    await until('only the addresses of desk are kept', () => known().join() === own?.join());
-  });
+  it.runIf(thorough)(
+    'makes the machine a node that runs commands, linked at its port, also from another platform',
+    async () => {
+      const installed = join(made.mesh.root, 'installed');
+      copyPackage('.', installed);
+      made.desk.install(join(installed, 'dist/cli.js'));
+      const env = process.platform === 'linux' ? new ImitatedMac().env : {};
+      const added = await made.desk
+        .json(['add', 'box', '--name', 'box'], { env })
+        .finally(() => made.desk.install(null));
+      expect(added).toMatchObject({
+        name: 'box',
+        host: 'box',
+        address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) as string,
+      });
+      expect((await made.desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
+      // The end of the tunnel that the token went through is none of them.
+      const own = (await made.desk.status()).nodes.find(({ name }) => name === 'desk')?.addresses;
+      const members = join(made.box.home, '.local/share/meshwork/members.json');
+      const kept = (): readonly {
+        readonly addresses: readonly { readonly host: string; readonly port: number }[];
+      }[] =>
+        existsSync(members)
+          ? (JSON.parse(readFileSync(members, 'utf8')) as { peers: ReturnType<typeof kept> }).peers
+          : [];
+      const known = (): string[] =>
+        kept().flatMap(({ addresses }) => addresses.map(({ host, port }) => `${host}:${port}`));
+      await until('only the addresses of desk are kept', () => known().join() === own?.join());
+    },
+  );
 
-  it.runIf(process.platform === 'linux')('has given that node terminals', async () => {
+  it.runIf(thorough && process.platform === 'linux')('has given that node terminals', async () => {
     const line = `'${process.execPath}' '${CLI}' --home '${made.desk.home}' run --on box -- tty`;
     const ran = await startProgram('script', ['-qec', line, '/dev/null'], { input: 'pipe' }).done;
     expect(ran.stdout.toString()).toContain('/dev/pts/');
   });
 
-  it('brings its own build to a machine that is a node already, whose jobs run on', async () => {
+  it.runIf(thorough)('brings its own build to a machine that is a node already, whose jobs run on', async () => {
     const { box, desk } = made;
     const program = join(box.home, '.local/lib/meshwork/dist/cli.js');
     const build = readFileSync(program);
@@ -178,7 +188,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   });
 });
 
-describe.skipIf(lacks('sshd', 'network namespaces'))('add, where only ssh reaches the machine', () => {
+describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))('add, where only ssh reaches the machine', () => {
   let agent: ChildProcess | null = null;
   afterAll(() => void agent?.kill());
   const made = machineAndNode(true);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
 /** Many a look starts a process. */
@@ -41,25 +42,28 @@ const isListedAs = (state: string): Promise<void> =>
   expect.poll(() => mesh.node('sofa').must(['jobs']), POLL).toMatch(new RegExp(` ${state} .*echo begun`));
 
 describe('attach', () => {
-  it('says so if there is no such job', async () => {
+  it.runIf(thorough)('says so if there is no such job', async () => {
     expect((await mesh.node('sofa').run(['attach'])).stderr.toString()).toContain('no job runs');
     expect((await mesh.node('sofa').run(['attach', 'ZZZZ'])).stderr.toString()).toContain('knows a job ZZZZ');
   });
 
-  it.each(['attach', 'cancel', 'wait', 'logs', 'diff', 'apply'])(
+  it.runIf(thorough).each(['attach', 'cancel', 'wait', 'logs', 'diff', 'apply'])(
     'says that the id is empty in `%s ""`',
     async (command) => {
       expect((await mesh.node('sofa').run([command, ''])).stderr.toString()).toContain('the id of the job is empty');
     },
   );
 
-  it('is named at a terminal when a job goes to the background, and `run` when `shell` gets a command', async () => {
-    const tmux = await terminalAt('desk');
-    tmux.enter('./mw shell tower ls; ./mw run --background -- true');
-    await tmux.shows(/shell takes no command.* --on tower .*-- COMMAND.*\n\w{26}\n.*attach.* joins it; .*ports/);
-  });
+  it.runIf(thorough)(
+    'is named at a terminal when a job goes to the background, and `run` when `shell` gets a command',
+    async () => {
+      const tmux = await terminalAt('desk');
+      tmux.enter('./mw shell tower ls; ./mw run --background -- true');
+      await tmux.shows(/shell takes no command.* --on tower .*-- COMMAND.*\n\w{26}\n.*attach.* joins it; .*ports/);
+    },
+  );
 
-  it('joins an editor from a third node, leaves it, and comes back from its executor', async () => {
+  it.runIf(thorough)('joins an editor from a third node, leaves it, and comes back from its executor', async () => {
     writeFileSync(join(cwd, 'note.txt'), 'first line\n');
     const job = await inBackground(['--tty'], `exec ${VIM} note.txt`);
     await hasWritten(job, 'first line');
@@ -84,21 +88,24 @@ describe('attach', () => {
     expect(readFileSync(join(mesh.node('tower').home, 'audit.log'), 'utf8')).toContain('"event":"typed"');
   });
 
-  it('shows output from now on or from the start, types a piped stdin, and outlasts a restart of the executor', async () => {
-    const job = await inBackground(['--tty'], 'echo early; read a; echo got $a; read b; echo got $b; exit 3');
-    await hasWritten(job, 'early');
-    const now = mesh.node('sofa').start(['attach', job], { input: 'pipe' });
-    now.child.stdin?.write('one\n');
-    await expect.poll(() => now.stdoutSoFar().toString(), POLL).toContain('got one');
-    await mesh.node('tower').must(['restart']);
-    now.child.stdin?.end('two\n');
-    const ran = await now.done;
-    expect([ran.code, ran.stdout.toString()]).toEqual([3, 'one\r\ngot one\r\ntwo\r\ngot two\r\n']);
-    await mesh.linked();
-    const all = await mesh.node('desk').run(['attach', '--from-start', job]);
-    expect([all.code, all.stdout.toString()]).toEqual([3, `early\r\n${ran.stdout.toString()}`]);
-    expect((await mesh.node('desk').run(['attach', job])).stderr.toString()).toMatch(/has ended \(exit 3\).*logs/);
-  });
+  it.runIf(thorough)(
+    'shows output from now on or from the start, types a piped stdin, and outlasts a restart of the executor',
+    async () => {
+      const job = await inBackground(['--tty'], 'echo early; read a; echo got $a; read b; echo got $b; exit 3');
+      await hasWritten(job, 'early');
+      const now = mesh.node('sofa').start(['attach', job], { input: 'pipe' });
+      now.child.stdin?.write('one\n');
+      await expect.poll(() => now.stdoutSoFar().toString(), POLL).toContain('got one');
+      await mesh.node('tower').must(['restart']);
+      now.child.stdin?.end('two\n');
+      const ran = await now.done;
+      expect([ran.code, ran.stdout.toString()]).toEqual([3, 'one\r\ngot one\r\ntwo\r\ngot two\r\n']);
+      await mesh.linked();
+      const all = await mesh.node('desk').run(['attach', '--from-start', job]);
+      expect([all.code, all.stdout.toString()]).toEqual([3, `early\r\n${ran.stdout.toString()}`]);
+      expect((await mesh.node('desk').run(['attach', job])).stderr.toString()).toMatch(/has ended \(exit 3\).*logs/);
+    },
+  );
 
   it('shares a job in the foreground, whose terminal gets its own size again', async () => {
     const desk = await terminalAt('desk');
@@ -119,7 +126,7 @@ describe('attach', () => {
     await desk.shows(/here\$$/);
   });
 
-  it('gives no keys to a node that may not run commands there, nor to a job', async () => {
+  it.runIf(thorough)('gives no keys to a node that may not run commands there, nor to a job', async () => {
     const job = await inBackground(['--tty'], 'echo ready; read a; echo got $a', 'desk');
     await hasWritten(job, 'ready');
     const keys = { act: 'type', typist: 'a', count: 1, keys: btoa('x\n') } as const;
@@ -134,7 +141,7 @@ describe('attach', () => {
     await sofa.shows(/got mine\nhere\$$/);
   });
 
-  it('comes back to a shell that was left, where Ctrl-Z belongs to that shell', async () => {
+  it.runIf(thorough)('comes back to a shell that was left, where Ctrl-Z belongs to that shell', async () => {
     const tmux = await terminalAt('desk');
     tmux.enter('./mw shell tower');
     tmux.enter(`PS1='there$ '; kept=yes`);
@@ -156,7 +163,7 @@ describe('attach', () => {
 describe('Ctrl-Z', () => {
   const COUNT = `'echo $$ > pid; echo begun; until [ -e done ]; do sleep 0.1; done; rm done; exit 5'`;
 
-  it.each([
+  it.runIf(thorough).each([
     ['a terminal', `./mw run --on tower -- ${COUNT}`],
     ['a terminal of a Mac', `./mw run --on sofa -- ${COUNT}`],
     ['pipes', `./mw run --on tower -- ${COUNT} | cat`],
@@ -212,7 +219,7 @@ describe('Ctrl-Z', () => {
     await tmux.shows(/code 130/);
   });
 
-  it('lets `cancel` end a job whose last output waits for its stopped client', async () => {
+  it.runIf(thorough)('lets `cancel` end a job whose last output waits for its stopped client', async () => {
     // This is more than the daemon here takes for its client, and little enough to have left the runner.
     const line =
       'echo $MESHWORK_JOB_ID; until [ -e go ]; do sleep 0.1; done; head -c 2600000 /dev/zero; echo; echo written; sleep 600';

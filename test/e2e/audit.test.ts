@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { run, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let node: TestNode;
@@ -14,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => mesh?.stop());
 
-test('`audit verify` finds the log whole while jobs are written to it', async () => {
+test.runIf(thorough)('`audit verify` finds the log whole while jobs are written to it', async () => {
   const jobs = node.run(['map', '--', 'true'], { input: Array.from({ length: 40 }, (_, i) => `${i}\n`).join('') });
   let checks = 0;
   for (let running = true; running; checks++) {
@@ -34,18 +35,21 @@ test('`audit verify` finds the log whole while jobs are written to it', async ()
     expect(entries.filter((one) => one.job === job).map(({ event }) => event)).toEqual(['start', 'end']);
 });
 
-test('a changed byte is found, with and without a daemon, and `status` tells of it after the next start', async () => {
-  const lines = readFileSync(log, 'utf8').split('\n');
-  writeFileSync(log, lines.with(4, (lines[4] ?? '').replace('event', 'evont')).join('\n'));
-  const found = 'audit.log, line 5 was changed after it was written';
-  const looked = await node.run(['audit', 'verify']);
-  expect([looked.code, looked.stdout.toString().split('\n')[0]]).toEqual([1, `! ${found}`]);
-  await node.down();
-  expect((await node.run(['--json', 'audit', 'verify'])).code).toBe(1);
-  await node.up();
-  expect((await node.status()).notices).toEqual([expect.stringContaining(found)]);
-  expect(readFileSync(join(node.home, 'daemon.log'), 'utf8')).toContain(found);
-});
+test.runIf(thorough)(
+  'a changed byte is found, with and without a daemon, and `status` tells of it after the next start',
+  async () => {
+    const lines = readFileSync(log, 'utf8').split('\n');
+    writeFileSync(log, lines.with(4, (lines[4] ?? '').replace('event', 'evont')).join('\n'));
+    const found = 'audit.log, line 5 was changed after it was written';
+    const looked = await node.run(['audit', 'verify']);
+    expect([looked.code, looked.stdout.toString().split('\n')[0]]).toEqual([1, `! ${found}`]);
+    await node.down();
+    expect((await node.run(['--json', 'audit', 'verify'])).code).toBe(1);
+    await node.up();
+    expect((await node.status()).notices).toEqual([expect.stringContaining(found)]);
+    expect(readFileSync(join(node.home, 'daemon.log'), 'utf8')).toContain(found);
+  },
+);
 
 test('where there is no log, the exit code is 125', async () => {
   const ran = await run(mesh.folder('empty'), ['audit', 'verify']);

@@ -9,7 +9,7 @@ import {
   type Running,
   type RunOptions,
 } from '../fixtures/nodes.ts';
-import { soak, someOf } from '../fixtures/soak.ts';
+import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 /** Waits for nodes that are gone, and for commands that ignore SIGTERM, are a fifth of the usual. */
 const HASTE = { MESHWORK_JOBS_RECONNECT_S: '12', MESHWORK_EXEC_STOP_GRACE_S: '1' };
@@ -55,7 +55,7 @@ async function startTree(what: Tree, flags: readonly string[] = []): Promise<Run
   return running;
 }
 
-describe('a time limit', () => {
+describe.runIf(thorough)('a time limit', () => {
   it('ends `sleep & wait` with 124, says so, and leaves nothing', async () => {
     const what = tree();
     const ran = await startJob(`${what.words} & wait`, ['--timeout', '2s']).done;
@@ -100,7 +100,7 @@ describe('a signal to the CLI', () => {
     expect({ code: ran.code, signal: ran.signal }).toEqual({ code, signal: null });
   });
 
-  it.each(
+  it.runIf(thorough).each(
     someOf(
       [
         ['SIGINT', 130],
@@ -128,7 +128,7 @@ describe('a signal to the CLI', () => {
     await gone(what);
   });
 
-  it('with --json prints the run object all the same', async () => {
+  it.runIf(thorough)('with --json prints the run object all the same', async () => {
     const what = tree();
     const running = await startTree(what, ['--json']);
     running.child.kill('SIGINT');
@@ -139,7 +139,7 @@ describe('a signal to the CLI', () => {
   });
 });
 
-describe('what a command leaves running', () => {
+describe.runIf(thorough)('what a command leaves running', () => {
   it('is ended when the command exits, and counted', async () => {
     const what = tree();
     const running = startJob(`setsid ${what.words} >/dev/null 2>&1 & ${what.words} & echo out; exit 3`);
@@ -150,7 +150,7 @@ describe('what a command leaves running', () => {
   });
 });
 
-describe('a node that goes', () => {
+describe.runIf(thorough)('a node that goes', () => {
   afterEach(async () => {
     for (const node of mesh.nodes) if (node.pid === null) await node.up();
     await mesh.linked();

@@ -14,7 +14,7 @@ import {
   type Ran,
   type RunOptions,
 } from '../fixtures/nodes.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 /** The promise: a command run on a peer gives the bytes, the exit code and the files that it gives when run here. */
 let mesh: TestMesh;
@@ -87,7 +87,7 @@ const LINES: Readonly<Record<string, string>> = {
   'much of both streams': 'for i in $(seq 2000); do echo "out $i"; echo "err $i" >&2; done',
 };
 
-describe('a shell line on a peer is as it is here', () => {
+describe.runIf(thorough)('a shell line on a peer is as it is here', () => {
   it.each(someOf(Object.entries(LINES), 8))('%s', async (_, line) => {
     // One after the other: some write the same files.
     const local = await here(line);
@@ -115,7 +115,7 @@ const ARGVS: Readonly<Record<string, readonly string[]>> = {
   'unicode and newlines': ['žluť', '🐎', 'a\nb', '\r\n', '\u0001'],
 };
 
-describe('arguments are bytes', () => {
+describe.runIf(thorough)('arguments are bytes', () => {
   const own = () => `"${process.execPath}" "${CLI}" --home "${mesh.node('origin').home}"`;
   const name = String.raw`$'caf\xe9 it\'s.txt'`;
 
@@ -147,7 +147,7 @@ describe('arguments are bytes', () => {
   });
 });
 
-describe('an argv on a peer is seen by no shell', () => {
+describe.runIf(thorough)('an argv on a peer is seen by no shell', () => {
   it.each(someOf(Object.entries(ARGVS), 4))('%s', async (_, words) => {
     const remote = await onPeer(['./args.sh', ...words]);
     const local = await startProgram('./args.sh', words, { cwd: folder }).done;
@@ -171,7 +171,7 @@ describe('an argv on a peer is seen by no shell', () => {
   });
 });
 
-describe('the environment and the directory', () => {
+describe.runIf(thorough)('the environment and the directory', () => {
   const ENV_LINE =
     'for v in LANG LC_ALL LC_TIME TZ TERM CI NODE_ENV; do printf "%s=%s\\n" $v "${!v}"; done; date -d @0 +%H';
   const ENV = {
@@ -217,7 +217,7 @@ describe('the environment and the directory', () => {
   });
 });
 
-describe('stdin', () => {
+describe.runIf(thorough)('stdin', () => {
   const PARTS = 800;
   /** 50 MB of changing bytes, so that a lost, repeated or exchanged part shows. */
   const bulk = (): Buffer => {
@@ -296,7 +296,7 @@ describe('stdin', () => {
   });
 });
 
-describe('much output', () => {
+describe.runIf(thorough)('much output', () => {
   const MB = 1_000_000;
   /** Of Node.js itself some 60 MB, and buffers; 200 MB held in memory would show. */
   const CLI_PEAK_BYTES_MAX = 170 * MB;
@@ -396,7 +396,7 @@ describe('much output', () => {
   });
 });
 
-describe('a long command', () => {
+describe.runIf(thorough)('a long command', () => {
   it('of 100 KB runs as it is', async () => {
     const text = 'x'.repeat(100_000);
     const ran = await onPeer([`printf %s '${text}' | wc -c`]);

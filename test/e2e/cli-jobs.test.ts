@@ -6,7 +6,7 @@ import { isRunning, resolveHome } from '../../src/client/daemon-control.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
 import { processesNamed, sleepWords, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 import { withoutWaitNote } from '../fixtures/wait-note.ts';
 
 /** Jobs that outlive their client, from three nodes; `map` with its log. */
@@ -40,7 +40,7 @@ async function background(line: string, ...flags: readonly string[]): Promise<st
 const waitFile = (name: string): string => `until [ -e ${join(folder, name)} ]; do sleep 0.05; done`;
 const allow = (name: string): Promise<Ran> => startProgram('touch', [join(folder, name)]).done;
 
-describe('a background job', () => {
+describe.runIf(thorough)('a background job', () => {
   it('prints its id alone, goes on without its client, and is known to every node', async () => {
     const id = await background(`echo begun; echo odd >&2; ${waitFile('go-on')}; echo done; exit 7`, '--on', 'peer');
     await until('it has begun', async () => (await cli('origin', ['logs', id])).stdout.toString().includes('begun\n'));
@@ -106,7 +106,7 @@ describe('a background job', () => {
   });
 });
 
-describe('logs', () => {
+describe.runIf(thorough)('logs', () => {
   it('from an offset are the tail from that byte, on every node', async () => {
     const id = await background('seq 100000', '--on', 'peer');
     await cli('origin', ['wait', id]);
@@ -171,7 +171,7 @@ describe('logs', () => {
   });
 });
 
-describe('cancel', () => {
+describe.runIf(thorough)('cancel', () => {
   it('from a third node returns once no process is left; then the job has ended', async () => {
     const words = sleepWords();
     const id = await background(`trap '' TERM; (${NEW_SESSION} ${words} &); ${words} & ${words}`, '--on', 'peer');
@@ -195,7 +195,7 @@ describe('cancel', () => {
   });
 });
 
-describe('run', () => {
+describe.runIf(thorough)('run', () => {
   it('--merge keeps the order of both streams', async () => {
     const line = 'for i in 1 2 3 4 5 6 7 8; do echo out $i; echo err $i >&2; done';
     const ran = await cli('origin', ['run', '--merge', '--on', 'peer', '--', line]);
@@ -204,7 +204,7 @@ describe('run', () => {
   });
 });
 
-describe('restart', () => {
+describe.runIf(thorough)('restart', () => {
   it('lets jobs run on, keeps the flags, and an attached client sees every byte once', async () => {
     const line = `for i in $(seq 40); do echo $i; sleep 0.05; done; exit 5`;
     const attached = mesh.node('third').start(['run', '--on', 'peer', '--', line], { cwd: folder });
@@ -284,7 +284,7 @@ describe('restart', () => {
   });
 });
 
-describe('a job that waits for a slot', () => {
+describe.runIf(thorough)('a job that waits for a slot', () => {
   it('goes on with its stdin when the daemon of its node is restarted, and again once it runs', async () => {
     const { nodes } = JSON.parse(await must('origin', ['status', '--json'])) as { nodes: { cores: number }[] };
     const all = ['run', '--local', '--cpus', String(nodes[0]?.cores), '--'];
@@ -318,7 +318,7 @@ describe('a job that waits for a slot', () => {
   });
 });
 
-describe("map's log", () => {
+describe.runIf(thorough)("map's log", () => {
   const log = () => join(folder, 'log');
   const seqs = () =>
     readFileSync(log(), 'utf8')

@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { CLI, sleepWords, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { secluded } from '../fixtures/same-line.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let cwd: string;
@@ -28,7 +29,7 @@ async function said(...args: readonly string[]) {
 const here = async (line: string): Promise<string> =>
   (await startProgram('sh', ['-c', line], { cwd }).done).stdout.toString();
 
-it('meshwork alone shows ten commands, and ssh and exec lead to ours', async () => {
+it.runIf(thorough)('meshwork alone shows ten commands, and ssh and exec lead to ours', async () => {
   const { err } = await said();
   expect(err.match(/^ {2}\w+/gm)).toHaveLength(10);
   expect(err).toContain('meshwork --help');
@@ -68,7 +69,7 @@ it('status and jobs show one node, a job waits for none that takes no slot, and 
   for (const job of [waiting, ...jobs]) expect((await said('kill', job)).out).toContain('cancelled');
 });
 
-it('cp keeps bytes, modes and links both ways, and keeps what it replaces', async () => {
+it.runIf(thorough)('cp keeps bytes, modes and links both ways, and keeps what it replaces', async () => {
   const bytes = randomBytes(3_000_000);
   await here(`mkdir -p d/empty d/locked back; echo x > d/locked/.x; echo y > 'd/-a \\n*'; ln -s nowhere d/link
     chmod 751 d; chmod 555 d/locked; chmod 600 d/-a*`);

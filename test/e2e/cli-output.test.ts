@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RUN_KEYS } from '../fixtures/job-record.ts';
 import { CLI, processesNamed, run, sleepWords } from '../fixtures/nodes.ts';
 import { startProgram, TestMesh, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
-import { soak, someOf } from '../fixtures/soak.ts';
+import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 /** What the commands print: the JSON shapes of docs/cli.md, what a person reads, and map's order. */
 let mesh: TestMesh;
@@ -118,7 +118,7 @@ describe('status', () => {
     expect(ran.stderr.toString()).toBe('');
   });
 
-  it('is coloured on a terminal, and not where NO_COLOR is set', async () => {
+  it.runIf(thorough)('is coloured on a terminal, and not where NO_COLOR is set', async () => {
     const words = `${process.execPath} ${CLI} --home ${mesh.node('origin').home} status`;
     const onTerminal = (env: Record<string, string>) =>
       startProgram('script', ['-qec', words, '/dev/null'], { env: { TERM: 'xterm', ...env } }).done;
@@ -144,7 +144,7 @@ describe('status', () => {
 describe('run --json', () => {
   const CHANGES = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 
-  it('is the run object, its keys in the order of docs/cli.md', async () => {
+  it.runIf(thorough)('is the run object, its keys in the order of docs/cli.md', async () => {
     const ran = await origin(['run', '--json', '--on', 'peer', '--', 'echo out; echo err >&2; exit 3']);
     expect(ran.code).toBe(3);
     expect(ran.stderr.toString()).toBe('');
@@ -179,7 +179,7 @@ describe('run --json', () => {
     for (const key of ['queue_ms', 'dispatch_ms', 'duration_ms']) expect(typeOf(result[key])).toBe('number');
   });
 
-  it.each([
+  it.runIf(thorough).each([
     ['a signal', 'kill -KILL $$', [], 137, { reason: 'signaled', signal: 'SIGKILL', return_code: 137, success: false }],
     [
       'a time limit',
@@ -211,7 +211,7 @@ describe('run --json', () => {
     });
   });
 
-  it('keeps head and tail of much output and says so', async () => {
+  it.runIf(thorough)('keeps head and tail of much output and says so', async () => {
     const ran = await origin([
       'run',
       '--json',
@@ -228,7 +228,7 @@ describe('run --json', () => {
   });
 });
 
-describe('explain', () => {
+describe.runIf(thorough)('explain', () => {
   it('--json gives class, candidates with terms, and every reason against the others', async () => {
     await peerIsAlive();
     const text = await mesh.node('origin').must(['explain', '--json', '--', 'cargo build'], { cwd: folder });
@@ -251,14 +251,14 @@ describe('help', () => {
   const NODE_COMMANDS = ['up', 'down', 'restart', 'invite', 'join', 'leave', 'status', 'explain', 'mcp'];
   const COMMANDS = [...NODE_COMMANDS, 'run', 'map', 'jobs', 'logs', 'wait', 'cancel'];
 
-  it.each(someOf(COMMANDS, 3))('%s --help has an example and exits 0', async (command) => {
+  it.runIf(thorough).each(someOf(COMMANDS, 3))('%s --help has an example and exits 0', async (command) => {
     const ran = await run('/nowhere', [command, '--help']);
     expect(ran.code).toBe(0);
     expect(ran.stdout.toString()).toMatch(new RegExp(`Examples?:\\n +\\$ .*${command}`));
     expect(ran.stderr.toString()).toBe('');
   });
 
-  it('--help and --version need no home', async () => {
+  it.runIf(thorough)('--help and --version need no home', async () => {
     const help = await run('/nowhere', ['--help']);
     expect(help.code).toBe(0);
     for (const command of COMMANDS) expect(help.stdout.toString()).toMatch(new RegExp(`  ${command} `));
@@ -273,7 +273,7 @@ describe('help', () => {
     expect(JSON.parse(ran.stdout.toString())).toMatchObject({ daemon_pid: mesh.node('origin').pid });
   });
 
-  it('--json may stand before or behind the command', async () => {
+  it.runIf(thorough)('--json may stand before or behind the command', async () => {
     for (const args of [
       ['--json', 'status'],
       ['status', '--json'],
@@ -289,7 +289,7 @@ describe('map', () => {
   const map = (flags: readonly string[], command: readonly string[], args: readonly string[] | null, input?: string) =>
     origin(['map', ...flags, '--', ...command, ...(args === null ? [] : [':::', ...args])], input);
 
-  it('prints in the order of the arguments, whatever ends first', async () => {
+  it.runIf(thorough)('prints in the order of the arguments, whatever ends first', async () => {
     // Each job waits for the next one's file: they end in the reverse order.
     const command = 'until [ {} = 4 ] || [ -e f$(({}+1)) ]; do sleep 0.02; done; echo job {}; touch f{}';
     const ran = await map([], [command], ['1', '2', '3', '4']);
@@ -298,19 +298,22 @@ describe('map', () => {
     await startProgram('bash', ['-c', 'rm -f f?'], { cwd: folder }).done;
   });
 
-  it('replaces {} by one quoted word in a line, by the word itself in an argv, and appends it without {}', async () => {
-    const odd = ['a b', "it's", '$(touch x)', '*', '', ';rm', 'ü', '{}', '-n'];
-    const line = await map([], ['printf "[%s]" {} x{}; echo'], odd);
-    expect(line.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]\n`).join(''));
-    const argv = await map([], ['printf', '[%s]', '{}', 'x{}'], odd);
-    expect(argv.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]`).join(''));
-    const appended = await map([], ['printf', '[%s]'], ['a b', 'c']);
-    expect(appended.stdout.toString()).toBe('[a b][c]');
-    const behind = await map([], ['printf "[%s]"'], ['a b', 'c']);
-    expect(behind.stdout.toString()).toBe('[a b][c]');
-  });
+  it.runIf(thorough)(
+    'replaces {} by one quoted word in a line, by the word itself in an argv, and appends it without {}',
+    async () => {
+      const odd = ['a b', "it's", '$(touch x)', '*', '', ';rm', 'ü', '{}', '-n'];
+      const line = await map([], ['printf "[%s]" {} x{}; echo'], odd);
+      expect(line.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]\n`).join(''));
+      const argv = await map([], ['printf', '[%s]', '{}', 'x{}'], odd);
+      expect(argv.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]`).join(''));
+      const appended = await map([], ['printf', '[%s]'], ['a b', 'c']);
+      expect(appended.stdout.toString()).toBe('[a b][c]');
+      const behind = await map([], ['printf "[%s]"'], ['a b', 'c']);
+      expect(behind.stdout.toString()).toBe('[a b][c]');
+    },
+  );
 
-  it('takes lines of stdin without :::', async () => {
+  it.runIf(thorough)('takes lines of stdin without :::', async () => {
     const ran = await map([], ['echo', 'got'], null, 'one\ntwo words\r\n\nlast');
     expect(ran.stdout.toString()).toBe('got one\ngot two words\ngot last\n');
     expect((await map([], ['echo', 'got'], null, '')).stdout.toString()).toBe('');
@@ -322,7 +325,7 @@ describe('map', () => {
     expect(ran.stderr.toString()).toBe('x\te\ny z\te\n');
   });
 
-  it.each([
+  it.runIf(thorough).each([
     [0, ['0', '0', '0']],
     [2, ['0', '1', '7']],
     [3, ['9', '9', '9']],
@@ -363,13 +366,13 @@ describe('map', () => {
     ]);
   });
 
-  it('a job that no node can take counts as failed and says why', async () => {
+  it.runIf(thorough)('a job that no node can take counts as failed and says why', async () => {
     const ran = await map(['--need', 'label:no=where'], ['echo {}'], ['a', 'b']);
     expect(ran.code).toBe(2);
     expect(ran.stderr.toString()).toMatch(/a: no node can take.*peer: has no label no/s);
   });
 
-  it('Ctrl-C ends all jobs', async () => {
+  it.runIf(thorough)('Ctrl-C ends all jobs', async () => {
     const words = sleepWords();
     const running = mesh.node('origin').start(['map', '--', `${words}; echo {}`, ':::', '1', '2', '3', '4', '5', '6'], {
       cwd: folder,

@@ -14,7 +14,7 @@ import {
   type StatusJson,
   type TestNode,
 } from '../fixtures/nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 /** invite, join and leave, as people meet them: one story from five strangers to a mesh and back, in this order. */
 let mesh: TestMesh;
@@ -62,7 +62,7 @@ async function expectRefused(name: string, token: string, code: string, message:
   expect(trustOf(name)).toBe(before);
 }
 
-describe('strangers', () => {
+describe.runIf(thorough)('strangers', () => {
   it('see nobody and run nothing elsewhere', async () => {
     const status = await node('second').status();
     expect(status.nodes).toHaveLength(1);
@@ -70,7 +70,7 @@ describe('strangers', () => {
   });
 });
 
-describe('an invitation', () => {
+describe.runIf(thorough)('an invitation', () => {
   it('is alone on stdout, and --json gives it with its time', async () => {
     const plain = await node('admin').run(['invite']);
     expect(plain.stdout.toString()).toMatch(/^mw1[A-Za-z0-9_-]+\n$/);
@@ -130,7 +130,7 @@ describe('join', () => {
     expect(again.stdout.toString()).toMatch(/^this node was in the mesh of admin already: nothing was changed/);
   });
 
-  it('a plain newcomer may not invite, and is told who may', async () => {
+  it.runIf(thorough)('a plain newcomer may not invite, and is told who may', async () => {
     const ran = await node('second').run(['--json', 'invite']);
     expect(ran.code).toBe(125);
     expect(JSON.parse(ran.stdout.toString())).toMatchObject({
@@ -142,7 +142,7 @@ describe('join', () => {
     await expectRefused('second', await node('third').token(), 'already_in_mesh', /meshwork leave/);
   });
 
-  it('--submit-only: it runs for nobody, and may submit', async () => {
+  it.runIf(thorough)('--submit-only: it runs for nobody, and may submit', async () => {
     const ran = await node('third').run(['join', '--submit-only', await node('admin').token(['--for', '90d'])]);
     expect(ran.code).toBe(0);
     // Both are on its disk: its own decision, and the end of its grant.
@@ -160,16 +160,19 @@ describe('join', () => {
     expect(nodes.find(({ name }) => name === 'third')).toMatchObject({ roles: ['submit'] });
   });
 
-  it('--admin: the newcomer may invite, and the warning that there is a single admin goes', async () => {
-    expect((await node('admin').run(['invite'])).stderr.toString()).toMatch(/the only admin/);
-    expect((await node('admin').status()).notices).toEqual([]);
-    await node('fourth').must(['join', await node('admin').token(['--admin'])]);
-    expect((await node('admin').run(['invite'])).stderr.toString()).not.toMatch(/the only admin/);
-    expect(await node('fourth').token()).toMatch(/^mw1/);
-    await mesh.linked();
-  });
+  it.runIf(thorough)(
+    '--admin: the newcomer may invite, and the warning that there is a single admin goes',
+    async () => {
+      expect((await node('admin').run(['invite'])).stderr.toString()).toMatch(/the only admin/);
+      expect((await node('admin').status()).notices).toEqual([]);
+      await node('fourth').must(['join', await node('admin').token(['--admin'])]);
+      expect((await node('admin').run(['invite'])).stderr.toString()).not.toMatch(/the only admin/);
+      expect(await node('fourth').token()).toMatch(/^mw1/);
+      await mesh.linked();
+    },
+  );
 
-  it('starts the daemon where none runs', async () => {
+  it.runIf(thorough)('starts the daemon where none runs', async () => {
     const home = join(mesh.root, 'fifth');
     mkdirSync(home, { mode: 0o700 });
     writeFileSync(join(home, 'config.toml'), 'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n');
@@ -271,38 +274,41 @@ describe('leave', () => {
     expect((await node('second').run(['run', '--on', 'admin', '--', 'true'], { cwd: folder })).code).toBe(125);
   });
 
-  it('it may come back with a new token, under its new key', async () => {
+  it.runIf(thorough)('it may come back with a new token, under its new key', async () => {
     await node('second').must(['join', await node('fourth').token()]);
     await mesh.linked();
     expect((await node('admin').run(['run', '--on', 'second', '--', 'exit 4'], { cwd: folder })).code).toBe(4);
   });
 
-  it('revoke takes a node out for good: what it runs elsewhere ends, and nobody takes more of it', async () => {
-    const by = await node('third').run(['revoke', 'second']);
-    expect([by.code, by.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/only an admin can revoke.*nothing was/),
-    ]);
-    const words = sleepWords();
-    const runs = ['admin', 'fourth'].map((on) =>
-      node('second').start(['run', '--on', on, '--', words], { cwd: folder }),
-    );
-    const running = (): number => processesNamed(words).filter(({ args }) => args === words).length;
-    await until('both run', () => running() === 2);
-    expect(await node('admin').must(['revoke', 'second'])).toMatch(/^revoked second \([a-z0-9]{8}\)/);
-    await until('what it ran is gone', () => running() === 0);
-    await node('fourth').down();
-    await node('fourth').up();
-    // Here nobody can know that they ended, before the link is given up.
-    for (const { child, done } of runs) {
-      child.kill('SIGKILL');
-      await done;
-    }
-    for (const on of ['admin', 'fourth']) {
-      expect((await node('second').run(['run', '--on', on, '--', 'true'], { cwd: folder })).code).toBe(125);
-      await node(on).sees('it is gone', ({ nodes }) => nodes.every(({ name }) => name !== 'second'));
-    }
-  });
+  it.runIf(thorough)(
+    'revoke takes a node out for good: what it runs elsewhere ends, and nobody takes more of it',
+    async () => {
+      const by = await node('third').run(['revoke', 'second']);
+      expect([by.code, by.stderr.toString()]).toEqual([
+        125,
+        expect.stringMatching(/only an admin can revoke.*nothing was/),
+      ]);
+      const words = sleepWords();
+      const runs = ['admin', 'fourth'].map((on) =>
+        node('second').start(['run', '--on', on, '--', words], { cwd: folder }),
+      );
+      const running = (): number => processesNamed(words).filter(({ args }) => args === words).length;
+      await until('both run', () => running() === 2);
+      expect(await node('admin').must(['revoke', 'second'])).toMatch(/^revoked second \([a-z0-9]{8}\)/);
+      await until('what it ran is gone', () => running() === 0);
+      await node('fourth').down();
+      await node('fourth').up();
+      // Here nobody can know that they ended, before the link is given up.
+      for (const { child, done } of runs) {
+        child.kill('SIGKILL');
+        await done;
+      }
+      for (const on of ['admin', 'fourth']) {
+        expect((await node('second').run(['run', '--on', on, '--', 'true'], { cwd: folder })).code).toBe(125);
+        await node(on).sees('it is gone', ({ nodes }) => nodes.every(({ name }) => name !== 'second'));
+      }
+    },
+  );
 
   it.runIf(soak)('the last admin is told what that means', async () => {
     await node('fourth').must(['leave']);

@@ -13,7 +13,7 @@ import {
   type TestNode,
 } from '../fixtures/nodes.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 /** Where commands go in a mesh of real daemons, as told by `run --json` and `explain --json`. */
 let mesh: TestMesh;
@@ -123,7 +123,7 @@ async function spread(count: number, flags: readonly string[] = [], command = 'm
 }
 
 // First of all: what is known of commands that ran would count as well.
-it('a calm mesh without history is filled evenly: each job belongs where the fewest run', async () => {
+it.runIf(thorough)('a calm mesh without history is filled evenly: each job belongs where the fewest run', async () => {
   await setFacts({});
   const counts: Record<string, number> = Object.fromEntries(NAMES.map((name) => [name, 0]));
   const running: Running[] = [];
@@ -152,7 +152,7 @@ it('a calm mesh without history is filled evenly: each job belongs where the few
   }
 });
 
-describe('load', () => {
+describe.runIf(thorough)('load', () => {
   it('a node at 95 % processor time is avoided by at least 19 of 20 heavy commands', async () => {
     await setFacts({ busy: { cpu_percent: 95 } });
     // No more at once than the others have slots: beyond that the busy one competes as usual.
@@ -175,7 +175,7 @@ describe('load', () => {
   });
 });
 
-describe('a calm mesh', () => {
+describe.runIf(thorough)('a calm mesh', () => {
   beforeEach(() => setFacts({}));
 
   it.each([
@@ -218,7 +218,7 @@ describe('a calm mesh', () => {
   });
 });
 
-describe('the same platform', () => {
+describe.runIf(thorough)('the same platform', () => {
   it('a node of another system is not chosen; --os any lets it in, and named it may be asked for', async () => {
     await setFacts({ origin: { cpu_percent: 95 }, calm: { os: 'darwin' }, busy: { cpu_percent: 95 } });
     const report = await explain(['--', 'make']);
@@ -270,7 +270,7 @@ describe('the same platform', () => {
 
 /** Another machine has other files at the same paths: here, a daemon in a mount namespace of its own. */
 
-describe.skipIf(lacks('mount namespaces'))('other files at the same path', () => {
+describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same path', () => {
   let base = '';
   let checkout = '';
   let plain = '';
@@ -367,7 +367,7 @@ describe.skipIf(lacks('mount namespaces'))('other files at the same path', () =>
   });
 });
 
-describe('the same files', () => {
+describe.runIf(thorough)('the same files', () => {
   it('a directory that is the same one may be left, and the job runs in it', async () => {
     await setFacts({ origin: { cpu_percent: 95 }, busy: { cpu_percent: 95 } });
     const deep = join(folder, 'a b', 'ü');

@@ -25,7 +25,7 @@ import {
   type RunOptions,
 } from '../fixtures/nodes.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
-import { soak, someOf } from '../fixtures/soak.ts';
+import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 /** Bad input: a clear error with code and remedy, exit 125, nothing run, nothing lost. */
 let mesh: TestMesh;
@@ -123,7 +123,7 @@ describe('a run that never was', () => {
     }
   });
 
-  it('is not one whose options the command only seems to have', async () => {
+  it.runIf(thorough)('is not one whose options the command only seems to have', async () => {
     const ran = await mesh
       .node('origin')
       .run(['run', '--local', 'printf', '%s|', '--json', '--', '-n'], { cwd: folder });
@@ -132,15 +132,21 @@ describe('a run that never was', () => {
 });
 
 describe('nodes that are not there', () => {
-  it('an unknown name lists the nodes', () =>
+  it.runIf(thorough)('an unknown name lists the nodes', () =>
     expectRefusal(['run', '--on', 'nobody', '--', MARK], {
       code: 'unknown_node',
       message: /no node "nobody".*origin.*peer/s,
-    }));
+    }),
+  );
 
-  it.each(
-    someOf(['-oProxyCommand=touch ran', 'b; rm -rf /', '../etc/passwd', '$(touch ran)', 'peer\n', '*', 'peer peer'], 2),
-  )('a crafted name runs nothing: %j', (name) =>
+  it
+    .runIf(thorough)
+    .each(
+      someOf(
+        ['-oProxyCommand=touch ran', 'b; rm -rf /', '../etc/passwd', '$(touch ran)', 'peer\n', '*', 'peer peer'],
+        2,
+      ),
+    )('a crafted name runs nothing: %j', (name) =>
     expectRefusal(['run', `--on=${name}`, '--', MARK], { code: 'unknown_node', message: /there is no node/ }),
   );
 
@@ -153,7 +159,7 @@ describe('nodes that are not there', () => {
   it('an empty name is refused', () =>
     expectRefusal(['run', '--on', '', '--', MARK], { code: 'bad_argument', message: /--on.*nothing was run/s }));
 
-  it('an id prefix that is too short is explained', async () => {
+  it.runIf(thorough)('an id prefix that is too short is explained', async () => {
     const { local_node: id } = await mesh.node('origin').status();
     await expectRefusal(['run', '--on', id.slice(0, 3), '--', MARK], { code: 'unknown_node', message: /4 characters/ });
     const found = await mesh.node('origin').run(['run', '--on', id.slice(0, 4), '--', 'exit 8']);
@@ -162,7 +168,7 @@ describe('nodes that are not there', () => {
 });
 
 describe('requirements that nothing meets', () => {
-  it.each(
+  it.runIf(thorough).each(
     someOf(
       [
         ['a label', ['--need', 'label:room=nowhere'], /origin \(here\):.*room=nowhere.*\n.*peer: .*room=nowhere/s],
@@ -190,7 +196,7 @@ describe('requirements that nothing meets', () => {
       message: /peer: has label room=b, room=a is required/,
     }));
 
-  it('explain says the same with exit 125', async () => {
+  it.runIf(thorough)('explain says the same with exit 125', async () => {
     const ran = await mesh.node('origin').run(['explain', '--need', 'label:room=nowhere', '--', MARK]);
     expect(ran.code).toBe(125);
     expect(ran.stdout.toString()).toMatch(/room=nowhere/);
@@ -198,7 +204,7 @@ describe('requirements that nothing meets', () => {
 });
 
 describe('commands that are none', () => {
-  it.each(
+  it.runIf(thorough).each(
     someOf(
       [
         ['nothing', [], /no command/],
@@ -232,7 +238,7 @@ describe('commands that are none', () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  it.each(['map', 'explain'])('%s refuses them, too', (command) =>
+  it.runIf(thorough).each(['map', 'explain'])('%s refuses them, too', (command) =>
     expectRefusal([command, '--', ' '], { code: 'bad_command', message: /empty/ }, { input: 'a\n' }),
   );
 });
@@ -253,7 +259,7 @@ it('a variable before a program that no shell starts', () =>
   expectRefusal(['run', '--', 'MODE=fast', 'make'], { code: 'bad_command', message: /MODE=fast .*--env/ }));
 
 describe('options', () => {
-  it.each(
+  it.runIf(thorough).each(
     someOf(
       [
         [['run', '--timeout', 'banana'], /banana.*90s/],
@@ -342,7 +348,7 @@ describe('options', () => {
   });
 });
 
-describe('tokens', () => {
+describe.runIf(thorough)('tokens', () => {
   const REAL = /^mw1/;
 
   it.each(
@@ -375,7 +381,7 @@ describe('tokens', () => {
   });
 });
 
-describe('a home of its own', () => {
+describe.runIf(thorough)('a home of its own', () => {
   const homes: string[] = [];
   const newHome = (): string => {
     const home = mkdtempSync(join(tmpdir(), 'mwt-'));

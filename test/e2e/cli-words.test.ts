@@ -2,6 +2,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, processesNamed, sleepWords, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** The words that people try first. The last tests change the mesh, each from where the one before ended. */
@@ -51,7 +52,7 @@ it('has ps, ls and stop, also in the help, the completion and the manual page', 
   }
 });
 
-it('suggests nothing that destroys, and keeps the other hints', async () => {
+it.runIf(thorough)('suggests nothing that destroys, and keeps the other hints', async () => {
   const typos = ['revok', 'leav', 'dwn', 'cancl', 'stp', 'und', 'leave --purg', 'leave --forc', 'workspaces rn'];
   for (const typo of typos) {
     const { code, err } = await said(desk, ...typo.split(' '));
@@ -72,7 +73,7 @@ describe('logs', () => {
     expect((await said(desk, 'logs', '--tail', 'x')).err).toContain('--tail x: give a number of lines');
   });
 
-  it('--tail gives the last lines of a long log while its job runs, and follows it', async () => {
+  it.runIf(thorough)('--tail gives the last lines of a long log while its job runs, and follows it', async () => {
     const line = 'seq 500000; until test -e go; do sleep 0.1; done; echo end';
     await said(desk, 'run', '--on', 'laptop', '--background', '--', line);
     await until('all is written', async () => (await said(desk, 'logs', '--tail', '1')).out === '500000\n');
@@ -100,13 +101,13 @@ describe('run --on all', () => {
     });
   });
 
-  it('names a time limit, and is known to `run` alone', async () => {
+  it.runIf(thorough)('names a time limit, and is known to `run` alone', async () => {
     const { err } = await said(desk, 'run', '--on', 'all', '--timeout', '0.1s', '--', sleepWords());
     expect(err).toContain('desk (timed out), laptop (timed out), tower (timed out)');
     expect((await said(desk, 'drain', 'all')).err).toContain('only `meshwork run --on all` means each node');
   });
 
-  it('ends on all nodes with Ctrl-C', async () => {
+  it.runIf(thorough)('ends on all nodes with Ctrl-C', async () => {
     const [marks, sleep] = [mesh.folder('marks'), sleepWords()];
     const running = desk.start(['run', '--on', 'all', '--', `touch ${NODE}; ${sleep}`], { cwd: marks });
     await until('all run', () => readdirSync(marks).length === 3);
@@ -115,7 +116,7 @@ describe('run --on all', () => {
     expect(processesNamed(sleep)).toEqual([]);
   });
 
-  it('leaves out a drained node, and counts one that is unreachable as failed', async () => {
+  it.runIf(thorough)('leaves out a drained node, and counts one that is unreachable as failed', async () => {
     await laptop.must(['drain']);
     await tower.down();
     await desk.sees(
@@ -130,14 +131,14 @@ describe('run --on all', () => {
   });
 });
 
-it('explain gives a reason to stay once', async () => {
+it.runIf(thorough)('explain gives a reason to stay once', async () => {
   const { out } = await said(desk, 'explain', '--json', '--', 'gcc -o /opt/meshwork-none/a a.c');
   const { route } = JSON.parse(out) as { route: string };
   expect(route).toContain('tower refused');
   expect(route.split('/opt/meshwork-none')).toHaveLength(2);
 });
 
-it('only servers and watchers take no slot', async () => {
+it.runIf(thorough)('only servers and watchers take no slot', async () => {
   const root = mesh.folder('react');
   writeTree(root, { 'package.json': '{"scripts":{"test":"react-scripts test"}}' });
   const isSlotless = async (line: string, env = {}): Promise<boolean> =>
@@ -153,7 +154,7 @@ it('link at a terminal says what it is for', async () => {
   expect(await atTerminal('link')).toMatch(/other nodes run `meshwork link` through ssh[^]*exit 125/);
 });
 
-it('a program that does not exist leaves the terminal in its first column', async () => {
+it.runIf(thorough)('a program that does not exist leaves the terminal in its first column', async () => {
   const shown = await atTerminal('run --on laptop -- no-such-program x');
   expect(shown).toContain('exit 127');
   expect(shown).not.toMatch(/(?<!\r)\n/);

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { TestMesh, startProgram, until, type Ran } from '../fixtures/nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 /** A project's files go along and come back, at the command line. */
 let mesh: TestMesh;
@@ -61,7 +61,7 @@ async function object(line: string, ...flags: readonly string[]): Promise<RunObj
 }
 
 describe('a command on another node', () => {
-  it('works on the files as they are now, at their own path', async () => {
+  it.runIf(thorough)('works on the files as they are now, at their own path', async () => {
     const ran = await onPeer('pwd; cat src/a.txt src/b.txt new.txt; git status --short; git log --format=%s');
     expect(ran.stderr.toString()).toBe('');
     const [where, ...lines] = ran.stdout.toString().trimEnd().split('\n');
@@ -70,14 +70,14 @@ describe('a command on another node', () => {
     expect(ran.code).toBe(0);
   });
 
-  it('runs in the same folder of the project', async () => {
+  it.runIf(thorough)('runs in the same folder of the project', async () => {
     const ran = await mesh.node('origin').run(['run', '--on', 'peer', '--', 'cat a.txt; basename "$PWD"'], {
       cwd: at('src'),
     });
     expect(ran.stdout.toString()).toBe('edited\nsrc\n');
   });
 
-  it('brings back what it changes, also where it fails', async () => {
+  it.runIf(thorough)('brings back what it changes, also where it fails', async () => {
     chmodSync(at('src/b.txt'), 0o644);
     symlinkSync('src/b.txt', at('link'));
     const run = await object(
@@ -105,7 +105,7 @@ describe('a command on another node', () => {
     expect(text('traced')).toBe('x\n');
   });
 
-  it('brings what git ignores, named by --out or not, but for caches of tools', async () => {
+  it.runIf(thorough)('brings what git ignores, named by --out or not, but for caches of tools', async () => {
     const made = await onPeer('mkdir -p build/deep build/.turbo; echo o | tee build/deep/o build/.turbo/x > build/p');
     expect(made.stderr.toString()).toBe('');
     expect([text('build/p'), text('build/deep/o')]).toEqual(['o\n', 'o\n']);
@@ -120,20 +120,20 @@ describe('a command on another node', () => {
     expect((await onPeer('ls build/p 2>/dev/null; true', '--clean')).stdout.toString()).toBe('');
   });
 
-  it('leaves all there with --no-return, and sends nothing with --no-sync', async () => {
+  it.runIf(thorough)('leaves all there with --no-return, and sends nothing with --no-sync', async () => {
     expect(await object('echo x > src/a.txt', '--no-return')).toMatchObject({ changes: { returned: [] } });
     expect(text('src/a.txt')).toBe('edited\n');
     const ran = await onPeer('pwd', '--no-sync');
     expect(ran.stdout.toString()).toBe(`${root}\n`);
   });
 
-  it('leaves out and takes along what it is told to', async () => {
+  it.runIf(thorough)('leaves out and takes along what it is told to', async () => {
     write('build/o', 'o\n');
     const ran = await onPeer('ls; ls src build', '--exclude', 'src/b.txt', '--include', 'build/o');
     expect(ran.stdout.toString()).toBe('build\nnew.txt\nsrc\nbuild:\no\n\nsrc:\na.txt\n');
   });
 
-  it('keeps what changed here meanwhile, and the other version aside', async () => {
+  it.runIf(thorough)('keeps what changed here meanwhile, and the other version aside', async () => {
     const gate = join(mesh.root, `gate-${projects}`);
     const line = `touch begun; until [ -e ${gate} ]; do sleep 0.05; done; echo theirs > src/a.txt`;
     const job = cli(['run', '--on', 'peer', '--json', '--', line]);
@@ -204,7 +204,7 @@ it.runIf(soak)(
   },
 );
 
-describe('secrets', () => {
+describe.runIf(thorough)('secrets', () => {
   it('that nobody decided about keep a command here, until they are sent or left out', async () => {
     write('.env', 'TOKEN=1\n');
     const listed = await cli(['secrets', '--json']);
@@ -327,26 +327,31 @@ it('a command stays with ignored files that are too large to be sent unasked, an
   });
 });
 
-it('a command that names files outside of its project stays here, or is told so on a node that was named', async () => {
-  writeFileSync(join(root, '../notes'), 'b\na\n');
-  const explained = JSON.parse((await cli(['explain', '--json', '--', 'make > ../log'])).stdout.toString()) as {
-    would_run_on: string;
-    route: string;
-    rejected: { name: string; reasons: unknown[] }[];
-  };
-  const reason = 'it writes ../log, outside the project';
-  expect(explained.would_run_on).toBe('origin');
-  expect(explained.route).toBe(`here: \`make\` is heavy, but stays here: ${reason}`);
-  expect(explained.rejected).toMatchObject([{ name: 'peer', reasons: [{ code: 'files', text: reason }] }]);
-  const kept = await cli(['run', '--', 'sort ../notes > ../sorted && cat ../sorted']);
-  expect(kept.stdout.toString()).toBe('a\nb\n');
-  expect(kept.stderr.toString()).toBe('');
-  const named = await object('ls ../notes; cat src/b.txt');
-  expect(named).toMatchObject({ executed_on: 'peer', return_code: 0 });
-  expect(named.notices).toContain('it names ../notes, outside the project: on peer that is something else, or missing');
-});
+it.runIf(thorough)(
+  'a command that names files outside of its project stays here, or is told so on a node that was named',
+  async () => {
+    writeFileSync(join(root, '../notes'), 'b\na\n');
+    const explained = JSON.parse((await cli(['explain', '--json', '--', 'make > ../log'])).stdout.toString()) as {
+      would_run_on: string;
+      route: string;
+      rejected: { name: string; reasons: unknown[] }[];
+    };
+    const reason = 'it writes ../log, outside the project';
+    expect(explained.would_run_on).toBe('origin');
+    expect(explained.route).toBe(`here: \`make\` is heavy, but stays here: ${reason}`);
+    expect(explained.rejected).toMatchObject([{ name: 'peer', reasons: [{ code: 'files', text: reason }] }]);
+    const kept = await cli(['run', '--', 'sort ../notes > ../sorted && cat ../sorted']);
+    expect(kept.stdout.toString()).toBe('a\nb\n');
+    expect(kept.stderr.toString()).toBe('');
+    const named = await object('ls ../notes; cat src/b.txt');
+    expect(named).toMatchObject({ executed_on: 'peer', return_code: 0 });
+    expect(named.notices).toContain(
+      'it names ../notes, outside the project: on peer that is something else, or missing',
+    );
+  },
+);
 
-describe('workspaces', () => {
+describe.runIf(thorough)('workspaces', () => {
   it('are listed and removed where they are kept', async () => {
     await onPeer('true');
     const peer = mesh.node('peer');

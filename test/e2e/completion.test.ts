@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** Each shell completes a line with the script that `meshwork completion` prints for it. */
 let mesh: TestMesh;
@@ -48,7 +49,7 @@ const LINES: readonly [line: string, found: readonly string[], not: string][] = 
   ['meshwork run ech', ['echo'], 'deep.txt'],
 ];
 
-describe.each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor })))(
+describe.runIf(thorough).each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor })))(
   '$shell',
   ({ shell, wordsFor }) => {
     it.skipIf(lacks(shell)).each(LINES)('completes %j', async (line, found, not) => {
@@ -63,7 +64,7 @@ describe.each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor 
   },
 );
 
-it.skipIf(lacks('zsh'))('zsh completes at a terminal', async () => {
+it.skipIf(!thorough || lacks('zsh'))('zsh completes at a terminal', async () => {
   const typed = startProgram('script', ['-qec', 'zsh -f -i', '/dev/null'], { cwd: folder, env, input: 'pipe' });
   typed.child.stdin?.write('PS1="> "; autoload -U compinit; compinit -D -u; source ./zsh; echo rea""dy\n');
   const shows = (text: string) =>

@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** What a project is besides the contents of its files: modes of folders, holes, other work trees, a place in the home. */
@@ -10,7 +11,7 @@ const ON_TOWER = '--on tower';
 const ROOM_KIB_MAX = 2048;
 const here = async (root: string, line: string): Promise<string> => (await machines.type('desk', root, line)).stdout;
 
-it('the mode of a folder comes home, is told, and is taken back', async () => {
+it.runIf(thorough)('the mode of a folder comes home, is told, and is taken back', async () => {
   const root = machines.project({ 'storage/key': 'x' });
   const before = statSync(join(root, 'storage')).mode;
   const ran = await machines.run(root, 'chmod 700 storage');
@@ -20,15 +21,18 @@ it('the mode of a folder comes home, is told, and is taken back', async () => {
   expect(statSync(join(root, 'storage')).mode).toBe(before);
 });
 
-it("a change of the mode of the project's own folder stays here, and a named node is said not to carry it", async () => {
-  const root = machines.project({});
-  const rule = expect.stringContaining("the modes of the project's own folder and of .git do not travel");
-  expect(await machines.run(root, 'chmod 750 .', ON_TOWER)).toMatchObject({ notices: [rule] });
-  expect(await machines.run(root, 'chmod -R go-rwx .')).toMatchObject({ executed_on: 'desk', route: rule });
-  expect(statSync(root).mode & 0o777).toBe(0o700);
-});
+it.runIf(thorough)(
+  "a change of the mode of the project's own folder stays here, and a named node is said not to carry it",
+  async () => {
+    const root = machines.project({});
+    const rule = expect.stringContaining("the modes of the project's own folder and of .git do not travel");
+    expect(await machines.run(root, 'chmod 750 .', ON_TOWER)).toMatchObject({ notices: [rule] });
+    expect(await machines.run(root, 'chmod -R go-rwx .')).toMatchObject({ executed_on: 'desk', route: rule });
+    expect(statSync(root).mode & 0o777).toBe(0o700);
+  },
+);
 
-it('holes stay holes, there, here and on the shelf', async () => {
+it.runIf(thorough)('holes stay holes, there, here and on the shelf', async () => {
   const root = machines.project({});
   const write = (text: string, file: string): string =>
     `echo ${text} | dd of=${file} bs=1M seek=20 conv=notrunc status=none`;
@@ -45,7 +49,7 @@ it('holes stay holes, there, here and on the shelf', async () => {
   expect(await here(root, 'cksum a.img')).toBe(sum);
 });
 
-it('linked work trees stay out and unharmed, and are projects of their own', async () => {
+it.runIf(thorough)('linked work trees stay out and unharmed, and are projects of their own', async () => {
   const root = machines.project({ '.gitignore': 'ignored/\n', '.claude/notes': 'x', 'ignored/report': 'x' });
   const trees = ['.claude/worktrees/one', 'ignored/two', 'three'];
   const add = trees.map((tree) => `git worktree add -q ${tree}; echo work > ${tree}/draft`);
@@ -75,22 +79,28 @@ it('linked work trees stay out and unharmed, and are projects of their own', asy
   expect(within.stdout).toBe('## one\n?? draft\n');
 });
 
-it.each(['nothing', 'a folder'])('the project is shown in the home of another account, where %s lies', async (what) => {
-  const root = machines.project({ 'go.sh': 'cd "$HOME/$1" && cat README ~/beside && echo new > made\n' });
-  const [name, home] = [basename(root), machines.homes.tower];
-  writeTree(home, {
-    beside: 'of the tower\n',
-    ...(what === 'nothing' ? {} : { [`${name}/README`]: 'Another one.\n' }),
-  });
-  const ran = await machines.run(root, `cd ~/${name} && pwd -P && sh $HOME/${name}/go.sh ${name}`);
-  expect(ran).toMatchObject({ executed_on: 'tower', stdout: `${root}\nA project.\nof the tower\n`, return_code: 0 });
-  expect(readFileSync(join(root, 'made'), 'utf8')).toBe('new\n');
-  expect(readdirSync(join(home, name))).toEqual(what === 'nothing' ? [] : ['README']);
-});
+it.runIf(thorough).each(['nothing', 'a folder'])(
+  'the project is shown in the home of another account, where %s lies',
+  async (what) => {
+    const root = machines.project({ 'go.sh': 'cd "$HOME/$1" && cat README ~/beside && echo new > made\n' });
+    const [name, home] = [basename(root), machines.homes.tower];
+    writeTree(home, {
+      beside: 'of the tower\n',
+      ...(what === 'nothing' ? {} : { [`${name}/README`]: 'Another one.\n' }),
+    });
+    const ran = await machines.run(root, `cd ~/${name} && pwd -P && sh $HOME/${name}/go.sh ${name}`);
+    expect(ran).toMatchObject({ executed_on: 'tower', stdout: `${root}\nA project.\nof the tower\n`, return_code: 0 });
+    expect(readFileSync(join(root, 'made'), 'utf8')).toBe('new\n');
+    expect(readdirSync(join(home, name))).toEqual(what === 'nothing' ? [] : ['README']);
+  },
+);
 
-it('the words of a command lead to the project where a file lies at its place in that home', async () => {
-  const root = machines.project({});
-  writeTree(machines.homes.tower, { [basename(root)]: 'a file' });
-  const ran = await machines.run(root, `cd ~/${basename(root)} && pwd -P && sort README`);
-  expect(ran).toMatchObject({ executed_on: 'tower', stdout: `${root}\nA project.\n` });
-});
+it.runIf(thorough)(
+  'the words of a command lead to the project where a file lies at its place in that home',
+  async () => {
+    const root = machines.project({});
+    writeTree(machines.homes.tower, { [basename(root)]: 'a file' });
+    const ran = await machines.run(root, `cd ~/${basename(root)} && pwd -P && sort README`);
+    expect(ran).toMatchObject({ executed_on: 'tower', stdout: `${root}\nA project.\n` });
+  },
+);

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** What the words of a command write, remove or change outside of its project belongs to the machine where it was typed. */
 const machines = new ForeignPeer();
@@ -14,7 +15,7 @@ const FILES = {
 const exists = async (machine: Machine, path: string): Promise<boolean> =>
   (await machines.type(machine, '/', `test -e ${path}`)).code === 0;
 
-it.each([
+it.runIf(thorough).each([
   ['install -D app /usr/local/new/app', '/usr/local/new/app'],
   ['tar czf /opt/backup.tgz app', '/opt/backup.tgz'],
   ['cd /var && echo x > note', '/var/note'],
@@ -28,7 +29,7 @@ it.each([
   expect([await exists('desk', path), await exists('tower', path)]).toEqual([true, false]);
 });
 
-it('removes the folders of this machine, also where nobody can know their paths before', async () => {
+it.runIf(thorough)('removes the folders of this machine, also where nobody can know their paths before', async () => {
   const root = machines.project(FILES);
   for (const machine of ['desk', 'tower'] as const) await machines.type(machine, '/', 'mkdir /opt/old /opt/listed');
   for (const line of ['rm -rf /opt/old', 'rm -rf "$(cat dir.txt)"'])
@@ -37,7 +38,7 @@ it('removes the folders of this machine, also where nobody can know their paths 
   expect((await machines.type('tower', '/', 'ls -d /opt/old /opt/listed')).stdout).toBe('/opt/listed\n/opt/old\n');
 });
 
-it.each([
+it.runIf(thorough).each([
   ['', 'cargo build --target-dir /var/target', '/var/target'],
   ['', 'make DESTDIR=/opt/stage', '/opt/stage'],
   ['', 'chgrp staff app', 'the owner or ACL of app'],
@@ -49,7 +50,7 @@ it.each([
   expect(stdout).toContain(decisive);
 });
 
-it('tells whose files a command changes on a node that was named', async () => {
+it.runIf(thorough)('tells whose files a command changes on a node that was named', async () => {
   const root = machines.project(FILES);
   const whose = 'on tower it changes the files of tower, not those of this machine';
   const copied = await machines.run(root, 'cp -t /srv app', '--on tower');
@@ -60,10 +61,13 @@ it('tells whose files a command changes on a node that was named', async () => {
   expect((await machines.run(root, 'touch /srv/own', '--on desk')).notices).toEqual([]);
 });
 
-it('sends a command away that reads the system and writes only its project and temporary files', async () => {
-  const line =
-    't=$(mktemp -d); for f in *.txt; do cat /etc/timezone > "${f%.txt}.zone"; done; chmod 600 app; rm -r "$t"';
-  const root = machines.project(FILES);
-  expect(await machines.run(root, line)).toMatchObject({ executed_on: 'tower', return_code: 0 });
-  expect((await machines.type('desk', root, 'cat dir.zone')).stdout).toBe('Asia/Tokyo\n');
-});
+it.runIf(thorough)(
+  'sends a command away that reads the system and writes only its project and temporary files',
+  async () => {
+    const line =
+      't=$(mktemp -d); for f in *.txt; do cat /etc/timezone > "${f%.txt}.zone"; done; chmod 600 app; rm -r "$t"';
+    const root = machines.project(FILES);
+    expect(await machines.run(root, line)).toMatchObject({ executed_on: 'tower', return_code: 0 });
+    expect((await machines.type('desk', root, 'cat dir.zone')).stdout).toBe('Asia/Tokyo\n');
+  },
+);

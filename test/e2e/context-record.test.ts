@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ForeignPeer, type Routed } from '../fixtures/foreign-peer.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** What a command inherits besides variables goes along with it, to the tower and with `--local`. */
@@ -10,7 +11,7 @@ const typed = async (line: string, root = machines.project({})) => machines.type
 const routed = async (line: string, root?: string) => JSON.parse((await typed(line, root)).stdout) as Routed;
 const atTower = async (line: string) => machines.type('tower', '/', line);
 
-describe('exported functions', () => {
+describe.runIf(thorough)('exported functions', () => {
   const DEFINED = `g() { echo "<$1>"; }; f() { g "$1" | tr a-z A-Z; }; export -f f g\n`;
 
   it('are called by a line, by several words, by a batch and by an inner shell', async () => {
@@ -53,7 +54,7 @@ describe('exported functions', () => {
 });
 
 describe('limits', () => {
-  it.each(PLACES)('bind the command with %s, and not its output', async (place) => {
+  it.runIf(thorough).each(PLACES)('bind the command with %s, and not its output', async (place) => {
     const show = 'for o in s f n t u v; do ulimit -S -$o; done; ulimit -H -t; seq 9000 | tee /dev/stderr | wc -l';
     const set = 'ulimit -s 65536 -f 1 -t 900 -u 9000 -v 64000000; ulimit -S -n 200; ulimit -S -t 800';
     const { stdout, stderr } = await typed(`${set}; meshwork run ${place} -- '${show}'; exit`);
@@ -61,7 +62,7 @@ describe('limits', () => {
     expect(stderr).toContain('\n9000\n');
   });
 
-  it('bind a command that runs without a job', async () => {
+  it.runIf(thorough)('bind a command that runs without a job', async () => {
     const line = `ulimit -S -n 200; MESHWORK=off meshwork run --auto -- 'ulimit -n'; exit`;
     expect((await typed(line)).stdout).toBe('200\n');
   });
@@ -74,7 +75,7 @@ describe('limits', () => {
   });
 });
 
-describe('the time zone', () => {
+describe.runIf(thorough)('the time zone', () => {
   const SUMMER = `date -d @1720000000 +%H%Z`;
 
   it('is that of the caller', async () => {
@@ -92,17 +93,20 @@ describe('the time zone', () => {
   });
 });
 
-it.each([...PLACES, '--auto'])('a make within a recipe of make -j has a job server of its own, %s', async (place) => {
-  const meet = (own: string, other: string) =>
-    `${own}:\n\t@touch ${own}.on; until [ -e ${other}.on ]; do sleep 0.1; done\n`;
-  const outer = `outer:\n\t+@MESHWORK=${place === '--auto' ? 'off' : ''} meshwork run ${place} -- make a b\n`;
-  const root = machines.project({ Makefile: outer + meet('a', 'b') + meet('b', 'a'), '.gitignore': '*.on\n' });
-  const { code, stderr } = await typed('make -s -j4', root);
-  expect(code).toBe(0);
-  expect(stderr).not.toMatch(/make(?:\[\d\])?:/);
-});
+it.runIf(thorough).each([...PLACES, '--auto'])(
+  'a make within a recipe of make -j has a job server of its own, %s',
+  async (place) => {
+    const meet = (own: string, other: string) =>
+      `${own}:\n\t@touch ${own}.on; until [ -e ${other}.on ]; do sleep 0.1; done\n`;
+    const outer = `outer:\n\t+@MESHWORK=${place === '--auto' ? 'off' : ''} meshwork run ${place} -- make a b\n`;
+    const root = machines.project({ Makefile: outer + meet('a', 'b') + meet('b', 'a'), '.gitignore': '*.on\n' });
+    const { code, stderr } = await typed('make -s -j4', root);
+    expect(code).toBe(0);
+    expect(stderr).not.toMatch(/make(?:\[\d\])?:/);
+  },
+);
 
-it('a terminal type that the node does not know becomes one that it knows', async () => {
+it.runIf(thorough)('a terminal type that the node does not know becomes one that it knows', async () => {
   const root = machines.project({});
   const termAt = async (flags: string, TERM: string) =>
     (await machines.run(root, 'echo $TERM', flags, { env: { TERM } })).stdout.trim();
@@ -111,7 +115,7 @@ it('a terminal type that the node does not know becomes one that it knows', asyn
   expect(await termAt('--local', 'xterm-unheard')).toBe('xterm-unheard');
 });
 
-describe("git's name and address", () => {
+describe.runIf(thorough)("git's name and address", () => {
   const COMMITS = `cd "$(mktemp -d)"; git init -q; c() { git "$@" commit -q --allow-empty -m x; git log -1 --format='%an %ae'; }
     c; c -c user.name=Flag; GIT_AUTHOR_NAME=Variable c
     (export HOME=$PWD; printf '[user]\\nname=Home\\nemail=h@h' > .gitconfig; c)
@@ -159,7 +163,7 @@ describe('the whole record', () => {
   });
 
   // This comes last, since the fixture enters the desk through the process of its first daemon.
-  it('stays with a job that waits while its daemon starts again', async () => {
+  it.runIf(thorough)('stays with a job that waits while its daemon starts again', async () => {
     const root = machines.project({});
     const line = `full=$(meshwork run --on tower --cpus 1 --background -- sleep 600)
       until meshwork --json jobs | grep -q '"running"'; do sleep 0.1; done

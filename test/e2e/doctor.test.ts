@@ -15,6 +15,7 @@ import {
 } from '../fixtures/nodes.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { ownPort } from '../fixtures/own-port.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 interface Check {
   readonly name: string;
@@ -77,7 +78,7 @@ function homeWith(name: string, profile: string): string {
 
 const like = (pattern: RegExp): string => expect.stringMatching(pattern) as string;
 
-test('in a mesh of several another admin is advised, which is no fault', async () => {
+test.runIf(thorough)('in a mesh of several another admin is advised, which is no fault', async () => {
   await attic.must(['join', '-'], { input: await desk.token() });
   await mesh
     .node('desk')
@@ -91,20 +92,23 @@ test('in a mesh of several another admin is advised, which is no fault', async (
   expect(found).toContainEqual(like(/^attic: clock: is (1 h|59 min .*) ahead of this machine's.* → sudo /));
 });
 
-test('limits that are too low, a wrong address and a clock that differs are named where they are', async () => {
-  const found = await faults(attic);
-  expect(found).toContainEqual(
-    like(
-      /^attic: limits: let the daemon open 400 files, 1024 are needed.* → ulimit -n \d+ && meshwork restart --home /,
-    ),
-  );
-  expect(found).toContainEqual(
-    like(new RegExp(`^attic: peer address: 127.0.0.1:${closedPort}, given by --peer.*nobody listens`)),
-  );
-  expect(found).toContainEqual(like(/^desk: clock: .*behind this machine's/));
-});
+test.runIf(thorough)(
+  'limits that are too low, a wrong address and a clock that differs are named where they are',
+  async () => {
+    const found = await faults(attic);
+    expect(found).toContainEqual(
+      like(
+        /^attic: limits: let the daemon open 400 files, 1024 are needed.* → ulimit -n \d+ && meshwork restart --home /,
+      ),
+    );
+    expect(found).toContainEqual(
+      like(new RegExp(`^attic: peer address: 127.0.0.1:${closedPort}, given by --peer.*nobody listens`)),
+    );
+    expect(found).toContainEqual(like(/^desk: clock: .*behind this machine's/));
+  },
+);
 
-test('a revoked node is told so, and the others are well without it', async () => {
+test.runIf(thorough)('a revoked node is told so, and the others are well without it', async () => {
   await laptop.must(['join', '-'], { input: await desk.token(['--admin']) });
   await desk.must(['revoke', 'attic']);
   const refused = like(/^desk: link: no link.* says that this node was revoked.* → meshwork leave --home /);
@@ -124,7 +128,7 @@ test('a revoked node is told so, and the others are well without it', async () =
 });
 
 const NO_GIT = { PATH: '/nowhere' };
-test.each([
+test.runIf(thorough).each([
   [
     'a login shell that fails',
     'exit 3',
@@ -147,7 +151,7 @@ test.each([
   expect(await faults(desk, { env: { HOME: homeWith(name, profile), ...env } })).toEqual([like(fault)]);
 });
 
-test('an MCP server that Claude Code cannot start is the one fault', async () => {
+test.runIf(thorough)('an MCP server that Claude Code cannot start is the one fault', async () => {
   const home = mesh.folder('claude');
   const settle = (command: string): void =>
     writeFileSync(join(home, '.claude.json'), JSON.stringify({ mcpServers: { meshwork: { command, args: ['mcp'] } } }));
@@ -160,7 +164,7 @@ test('an MCP server that Claude Code cannot start is the one fault', async () =>
   expect(await faults(desk, { env: { HOME: home } })).toEqual([]);
 });
 
-test('a wrong setting is the one fault, while the daemon goes on with what it had', async () => {
+test.runIf(thorough)('a wrong setting is the one fault, while the daemon goes on with what it had', async () => {
   const file = join(desk.home, 'config.toml');
   writeFileSync(file, 'slotts = 4\n');
   expect(await faults(desk)).toEqual([
@@ -169,7 +173,7 @@ test('a wrong setting is the one fault, while the daemon goes on with what it ha
   rmSync(file);
 });
 
-test('a daemon from before the program was replaced is the one fault', async () => {
+test.runIf(thorough)('a daemon from before the program was replaced is the one fault', async () => {
   appendFileSync(installed, '\n// a new release\n');
   expect(await faults(laptop)).toEqual([
     like(/^laptop: daemon: runs another build than this program.* → meshwork restart --home /),
@@ -181,7 +185,7 @@ test('a daemon from before the program was replaced is the one fault', async () 
   expect(await faults(laptop)).toEqual([]);
 });
 
-test('a peer that is down is the one fault, with what its address answered', async () => {
+test.runIf(thorough)('a peer that is down is the one fault, with what its address answered', async () => {
   await laptop.down();
   const gone = like(/^laptop: link: no link, .*nobody listens at 127\.0\.0\.1:\d+ → on laptop: meshwork up$/);
   await until('desk has dialled it', async () => (await faults(desk)).some((one) => one.includes('nobody listens')));
@@ -189,7 +193,7 @@ test('a peer that is down is the one fault, with what its address answered', asy
   await laptop.up();
 });
 
-test('without a daemon that is the fault, and what can be looked at is looked at', async () => {
+test.runIf(thorough)('without a daemon that is the fault, and what can be looked at is looked at', async () => {
   await attic.down();
   const log = join(attic.home, 'audit.log');
   writeFileSync(log, readFileSync(log, 'utf8').replace('joined', 'jOined'));
@@ -202,7 +206,7 @@ test('without a daemon that is the fault, and what can be looked at is looked at
   ]);
 });
 
-test('a start that failed is told until a later one succeeds', async () => {
+test.runIf(thorough)('a start that failed is told until a later one succeeds', async () => {
   const home = mesh.folder('failed-start');
   const daemonFault = async (): Promise<string | undefined> =>
     read(await run(home, ['--json', 'doctor'])).checks.find(({ name }) => name === 'daemon')?.found;
@@ -216,15 +220,26 @@ test('a start that failed is told until a later one succeeds', async () => {
   expect(await daemonFault()).toBe('does not run');
 });
 
-test.skipIf(lacks('mount namespaces'))('a full disk is named with what is free and what should be', async () => {
-  const home = mesh.folder('small-disk');
-  const script = 'mount -t tmpfs -o mode=700,size=20m tmpfs "$0" && head -c 19m /dev/zero > "$0/fill"; exec "$@"';
-  const words = [process.execPath, CLI, '--home', home, '--json', 'doctor'];
-  const ran = await startProgram('unshare', ['--mount', '--propagation', 'private', 'sh', '-c', script, home, ...words])
-    .done;
-  const disk = read(ran).checks.find(({ name }) => name === 'disk');
-  expect(disk).toMatchObject({
-    ok: false,
-    found: `is nearly full: 1.0 MiB free at ${home}, 2.5 MiB should be. Commands go to other nodes, and output is lost`,
-  });
-});
+test.skipIf(!thorough || lacks('mount namespaces'))(
+  'a full disk is named with what is free and what should be',
+  async () => {
+    const home = mesh.folder('small-disk');
+    const script = 'mount -t tmpfs -o mode=700,size=20m tmpfs "$0" && head -c 19m /dev/zero > "$0/fill"; exec "$@"';
+    const words = [process.execPath, CLI, '--home', home, '--json', 'doctor'];
+    const ran = await startProgram('unshare', [
+      '--mount',
+      '--propagation',
+      'private',
+      'sh',
+      '-c',
+      script,
+      home,
+      ...words,
+    ]).done;
+    const disk = read(ran).checks.find(({ name }) => name === 'disk');
+    expect(disk).toMatchObject({
+      ok: false,
+      found: `is nearly full: 1.0 MiB free at ${home}, 2.5 MiB should be. Commands go to other nodes, and output is lost`,
+    });
+  },
+);

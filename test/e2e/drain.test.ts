@@ -2,6 +2,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let folder: string;
@@ -19,7 +20,7 @@ const isDraining = (name: string, at: string, draining: true | undefined) =>
     return row?.reachable === true && row['draining'] === draining;
   });
 
-describe('drain', () => {
+describe.runIf(thorough)('drain', () => {
   it('of another node is for admins, and refuses names that nobody has', async () => {
     const refused = await node('third').run(['drain', 'desk']);
     expect([refused.code, refused.stderr.toString()]).toEqual([
@@ -72,7 +73,7 @@ describe('drain', () => {
   });
 });
 
-describe('a node that is down, and was not heard of since this one started', () => {
+describe.runIf(thorough)('a node that is down, and was not heard of since this one started', () => {
   it('is known by its name: it cannot be drained, and can be revoked', async () => {
     for (const name of ['desk', 'third', 'admin']) await node(name).down();
     await node('admin').up();

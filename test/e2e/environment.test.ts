@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, type Ran, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** A command sees the variables that it would see without meshwork. */
 let mesh: TestMesh;
@@ -42,7 +43,7 @@ const withoutMeshwork = (ran: Ran): string[] => {
 };
 
 describe('a command that stays here', () => {
-  it('gets the whole environment of its shell', async () => {
+  it.runIf(thorough)('gets the whole environment of its shell', async () => {
     const line = 'export API_TOKEN=t FOO="a b" TMPDIR=/tmp; f() { echo f; }; export -f f; unset LOGNAME';
     const local = await after(line, ['env']);
     const ran = await after(line, meshwork('run', '--local', '--', 'env', '--'));
@@ -50,7 +51,7 @@ describe('a command that stays here', () => {
     expect(withoutMeshwork(ran)).toEqual(withoutMeshwork(local));
   });
 
-  it('finds the tools that its shell finds, by shell line and by argv', async () => {
+  it.runIf(thorough)('finds the tools that its shell finds, by shell line and by argv', async () => {
     const line = 'export PATH="$PWD/bin:$PATH" MODE=fast';
     for (const words of [['own-tool'], ['own-tool', '--']]) {
       const ran = await after(line, meshwork('run', '--local', '--', ...words));
@@ -71,7 +72,7 @@ describe('a command that stays here', () => {
     expect(ran.stdout.toString()).toBe('inner\n');
   });
 
-  it("gets the MCP server's environment, and over it the call's", async () => {
+  it.runIf(thorough)("gets the MCP server's environment, and over it the call's", async () => {
     const env = { GIVEN: 'by the server', SET: 'no' };
     const session = await McpSession.start(mesh.node('origin').home, folder, env);
     try {
@@ -90,14 +91,14 @@ describe('a command that goes to another node', () => {
   const documentOf = (ran: Ran) =>
     JSON.parse(ran.stdout.toString()) as { stdout: string; notices: string[]; return_code: number };
 
-  it('finds the tools of its project and the variables of its shell', async () => {
+  it.runIf(thorough)('finds the tools of its project and the variables of its shell', async () => {
     const line = 'export PATH="$PWD/bin:$PATH" MODE=fast OWN_BIN="$PWD/bin" CC=/usr/bin/cc';
     const { stdout, notices } = documentOf(await there(line, 'own-tool; ls "$OWN_BIN"; echo $CC'));
     expect(stdout).toBe('own tool, fast\nown-tool\n/usr/bin/cc\n');
     expect(notices).toEqual([]);
   });
 
-  it('gets variables whose names no shell can assign to, but for secrets', async () => {
+  it.runIf(thorough)('gets variables whose names no shell can assign to, but for secrets', async () => {
     const sent = ['app.mode=slow', 'log-level=a b', '2FAST=1', 'größe=3'];
     const run = (...command: string[]): Promise<Ran> =>
       after('', ['env', ...sent, 'api.key=hush', ...meshwork('--json', 'run', '--on', 'peer', '--', ...command)]);
@@ -111,28 +112,31 @@ describe('a command that goes to another node', () => {
     expect(ofLine.notices).toEqual([expect.stringMatching(/like secrets: api\.key; .*`env a\.b=VALUE`/)]);
   });
 
-  it("gets the user's choices for sudo, a browser and a proxy, and is told of those that it does not get", async () => {
-    const line = `export SUDO_ASKPASS="$PWD/bin/own-tool" SUDO_PROMPT=p SUDO_USER=u BROWSER=none XDG_CONFIG_HOME="$PWD/bin"
+  it.runIf(thorough)(
+    "gets the user's choices for sudo, a browser and a proxy, and is told of those that it does not get",
+    async () => {
+      const line = `export SUDO_ASKPASS="$PWD/bin/own-tool" SUDO_PROMPT=p SUDO_USER=u BROWSER=none XDG_CONFIG_HOME="$PWD/bin"
       export http_proxy=http://proxy.invalid:3128 no_proxy=localhost,127.0.0.1:3000 ftp_proxy=http://localhost:1`;
-    const command =
-      '"$SUDO_ASKPASS"; echo "$SUDO_PROMPT|$SUDO_USER|$BROWSER|$no_proxy|$ftp_proxy"; false XDG_CONFIG_HOME';
-    expect(documentOf(await there(line, command))).toMatchObject({
-      stdout: 'own tool, \np||none|localhost,127.0.0.1:3000|\n',
-      notices: [
-        expect.stringContaining('each node has its own: XDG_CONFIG_HOME'),
-        expect.stringContaining('a proxy on this machine: ftp_proxy'),
-      ],
-    });
-  });
+      const command =
+        '"$SUDO_ASKPASS"; echo "$SUDO_PROMPT|$SUDO_USER|$BROWSER|$no_proxy|$ftp_proxy"; false XDG_CONFIG_HOME';
+      expect(documentOf(await there(line, command))).toMatchObject({
+        stdout: 'own tool, \np||none|localhost,127.0.0.1:3000|\n',
+        notices: [
+          expect.stringContaining('each node has its own: XDG_CONFIG_HOME'),
+          expect.stringContaining('a proxy on this machine: ftp_proxy'),
+        ],
+      });
+    },
+  );
 
-  it('has the home and the PATH of its own login', async () => {
+  it.runIf(thorough)('has the home and the PATH of its own login', async () => {
     const line = 'export HOME=/tmp TMPDIR=/srv DISPLAY=:9';
     const { stdout } = documentOf(await there(line, 'echo "$HOME|$TMPDIR|$DISPLAY"; command -v node'));
     expect(stdout).toContain(`${cleanEnv()['HOME']}||\n`);
     expect(stdout).toContain(`/node\n`);
   });
 
-  it('is told of places that are here only', async () => {
+  it.runIf(thorough)('is told of places that are here only', async () => {
     const { stdout, notices } = documentOf(await there('export DATA=/tmp/data', 'echo "[$DATA]"'));
     expect(stdout).toBe('[]\n');
     expect(notices).toEqual([expect.stringContaining('DATA (/tmp/data)')]);
@@ -190,28 +194,31 @@ describe('automatic routing', () => {
     expect(await explained(line, 'make -j8')).toMatchObject({ would_run_on: 'peer' });
   });
 
-  it.skipIf(lacks('flock'))('keeps a command here that takes a lock, and says so where a node is named', async () => {
-    writeFileSync(join(folder, 'Makefile'), 'free:\n\techo flock\nlocked:\n\tflock test.lock true\n');
-    writeFileSync(join(folder, 'locked.sh'), 'exec 9>test.lock\nflock 9\nmake free\n');
-    const python = `python3 -c 'import fcntl; fcntl.flock(0, 2)' && make free`;
-    for (const command of [
-      'flock -n test.lock make free',
-      'make locked',
-      'sh locked.sh',
-      '(flock 9; make free) 9>test.lock',
-      python,
-    ]) {
-      const kept = { would_run_on: 'origin', route: expect.stringContaining('takes a lock') };
-      expect(await explained('', command), command).toMatchObject(kept);
-    }
-    expect(await explained('', 'make free')).toMatchObject({ would_run_on: 'peer' });
-    const second = meshwork('run', '--', 'flock -n -E 7 test.lock make free');
-    expect((await after('', ['flock', 'test.lock', ...second])).code).toBe(7);
-    const named = await after('', meshwork('run', '--on', 'peer', '--', 'make locked'));
-    expect(named.stderr.toString()).toContain('on peer it excludes no command that runs here');
-  });
+  it.skipIf(!thorough || lacks('flock'))(
+    'keeps a command here that takes a lock, and says so where a node is named',
+    async () => {
+      writeFileSync(join(folder, 'Makefile'), 'free:\n\techo flock\nlocked:\n\tflock test.lock true\n');
+      writeFileSync(join(folder, 'locked.sh'), 'exec 9>test.lock\nflock 9\nmake free\n');
+      const python = `python3 -c 'import fcntl; fcntl.flock(0, 2)' && make free`;
+      for (const command of [
+        'flock -n test.lock make free',
+        'make locked',
+        'sh locked.sh',
+        '(flock 9; make free) 9>test.lock',
+        python,
+      ]) {
+        const kept = { would_run_on: 'origin', route: expect.stringContaining('takes a lock') };
+        expect(await explained('', command), command).toMatchObject(kept);
+      }
+      expect(await explained('', 'make free')).toMatchObject({ would_run_on: 'peer' });
+      const second = meshwork('run', '--', 'flock -n -E 7 test.lock make free');
+      expect((await after('', ['flock', 'test.lock', ...second])).code).toBe(7);
+      const named = await after('', meshwork('run', '--on', 'peer', '--', 'make locked'));
+      expect(named.stderr.toString()).toContain('on peer it excludes no command that runs here');
+    },
+  );
 
-  it("compares versions of the tools that the caller's PATH finds, and runs those", async () => {
+  it.runIf(thorough)("compares versions of the tools that the caller's PATH finds, and runs those", async () => {
     const other = join(folder, '..', 'other-node');
     mkdirSync(other);
     writeFileSync(join(other, 'node'), '#!/bin/sh\necho v4.9.1\n');

@@ -8,7 +8,7 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { isLacking } from '../fixtures/needs.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { secluded, TypedLine } from '../fixtures/same-line.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 /** Lines that people type every day do the same in a shell, through meshwork, and on a node that has nothing of this machine. */
 let mesh: TestMesh;
@@ -107,28 +107,31 @@ until [ app.c -nt target/debug/app ]; do cp next.c app.c; done; mw make; ./targe
   },
 };
 
-describe.each(someOf(Object.entries(CASES), 2))('%s', (name, { files, prepare, mayLack, line, stdout }) => {
-  it('is the same in a shell, through meshwork, and elsewhere', async ({ skip }) => {
-    const typed = (() => {
-      try {
-        return new TypedLine(mesh, name.replaceAll(/\W+/g, '-').slice(0, 10), files, prepare);
-      } catch (error) {
-        if (mayLack === undefined) throw error;
-        isLacking(mayLack, 'connect this machine to one');
-        return skip(mayLack);
-      }
-    })();
-    const alone = await typed.play(line, null);
-    expect(alone.stdout).toMatch(stdout);
-    expect(await typed.play(line, ['--local'])).toEqual(alone);
-    const there = await typed.play(line, ['--on', 'there']);
-    // A server that lives long enough has its port brought here, and meshwork says so.
-    const stderr = there.stderr.replace(/^meshwork: localhost:\d+ leads to there; .*\n/m, '');
-    expect({ ...there, stderr }).toEqual(alone);
-  });
-});
+describe.runIf(thorough).each(someOf(Object.entries(CASES), 2))(
+  '%s',
+  (name, { files, prepare, mayLack, line, stdout }) => {
+    it('is the same in a shell, through meshwork, and elsewhere', async ({ skip }) => {
+      const typed = (() => {
+        try {
+          return new TypedLine(mesh, name.replaceAll(/\W+/g, '-').slice(0, 10), files, prepare);
+        } catch (error) {
+          if (mayLack === undefined) throw error;
+          isLacking(mayLack, 'connect this machine to one');
+          return skip(mayLack);
+        }
+      })();
+      const alone = await typed.play(line, null);
+      expect(alone.stdout).toMatch(stdout);
+      expect(await typed.play(line, ['--local'])).toEqual(alone);
+      const there = await typed.play(line, ['--on', 'there']);
+      // A server that lives long enough has its port brought here, and meshwork says so.
+      const stderr = there.stderr.replace(/^meshwork: localhost:\d+ leads to there; .*\n/m, '');
+      expect({ ...there, stderr }).toEqual(alone);
+    });
+  },
+);
 
-describe('a build and what looks at it', () => {
+describe.runIf(thorough)('a build and what looks at it', () => {
   const MAKE = {
     '.gitignore': 'out.bin\n',
     'in.txt': 'one\n',

@@ -5,6 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { processesAt, startProgram, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 
 /** Runs the commands of docs/getting-started.md in an empty home, once for each way to a second node. */
@@ -51,7 +52,7 @@ async function follow(leftOut: string): Promise<void> {
   expect(said).toMatch(/8 files on (desk and tower|tower and desk): 8 passed/);
 }
 
-it.skipIf(lacks('make', 'cc', 'sshd'))(
+it.skipIf(!thorough || lacks('make', 'cc', 'sshd'))(
   'works with a machine that ssh reaches',
   () => follow(ON_THIS_MACHINE),
   PAGE_MS_MAX,

@@ -6,6 +6,7 @@ import { loadRoster, saveRoster } from '../../src/mesh/stored-state.ts';
 import { signGrant } from '../../src/mesh/identity/signatures.ts';
 import type { Grant } from '../../src/protocol/trust.ts';
 import { TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** Grants that end or say more than was asked for, as they are after some weeks: no test waits for that. */
 const DAY_MS = 86_400_000;
@@ -49,26 +50,29 @@ async function afterDays(days: number): Promise<void> {
   for (const each of mesh.nodes) await each.up();
 }
 
-it('are renewed while an admin is linked', async () => {
+it.runIf(thorough)('are renewed while an admin is linked', async () => {
   await afterDays(60);
   await mesh.linked();
   await node('laptop').sees('its new grant', () => (grantOf('laptop').expires ?? 0) > Date.now() + 89 * DAY_MS);
 });
 
-it('end where no admin was met for so long, and a new token brings the node back with its key', async () => {
-  await afterDays(92);
-  const isGone = ({ nodes }: StatusJson): boolean => nodes.every(({ name }) => name !== 'laptop');
-  await node('admin').sees('no laptop any more', isGone);
-  const { local_node: id, notices } = await node('laptop').status();
-  expect(notices.join()).toMatch(/no member of its mesh any more.*meshwork join/);
-  expect((await node('laptop').run(['run', '--on', 'admin', '--', 'true'])).code).toBe(125);
-  await node('laptop').must(['join'], { input: await node('admin').token() });
-  await mesh.linked();
-  expect((await node('laptop').status()).local_node).toBe(id);
-  expect(await node('laptop').must(['run', '--on', 'admin', '--', 'echo back'])).toBe('back\n');
-});
+it.runIf(thorough)(
+  'end where no admin was met for so long, and a new token brings the node back with its key',
+  async () => {
+    await afterDays(92);
+    const isGone = ({ nodes }: StatusJson): boolean => nodes.every(({ name }) => name !== 'laptop');
+    await node('admin').sees('no laptop any more', isGone);
+    const { local_node: id, notices } = await node('laptop').status();
+    expect(notices.join()).toMatch(/no member of its mesh any more.*meshwork join/);
+    expect((await node('laptop').run(['run', '--on', 'admin', '--', 'true'])).code).toBe(125);
+    await node('laptop').must(['join'], { input: await node('admin').token() });
+    await mesh.linked();
+    expect((await node('laptop').status()).local_node).toBe(id);
+    expect(await node('laptop').must(['run', '--on', 'admin', '--', 'echo back'])).toBe('back\n');
+  },
+);
 
-it('a node that joined to submit only takes no jobs, whatever it is granted since', async () => {
+it.runIf(thorough)('a node that joined to submit only takes no jobs, whatever it is granted since', async () => {
   const { local_node: guest } = await node('guest').status();
   // The first release kept the decision in the grant alone.
   await node('guest').down();

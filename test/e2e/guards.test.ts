@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { lacks } from '../fixtures/needs.ts';
 import { processesAt, type RunOptions, sleepWords, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { secluded } from '../fixtures/same-line.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 let mesh: TestMesh;
@@ -96,7 +97,7 @@ it('answers every request to steer a job when the runner dies, and `attach` ends
   expect((await attached.done).code).toBe(125);
 });
 
-describe('exec.deny', () => {
+describe.runIf(thorough)('exec.deny', () => {
   let cwd: string;
   beforeAll(async () => {
     cwd = project({ 'steps.sh': 'cat\n' });
@@ -145,24 +146,27 @@ describe('exec.timeout_max_s', () => {
   });
 });
 
-it.skipIf(lacks('root'))('gives trees to the account of `exec.user` when it is set, changed or removed', async () => {
-  await harden('');
-  chmodSync(mesh.root, 0o711);
-  const cwd = project({ '.gitignore': 'build\n', 'src/a': '' });
-  const [cached, linked] = [join(tower.home, 'cached'), join(tower.home, 'linked')];
-  writeFileSync(cached, '');
-  writeFileSync(linked, '');
-  const made = 'mkdir -m 700 build; : > build/log; ln build/log build/same';
-  expect(await there(`${made}; ln -s ${linked} build/link`, { cwd })).toMatchObject({ code: 0 });
-  const build = execFileSync('find', [join(tower.home, 'workspaces'), '-name', 'build'], { encoding: 'utf8' }).trim();
-  linkSync(cached, join(build, 'cached'));
-  const line = 'id -un | tee -a src/a >> build/log && git commit -qam more && cat build/same';
-  let users = '';
-  for (const user of ['nobody', 'daemon', '']) {
-    await harden(`user = "${user}"`);
-    users += `${user || 'root'}\n`;
-    expect(await there(line, { cwd })).toMatchObject({ code: 0, stdout: users });
-    expect(execFileSync('git', ['show', 'HEAD:src/a'], { cwd, encoding: 'utf8' })).toBe(users);
-    expect([statSync(cached).uid, statSync(linked).uid]).toEqual([0, 0]);
-  }
-});
+it.skipIf(!thorough || lacks('root'))(
+  'gives trees to the account of `exec.user` when it is set, changed or removed',
+  async () => {
+    await harden('');
+    chmodSync(mesh.root, 0o711);
+    const cwd = project({ '.gitignore': 'build\n', 'src/a': '' });
+    const [cached, linked] = [join(tower.home, 'cached'), join(tower.home, 'linked')];
+    writeFileSync(cached, '');
+    writeFileSync(linked, '');
+    const made = 'mkdir -m 700 build; : > build/log; ln build/log build/same';
+    expect(await there(`${made}; ln -s ${linked} build/link`, { cwd })).toMatchObject({ code: 0 });
+    const build = execFileSync('find', [join(tower.home, 'workspaces'), '-name', 'build'], { encoding: 'utf8' }).trim();
+    linkSync(cached, join(build, 'cached'));
+    const line = 'id -un | tee -a src/a >> build/log && git commit -qam more && cat build/same';
+    let users = '';
+    for (const user of ['nobody', 'daemon', '']) {
+      await harden(`user = "${user}"`);
+      users += `${user || 'root'}\n`;
+      expect(await there(line, { cwd })).toMatchObject({ code: 0, stdout: users });
+      expect(execFileSync('git', ['show', 'HEAD:src/a'], { cwd, encoding: 'utf8' })).toBe(users);
+      expect([statSync(cached).uid, statSync(linked).uid]).toEqual([0, 0]);
+    }
+  },
+);

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** What a node learns of how long commands take, and what it does with that, on two real nodes. */
 let mesh: TestMesh;
@@ -34,7 +35,7 @@ afterAll(async () => {
 const explain = async (command: string): Promise<Explained> =>
   (await session.call('explain_route', { command })).document as unknown as Explained;
 
-describe('a heavy command', () => {
+describe.runIf(thorough)('a heavy command', () => {
   it('goes to the best node until it is known to be short, and then stays, which explain and route say', async () => {
     const first = await session.call('cluster_bash', { command: 'make quick' });
     expect(first.document).toMatchObject({

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 /** MESHWORK_HOME on a disk of its own that is full, mounted there, or somebody else's. */
 let root: string;
@@ -46,7 +46,7 @@ it.runIf(soak)('that is a mount point is emptied by a purge, but for what is not
   expect(left).toBe('./jobs ./notes\n → 0\n');
 });
 
-it('whose disk is full goes on, says so, and leaves no key behind', async () => {
+it.runIf(thorough)('whose disk is full goes on, says so, and leaves no key behind', async () => {
   const steps = ['m up', FILL, 'm run --background -- true', 'm restart', 'm leave', 'm status', 'm leave --purge'];
   const [, , run, restart, leave, status, purged, left] = await said(...steps, 'ls -A "$H"');
   expect([run, restart, leave]).toEqual([isFull(125), isFull(125), isFull(125)]);
@@ -63,7 +63,7 @@ it.runIf(soak)('whose disk is full starts no daemon, and can be removed without 
   expect([purged, left]).toEqual([expect.stringMatching(/no other node could be told.* → 0\n$/s), 'fill\n → 0\n']);
 });
 
-it("with a file of root's is refused by its name, and what to do", async () => {
+it.runIf(thorough)("with a file of root's is refused by its name, and what to do", async () => {
   const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
   const as = `${other} env HOME="$H" ${process.execPath} ${CLI} --home "$H" up`;
   const steps = [

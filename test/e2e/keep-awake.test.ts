@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, it } from 'vitest';
 import { isAlive, sleepWords, TestMesh, until } from '../fixtures/nodes.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 /** A machine that falls asleep would take the jobs of others with it. Its real programs are stood in for. */
@@ -40,7 +41,7 @@ it('a node stays awake while it runs the job of another, and no longer', async (
   await own.done;
 });
 
-it('what keeps it awake ends with a daemon that is killed', async () => {
+it.runIf(thorough)('what keeps it awake ends with a daemon that is killed', async () => {
   const job = mesh.node('asker').start(['run', '--on', 'helper', '--', sleepWords()]);
   await until('the machine is kept awake', keeper);
   await mesh.node('helper').crash();

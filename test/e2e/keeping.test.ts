@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { run, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** What people meet while they keep a mesh: daemons that start anew, machines that are gone, joins that fail. */
 let mesh: TestMesh;
@@ -12,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => mesh.stop());
 
-it('status --watch waits for a daemon that restarts, says so, and goes on', async () => {
+it.runIf(thorough)('status --watch waits for a daemon that restarts, says so, and goes on', async () => {
   const watching = node('desk').start(['--json', 'status', '--watch']);
   // Whole ones: behind the last line's end is nothing yet.
   const pids = (): number[] =>
@@ -31,7 +32,7 @@ it('status --watch waits for a daemon that restarts, says so, and goes on', asyn
   );
 });
 
-it('a revoked node says that it was revoked, and what to do', async () => {
+it.runIf(thorough)('a revoked node says that it was revoked, and what to do', async () => {
   await node('desk').must(['revoke', 'laptop']);
   const { notices } = await node('laptop').sees('that it was revoked', (status) =>
     status.notices.some((notice) => notice.includes('was revoked')),
@@ -52,7 +53,7 @@ it('a revoked node says that it was revoked, and what to do', async () => {
   await mesh.linked();
 });
 
-it('a daemon that was started for a join that fails ends again', async () => {
+it.runIf(thorough)('a daemon that was started for a join that fails ends again', async () => {
   const home = mesh.folder('new');
   writeFileSync(join(home, 'config.toml'), 'listen = "127.0.0.1:0"\nmdns = false\n');
   const joined = await run(home, ['join'], { input: 'mw1nonsense\n' });

@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { isAlive, until } from '../fixtures/nodes.ts';
 import { LIVE, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 type Name = 'here' | 'n1';
 
@@ -30,7 +31,7 @@ async function nextCommand(p: PlayedProject): Promise<string> {
   return stderr;
 }
 
-describe('the daemon here is killed straight after it placed a file', () => {
+describe.runIf(thorough)('the daemon here is killed straight after it placed a file', () => {
   it.each([
     { what: 'a new file is edited', job: 'seq 5 > f.txt', user: 'sed -i s/2/two/ f.txt', result: '1 two 3 4 5' },
     { what: 'a new file is deleted', job: 'seq 5 > f.txt', user: 'rm f.txt', result: null },
@@ -62,7 +63,7 @@ describe('the daemon here is killed straight after it placed a file', () => {
   });
 });
 
-describe('the peer is killed straight after it placed a line that was appended here', () => {
+describe.runIf(thorough)('the peer is killed straight after it placed a line that was appended here', () => {
   it('keeps the line once, below one that the job inserts', async () => {
     const p = await mesh.project({ f: 'one\n' });
     const job = await p.start('n1', LIVE);
@@ -90,7 +91,7 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
     };
   }
 
-  it('here: no line doubles, nothing returns, and the differences are named and wait', async () => {
+  it.runIf(thorough)('here: no line doubles, nothing returns, and the differences are named and wait', async () => {
     const p = await mesh.project({ list: 'one\n', edited: 'old\n' });
     const job = await p.start('n1', LIVE);
     await job.round();

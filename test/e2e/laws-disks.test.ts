@@ -9,6 +9,7 @@ import type { RunObject, WorkspacesReport } from '../../src/protocol/control-soc
 import { lacks } from '../fixtures/needs.ts';
 import { startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { sh } from '../fixtures/round-trips.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const LIMIT_BYTES = 8 * MIB;
 let mesh: TestMesh;
@@ -29,21 +30,24 @@ async function run(cwd: string, line: string, ...flags: string[]): Promise<RunOb
 }
 
 describe('other disks', () => {
-  it.skipIf(lacks('FUSE', 'bindfs'))('see what another machine wrote, although lstat is stale', async () => {
-    const [server, disk] = [mesh.folder('server'), mesh.folder('disk')];
-    const driver = startProgram('bindfs', ['-f', '-o', 'attr_timeout=600', server, disk]);
-    onTestFinished(async () => {
-      spawnSync('umount', ['--lazy', disk]);
-      driver.child.kill('SIGKILL');
-      await driver.done;
-    });
-    await until('the disk is mounted', () => statSync(disk).dev !== statSync(server).dev);
-    const root = project(join(disk, 'p'), 'echo old > result.csv; : > empty; echo old > replaced');
-    await run(root, 'true');
-    for (const name of ['result.csv', 'empty', 'replaced']) statSync(join(root, name));
-    sh(join(server, 'p'), 'echo new > result.csv; echo filled > empty; echo other > x; mv x replaced');
-    expect((await run(root, 'cat result.csv empty replaced')).stdout).toBe('new\nfilled\nother\n');
-  });
+  it.skipIf(!thorough || lacks('FUSE', 'bindfs'))(
+    'see what another machine wrote, although lstat is stale',
+    async () => {
+      const [server, disk] = [mesh.folder('server'), mesh.folder('disk')];
+      const driver = startProgram('bindfs', ['-f', '-o', 'attr_timeout=600', server, disk]);
+      onTestFinished(async () => {
+        spawnSync('umount', ['--lazy', disk]);
+        driver.child.kill('SIGKILL');
+        await driver.done;
+      });
+      await until('the disk is mounted', () => statSync(disk).dev !== statSync(server).dev);
+      const root = project(join(disk, 'p'), 'echo old > result.csv; : > empty; echo old > replaced');
+      await run(root, 'true');
+      for (const name of ['result.csv', 'empty', 'replaced']) statSync(join(root, name));
+      sh(join(server, 'p'), 'echo new > result.csv; echo filled > empty; echo other > x; mv x replaced');
+      expect((await run(root, 'cat result.csv empty replaced')).stdout).toBe('new\nfilled\nother\n');
+    },
+  );
 
   it.skipIf(lacks('a loop device', 'mkfs.ext2'))('serve a project whose listings have no file types', async () => {
     const [image, disk] = [join(mesh.folder('image'), 'ext2'), mesh.folder('untyped')];
@@ -67,7 +71,7 @@ describe('the limit of the shelf', () => {
     return projects.find((one) => one.root === root) ?? expect.unreachable(`${root} is not listed`);
   }
 
-  it('holds after each round with small files, and `workspaces` shows and frees the room', async () => {
+  it.runIf(thorough)('holds after each round with small files, and `workspaces` shows and frees the room', async () => {
     const root = project(mesh.folder('small'), 'echo 1 > a');
     const notices = [];
     for (let round = 0; round < 5; round++) {

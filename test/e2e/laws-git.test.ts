@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import type { RunObject } from '../../src/client/types.ts';
 import { cleanEnv, isAlive, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const recentGit = toolFolder('git-254');
 const usualGit = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
@@ -76,7 +77,7 @@ async function begin(first: string, then = 'true') {
 const expectAlike = async (): Promise<void> => expect((await run(STATE)).stdout).toBe(here(STATE));
 const COMMITTED = 'git log -1 --format=%s; git status --porcelain; cat b c';
 
-describe('a job that commits and ends during a rebase here', () => {
+describe.runIf(thorough)('a job that commits and ends during a rebase here', () => {
   const ENDS = { abort: 'git rebase --abort', continue: 'echo both > a; git add a; git rebase --continue' };
 
   it.each([
@@ -112,7 +113,7 @@ describe('a job that commits and ends during a rebase here', () => {
   });
 });
 
-it('a commit on another branch keeps its files while git is locked here', async () => {
+it.runIf(thorough)('a commit on another branch keeps its files while git is locked here', async () => {
   newProject();
   const { end } = await begin(COMMIT);
   here('git checkout -qb other; touch .git/index.lock');
@@ -124,7 +125,7 @@ it('a commit on another branch keeps its files while git is locked here', async 
   expect(here(COMMITTED)).toBe('job\njob\nnew\n');
 });
 
-describe('`git gc`', () => {
+describe.runIf(thorough)('`git gc`', () => {
   const GC = `git reflog expire --expire=now HEAD main; ${usualGit} gc -q --prune=now; git gc -q --prune=now; git fsck --no-dangling`;
 
   it('has no complaint after a commit came home, and keeps what the shelf needs', async () => {
@@ -145,7 +146,7 @@ describe('`git gc`', () => {
   });
 });
 
-describe('a daemon that is killed while it moves git', () => {
+describe.runIf(thorough)('a daemon that is killed while it moves git', () => {
   /** Kills the daemon and its git, which holds the locks that the real one would. */
   async function killAtUpdate(node: TestNode): Promise<string> {
     const text = (name: string): string => (existsSync(join(home, name)) ? readFileSync(join(home, name), 'utf8') : '');
@@ -209,7 +210,7 @@ describe('a daemon that is killed while it moves git', () => {
   });
 });
 
-describe.skipIf(recentGit === null).each(['here', 'there', 'on both sides'])('reftables %s', (where) => {
+describe.skipIf(!thorough || recentGit === null).each(['here', 'there', 'on both sides'])('reftables %s', (where) => {
   it('carry commits, branches, tags, stashes and a cherry-pick under way in both directions', async () => {
     newProject(where === 'there' ? '' : '--ref-format=reftable');
     here(`${CLASH}; git tag -a v1 -m v1; for n in 1 2; do echo s$n > d; git stash -q -m s$n; done`);
@@ -236,7 +237,7 @@ describe.skipIf(recentGit === null).each(['here', 'there', 'on both sides'])('re
   });
 });
 
-it.skipIf(recentGit === null)('with reftables, a branch of another work tree does not move', async () => {
+it.skipIf(!thorough || recentGit === null)('with reftables, a branch of another work tree does not move', async () => {
   newProject('--ref-format=reftable');
   const other = join(mesh.root, `other-${projects}`);
   here(`git worktree add -q ${other} -b taken`);

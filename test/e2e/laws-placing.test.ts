@@ -8,6 +8,7 @@ import { TestMesh } from '../fixtures/nodes.ts';
 import { folderOnOtherDisk } from '../fixtures/other-disk.ts';
 import { LIVE, type Place, type PlayedProject, type ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { STEP_MS_MAX } from '../fixtures/step-shell.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
@@ -15,7 +16,7 @@ const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 const projectOnOtherDisk = (files: ProjectFiles): Promise<PlayedProject> =>
   mesh.project(files, join(folderOnOtherDisk(), 'project'));
 
-describe('a project on another file system than MESHWORK_HOME', () => {
+describe.runIf(thorough)('a project on another file system than MESHWORK_HOME', () => {
   it('gets every kind of change back, and `undo` takes them back', async () => {
     const p = await projectOnOtherDisk({ '.gitignore': 'out/\n', a: 'a\n', b: 'b\n', gone: 'x\n', 'out/o': 'o\n' });
     await p.run('n1', 'echo edited > a');
@@ -86,7 +87,7 @@ describe('a change arrives as the kind of change that it was', () => {
     return () => PATHS.filter((path) => inodeOf(folder, path) === before.get(path));
   }
 
-  it('from here, on every node', async () => {
+  it.runIf(thorough)('from here, on every node', async () => {
     const p = await project();
     const watched = [watchInodes(p.treeOn('n1')), watchInodes(p.treeOn('n2'))];
     await p.here.line(LINE);
@@ -106,7 +107,7 @@ describe('a change arrives as the kind of change that it was', () => {
     for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
   });
 
-  it('but not through a hard link from outside, nor into a program that runs', async () => {
+  it.runIf(thorough)('but not through a hard link from outside, nor into a program that runs', async () => {
     const p = await mesh.project({ linked: 'old\n' });
     await p.here.only('ln linked ../outside; cp "$(command -v sleep)" sleep');
     await p.run('n1', 'true');
@@ -124,7 +125,7 @@ describe('a change arrives as the kind of change that it was', () => {
     return (text) => expect.poll(printed).toContain(text);
   }
 
-  it('so `node --watch` there sees every save', async () => {
+  it.runIf(thorough)('so `node --watch` there sees every save', async () => {
     const p = await mesh.project({ 'main.js': 'console.log("save 0")\n' });
     const printed = await follow(await p.start('n1'), `${process.execPath} --watch main.js`);
     for (const save of [1, 2, 3]) {
@@ -134,7 +135,7 @@ describe('a change arrives as the kind of change that it was', () => {
     await printed('save 3');
   });
 
-  it('so `tail -f` goes on, in both directions', async () => {
+  it.runIf(thorough)('so `tail -f` goes on, in both directions', async () => {
     const p = await mesh.project({ 'events.jsonl': '0\n' });
     const places = [p.here, await p.start('n1', LIVE)];
     const tails = await Promise.all(places.map((place) => follow(place, 'tail -f events.jsonl')));
@@ -147,7 +148,7 @@ describe('a change arrives as the kind of change that it was', () => {
   });
 });
 
-describe('a write in place that is cut off is taken back', () => {
+describe.runIf(thorough)('a write in place that is cut off is taken back', () => {
   it.each([
     ['run.log', 'here'],
     ['run.log', 'n1'],

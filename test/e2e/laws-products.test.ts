@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { until } from '../fixtures/nodes.ts';
 import type { NodeName, ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
 
@@ -12,7 +13,7 @@ const LARGE_BYTES = 70_000_000;
 const WRITE_LARGE = `head -c ${LARGE_BYTES} /dev/zero > out/result.dat`;
 const WITH_PROGRAM = 'mkdir out; printf "$MAGIC" > out/program';
 
-describe('a folder that holds a program', () => {
+describe.runIf(thorough)('a folder that holds a program', () => {
   it('gets the results of all items of a map over two nodes', async () => {
     const p = await mesh.project({ '.gitignore': 'build\n' });
     await p.here.only('mkdir build; cp /bin/echo build/sim');
@@ -53,7 +54,7 @@ describe('a folder that holds a program', () => {
   });
 });
 
-describe("a tool's record", () => {
+describe.runIf(thorough)("a tool's record", () => {
   /** Like `tsc --incremental`, it builds only if its record is not of this source. */
   const buildWith = (record: string): string =>
     `mkdir -p dist ${dirname(record)}; cmp -s a.ts ${record} || { cp a.ts dist/a.js; cp a.ts ${record}; }; cat dist/a.js`;
@@ -115,7 +116,7 @@ describe("a tool's record", () => {
   });
 });
 
-describe('dependencies', () => {
+describe.runIf(thorough)('dependencies', () => {
   it("have pnpm's state with the real path of each side", async () => {
     const p = await mesh.project({ '.gitignore': 'node_modules\n', 'node_modules/a/index.js': '' });
     const state = 'node_modules/.pnpm-workspace-state-v1.json';
@@ -144,7 +145,7 @@ describe('dependencies', () => {
   });
 });
 
-describe('what stays on a node', () => {
+describe.runIf(thorough)('what stays on a node', () => {
   it('keeps its tree from being removed as spare, until it is gone', async () => {
     const p = await mesh.project({ '.gitignore': 'runs\n', '.meshworkignore': 'runs\n' });
     const removeSpare = () => mesh.node('n2').ask((api) => api.call('workspaces_rm', { names: [] }));

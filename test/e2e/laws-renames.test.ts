@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { caselessDisk, lacksCaselessDisk } from '../fixtures/caseless-disk.ts';
 import { namesIn, textAt } from '../fixtures/folder-state.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1']);
 
@@ -14,7 +15,7 @@ const WRITE_MODEL = 'mkdir exp/runs; echo weights > exp/runs/model';
 const DOWNLOAD = 'mkdir api/.cache; echo download > api/.cache/download.bin';
 
 describe('what no round sees in a folder that goes', () => {
-  it('stays there after a checkout here, and is named', async () => {
+  it.runIf(thorough)('stays there after a checkout here, and is named', async () => {
     const p = await mesh.project(EXPERIMENT);
     await p.here.only('git checkout -qb without; git rm -qr exp; git commit -qm gone; git checkout -q main');
     await p.play('n1', WRITE_MODEL);
@@ -33,19 +34,22 @@ describe('what no round sees in a folder that goes', () => {
     expect((await p.play('n1', 'cat exp runs/model')).stdout).toBe('file\nweights\n');
   });
 
-  it('stays here after `git rm` there, and is named, unless it was made from the files that went', async () => {
-    const p = await mesh.project(API);
-    await p.here.only(
-      'mkdir api/.tox api/__pycache__; echo report > api/.tox/report; echo code > api/__pycache__/main.pyc',
-    );
-    const { notices } = await p.play('n1', 'git rm -qr api');
-    expect(notices.join()).toContain('still here: api/.tox');
-    expect(await p.here.only('find api -type f')).toBe('api/.tox/report\n');
-  });
+  it.runIf(thorough)(
+    'stays here after `git rm` there, and is named, unless it was made from the files that went',
+    async () => {
+      const p = await mesh.project(API);
+      await p.here.only(
+        'mkdir api/.tox api/__pycache__; echo report > api/.tox/report; echo code > api/__pycache__/main.pyc',
+      );
+      const { notices } = await p.play('n1', 'git rm -qr api');
+      expect(notices.join()).toContain('still here: api/.tox');
+      expect(await p.here.only('find api -type f')).toBe('api/.tox/report\n');
+    },
+  );
 });
 
 describe('a renamed folder', () => {
-  it('takes along what .meshworkignore keeps there', async () => {
+  it.runIf(thorough)('takes along what .meshworkignore keeps there', async () => {
     const p = await mesh.project(EXPERIMENT);
     await p.play('n1', WRITE_MODEL);
     await p.here.only('git mv exp exp1');
@@ -69,7 +73,7 @@ describe('a renamed folder', () => {
     );
   });
 
-  it('stays the directory of a command there, whose files come home by the new name', async () => {
+  it.runIf(thorough)('stays the directory of a command there, whose files come home by the new name', async () => {
     const p = await mesh.project({ 'app/main.js': 'one\n' });
     const job = await p.start('n1');
     await job.shell.inside('cd app; echo early > early');
@@ -80,7 +84,7 @@ describe('a renamed folder', () => {
     expect(await p.here.only('ls -d app 2>&- || ls web')).toBe('early\nlate\nmain.js\n');
   });
 
-  it.skipIf(lacksCaselessDisk())('keeps its new spelling on a disk that ignores case', async () => {
+  it.skipIf(!thorough || lacksCaselessDisk())('keeps its new spelling on a disk that ignores case', async () => {
     const files = { ...API, 'api/util.py': 'util\n' };
     const p = await mesh.project(files, join(await caselessDisk(), 'project'));
     await p.here.only(`${DOWNLOAD}; echo SECRET=1 > api/.env`);
@@ -90,7 +94,7 @@ describe('a renamed folder', () => {
   });
 });
 
-it('a renamed file is the same file on the other side, in both directions', async () => {
+it.runIf(thorough)('a renamed file is the same file on the other side, in both directions', async () => {
   const p = await mesh.project({ a: 'a\n', b: 'b\n' });
   await p.run('n1', 'true');
   // A new file may get the inode of a deleted one, but not its time of birth.
@@ -122,13 +126,16 @@ it('`apply` and `undo` work from a project that was renamed during the job', asy
   expect(existsSync(p.root)).toBe(false);
 });
 
-it('undoes a new source beside a file that was edited since, and says nothing of that file', async () => {
-  const project = await mesh.project({ 'a.txt': 'start\n' });
-  const job = await project.start('n1');
-  await job.only('echo new > b.txt');
-  await job.end();
-  await project.here.only('echo mine > a.txt');
-  const undone = await mesh.node('here').run(['undo', '--json'], { cwd: project.root });
-  expect(JSON.parse(String(undone.stdout))).toMatchObject({ notices: [], changes: { deleted: ['b.txt'] } });
-  expect(project.text('a.txt')).toBe('mine\n');
-});
+it.runIf(thorough)(
+  'undoes a new source beside a file that was edited since, and says nothing of that file',
+  async () => {
+    const project = await mesh.project({ 'a.txt': 'start\n' });
+    const job = await project.start('n1');
+    await job.only('echo new > b.txt');
+    await job.end();
+    await project.here.only('echo mine > a.txt');
+    const undone = await mesh.node('here').run(['undo', '--json'], { cwd: project.root });
+    expect(JSON.parse(String(undone.stdout))).toMatchObject({ notices: [], changes: { deleted: ['b.txt'] } });
+    expect(project.text('a.txt')).toBe('mine\n');
+  },
+);

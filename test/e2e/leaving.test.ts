@@ -2,6 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { run, TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** What stays behind where a node leaves its mesh, and what the next mesh learns of it. */
 let mesh: TestMesh;
@@ -26,7 +27,7 @@ const jobsOf = async (name: string): Promise<string> => JSON.stringify(await nod
 const workspacesOf = async (name: string): Promise<readonly unknown[]> =>
   ((await node(name).json(['workspaces'])) as { workspaces: unknown[] }).workspaces;
 
-it('leave says what of others stays here, and what of this node stays with others', async () => {
+it.runIf(thorough)('leave says what of others stays here, and what of this node stays with others', async () => {
   await runOn('desk', 'tower', 'cat a.txt; echo from desk');
   await runOn('tower', 'desk', 'cat a.txt; echo from tower');
   const told = await node('tower').must(['leave']);
@@ -35,7 +36,7 @@ it('leave says what of others stays here, and what of this node stays with other
   expect(told).toMatch(/desk may keep files of this node's projects and output of its commands/);
 });
 
-it('the next mesh is told nothing of jobs of the last one, and the own user of all', async () => {
+it.runIf(thorough)('the next mesh is told nothing of jobs of the last one, and the own user of all', async () => {
   const old = (await node('tower').json(['run', '--local', '--', 'echo of a mesh of one'])) as { job_id: string };
   await node('tower').must(['join'], { input: await node('desk').token() });
   await mesh.linked();
@@ -50,7 +51,7 @@ it('the next mesh is told nothing of jobs of the last one, and the own user of a
   expect(await node('tower').must(['logs', old.job_id])).toBe('of a mesh of one\n');
 });
 
-it('leave --purge removes what others keep of this node', async () => {
+it.runIf(thorough)('leave --purge removes what others keep of this node', async () => {
   const job = await runOn('tower', 'desk', 'cat a.txt');
   const before = (await workspacesOf('desk')).length;
   expect(await jobsOf('desk')).toContain(job);
@@ -59,7 +60,7 @@ it('leave --purge removes what others keep of this node', async () => {
   await until('desk sees that tower is gone', async () => !(await jobsOf('desk')).includes(job));
 });
 
-it('leave --purge listens to nobody, and starts no daemon where there is no node', async () => {
+it.runIf(thorough)('leave --purge listens to nobody, and starts no daemon where there is no node', async () => {
   const away = join(mesh.root, 'away');
   await run(away, ['up', '--listen', '127.0.0.1:0', '--no-mdns']);
   await run(away, ['down']);

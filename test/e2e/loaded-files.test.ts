@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, run } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -75,7 +76,7 @@ vm.Script = class extends vm.Script {
     expect(start()).toBe('taken');
   });
 
-  it.each([
+  it.runIf(thorough).each([
     ['damaged', (bytes: Buffer) => bytes.fill(1, 5000, 6000)],
     ['empty', () => ''],
   ])('is made anew if it is %s', (_, spoil) => {
@@ -84,7 +85,7 @@ vm.Script = class extends vm.Script {
     expect([start(), start()]).toEqual(['none', 'taken']);
   });
 
-  it('is not used if other accounts may write to its folder, or if that is a link', () => {
+  it.runIf(thorough)('is not used if other accounts may write to its folder, or if that is a link', () => {
     const { folder, start } = filled();
     chmodSync(folder, 0o770);
     expect(start()).toBe('none');
@@ -94,7 +95,7 @@ vm.Script = class extends vm.Script {
     expect(start()).toBe('none');
   });
 
-  it.skipIf(lacks('root'))('is not used if its folder belongs to another account', () => {
+  it.skipIf(!thorough || lacks('root'))('is not used if its folder belongs to another account', () => {
     const { folder, start } = filled();
     chownSync(folder, 1, 1);
     expect(start()).toBe('none');

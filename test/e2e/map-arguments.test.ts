@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { HOSTILE_ARGUMENTS, PLACES, PLACES_OF_BASH } from '../fixtures/shell-places.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let folders = 0;
@@ -20,7 +21,7 @@ async function map(words: readonly string[], input: string | Uint8Array = '') {
 const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
 
 describe('an argument is text', () => {
-  it('at every place of a shell line, whatever its bytes', async () => {
+  it.runIf(thorough)('at every place of a shell line, whatever its bytes', async () => {
     const places = [...PLACES, ...PLACES_OF_BASH];
     const args = [...HOSTILE_ARGUMENTS.map(latin1), "not\xff'UTF-8\xe9"];
     const input = Buffer.from(args.map((arg) => `${arg}\0`).join(''), 'latin1');
@@ -51,7 +52,7 @@ describe('an argument is text', () => {
   });
 });
 
-describe('lines of stdin', () => {
+describe.runIf(thorough)('lines of stdin', () => {
   const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
   it.each([
     ['blank lines', '\na\n \t\n\r\nü b\n\n'],
@@ -82,7 +83,7 @@ describe("GNU parallel's replacement strings", () => {
     expect((await map(['--', ...words])).stdout).toBe(stdout.toString());
   });
 
-  it('give jobs that run at once different slots, and such a batch can be resumed', async () => {
+  it.runIf(thorough)('give jobs that run at once different slots, and such a batch can be resumed', async () => {
     const [joblog, locks] = [`${mesh.folder('log')}/joblog`, mesh.folder('locks')];
     const line = `mkdir ${locks}/{%} && echo {%} > part{#} && rmdir ${locks}/{%} && cat part{#}`;
     const words = ['-j', '2', '--joblog', joblog, '--resume-failed', '--', line];

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { CLI, isAlive, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let count = 0;
@@ -38,7 +38,7 @@ const STOPS: Readonly<Record<string, () => Promise<unknown>>> = {
   down: () => peer().down(),
 };
 
-it.each(someOf(Object.keys(STOPS), 1))(
+it.runIf(thorough).each(someOf(Object.keys(STOPS), 1))(
   'items that come while their node is away after a %s wait for it',
   async (how) => {
     const running = desk().start(['map', '--on', 'peer', '--', 'echo {}'], { cwd: project(), input: 'pipe' });
@@ -52,7 +52,7 @@ it.each(someOf(Object.keys(STOPS), 1))(
   },
 );
 
-it('a restart in the middle of a batch costs no item, and runs none twice', async () => {
+it.runIf(thorough)('a restart in the middle of a batch costs no item, and runs none twice', async () => {
   const [cwd, log] = [project(), join(mesh.folder('restart'), 'log')];
   const input = numbers(1, 40).join('\n');
   const running = desk().start(['map', '--on', 'peer', '--', `echo {} >> ${log}; : > {}.made`], { cwd, input });
@@ -65,7 +65,7 @@ it('a restart in the middle of a batch costs no item, and runs none twice', asyn
   expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toHaveLength(40);
 });
 
-it('items that have ended before `down` come home whole, also to an origin that is slow', async () => {
+it.runIf(thorough)('items that have ended before `down` come home whole, also to an origin that is slow', async () => {
   const [cwd, folder] = [project(), mesh.folder('down')];
   const line = `echo {} >> ${folder}/log; until [ -e ${folder}/gate ]; do sleep 0.05; done; echo {}; : > {}.made`;
   const running = desk().start(['map', '--on', 'peer', '--', line, ':::', '1', '2'], { cwd });
@@ -108,7 +108,7 @@ it.each(
   expect(linesOf(join(cwd, 'made'))).toEqual(['again']);
 });
 
-it('with a full spool, later items that hold all slots let the first one run', async () => {
+it.runIf(thorough)('with a full spool, later items that hold all slots let the first one run', async () => {
   const [cwd, bytes] = [project(), 20_000_000];
   const line = `[ {} = 1 ] || { sleep 1; head -c ${bytes} /dev/zero; }; echo {}`;
   const words = ['map', '--on', 'peer', '--', line, ':::', '1', '2', '3'];

@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RawMcp } from '../fixtures/mcp-client.ts';
 import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 /** What the clients of the market differ in, played as they were seen to behave. */
 let mesh: TestMesh;
@@ -23,7 +23,7 @@ const hello = async (name: string, capabilities: Record<string, unknown> = {}): 
   return raw;
 };
 
-describe('how long a call waits', () => {
+describe.runIf(thorough)('how long a call waits', () => {
   it.each(
     someOf(
       [
@@ -41,7 +41,7 @@ describe('how long a call waits', () => {
   });
 });
 
-describe('the text of a result', () => {
+describe.runIf(thorough)('the text of a result', () => {
   it('is the whole document for clients from before structured content, and short for all others', async () => {
     const texts = ['2025-03-26', '2025-06-18'].map(async (version) => {
       const raw = new RawMcp(mesh.node('origin').home, folder);
@@ -87,7 +87,7 @@ describe("a client's project, without CLAUDE_PROJECT_DIR", () => {
     await raw.end();
   });
 
-  it.each([
+  it.runIf(thorough).each([
     ['names no roots', {}],
     ['does not answer', { roots: {} }],
   ])('is where the server was started for one that %s', async (_, capabilities) => {
@@ -98,7 +98,7 @@ describe("a client's project, without CLAUDE_PROJECT_DIR", () => {
   });
 });
 
-describe('a call that its client gives up', () => {
+describe.runIf(thorough)('a call that its client gives up', () => {
   const living = (words: string): number => processesNamed(words).filter(({ args }) => args === words).length;
 
   it.each([

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
 import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
-import { soak, someOf } from '../fixtures/soak.ts';
+import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 /** However a call ends, nothing of its tree stays; however the daemon ends, the server goes on. */
 let mesh: TestMesh;
@@ -33,7 +33,7 @@ const onPeer = (line: string) => ({
   arguments: { command: line, node_id: 'peer', wait_s: CALL_S },
 });
 
-describe('the end of a call', () => {
+describe.runIf(thorough)('the end of a call', () => {
   it('by its cancellation ends the remote tree, and the server goes on', async () => {
     const session = await McpSession.start(mesh.node('origin').home, folder);
     const { line, words } = tree();
@@ -88,7 +88,7 @@ describe('the end of a call', () => {
   );
 });
 
-describe('the end of the daemon', () => {
+describe.runIf(thorough)('the end of the daemon', () => {
   it('by a crash is mended: it is started again where nobody else does, and the call goes on', async () => {
     const mine = await TestMesh.start(['alone']);
     const alone = mine.node('alone');

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
 import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 /** Jobs that outlive their call, over the official client library, on two real nodes. */
 const RESULT_CHARS_MAX = 45_000;
@@ -57,7 +57,7 @@ async function follow(job_id: unknown, from: { stream: string; offset: unknown }
   throw new Error('job_output came to no end in 100 calls');
 }
 
-describe('a call that waits no longer', () => {
+describe.runIf(thorough)('a call that waits no longer', () => {
   it('returns what there is and the id; job_output follows to the exit code, without gap or repeat', async () => {
     const job = held('echo é >&2; seq 1 2000', 'seq 2001 20000; exit 7');
     const { document, isError, text } = await onPeer(job.line, { wait_s: 2 });
@@ -127,7 +127,7 @@ describe('a call that waits no longer', () => {
   });
 });
 
-describe('a job in the background', () => {
+describe.runIf(thorough)('a job in the background', () => {
   it('goes on when its client is gone, and another client, at another node, finds and reads it', async () => {
     const first = await McpSession.start(mesh.node('origin').home, folder);
     const job = held('echo up', 'echo end >&2; exit 5');
@@ -184,7 +184,7 @@ describe('a job in the background', () => {
   );
 });
 
-describe('job_output', () => {
+describe.runIf(thorough)('job_output', () => {
   it('refuses what it cannot read, with the reason and what to do', async () => {
     const { document } = await session.call('cluster_bash', { command: 'printf 12345' });
     const job_id = document['job_id'];
@@ -215,7 +215,7 @@ describe('job_output', () => {
   });
 });
 
-describe('parallel_execute', () => {
+describe.runIf(thorough)('parallel_execute', () => {
   it('returns what is done and the ids of what goes on', async () => {
     const job = held('echo up', 'exit 9');
     const commands = ['echo quick', job.line, 'exit 4'];
@@ -284,7 +284,7 @@ describe('progress', () => {
   });
 });
 
-describe('a restart of the daemon', () => {
+describe.runIf(thorough)('a restart of the daemon', () => {
   it('in the middle of a call is not noticed', async () => {
     const origin = mesh.node('origin');
     const job = held('echo half', 'echo whole; exit 6');

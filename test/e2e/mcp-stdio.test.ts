@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
 import { CLI, processesAt, run, startProgram, until } from '../fixtures/nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 /** The bare protocol, and a server that finds no daemon. */
 let root: string;
@@ -30,21 +30,24 @@ afterEach(async () => {
 });
 
 describe('stdio', () => {
-  it('tells a client of revision 2026-07-28 to fall back, and serves one that asks without a handshake', async () => {
-    const raw = new RawMcp(home, project);
-    const meta = {
-      'io.modelcontextprotocol/protocolVersion': '2026-07-28',
-      'io.modelcontextprotocol/clientCapabilities': {},
-    };
-    expect((await raw.answer(raw.send('server/discover', { _meta: meta }))).error?.code).toBe(-32_601);
-    const call = { name: 'cluster_bash', arguments: { command: 'echo served' }, _meta: meta };
-    const { result } = await raw.answer(raw.send('tools/call', call));
-    expect(result?.['structuredContent']).toMatchObject({ stdout: 'served\n' });
-    expect((await raw.initialize()).result).toMatchObject({ serverInfo: { name: 'meshwork' } });
-    await raw.end();
-  });
+  it.runIf(thorough)(
+    'tells a client of revision 2026-07-28 to fall back, and serves one that asks without a handshake',
+    async () => {
+      const raw = new RawMcp(home, project);
+      const meta = {
+        'io.modelcontextprotocol/protocolVersion': '2026-07-28',
+        'io.modelcontextprotocol/clientCapabilities': {},
+      };
+      expect((await raw.answer(raw.send('server/discover', { _meta: meta }))).error?.code).toBe(-32_601);
+      const call = { name: 'cluster_bash', arguments: { command: 'echo served' }, _meta: meta };
+      const { result } = await raw.answer(raw.send('tools/call', call));
+      expect(result?.['structuredContent']).toMatchObject({ stdout: 'served\n' });
+      expect((await raw.initialize()).result).toMatchObject({ serverInfo: { name: 'meshwork' } });
+      await raw.end();
+    },
+  );
 
-  it('carries JSON-RPC and nothing else, whatever comes in', async () => {
+  it.runIf(thorough)('carries JSON-RPC and nothing else, whatever comes in', async () => {
     const raw = new RawMcp(home, project);
     const unknown = raw.send('server/discover');
     raw.line('this is not JSON');
@@ -93,7 +96,7 @@ describe('stdio', () => {
   });
 });
 
-describe('a server that finds no daemon', () => {
+describe.runIf(thorough)('a server that finds no daemon', () => {
   it('starts one, and lists its tools meanwhile', async () => {
     const session = await McpSession.start(home, project);
     expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe('up\n');
@@ -115,7 +118,7 @@ describe('a server that finds no daemon', () => {
   });
 });
 
-describe('a server that was started without the MESHWORK_HOME of its user', () => {
+describe.runIf(thorough)('a server that was started without the MESHWORK_HOME of its user', () => {
   it('begins no second node beside the one that runs, and says how to name that', async () => {
     const userHome = join(root, 'user');
     mkdirSync(userHome);
@@ -135,7 +138,7 @@ describe('a server that was started without the MESHWORK_HOME of its user', () =
   });
 });
 
-describe('the project, and the settings', () => {
+describe.runIf(thorough)('the project, and the settings', () => {
   it('is CLAUDE_PROJECT_DIR where that is set, and more by the roots of the settings', async () => {
     const other = join(root, 'other');
     const rooted = join(root, 'rooted');

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { PATIENT_LIMIT_S, TestMesh, until } from '../fixtures/nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 
 /** The tools over the official client library, on two real nodes. Every result is checked against its outputSchema. */
 const RESULT_CHARS_MAX = 45_000;
@@ -34,7 +34,7 @@ const bash = (command: string, args: Record<string, unknown> = {}) =>
   session.call('cluster_bash', { command, ...args });
 
 describe('cluster_bash', () => {
-  it('runs a shell line here or there, with its own exit code and both outputs', async () => {
+  it.runIf(thorough)('runs a shell line here or there, with its own exit code and both outputs', async () => {
     const { document, isError } = await bash('cd / && pwd && echo "a b" | tr a-z A-Z; echo no >&2; exit 7');
     expect(isError).toBe(false);
     expect(document).toMatchObject({ return_code: 7, stdout: '/\nA B\n', stderr: 'no\n', success: false, cwd: folder });
@@ -49,7 +49,7 @@ describe('cluster_bash', () => {
     expect((await bash('cat')).document).toMatchObject({ return_code: 0, stdout: '' });
   });
 
-  it('stays here with auto_route false, whatever the load', async () => {
+  it.runIf(thorough)('stays here with auto_route false, whatever the load', async () => {
     mesh.node('origin').setFacts({ cpu_percent: 95 });
     await mesh.node('origin').sees('its own load', ({ nodes }) => nodes.some((node) => node.status === 'overloaded'));
     const away = await until('the peer answers in time', async () => {
@@ -71,7 +71,7 @@ describe('cluster_bash', () => {
     expect((await bash(line, { env: ['GIVEN', 'SET=1=2'] })).document['stdout']).toBe('C.UTF-8|by name|1=2|no\n');
   });
 
-  it('ends a command after timeout_s, with its tree', async () => {
+  it.runIf(thorough)('ends a command after timeout_s, with its tree', async () => {
     const { document, isError } = await bash('echo before; sleep 600 & wait', { timeout_s: PATIENT_LIMIT_S });
     expect(isError).toBe(false);
     expect(document).toMatchObject({ reason: 'timeout', return_code: 124, stdout: 'before\n', success: false });
@@ -157,7 +157,7 @@ describe('cluster_bash', () => {
   });
 });
 
-describe('offload_to', () => {
+describe.runIf(thorough)('offload_to', () => {
   it('runs on the node that is named, by its name or the start of its id', async () => {
     const named = await session.call('offload_to', { command: 'pwd', node_id: 'PEER' });
     expect(named.document).toMatchObject({ executed_on: 'peer', stdout: `${folder}\n`, auto_routed: false });
@@ -174,7 +174,7 @@ describe('offload_to', () => {
 });
 
 describe('parallel_execute', () => {
-  it('gives results in order; one bad command spoils only its own entry', async () => {
+  it.runIf(thorough)('gives results in order; one bad command spoils only its own entry', async () => {
     const commands = ['sleep 0.3; echo first', 'echo second', 'exit 4', '', 'echo "$SET"'];
     const { document, isError } = await session.call('parallel_execute', { commands, env: { SET: 'set' } });
     expect(isError).toBe(false);
@@ -186,7 +186,7 @@ describe('parallel_execute', () => {
     expect(results[3]).toMatchObject({ error: { code: 'bad_command' } });
   });
 
-  it('runs more commands in one call than a result can show', async () => {
+  it.runIf(thorough)('runs more commands in one call than a result can show', async () => {
     const [commandCount, failed] = [sized(1000, 240), [59, 119, 179, 239]];
     const commands = Array.from({ length: commandCount }, (_, at) =>
       failed.includes(at) ? `echo bad ${at} >&2; exit 1` : `echo ${at}`,
@@ -221,7 +221,7 @@ describe('parallel_execute', () => {
   });
 });
 
-describe("a project's files", () => {
+describe.runIf(thorough)("a project's files", () => {
   it('go along, and come back with what outputs names', async () => {
     const project = join(folder, 'shipped');
     mkdirSync(project);

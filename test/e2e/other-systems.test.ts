@@ -8,6 +8,7 @@ import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 const BUSYBOX = '/usr/bin/busybox';
@@ -39,7 +40,7 @@ function launchers(root: string): Record<string, string[]> {
   };
 }
 
-describe.skipIf(lacks('busybox'))('a node with the programs of another Linux', () => {
+describe.skipIf(!thorough || lacks('busybox'))('a node with the programs of another Linux', () => {
   let mesh: TestMesh;
   let project: TypedLine;
   beforeAll(async () => {
@@ -71,12 +72,15 @@ describe.skipIf(lacks('busybox'))('a node with the programs of another Linux', (
 
 const SHELLS = ['bash', 'zsh', 'fish'].filter((shell) => toolFolder(shell) !== null);
 
-it.each(SHELLS)("the shims of %s warn on a Mac that they lose the loader's variables", async (shell) => {
-  const lines = `'${process.execPath}' '${CLI}' --home '${folderOfRun('home-')}' shims ${shell}`;
-  const line = shell === 'fish' ? `${lines} | source` : `eval "$(${lines})"`;
-  const said = async (env: Record<string, string>): Promise<string> =>
-    (await startProgram(join(toolFolder(shell) ?? '', shell), ['-c', line], { env }).done).stderr.toString();
-  const [mac, loader] = [new ImitatedMac().env, { DYLD_LIBRARY_PATH: '/lib' }];
-  expect(await said({ ...mac, ...loader })).toContain('DYLD_*');
-  expect([await said(mac), await said(loader)]).toEqual(['', '']);
-});
+it.runIf(thorough).each(SHELLS)(
+  "the shims of %s warn on a Mac that they lose the loader's variables",
+  async (shell) => {
+    const lines = `'${process.execPath}' '${CLI}' --home '${folderOfRun('home-')}' shims ${shell}`;
+    const line = shell === 'fish' ? `${lines} | source` : `eval "$(${lines})"`;
+    const said = async (env: Record<string, string>): Promise<string> =>
+      (await startProgram(join(toolFolder(shell) ?? '', shell), ['-c', line], { env }).done).stderr.toString();
+    const [mac, loader] = [new ImitatedMac().env, { DYLD_LIBRARY_PATH: '/lib' }];
+    expect(await said({ ...mac, ...loader })).toContain('DYLD_*');
+    expect([await said(mac), await said(loader)]).toEqual(['', '']);
+  },
+);

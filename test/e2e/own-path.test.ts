@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 /** The peer sees neither this machine's projects nor its home: an empty file system lies over them in its own namespace. */
 const hidden = (folder: string): readonly string[] => [
@@ -27,7 +27,7 @@ const WITHOUT_VIEWS = [
   'sh',
 ];
 
-describe('a command on another node', () => {
+describe.runIf(thorough)('a command on another node', () => {
   let mesh: TestMesh;
   let project: string;
 
@@ -149,19 +149,19 @@ describe('a command on a node that can make no namespaces', () => {
       'make -s -C "$PROJECT/sub" TOP=$PROJECT',
       'make -s -C sub TOP="$PWD"',
     ];
-    it.each(someOf(lines, 2))('%s', async (line) => {
+    it.runIf(thorough).each(someOf(lines, 2))('%s', async (line) => {
       const ran = await run(['run', '--on', node, '--', line.replaceAll('$PROJECT', project)]);
       expect([ran.code, ran.stdout.toString(), ran.stderr.toString()]).toEqual([0, 'hello\n', expect.anything()]);
     });
 
-    it('has a folder beside the project that --sync adds', async () => {
+    it.runIf(thorough)('has a folder beside the project that --sync adds', async () => {
       writeFileSync(join(mesh.folder('dep'), 'name.txt'), 'dep\n');
       const line = `cat ../dep/name.txt ${join(project, '../dep/name.txt')} in.txt`;
       const ran = await run(['run', '--on', node, '--sync', '../dep', '--', line]);
       expect([ran.code, ran.stdout.toString()]).toEqual([0, 'dep\ndep\nhello\n']);
     });
 
-    it('brings back what the command writes at an absolute path of the project', async () => {
+    it.runIf(thorough)('brings back what the command writes at an absolute path of the project', async () => {
       expect((await run(['run', '--on', node, '--', `echo ${node} > ${project}/out.txt`])).code).toBe(0);
       expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe(`${node}\n`);
     });
@@ -172,13 +172,16 @@ describe('a command on a node that can make no namespaces', () => {
     writeFileSync(join(project, 'build/CMakeCache.txt'), `CMAKE_HOME_DIRECTORY:INTERNAL=${project}\n`);
     const line = 'grep -o "/.*" build/CMakeCache.txt | xargs ls';
     const apart = await run(['run', '--on', 'apart', '--', line]);
-    expect([apart.code, apart.stdout.toString()]).toEqual([0, expect.stringContaining('in.txt')]);
+    expect([apart.code, apart.stdout.toString()], apart.stderr.toString()).toEqual([
+      0,
+      expect.stringContaining('in.txt'),
+    ]);
     const beside = await run(['run', '--on', 'beside', '--', line]);
     expect([beside.code, beside.stdout.toString()]).toEqual([125, '']);
     expect(beside.stderr.toString()).toContain(`build/CMakeCache.txt works at ${project} only`);
   });
 
-  it('stays here under automatic routing where it needs the project at its own path', async () => {
+  it.runIf(thorough)('stays here under automatic routing where it needs the project at its own path', async () => {
     mesh.node('here').setFacts({ cpu_percent: 99 });
     const explained = async (line: string): Promise<string> => (await run(['explain', '--', line])).stdout.toString();
     expect(await explained(`make -C ${project}/sub`)).toContain(

@@ -4,6 +4,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { Tmux } from '../fixtures/tmux.ts';
 
 const POLL = { timeout: 60_000, interval: 100 };
@@ -35,18 +36,21 @@ async function openShell(flags = ''): Promise<Tmux> {
 
 // Only Linux shows what a process waits for.
 describe.runIf(process.platform === 'linux')('keys', () => {
-  it.each(['desk', 'tower'])("a line typed ahead of a job on %s is run by the user's shell", async (node) => {
-    rmSync(join(cwd, 'gate'), { force: true });
-    const tmux = await terminal();
-    tmux.enter(`./mw run --on ${node} -- make -j2 test`);
-    await tmux.shows(/begun/);
-    tmux.enter('echo ahead $((6 * 7))');
-    await tmux.shows(/begun\necho ahead/);
-    writeFileSync(join(cwd, 'gate'), '');
-    await tmux.shows(/\nover\n[^]*ahead 42/);
-  });
+  it.runIf(thorough).each(['desk', 'tower'])(
+    "a line typed ahead of a job on %s is run by the user's shell",
+    async (node) => {
+      rmSync(join(cwd, 'gate'), { force: true });
+      const tmux = await terminal();
+      tmux.enter(`./mw run --on ${node} -- make -j2 test`);
+      await tmux.shows(/begun/);
+      tmux.enter('echo ahead $((6 * 7))');
+      await tmux.shows(/begun\necho ahead/);
+      writeFileSync(join(cwd, 'gate'), '');
+      await tmux.shows(/\nover\n[^]*ahead 42/);
+    },
+  );
 
-  it('are asked about at each possible prompt, and the output keeps its order meanwhile', async () => {
+  it.runIf(thorough)('are asked about at each possible prompt, and the output keeps its order meanwhile', async () => {
     const tmux = await terminal();
     tmux.enter(`./mw run --on tower -- 'for i in $(seq 60); do printf $i,; sleep 0.002; done; echo'; echo code $?`);
     await tmux.shows(/code 0/);
@@ -87,23 +91,26 @@ it("a job's terminal has the settings of the user's", async () => {
 });
 
 describe('a shell', () => {
-  it('says that it is recorded, outlasts its window, is named by the next one, and is what `attach` takes', async () => {
-    const first = await openShell();
-    expect(first.screen).toMatch(/meshwork: opening a shell on tower; .*recorded.*--no-record/);
-    first.closeWindow();
-    await expect.poll(shells, POLL).toMatchObject([{ background: true, state: 'running' }]);
-    const server = (await mesh.node('desk').must(['run', '--background', '--', 'sleep 600'], { cwd })).trim();
+  it.runIf(thorough)(
+    'says that it is recorded, outlasts its window, is named by the next one, and is what `attach` takes',
+    async () => {
+      const first = await openShell();
+      expect(first.screen).toMatch(/meshwork: opening a shell on tower; .*recorded.*--no-record/);
+      first.closeWindow();
+      await expect.poll(shells, POLL).toMatchObject([{ background: true, state: 'running' }]);
+      const server = (await mesh.node('desk').must(['run', '--background', '--', 'sleep 600'], { cwd })).trim();
 
-    const second = await openShell();
-    expect(second.screen).toMatch(/an earlier shell of yours still runs on tower: .*attach \w+/);
-    second.enter('exit');
-    await second.shows(/\nhere\$$/);
-    second.enter('./mw attach');
-    await second.shows(/\(shell\)/);
-    second.enter('echo kept $kept; exit');
-    await second.shows(/kept 42[^]*\nhere\$$/);
-    await mesh.node('desk').must(['cancel', server]);
-  });
+      const second = await openShell();
+      expect(second.screen).toMatch(/an earlier shell of yours still runs on tower: .*attach \w+/);
+      second.enter('exit');
+      await second.shows(/\nhere\$$/);
+      second.enter('./mw attach');
+      await second.shows(/\(shell\)/);
+      second.enter('echo kept $kept; exit');
+      await second.shows(/kept 42[^]*\nhere\$$/);
+      await mesh.node('desk').must(['cancel', server]);
+    },
+  );
 
   it('with --no-record leaves its output on no disk and gives it to no reader, but can be attached to', async () => {
     const tmux = await openShell('--no-record --need tool:sh');

@@ -12,7 +12,7 @@ import {
   type RunOptions,
 } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 
 /**
  * Two ways to install meshwork, each with nothing of the checkout: the file that `npm pack` makes, which needs no
@@ -79,14 +79,14 @@ describe.each(
   beforeAll(install, 2 * INSTALL_MS_MAX);
   afterAll(() => meshwork(['down']).done);
 
-  it('is both meshwork and mw', async () => {
+  it.runIf(thorough)('is both meshwork and mw', async () => {
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
     for (const name of ['meshwork', 'mw']) {
       expect((await startIn(bin, name, ['--version']).done).stdout.toString()).toContain(`${version}\ncommit `);
     }
   });
 
-  it('starts a daemon, runs a command and speaks MCP', async () => {
+  it.runIf(thorough)('starts a daemon, runs a command and speaks MCP', async () => {
     const up = await meshwork(['up', '--listen', '127.0.0.1:0', '--no-mdns']).done;
     expect(up.stderr.toString()).toBe('');
     expect(up.stdout.toString()).toMatch(/^started: /);
@@ -102,10 +102,13 @@ describe.each(
     expect(JSON.parse(answer)).toMatchObject({ id: 1, result: { serverInfo: { name: 'meshwork' } } });
   });
 
-  it.runIf(install === installPacked)('also installs, runs and goes without a network or a cache', async () => {
-    const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
-    await must(resolve('scripts/try-package'), [`meshwork-${version}.tgz`, version]);
-  });
+  it.runIf(thorough && install === installPacked)(
+    'also installs, runs and goes without a network or a cache',
+    async () => {
+      const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
+      await must(resolve('scripts/try-package'), [`meshwork-${version}.tgz`, version]);
+    },
+  );
 
   it.runIf(ARM_NODE !== undefined)('then runs on another processor, in qemu', async () => {
     // Without binfmt_misc the system can't start that Node.js, so meshwork is told that a script is its program.

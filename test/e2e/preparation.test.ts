@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
 import { cleanEnv, TestMesh, TREE_GONE_MS_MAX, until, type StatusJson } from '../fixtures/nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 /** Dependencies that are not sent are made there, by the project's package manager, as often as it takes. */
 let mesh: TestMesh;
@@ -60,7 +60,7 @@ async function onPeer(root: string, line: string, ...flags: readonly string[]): 
 
 const prepared = (answer: Answer): readonly string[] => answer.notices.filter((notice) => notice.includes('prepared'));
 
-describe('node_modules', () => {
+describe.runIf(thorough)('node_modules', () => {
   it('appears by preparation, survives, and is made again for another lockfile and by --clean', async () => {
     const root = npmProject('npm');
     const words = 'node -p "require(\'word-a\')" && ls -a node_modules';
@@ -97,7 +97,7 @@ describe('node_modules', () => {
   });
 });
 
-describe('a new work tree', () => {
+describe.runIf(thorough)('a new work tree', () => {
   it('gets the dependencies that another one has there, and its tree goes when it is gone here', async () => {
     const root = npmProject('main-tree');
     const git = (...words: readonly string[]): string =>
@@ -130,7 +130,7 @@ describe('a new work tree', () => {
 
 /** Not what rustup puts on the PATH: that looks for its toolchains in the user's home. */
 const rust = spawnSync('rustc', ['--print', 'sysroot'], { encoding: 'utf8' }).stdout?.trim() ?? '';
-describe.skipIf(isLacking('Rust', rust === '' ? 'install the package cargo' : null))(
+describe.skipIf(!thorough || isLacking('Rust', rust === '' ? 'install the package cargo' : null))(
   'a new work tree of a Rust project',
   () => {
     it('gets what another one has built there, and builds from its own sources', async () => {
@@ -166,7 +166,7 @@ describe.skipIf(isLacking('Rust', rust === '' ? 'install the package cargo' : nu
   },
 );
 
-describe('what cannot be prepared', () => {
+describe.runIf(thorough)('what cannot be prepared', () => {
   it('is refused, with the output of what failed; nothing of the command has run', async () => {
     const root = npmProject('broken');
     put(root, { 'package.json': { name: 'whole', dependencies: { 'word-b': 'file:./b' } } });
@@ -226,7 +226,7 @@ describe('what cannot be prepared', () => {
   });
 });
 
-describe('while it is prepared', () => {
+describe.runIf(thorough)('while it is prepared', () => {
   const slow = (name: string, line: string): { readonly root: string; readonly trace: string } => {
     const root = npmProject(name);
     const trace = join(mesh.folder(`${name}-trace`), 'pids');

@@ -2,6 +2,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** Faults that users reported, through the built program, where no other suite plays them. */
 const LOG_BYTES_MAX = 2 * 1024 * 1024;
@@ -30,7 +31,7 @@ const atTerminal = (...args: readonly string[]) => {
   return startProgram('script', ['-qec', line, '/dev/null'], { cwd: '/', input: 'pipe', env: { TERM: 'xterm' } });
 };
 
-it('what still writes when the command has ended is not cut off', async () => {
+it.runIf(thorough)('what still writes when the command has ended is not cut off', async () => {
   const ran = await run(
     'run',
     '--on',
@@ -42,7 +43,7 @@ it('what still writes when the command has ended is not cut off', async () => {
   expect([ran.code, ran.stdout.toString()]).toEqual([0, lines]);
 });
 
-it('the bound of a log holds for a command in the foreground, too', async () => {
+it.runIf(thorough)('the bound of a log holds for a command in the foreground, too', async () => {
   const ran = await run('run', '--on', 'there', '--', 'head -c 20000000 /dev/zero');
   expect([ran.code, ran.stdout.byteLength]).toEqual([0, 20_000_000]);
   const jobs = join(mesh.node('there').home, 'jobs');
@@ -53,14 +54,14 @@ it('the bound of a log holds for a command in the foreground, too', async () => 
   await until('the log is within its bound', () => bytes() < LOG_BYTES_MAX + 256 * 1024);
 });
 
-it('a variable that a node does not take is a reason against it', async () => {
+it.runIf(thorough)('a variable that a node does not take is a reason against it', async () => {
   const taken = await run('run', '--on', 'there', '--env', 'MODE=fast', '--', 'echo "$MODE"');
   expect([taken.code, taken.stdout.toString()]).toEqual([0, 'fast\n']);
   const ran = await run('run', '--on', 'there', '--env', 'FOO=1', '--', 'true');
   expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringContaining('set FOO (exec.env_allow)')]);
 });
 
-it('a folder in no project is told as such, with what to do', async () => {
+it.runIf(thorough)('a folder in no project is told as such, with what to do', async () => {
   const ran = await mesh.node('here').run(['run', '--on', 'there', '--', 'true'], { cwd: folder });
   expect([ran.code, ran.stderr.toString()]).toEqual([
     125,
@@ -68,13 +69,13 @@ it('a folder in no project is told as such, with what to do', async () => {
   ]);
 });
 
-it('explain has one estimate in seconds, and calls a score a score', async () => {
+it.runIf(thorough)('explain has one estimate in seconds, and calls a score a score', async () => {
   const text = (await run('explain', '--', 'make')).stdout.toString();
   expect(text).toMatch(/^takes +about [\d.]+ (s|min) here/m);
   expect(text).toMatch(/ done in about [\d.]+/);
 });
 
-it('a terminal shows why a command waits, and the bytes of the command as they are', async () => {
+it.runIf(thorough)('a terminal shows why a command waits, and the bytes of the command as they are', async () => {
   const { nodes } = JSON.parse((await run('status', '--json')).stdout.toString()) as { nodes: { cores: number }[] };
   const all = ['run', '--local', '--cpus', String(nodes[0]?.cores), '--'];
   const first = mesh.node('here').start([...all, 'echo up; read line'], { cwd: '/', input: 'pipe' });

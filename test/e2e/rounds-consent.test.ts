@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** What came from a node never decides what is sent, where git pushes to, or what tools here obey. */
 const mesh = new RoundsMesh(['n1']);
@@ -14,7 +15,7 @@ async function there(p: PlayedProject, line: string) {
 
 const privateThere = async (p: PlayedProject): Promise<string> => (await there(p, 'grep -rl PRIVATE . || :')).stdout;
 
-describe('an entry of the index from a node', () => {
+describe.runIf(thorough)('an entry of the index from a node', () => {
   it('does not beat a decision, and neither does one of the user', async () => {
     const p = await mesh.project({ ...FILES, '.gitignore': '.env\n' });
     await p.here.only('echo A=PRIVATE > .env');
@@ -58,7 +59,7 @@ describe('an entry of the index from a node', () => {
   });
 });
 
-describe('a looser rule from a node waits until the user applies it', () => {
+describe.runIf(thorough)('a looser rule from a node waits until the user applies it', () => {
   const LEFT_OUT = "echo '*.csv' > .meshworkignore; mkdir private; echo PRIVATE > private/patients.csv";
   const IGNORED = "echo '*.key' >> .gitignore; echo PRIVATE > tests/a.key";
   const EXCLUDED = String.raw`printf '[ship]\n' > .meshwork.toml; git add -A; git commit -qm 2; echo 'exclude = ["p"]' >> .meshwork.toml; echo PRIVATE > p`;
@@ -92,7 +93,7 @@ describe('a looser rule from a node waits until the user applies it', () => {
   });
 });
 
-describe('settings of git from a node', () => {
+describe.runIf(thorough)('settings of git from a node', () => {
   const SETTINGS = "git config --local --get-regexp '^(remote|branch|submodule)'";
   const REMOTES = `git remote add origin https://me:pw@example.invalid/x; git remote add public https://example.invalid/p
     git config branch.main.remote origin; git config submodule.s.url https://me:pw@example.invalid/s`;
@@ -123,7 +124,7 @@ describe('settings of git from a node', () => {
   });
 });
 
-describe('files that steer tools', () => {
+describe.runIf(thorough)('files that steer tools', () => {
   const WAITING = `AGENTS.override.md .agents/skills/a/SKILL.md lefthook.toml lefthook.json .lefthook-local.yml
     .cargo/config.toml .nvim.lua .github/hooks/a.json app/.unheard-of/settings.yaml .newrules`.split(/\s+/);
   const COMING = ['.changeset/a.md', '.build-stamp', '.done', '.results/a.csv', '.out/config.json', 'app/config.json'];

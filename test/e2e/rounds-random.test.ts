@@ -7,7 +7,7 @@ import { Draw, PROFILES } from '../fixtures/random-lines.ts';
 import { InARow, Overlapping } from '../fixtures/random-sequences.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { BUILT } from '../fixtures/small-projects.ts';
-import { seedsOf, sized } from '../fixtures/soak.ts';
+import { seedsOf, sized, thorough } from '../fixtures/soak.ts';
 
 const STEPS = 25;
 /** A step of these takes a job of its own and a comparison. */
@@ -20,7 +20,7 @@ const counts: Record<string, number> = {};
 
 afterAll(() => console.log(`Sequences by their allowed differences from one folder: ${JSON.stringify(counts)}`));
 
-it.each(SEEDS.map((seed) => [seed, PROFILES[seed % PROFILES.length] ?? 'mixed'] as const))(
+it.runIf(thorough).each(SEEDS.map((seed) => [seed, PROFILES[seed % PROFILES.length] ?? 'mixed'] as const))(
   'MESHWORK_SEED=%i, %s: no content is lost, no product is stale or foreign, and all sides end alike',
   async (seed, profile) => {
     const project = await mesh.project(BUILT);

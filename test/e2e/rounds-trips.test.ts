@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 import { type Counted, VirtualLink } from '../fixtures/virtual-link.ts';
 
 const [FOLDERS, FILES_PER_FOLDER] = [6, 100];
@@ -73,7 +73,7 @@ const ROWS: readonly (readonly [work: string, trips: number, count: () => Promis
   ['the first command in a project', 6, () => runIn(newProject(), 'true')],
 ];
 
-describe.skipIf(lacks('make'))('round trips', () => {
+describe.skipIf(!thorough || lacks('make'))('round trips', () => {
   beforeAll(async () => {
     link = await VirtualLink.start({ upFlags: { there: ['--slots', '2'] } });
     root = newProject();

@@ -15,7 +15,7 @@ import { ownPort } from '../fixtures/own-port.ts';
 import type { PlayedProject, ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { LETTERS, rowsAt, Sqlite } from '../fixtures/small-projects.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 import { quoted } from '../fixtures/step-shell.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
@@ -36,7 +36,7 @@ build/%.o: %.c
 };
 const NEW_VERSION = "echo 'int version = 2;' > version.c";
 
-describe('builds', () => {
+describe.runIf(thorough)('builds', () => {
   it('are not replaced by those of a node that began before an edit and ends last', async () => {
     const p = await mesh.project(C);
     const slow = await p.start('n1');
@@ -103,7 +103,7 @@ describe('builds', () => {
   });
 });
 
-describe('commands that overlap', () => {
+describe.runIf(thorough)('commands that overlap', () => {
   it('`apply` of one that timed out overwrites and deletes nothing that the next one wrote', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', { timeout_ms: PATIENT_LIMIT_S * 1000 });
@@ -182,7 +182,7 @@ describe('commands that overlap', () => {
   });
 });
 
-describe('a node that shows the project by a link', () => {
+describe.runIf(thorough)('a node that shows the project by a link', () => {
   it('keeps the edits and commits that somebody made in its tree for `apply`', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('apart', 'true');
@@ -197,7 +197,7 @@ describe('a node that shows the project by a link', () => {
   });
 });
 
-describe('hard links', () => {
+describe.runIf(thorough)('hard links', () => {
   it('that were made here are one file there, or the command does not run there', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.line('ln a twin');
@@ -215,7 +215,7 @@ describe('hard links', () => {
   });
 });
 
-describe('a disk here that ignores case', () => {
+describe.runIf(thorough)('a disk here that ignores case', () => {
   const BOOT = { 'boot.c': 'c\n', 'boot.S': 'source\n', '.gitignore': '*.log\n' };
   const isSkipped = lacksCaselessDisk();
 
@@ -233,7 +233,7 @@ describe('a disk here that ignores case', () => {
   });
 });
 
-describe('`undo`', () => {
+describe.runIf(thorough)('`undo`', () => {
   const TEN_LINES = Array.from({ length: 10 }, (_, at) => `line  ${at}\n`).join('');
   const SOURCES: ProjectFiles = {
     ...LETTERS,
@@ -283,7 +283,7 @@ describe('`undo`', () => {
   });
 });
 
-describe('`diff`', () => {
+describe.runIf(thorough)('`diff`', () => {
   it('shows the last job that changed sources, without its products, as a patch that git takes back', async () => {
     const p = await mesh.project(LETTERS);
     const { job_id: earlier } = await p.run('n1', 'echo earlier > c');
@@ -298,7 +298,7 @@ describe('`diff`', () => {
   });
 });
 
-describe('commands that keep running', () => {
+describe.runIf(thorough)('commands that keep running', () => {
   it('`tail -f` here follows a log that is written there', async () => {
     const p = await mesh.project({ ...LETTERS, 'run.log': 'old\n' });
     const tail = startProgram('tail', ['-f', 'run.log'], { cwd: p.root });
@@ -344,7 +344,7 @@ describe('commands that keep running', () => {
   });
 });
 
-describe('private trees', () => {
+describe.runIf(thorough)('private trees', () => {
   it('--clean sees no ignored files, brings its changes home, and leaves the shared tree as it is', async () => {
     const p = await mesh.project(LETTERS);
     const other = await p.start('n1');
@@ -399,7 +399,7 @@ describe('private trees', () => {
   );
 });
 
-describe('what a command on a node cannot do to this machine', () => {
+describe.runIf(thorough)('what a command on a node cannot do to this machine', () => {
   const write = (paths: readonly string[]): string =>
     `for f in ${paths.join(' ')}; do mkdir -p "$(dirname $f)"; echo '# there' > $f; done`;
   const UNLESS_NAMED = ['lefthook.yml', '.pre-commit-config.yaml', '.cursorrules', 'CLAUDE.local.md'];

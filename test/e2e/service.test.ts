@@ -13,7 +13,7 @@ import { barePath } from '../fixtures/bare-machine.ts';
 import { isLacking } from '../fixtures/needs.ts';
 import { CLI, until, type StatusJson } from '../fixtures/nodes.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 /** A node that starts with its machine, from `service install` to `leave --purge`: each test goes on where the last one ended. */
 const isReal = await canRunManager();
@@ -103,21 +103,24 @@ describe.each([
     expect(await json('service', 'install')).toMatchObject({ changed: false, daemon_pid: before });
   });
 
-  it('restarts with other flags, and comes back when the daemon is killed; the job survives both', async () => {
-    const before = await pid();
-    await must('restart', '--slots', '2');
-    const restarted = await pid();
-    expect(restarted).not.toBe(before);
-    expect(await slots()).toBe(2);
-    await run('kill', '-KILL', String(restarted));
-    await until('another daemon runs', async () => ![restarted, null].includes((await pid()) as number | null));
-    await until('it answers', async () => (await mw('status')).code === 0);
-    writeFileSync(path('gate'), '');
-    expect((await mw('wait', service.job)).code).toBe(7);
-    expect(await slots()).toBe(2);
-  });
+  it.runIf(thorough)(
+    'restarts with other flags, and comes back when the daemon is killed; the job survives both',
+    async () => {
+      const before = await pid();
+      await must('restart', '--slots', '2');
+      const restarted = await pid();
+      expect(restarted).not.toBe(before);
+      expect(await slots()).toBe(2);
+      await run('kill', '-KILL', String(restarted));
+      await until('another daemon runs', async () => ![restarted, null].includes((await pid()) as number | null));
+      await until('it answers', async () => (await mw('status')).code === 0);
+      writeFileSync(path('gate'), '');
+      expect((await mw('wait', service.job)).code).toBe(7);
+      expect(await slots()).toBe(2);
+    },
+  );
 
-  it('keeps a new name, whether it is given while the daemon runs or is down', async () => {
+  it.runIf(thorough)('keeps a new name, whether it is given while the daemon runs or is down', async () => {
     await must('rename', 'first');
     await must('down');
     expect(await must('up')).toContain('started: first');
@@ -127,7 +130,7 @@ describe.each([
     expect(await must('up')).toContain('started: second');
   });
 
-  it('follows an upgrade that puts the program elsewhere, as version managers do', async () => {
+  it.runIf(thorough)('follows an upgrade that puts the program elsewhere, as version managers do', async () => {
     const elsewhere = path('v2/dist');
     cpSync(dirname(CLI), elsewhere, { recursive: true });
     cpSync(join(dirname(CLI), '../package.json'), path('v2/package.json'));
@@ -143,14 +146,14 @@ describe.each([
     expect(await json('service')).toMatchObject({ runs_this_program: true, running: true });
   });
 
-  it('stays down after `down`, which says when it starts again, and `up` starts it', async () => {
+  it.runIf(thorough)('stays down after `down`, which says when it starts again, and `up` starts it', async () => {
     expect(await must('down')).toMatch(/starts it again at the next (boot|login)/);
     expect(await json('service')).toMatchObject({ enabled: true, running: false, daemon_pid: null });
     const up = await json('up');
     expect(up).toMatchObject({ started: true, daemon_pid: await pid() });
   });
 
-  it('says why it cannot start, and does not keep the flags that were to blame', async () => {
+  it.runIf(thorough)('says why it cannot start, and does not keep the flags that were to blame', async () => {
     await must('down');
     const server = createServer();
     await new Promise<void>((ready) => server.listen(0, '127.0.0.1', ready));
@@ -162,7 +165,7 @@ describe.each([
     server.close();
   });
 
-  it('keeps a unit that somebody changed, until --force', async () => {
+  it.runIf(thorough)('keeps a unit that somebody changed, until --force', async () => {
     appendFileSync(service.file, '# mine\n');
     expect(await refused('service', 'install')).toMatch(/was changed by hand.*--force/);
     expect(await refused('restart', '--slots', '4')).toContain('was changed by hand');
@@ -173,7 +176,7 @@ describe.each([
     expect(readFileSync(service.file, 'utf8')).not.toContain('# mine');
   });
 
-  it('leaves the daemon running when it is uninstalled, and nothing else', async () => {
+  it.runIf(thorough)('leaves the daemon running when it is uninstalled, and nothing else', async () => {
     const before = await pid();
     const { daemon_pid: after } = await json('service', 'uninstall');
     expect(after).not.toBe(before);
@@ -184,7 +187,7 @@ describe.each([
     expect(await json('service', 'uninstall')).toMatchObject({ removed: false });
   });
 
-  it('goes with the node', async () => {
+  it.runIf(thorough)('goes with the node', async () => {
     await must('service', 'install');
     expect(existsSync(service.file)).toBe(true);
     await must('leave', '--purge');
@@ -192,7 +195,7 @@ describe.each([
   });
 });
 
-describe('where the service manager or its folder cannot be reached', () => {
+describe.runIf(thorough)('where the service manager or its folder cannot be reached', () => {
   const { mw, alone, locked, unstartable, path } = accountFor(mockedAccount);
 
   it('no service is installed, and a line for cron says what to do instead', async () => {

@@ -12,6 +12,7 @@ import { join, resolve } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, type Ran, run, startProgram } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -34,7 +35,7 @@ const setup = (...words: string[]): Promise<Ran> => run(join(home, 'node'), ['se
 const said = ({ code, stdout, stderr }: Ran): string => `${code}: ${stdout.toString()}${stderr.toString()}`;
 
 describe.each(['claude', 'codex'])('setup %s', (agent) => {
-  it('is refused for a node that the agent would not reach', async () => {
+  it.runIf(thorough)('is refused for a node that the agent would not reach', async () => {
     const before = readTree(home);
     const { MESHWORK_HOME: _, ...others } = env;
     const ran = await run(join(home, 'node'), ['setup', agent, '--yes'], { env: others });
@@ -48,7 +49,7 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
     expect(readTree(home)).toEqual(before);
   });
 
-  it('changes it with --yes, tries the hook, and takes all out again', async () => {
+  it.runIf(thorough)('changes it with --yes, tries the hook, and takes all out again', async () => {
     const before = readTree(home);
     expect(said(await setup(agent, '--yes'))).toMatch(/^0: [^]* is set up, and a test shows that it works/);
     expect(said(await setup(agent))).toMatch(/^0: .* is set up already/);
@@ -99,7 +100,7 @@ it('doctor says whether the shims come first', async () => {
   expect(await shims(removed)).toMatchObject({ ok: false, found: expect.stringContaining(node), remedy: line });
 });
 
-it('the plugin is linked by a path that an upgrade keeps', async () => {
+it.runIf(thorough)('the plugin is linked by a path that an upgrade keeps', async () => {
   const modules = join(home, 'lib/node_modules');
   mkdirSync(modules, { recursive: true });
   symlinkSync(resolve('.'), join(modules, 'meshwork'));
@@ -126,7 +127,7 @@ it('the link of an earlier release needs no new setup, and its one hook runs whe
   );
 });
 
-it('doctor says so when the package of the plugin is gone', async () => {
+it.runIf(thorough)('doctor says so when the package of the plugin is gone', async () => {
   mkdirSync(join(home, '.claude/skills'), { recursive: true });
   symlinkSync('/gone/meshwork/integrations/claude', join(home, '.claude/skills/meshwork'));
   const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
@@ -136,7 +137,7 @@ it('doctor says so when the package of the plugin is gone', async () => {
   expect(said(await setup('claude', '--yes'))).toMatch(/^0/);
 });
 
-it('Claude Code gets a status line on demand, and keeps its own', async () => {
+it.runIf(thorough)('Claude Code gets a status line on demand, and keeps its own', async () => {
   const settings = join(home, '.claude/settings.json');
   writeTree(home, { '.claude/settings.json': '{ "model":  "x" }\n' });
   expect(said(await setup('claude', '--yes', '--status-line'))).toMatch(/^0/);
@@ -154,7 +155,7 @@ describe('bad input', () => {
     expect(said(await setup('claude', '--yes'))).toMatch(/^125: .*no `meshwork` on your PATH.*nothing was changed/);
   });
 
-  it('in settings keeps setup from changing any file', async () => {
+  it.runIf(thorough)('in settings keeps setup from changing any file', async () => {
     writeTree(home, { '.codex/config.toml': 'model = \n' });
     const before = readTree(home);
     expect(said(await setup('codex', '--yes'))).toMatch(/^125: .*config\.toml is no TOML: line 1/);
@@ -192,7 +193,7 @@ describe('bad input', () => {
     expect(tried).toContain(`\`meshwork setup claude --remove --home ${join(home, 'node')}\` takes it out again`);
   });
 
-  it('hooks that are switched off are named', async () => {
+  it.runIf(thorough)('hooks that are switched off are named', async () => {
     writeTree(home, { '.claude/settings.json': '{ "disableAllHooks": true }' });
     expect(said(await setup('claude', '--yes'))).toMatch(/^0: [^]*! disableAllHooks in .* switches its hooks off/);
   });

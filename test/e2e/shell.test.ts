@@ -4,12 +4,13 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
 const peer = new ForeignPeer({ upFlags: { tower: ['--slots', '1'] } });
 
-it.each([
+it.runIf(thorough).each([
   [80, 120],
   [120, 80],
 ])('runs top, vim and python3 at %i columns, and follows the window to %i', async (columns, resized) => {
@@ -50,14 +51,17 @@ it.each([
   await tmux.shows(/code 7/);
 });
 
-it('reads commands from stdin, with the shell of this user if the node has it, and outside a project in the home', async () => {
-  const input = 'echo $0 $PWD; exit 3\n';
-  const root = peer.project({});
-  const inProject = await peer.type('desk', root, 'SHELL=/elsewhere/bash meshwork shell tower', { input });
-  expect(inProject).toMatchObject({ code: 3, stdout: expect.stringContaining(`/bash ${root}\n`), stderr: '' });
-  const outside = await peer.type('desk', '/usr', 'SHELL=/bin/nosuchsh meshwork shell tower', { input });
-  expect(outside).toEqual({ code: 3, stdout: `${userInfo().shell} ${peer.homes.tower}\n`, stderr: '' });
-});
+it.runIf(thorough)(
+  'reads commands from stdin, with the shell of this user if the node has it, and outside a project in the home',
+  async () => {
+    const input = 'echo $0 $PWD; exit 3\n';
+    const root = peer.project({});
+    const inProject = await peer.type('desk', root, 'SHELL=/elsewhere/bash meshwork shell tower', { input });
+    expect(inProject).toMatchObject({ code: 3, stdout: expect.stringContaining(`/bash ${root}\n`), stderr: '' });
+    const outside = await peer.type('desk', '/usr', 'SHELL=/bin/nosuchsh meshwork shell tower', { input });
+    expect(outside).toEqual({ code: 3, stdout: `${userInfo().shell} ${peer.homes.tower}\n`, stderr: '' });
+  },
+);
 
 it('waits for no preparation, and says so', async () => {
   const root = peer.project({ '.meshwork.toml': '[prepare]\nrun = "touch prepared"\n' });
@@ -66,16 +70,20 @@ it('waits for no preparation, and says so', async () => {
   expect(existsSync(join(root, 'prepared'))).toBe(false);
 });
 
-it('opens, and 20 `ls` finish, while all slots are taken', async () => {
-  const root = peer.project({});
-  const script = `job=$(meshwork run --background --on tower -- 'echo begun; sleep 600')
+it.runIf(thorough)(
+  'opens, and 20 `ls` finish, while all slots are taken',
+  async () => {
+    const root = peer.project({});
+    const script = `job=$(meshwork run --background --on tower -- 'echo begun; sleep 600')
     until meshwork logs $job | grep -q begun; do sleep 0.1; done
     for i in $(seq 20); do meshwork run --on tower -- ls & done; wait
     echo ls | meshwork shell tower
     meshwork cancel $job`;
-  const { stdout } = await peer.type('desk', root, script, { timeoutMs: 90_000 });
-  expect(stdout).toMatch(/^(?:README\n){21}cancelled on tower/);
-}, 100_000);
+    const { stdout } = await peer.type('desk', root, script, { timeoutMs: 90_000 });
+    expect(stdout).toMatch(/^(?:README\n){21}cancelled on tower/);
+  },
+  100_000,
+);
 
 it('says why no other node can open one', async () => {
   await peer.node('tower').must(['drain']);

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cleanEnv, CLI, type RunOptions, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** `meshwork shims` in real shells. `desk` has no slots, so whatever becomes a job runs on `tower`. */
 let mesh: TestMesh;
@@ -69,7 +70,7 @@ async function typed(line: string, options: RunOptions = {}, shell: Shell = 'bas
 const jobCount = async (): Promise<number> =>
   (await mesh.node('desk').must(['--json', 'jobs', '--all'])).match(/"job_id"/g)?.length ?? 0;
 
-describe.concurrent.each(SHELLS)('in %s', (shell) => {
+describe.runIf(thorough).concurrent.each(SHELLS)('in %s', (shell) => {
   it.skipIf(!has(shell))('heavy commands run on the other node, with their input and exit code', async () => {
     const lines = ['FOO=1 npm -s test', 'bash -lc make', 'echo typed | make reads', 'make fails'];
     const paths = shell === 'fish' ? [] : ['./gradlew build', '.venv/bin/pytest -q'];
@@ -87,7 +88,7 @@ describe.concurrent.each(SHELLS)('in %s', (shell) => {
 });
 
 describe('a heavy command', () => {
-  it.each([
+  it.runIf(thorough).each([
     ['cd sub && make 2>&1 | tail -5', 'sub on tower\n'],
     ['npm -s run build && npm -s test', 'build on tower\ntest on tower\n'],
     ['! make fails && for i in 1 2; do make; done', 'fails on tower\nall on tower\nall on tower\n'],
@@ -96,13 +97,13 @@ describe('a heavy command', () => {
     expect(await typed(line)).toMatchObject({ code: 0, out: expect.stringContaining(out) });
   });
 
-  it('leaves its files here', async () => {
+  it.runIf(thorough)('leaves its files here', async () => {
     expect((await typed('make test > log.txt')).code).toBe(0);
     for (const name of ['log.txt', 'made.txt'])
       expect(readFileSync(join(project, name), 'utf8')).toBe('test on tower\n');
   });
 
-  it.each(['make nested', "meshwork run --auto -- 'make nested'", 'meshwork run -- make starts'])(
+  it.runIf(thorough).each(['make nested', "meshwork run --auto -- 'make nested'", 'meshwork run -- make starts'])(
     'is one job in `%s`',
     async (line) => {
       const before = await jobCount();
@@ -133,11 +134,11 @@ describe('a heavy command', () => {
     expect(readFileSync(join(project, '../first'), 'utf8').split('\n')[0]).not.toContain('tower');
   });
 
-  it('keeps the order of its two outputs where they are one', async () => {
+  it.runIf(thorough)('keeps the order of its two outputs where they are one', async () => {
     expect((await typed('make mixes 2>&1 | cat')).out).toBe(`${'out\nerror\n'.repeat(4)}mixes on tower\n`);
   });
 
-  it('does not succeed if its reader has gone, and its files come home', async () => {
+  it.runIf(thorough)('does not succeed if its reader has gone, and its files come home', async () => {
     const line = '{ until [ -e ../gone ]; do sleep 0.05; done; make marks; } | { exec <&-; touch ../gone; }';
     expect((await typed(`${line}; echo "\${PIPESTATUS[0]}"`)).out).toBe('141\n');
     expect(readFileSync(join(project, 'mark.txt'), 'utf8')).toBe('marks on tower\n');
@@ -154,7 +155,7 @@ describe('a heavy command', () => {
     expect(out).toBe('0\nlasts on tower\nended\n');
   });
 
-  it.each(SHELLS.filter(has))('ends by Ctrl-C in %s, and so does its loop', async (shell) => {
+  it.runIf(thorough).each(SHELLS.filter(has))('ends by Ctrl-C in %s, and so does its loop', async (shell) => {
     const loop =
       shell === 'fish' ? 'for goal in waits all; make $goal; end' : 'for goal in waits all; do make $goal; done';
     const words = { bash: 'bash --norc', zsh: 'zsh -f', fish: 'fish -N' }[shell];
@@ -176,7 +177,7 @@ describe('a heavy command', () => {
 describe('the real program runs at once', () => {
   const IN_PLACE = { code: 0, out: 'all in place\n', said: '' };
 
-  it.each(['MESHWORK', 'SANDBOX_RUNTIME', 'CODEX_SANDBOX', 'CODEX_SANDBOX_NETWORK_DISABLED'])(
+  it.runIf(thorough).each(['MESHWORK', 'SANDBOX_RUNTIME', 'CODEX_SANDBOX', 'CODEX_SANDBOX_NETWORK_DISABLED'])(
     'with %s',
     async (name) => {
       expect(await typed('make', { env: { [name]: 'off' } })).toEqual(IN_PLACE);
@@ -213,7 +214,7 @@ describe('the real program runs at once', () => {
     expect(ran).toEqual(IN_PLACE);
   });
 
-  it('for light calls, which find the program that the PATH has now', async () => {
+  it.runIf(thorough)('for light calls, which find the program that the PATH has now', async () => {
     const own = mesh.folder('own');
     for (const name of ['npm', 'cargo', 'python3', 'make'])
       writeFileSync(join(own, name), '#!/bin/sh\necho "$PPID"\n', { mode: 0o755 });
@@ -223,11 +224,11 @@ describe('the real program runs at once', () => {
   });
 });
 
-it('leaves the shims to agents and scripts that node starts', async () => {
+it.runIf(thorough)('leaves the shims to agents and scripts that node starts', async () => {
   expect((await typed('node -p process.env.PATH')).out).toMatch(/^[^:]*meshwork-shims-/);
 });
 
-describe.skipIf(process.platform !== 'linux')("the real program gets the caller's environment", () => {
+describe.skipIf(!thorough || process.platform !== 'linux')("the real program gets the caller's environment", () => {
   const ODD = { 'a.b': '1', 'INPUT_MY-NAME': 'two\nlines' };
   const FUNCTIONS = 'greet() { echo hello; }; true() { echo shadowed; }; export -f greet true';
 
@@ -248,7 +249,7 @@ describe.skipIf(process.platform !== 'linux')("the real program gets the caller'
   });
 });
 
-describe('the line for a start file', () => {
+describe.runIf(thorough)('the line for a start file', () => {
   it.skipIf(!has('dash'))('puts the shims first in dash, too', async () => {
     const line = `set -eu; ${startLine('bash')}; make`;
     const ran = await startProgram('dash', ['-c', line], { cwd: project, env: environment() }).done;
@@ -261,12 +262,15 @@ describe('the line for a start file', () => {
   });
 });
 
-it('runs the program of a folder that was put before the shims, and as a job once the line is repeated', async () => {
-  const { out } = await typed(`PATH=$PWD/.venv/bin:$PATH; pytest -q; ${startLine('bash')}; pytest -q`);
-  expect(out).toBe('-q in place\n-q on tower\n');
-});
+it.runIf(thorough)(
+  'runs the program of a folder that was put before the shims, and as a job once the line is repeated',
+  async () => {
+    const { out } = await typed(`PATH=$PWD/.venv/bin:$PATH; pytest -q; ${startLine('bash')}; pytest -q`);
+    expect(out).toBe('-q in place\n-q on tower\n');
+  },
+);
 
-describe.each(SHELLS)('in %s', (shell) => {
+describe.runIf(thorough).each(SHELLS)('in %s', (shell) => {
   const hasVenv = spawnSync('python3', ['-c', 'import venv']).status === 0;
 
   it.skipIf(!has(shell) || !hasVenv)('an environment that is activated later comes behind the shims', async () => {
@@ -280,7 +284,7 @@ describe.each(SHELLS)('in %s', (shell) => {
   });
 });
 
-describe('a wrapper that leads back to a shim', () => {
+describe.runIf(thorough)('a wrapper that leads back to a shim', () => {
   const next = 'IFS=:; for at in $PATH; do [ -x $at/node ] && [ $at/node != $0 ] && exec $at/node "$@"; done';
   const made = 'wrapped\nall in place\n';
 

@@ -11,7 +11,7 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
-import { someOf, soak } from '../fixtures/soak.ts';
+import { someOf, soak, thorough } from '../fixtures/soak.ts';
 import { GO_FOLDER, NAMES, SUITES } from '../fixtures/split-suites.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { writeSuiteHistory } from '../../src/client/split/suite-history.ts';
@@ -109,7 +109,7 @@ const firstWords = (lines: readonly string[]): string[] => lines.map((line) => l
 const inFile = (file: string): unknown => expect.objectContaining({ file });
 const UNITS = NAMES.map((_, at) => String(at));
 
-describe.each(Object.entries(SUITES))('a suite of %s', { timeout: RUN_MS_MAX }, (name, suite) => {
+describe.runIf(thorough).each(Object.entries(SUITES))('a suite of %s', { timeout: RUN_MS_MAX }, (name, suite) => {
   const steps = suite.command === 'npm test' ? ['build', 'pre'] : [];
 
   it.skipIf(suite.isLacking)('runs each unit once, and names a failure with its node and its line', async () => {
@@ -147,7 +147,7 @@ describe.each(Object.entries(SUITES))('a suite of %s', { timeout: RUN_MS_MAX }, 
   );
 });
 
-describe.each(someOf(Object.entries(SUITES), 1))(
+describe.runIf(thorough).each(someOf(Object.entries(SUITES), 1))(
   'a node that dies in a suite of %s',
   { timeout: RUN_MS_MAX },
   (_name, suite) => {
@@ -198,7 +198,7 @@ describe("a project's own runner", { timeout: RUN_MS_MAX }, () => {
     expect(readJunit(project.text('report.xml'))).toHaveLength(4);
   });
 
-  it('fails for a unit without a report, and for an empty list', async () => {
+  it.runIf(thorough)('fails for a unit without a report, and for an empty list', async () => {
     const project = ownProject();
     const forgetful = await project.split('./test.sh', '--env', 'FORGET=c');
     expect(forgetful).toMatchObject({ code: 1, tests: { passed: 3, failures: [{ file: 'c' }] } });
@@ -207,7 +207,7 @@ describe("a project's own runner", { timeout: RUN_MS_MAX }, () => {
     expect(empty).toMatchObject({ code: 1, tests: { failures: [{ message: 'it is empty, so no test ran' }] } });
   });
 
-  it("neither reads nor removes other files that fit the report's pattern", async () => {
+  it.runIf(thorough)("neither reads nor removes other files that fit the report's pattern", async () => {
     const project = ownProject('junit = "*.xml"');
     const others = { 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' };
     project.write(others);
@@ -253,7 +253,7 @@ describe("a project's own runner", { timeout: RUN_MS_MAX }, () => {
 describe.skipIf(SUITES.pytest.isLacking)('pytest', { timeout: RUN_MS_MAX }, () => {
   const passing = { 'test_b.py': 'def test_b(): pass' };
 
-  it('does not pass by its subtests if a test ends the process with exit 0', async () => {
+  it.runIf(thorough)('does not pass by its subtests if a test ends the process with exit 0', async () => {
     // This is how pytest 9 and pytest-subtests report a subtest.
     const text = `import os, pytest
 def test_many(request):
@@ -265,7 +265,7 @@ def test_exit(): os._exit(0)`;
     expect(run).toMatchObject({ code: 1, tests: { failures: expect.arrayContaining([inFile('test_a.py')]) } });
   });
 
-  it('skips what -x keeps from running, and merges the report that its settings ask for', async () => {
+  it.runIf(thorough)('skips what -x keeps from running, and merges the report that its settings ask for', async () => {
     const project = new Project({
       ...passing,
       'test_a.py': 'def test_first(): assert False\ndef test_second(): pass',
@@ -282,7 +282,7 @@ def test_exit(): os._exit(0)`;
   });
 });
 
-it('names a suite of `node --test` whose hook fails', { timeout: RUN_MS_MAX }, async () => {
+it.runIf(thorough)('names a suite of `node --test` whose hook fails', { timeout: RUN_MS_MAX }, async () => {
   const text = `const { after, describe, test } = require('node:test');
 describe('outer', () => describe('inner', () => { after(() => { throw new Error('boom'); }); test('t', () => {}); }));`;
   const run = await new Project({ 'a.test.js': text }).split('node --test');
@@ -330,7 +330,7 @@ describe('a suite that is not split', { timeout: RUN_MS_MAX }, () => {
 describe('coverage is judged on the whole', { timeout: RUN_MS_MAX }, () => {
   const HALVES = ['one', 'two'];
 
-  it('with vitest', async () => {
+  it.runIf(thorough)('with vitest', async () => {
     const project = new Project({
       'node_modules/.bin/vitest': SUITES.vitest.files['node_modules/.bin/vitest'] ?? '',
       'package.json': '{ "type": "module", "scripts": { "test": "vitest run --globals --coverage" } }',
@@ -350,7 +350,7 @@ describe('coverage is judged on the whole', { timeout: RUN_MS_MAX }, () => {
     });
   });
 
-  it.skipIf(SUITES.pytest.isLacking).each([
+  it.skipIf(!thorough || SUITES.pytest.isLacking).each([
     ['/usr/bin/python3 -m pytest --cov=lib --cov-fail-under=100', 0, ''],
     ['/usr/bin/python3 -m pytest --cov=lib --cov-fail-under=100 -v', 1, 'def three():\n    return 1\n'],
     [

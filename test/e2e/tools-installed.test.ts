@@ -6,6 +6,7 @@ import type { RunObject } from '../../src/protocol/control-socket.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { cleanEnv, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** Dependencies go to a node of this platform as they are installed. `peer` sees none of the folders here. */
@@ -70,7 +71,7 @@ function installed(name: string, install: string, more: Record<string, string> =
   return root;
 }
 
-describe('node_modules', () => {
+describe.runIf(thorough)('node_modules', () => {
   it('goes as it is, follows patches and removals here, and brings home what a generator writes', async () => {
     const root = installed('npm', 'npm install', {
       '.npmrc': '//registry.invalid/:_authToken=${NPM_TOKEN}\naudit=false\noffline=true\n',
@@ -180,7 +181,7 @@ describe('node_modules', () => {
   });
 });
 
-describe.skipIf(python === null)('a virtual environment', () => {
+describe.skipIf(!thorough || python === null)('a virtual environment', () => {
   const SITE = 'echo .venv/lib/*/site-packages';
 
   it('goes with what was installed by hand, unless Python imports from another folder', async () => {

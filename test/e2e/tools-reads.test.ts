@@ -7,7 +7,7 @@ import type { RunObject } from '../../src/protocol/control-socket.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { cleanEnv, TestMesh, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 type Files = Readonly<Record<string, string>>;
@@ -72,16 +72,19 @@ const CRATE = {
 };
 const FLAGS = { '.cargo/config.toml': '[build]\nrustflags = ["--cfg", "flag"]\n' };
 
-it.skipIf(cargo === null)('keeps cargo with the rustflags above its project, also behind make', async () => {
-  const cwd = project({ ...CRATE, ...FLAGS, 'app/Makefile': 'all:\n\tcargo run -q\nother:\n\techo other\n' });
-  const reason = 'cargo reads ../.cargo/config.toml, outside the project';
-  expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('here', 'flag true', reason));
-  expect(await run(cwd, 'make')).toMatchObject(ranOn('here', 'flag true', reason));
-  expect(await run(cwd, 'make other')).toMatchObject(ranOn('peer', 'other'));
-  expect((await run(cwd, 'cargo -V', ON_PEER)).notices).toEqual(noticeWith(reason));
-});
+it.skipIf(!thorough || cargo === null)(
+  'keeps cargo with the rustflags above its project, also behind make',
+  async () => {
+    const cwd = project({ ...CRATE, ...FLAGS, 'app/Makefile': 'all:\n\tcargo run -q\nother:\n\techo other\n' });
+    const reason = 'cargo reads ../.cargo/config.toml, outside the project';
+    expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('here', 'flag true', reason));
+    expect(await run(cwd, 'make')).toMatchObject(ranOn('here', 'flag true', reason));
+    expect(await run(cwd, 'make other')).toMatchObject(ranOn('peer', 'other'));
+    expect((await run(cwd, 'cargo -V', ON_PEER)).notices).toEqual(noticeWith(reason));
+  },
+);
 
-it.skipIf(cargo === null)("lets cargo go only to a node with the user's rustflags", async () => {
+it.skipIf(!thorough || cargo === null)("lets cargo go only to a node with the user's rustflags", async () => {
   const cwd = project(CRATE);
   const reason = 'has other settings than yours in ~/.cargo/config.toml (build.rustflags)';
   writeTree(homes.here, { '.cargo/config.toml': '[net]\noffline = true\n' });
@@ -96,7 +99,7 @@ it.skipIf(cargo === null)("lets cargo go only to a node with the user's rustflag
   expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('peer', 'flag true'));
 });
 
-it.skipIf(go === null)('keeps go with what `go env -w` has set, and with a go.work above', async () => {
+it.skipIf(!thorough || go === null)('keeps go with what `go env -w` has set, and with a go.work above', async () => {
   const cwd = project({ 'app/go.mod': 'module a\n' });
   shell(cwd, 'go env -w GOPROXY=off');
   expect(await run(cwd, 'go list -m')).toMatchObject(ranOn('peer', 'a'));
@@ -107,7 +110,7 @@ it.skipIf(go === null)('keeps go with what `go env -w` has set, and with a go.wo
   expect(await run(cwd, 'go env GOWORK')).toMatchObject(ranOn('here', 'go.work', 'go reads ../go.work'));
 });
 
-it('lets npm go only to a node with the settings that may change its result', async () => {
+it.runIf(thorough)('lets npm go only to a node with the settings that may change its result', async () => {
   const scripts = { pretest: 'echo pre > ran', test: 'cat ran || echo alone' };
   const cwd = project({ 'app/package.json': JSON.stringify({ scripts }) });
   writeTree(homes.here, { '.npmrc': 'ignore-scripts=true\nfund=false\n' });
@@ -133,7 +136,7 @@ it.each(
   expect(explained.stdout.toString()).toContain(reason);
 });
 
-it.skipIf(mvn === null)('keeps Maven with a snapshot that is installed here', async () => {
+it.skipIf(!thorough || mvn === null)('keeps Maven with a snapshot that is installed here', async () => {
   const named = '<groupId>org.x</groupId><artifactId>up</artifactId><version>1-SNAPSHOT</version>';
   const pom = (inner: string): string => `<project><modelVersion>4.0.0</modelVersion>${inner}</project>`;
   const installed = '.m2/repository/org/x/up/1-SNAPSHOT/up-1-SNAPSHOT.pom';
@@ -143,26 +146,29 @@ it.skipIf(mvn === null)('keeps Maven with a snapshot that is installed here', as
   expect(await run(cwd, 'mvn -o -B validate')).toMatchObject(ranOn('here', 'BUILD SUCCESS', reason));
 });
 
-it.skipIf(lfs === null)('keeps a checkout of git-lfs here, and loses no file to a node that tries one', async () => {
-  const old = 'git checkout HEAD~1 -- a.bin';
-  const cwd = project({ 'app/Makefile': `old:\n\t${old}\n` });
-  const commit = (text: string): string => `echo ${text} | tee a.bin b.bin c.bin; git add .; git commit -qm ${text}`;
-  shell(cwd, `git lfs install; git lfs track '*.bin'; ${commit('one')}; ${commit('two')}`);
-  const content = (): string => readFileSync(join(cwd, 'a.bin'), 'utf8');
-  // Without the filter git writes a pointer. With it, git removes the file and then fails.
-  for (const settings of ['', readFileSync(join(homes.here, '.gitconfig'), 'utf8')]) {
-    writeTree(homes.peer, { '.gitconfig': settings });
-    const ran = await run(cwd, 'make old', ON_PEER);
-    expect([content(), ran.changes?.held_back, ran.notices]).toEqual(['two\n', ['a.bin'], noticeWith('.git/lfs')]);
-    shell(cwd, 'git reset -q');
-  }
-  const meant = await run(cwd, 'rm b.bin; mv c.bin d.bin; seq 46 > a.bin', ON_PEER);
-  expect(meant.changes).toMatchObject({ held_back: [], deleted: ['b.bin', 'c.bin'] });
-  expect(await run(cwd, 'make old')).toMatchObject(ranOn('here', '', 'git-lfs'));
-  expect(content()).toBe('one\n');
-});
+it.skipIf(!thorough || lfs === null)(
+  'keeps a checkout of git-lfs here, and loses no file to a node that tries one',
+  async () => {
+    const old = 'git checkout HEAD~1 -- a.bin';
+    const cwd = project({ 'app/Makefile': `old:\n\t${old}\n` });
+    const commit = (text: string): string => `echo ${text} | tee a.bin b.bin c.bin; git add .; git commit -qm ${text}`;
+    shell(cwd, `git lfs install; git lfs track '*.bin'; ${commit('one')}; ${commit('two')}`);
+    const content = (): string => readFileSync(join(cwd, 'a.bin'), 'utf8');
+    // Without the filter git writes a pointer. With it, git removes the file and then fails.
+    for (const settings of ['', readFileSync(join(homes.here, '.gitconfig'), 'utf8')]) {
+      writeTree(homes.peer, { '.gitconfig': settings });
+      const ran = await run(cwd, 'make old', ON_PEER);
+      expect([content(), ran.changes?.held_back, ran.notices]).toEqual(['two\n', ['a.bin'], noticeWith('.git/lfs')]);
+      shell(cwd, 'git reset -q');
+    }
+    const meant = await run(cwd, 'rm b.bin; mv c.bin d.bin; seq 46 > a.bin', ON_PEER);
+    expect(meant.changes).toMatchObject({ held_back: [], deleted: ['b.bin', 'c.bin'] });
+    expect(await run(cwd, 'make old')).toMatchObject(ranOn('here', '', 'git-lfs'));
+    expect(content()).toBe('one\n');
+  },
+);
 
-it('keeps a command with a git dependency by ssh where the agent is', async () => {
+it.runIf(thorough)('keeps a command with a git dependency by ssh where the agent is', async () => {
   const manifest = { scripts: { test: 'echo ok' }, dependencies: { x: 'git+ssh://git@example.test/x.git' } };
   const cwd = project({ 'app/package.json': JSON.stringify(manifest) });
   const agent = { SSH_AUTH_SOCK: join(homes.here, 'agent') };
@@ -220,7 +226,7 @@ const MANAGED = [
   ['rustc', '.rustup/toolchains/beta-x86_64-unknown-linux-gnu/bin', '1.998.0', 'rustc', {}],
 ] as const;
 
-it('does the same with pyenv, mise, asdf and rustup', async () => {
+it.runIf(thorough)('does the same with pyenv, mise, asdf and rustup', async () => {
   for (const [tool, path, version] of MANAGED) install('peer', `${path}/${tool}`, version);
   for (const [tool, , version, family, files] of MANAGED) {
     await whenOffered(`${family}@${version}`);

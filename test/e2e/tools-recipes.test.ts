@@ -6,7 +6,7 @@ import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { REGISTRY_TOKEN, startRegistry, writeWheel } from '../fixtures/package-registry.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** Nodes of another platform make dependencies anew. What they get is what is installed here, or the user is told. */
@@ -94,7 +94,7 @@ const ofNode = (manifest: object, settings = ''): Env => ({
 });
 
 describe('npm', () => {
-  it('installs again with a patch that was edited and applied here, and not before', async () => {
+  it.runIf(thorough)('installs again with a patch that was edited and applied here, and not before', async () => {
     const scripts = { postinstall: 'cp patches/dep.patch node_modules/dep/index.js' };
     const files = { ...ofNode({ dependencies: { dep: '1' }, scripts }), 'patches/dep.patch': 'module.exports = 1' };
     const root = await project('patched', files, 'npm install');
@@ -105,42 +105,48 @@ describe('npm', () => {
     expect(await run(root, printing('dep'))).toMatchObject(there('2\n'));
   });
 
-  it('keeps commands here that would miss what was generated here, and installs only once for that', async () => {
-    const log = join(scratch, 'installs');
-    const scripts = { postinstall: `echo "$HOME" >> ${log}` };
-    const root = await project('generated', ofNode({ dependencies: { dep: '1' }, scripts }), 'npm install');
-    const generate = 'mkdir -p node_modules/.client && echo "module.exports = 7" > node_modules/.client/index.js';
-    await here(root, generate);
-    const difference = 'node_modules/.client is generated here and missing there';
-    const stays = { executed_on: 'origin', stdout: '7\n', route: expect.stringContaining(difference) };
-    expect(await run(root, printing('.client'))).toMatchObject(stays);
-    expect(await mesh.node('origin').must(['explain', ...ANYWHERE, '--', 'perl -e 0'], { cwd: root })).toContain(
-      difference,
-    );
-    expect(await run(root, printing('.client'))).toMatchObject(stays);
+  it.runIf(thorough)(
+    'keeps commands here that would miss what was generated here, and installs only once for that',
+    async () => {
+      const log = join(scratch, 'installs');
+      const scripts = { postinstall: `echo "$HOME" >> ${log}` };
+      const root = await project('generated', ofNode({ dependencies: { dep: '1' }, scripts }), 'npm install');
+      const generate = 'mkdir -p node_modules/.client && echo "module.exports = 7" > node_modules/.client/index.js';
+      await here(root, generate);
+      const difference = 'node_modules/.client is generated here and missing there';
+      const stays = { executed_on: 'origin', stdout: '7\n', route: expect.stringContaining(difference) };
+      expect(await run(root, printing('.client'))).toMatchObject(stays);
+      expect(await mesh.node('origin').must(['explain', ...ANYWHERE, '--', 'perl -e 0'], { cwd: root })).toContain(
+        difference,
+      );
+      expect(await run(root, printing('.client'))).toMatchObject(stays);
 
-    const named = await run(root, generate, ON_PEER);
-    expect(told(named)).toContain(difference);
-    expect(told(named)).toContain('the command changed dependencies on peer (node_modules/.client)');
-    expect(await run(root, printing('.client'))).toMatchObject({ ...there('7\n'), notices: [] });
-    expect(readFileSync(log, 'utf8').match(/peer/g)).toHaveLength(1);
-  });
+      const named = await run(root, generate, ON_PEER);
+      expect(told(named)).toContain(difference);
+      expect(told(named)).toContain('the command changed dependencies on peer (node_modules/.client)');
+      expect(await run(root, printing('.client'))).toMatchObject({ ...there('7\n'), notices: [] });
+      expect(readFileSync(log, 'utf8').match(/peer/g)).toHaveLength(1);
+    },
+  );
 
-  it('says how versions and links differ, and takes packages of one platform for no difference', async () => {
-    const manifest = { dependencies: { dep: '*' }, optionalDependencies: { 'for-aix': '1' } };
-    const files = { ...ofNode(manifest), 'own/package.json': '{"name":"dep","version":"2.0.0"}', 'own/index.js': '' };
-    const root = await project('versions', files, 'npm install --os aix');
-    expect(existsSync(join(root, 'node_modules/spare'))).toBe(true);
-    expect(await run(root, printing('dep'))).toMatchObject(there('dep-2.0.0\n'));
-    await here(root, 'npm install --no-save dep@1');
-    const notice = /dep is 1\.0\.0 here and 2\.0\.0 there.*from the lockfile.*--local/;
-    expect(told(await run(root, 'perl -e 0', ON_PEER))).toMatch(notice);
-    expect(told(await run(root, 'perl -e 0', ON_PEER))).toBe('');
-    expect(told(await run(root, 'perl -e "exit 1"', ON_PEER))).toMatch(notice);
-    await here(root, 'rm -r node_modules/dep && ln -s ../own node_modules/dep');
-    const route = expect.stringContaining('dep is a link to ./own here and 2.0.0 there');
-    expect(await run(root, 'perl -e 0')).toMatchObject({ executed_on: 'origin', route });
-  });
+  it.runIf(thorough)(
+    'says how versions and links differ, and takes packages of one platform for no difference',
+    async () => {
+      const manifest = { dependencies: { dep: '*' }, optionalDependencies: { 'for-aix': '1' } };
+      const files = { ...ofNode(manifest), 'own/package.json': '{"name":"dep","version":"2.0.0"}', 'own/index.js': '' };
+      const root = await project('versions', files, 'npm install --os aix');
+      expect(existsSync(join(root, 'node_modules/spare'))).toBe(true);
+      expect(await run(root, printing('dep'))).toMatchObject(there('dep-2.0.0\n'));
+      await here(root, 'npm install --no-save dep@1');
+      const notice = /dep is 1\.0\.0 here and 2\.0\.0 there.*from the lockfile.*--local/;
+      expect(told(await run(root, 'perl -e 0', ON_PEER))).toMatch(notice);
+      expect(told(await run(root, 'perl -e 0', ON_PEER))).toBe('');
+      expect(told(await run(root, 'perl -e "exit 1"', ON_PEER))).toMatch(notice);
+      await here(root, 'rm -r node_modules/dep && ln -s ../own node_modules/dep');
+      const route = expect.stringContaining('dep is a link to ./own here and 2.0.0 there');
+      expect(await run(root, 'perl -e 0')).toMatchObject({ executed_on: 'origin', route });
+    },
+  );
 
   it('brings nothing home that an install writes over sources, and the command finds these as they are here', async () => {
     const manifest = {
@@ -161,7 +167,7 @@ describe('npm', () => {
     expect(readFileSync(join(root, 'node_modules/own.js'), 'utf8')).toBe('theirs\n');
   });
 
-  it('names the variable that a failed install did not get, and works with it', async () => {
+  it.runIf(thorough)('names the variable that a failed install did not get, and works with it', async () => {
     const settings = `${registry.url.slice('http:'.length)}:_authToken=\${DEPLOY_KEY}\n`;
     const env = { DEPLOY_KEY: REGISTRY_TOKEN, ANOTHER_SECRET: 'not for npm' };
     const root = await project('token', ofNode({ dependencies: { 'private-dep': '1' } }, settings), 'npm install', env);
@@ -174,7 +180,7 @@ describe('npm', () => {
   });
 });
 
-describe.skipIf(npm12 === null)('install scripts', () => {
+describe.skipIf(!thorough || npm12 === null)('install scripts', () => {
   const dependencies = { native: '1', unasked: '1' };
   const builtOn = async (root: string, node: string, env: Env = {}): Promise<string> => {
     const answer = await run(root, 'ls node_modules/*/built.txt own.txt', ['--on', node], env);
@@ -197,7 +203,7 @@ describe.skipIf(npm12 === null)('install scripts', () => {
   });
 });
 
-describe.skipIf(pnpm === null)('pnpm', () => {
+describe.skipIf(!thorough || pnpm === null)('pnpm', () => {
   it('has the scripts that ran here, and the new files of a file: package', async () => {
     const files = {
       ...ofNode({ dependencies: { native: '1', own: 'file:./own' } }),

@@ -9,7 +9,7 @@ import { type DockerStandIn, startDocker } from '../fixtures/docker-stand-in.ts'
 import { CLI, isAlive, TestMesh, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 import { readTree, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 type Files = Readonly<Record<string, string>>;
@@ -82,7 +82,7 @@ async function said(cwd: string, line: string, flags?: readonly string[]): Promi
 
 const textOf = (root: string, name: string): string => readFileSync(join(root, name), 'latin1');
 
-describe.skipIf(sccache === null)('sccache', () => {
+describe.skipIf(!thorough || sccache === null)('sccache', () => {
   const sources = (word: string): Files => ({
     'a.c': `const char *word = "${word}";\n`,
     Makefile: 'a.o: a.c\n\tsccache gcc -c a.c -o a.o\n',
@@ -126,7 +126,7 @@ describe.skipIf(sccache === null)('sccache', () => {
   });
 });
 
-it('keeps other tools from servers outside, unless the submitter says otherwise', async () => {
+it.runIf(thorough)('keeps other tools from servers outside, unless the submitter says otherwise', async () => {
   const root = project({
     Makefile: 'all:\n\t@bazel build //:a; bazel --version; echo $$NX_DAEMON $$TURBO_DAEMON $$GRADLE_OPTS\n',
   });
@@ -136,7 +136,7 @@ it('keeps other tools from servers outside, unless the submitter says otherwise'
   expect(await said(root, 'command -v nerdctl || :')).toBe('');
 });
 
-it.each(
+it.runIf(thorough).each(
   someOf(
     [
       ['2.5.4', 'false\n'],
@@ -149,12 +149,12 @@ it.each(
   expect(await said(root, 'echo $TURBO_DAEMON', ['--on', 'peer', '--include', 'node_modules'])).toBe(value);
 });
 
-it("gives no notice of a view's variables to a command that is submitted in it", async () => {
+it.runIf(thorough)("gives no notice of a view's variables to a command that is submitted in it", async () => {
   const ran = await run(project({}), `node ${CLI} run --on here -- true`);
   expect([ran.return_code, ran.stderr]).toEqual([0, expect.not.stringContaining('variables')]);
 });
 
-describe('a container', () => {
+describe.runIf(thorough)('a container', () => {
   const COPY = 'alpine cp /src/in.txt /src/out.txt';
   const compose = (volume: string): string =>
     JSON.stringify({ services: { a: { image: 'alpine', volumes: [volume], command: COPY.split(' ').slice(1) } } });
@@ -199,7 +199,7 @@ describe('a container', () => {
   });
 });
 
-describe('a program that needs other accounts', () => {
+describe.runIf(thorough)('a program that needs other accounts', () => {
   const COPY = 'cp "$PWD/in.txt" out.txt';
   const MAKEFILE = `ENGINE ?= env\nall: a\na:\n\t@$(ENGINE) cp in.txt out.txt; pwd\nother:\n\tsudo true\n`;
 
@@ -234,7 +234,7 @@ describe('a program that needs other accounts', () => {
   });
 });
 
-it('ends a server with the node, but keeps it for a command that outlives the daemon', async () => {
+it.runIf(thorough)('ends a server with the node, but keeps it for a command that outlives the daemon', async () => {
   const root = project({});
   // Like a real client, this waits for its server. One that is not yet a server when the command ends would be ended.
   const start = `setsid -f sh -c 'echo $$; exec >/dev/null; while sleep 1; do :; done' A-server.jar 2>/dev/null | head -n 1`;

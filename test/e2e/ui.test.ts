@@ -16,7 +16,7 @@ import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, type Running, type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
-import { sized, soak } from '../fixtures/soak.ts';
+import { sized, soak, thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /** A server lasts through all tests of this file, which a busy machine makes longer than the usual limit of a command. */
@@ -113,18 +113,21 @@ describe('the server', () => {
     await expect.poll(() => existsSync(dirname(file))).toBe(false);
   });
 
-  it.skipIf(lacks('firefox-esr'))('lets Firefox reload the page to which that file has led it', async () => {
-    const told = join(mesh.root, 'firefox.args');
-    const BROWSER = writeScript(join(mesh.root, 'opener'), `printf %s "$*" > ${told}.new; mv ${told}.new ${told}`);
-    await serve(desk, [], { env: { BROWSER } });
-    await until('the browser', () => existsSync(told));
-    const tab = await firefoxTab(mesh.folder('firefox'));
-    await tab.open(`file://${readFileSync(told, 'utf8')}`);
-    await expect.poll(tab.text).toContain('tower');
-    await tab.reload();
-    await expect.poll(tab.text).toMatch(/tower|lets one browser in/);
-    expect(await tab.text()).toContain('tower');
-  });
+  it.skipIf(!thorough || lacks('firefox-esr'))(
+    'lets Firefox reload the page to which that file has led it',
+    async () => {
+      const told = join(mesh.root, 'firefox.args');
+      const BROWSER = writeScript(join(mesh.root, 'opener'), `printf %s "$*" > ${told}.new; mv ${told}.new ${told}`);
+      await serve(desk, [], { env: { BROWSER } });
+      await until('the browser', () => existsSync(told));
+      const tab = await firefoxTab(mesh.folder('firefox'));
+      await tab.open(`file://${readFileSync(told, 'utf8')}`);
+      await expect.poll(tab.text).toContain('tower');
+      await tab.reload();
+      await expect.poll(tab.text).toMatch(/tower|lets one browser in/);
+      expect(await tab.text()).toContain('tower');
+    },
+  );
 
   it('has a page of less than 150 KB, compressed', () => {
     const files = ['page.js', 'page.css', 'icon.svg'].map((name) => readFileSync(join(dirname(CLI), 'web', name)));
@@ -168,7 +171,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     onTestFinished(() => page.keyboard.press('Escape'));
   }
 
-  it('shows each machine with its load and jobs, and what waits behind what', async () => {
+  it.runIf(thorough)('shows each machine with its load and jobs, and what waits behind what', async () => {
     await reads(card('desk')).toMatch(/^desk idle this machine · .* Processor 1 % Memory 10 % Slots 0 of 4$/);
     await begin('tower', 'sleep 601');
     await begin('tower', 'sleep 602');
@@ -182,7 +185,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(part('Queue')).toBe('Queue Nothing waits.');
   });
 
-  it('shows output as it comes, in its colours, and runs a job again', async () => {
+  it.runIf(thorough)('shows output as it comes, in its colours, and runs a job again', async () => {
     const gate = join(mesh.root, 'gate');
     const first = await begin(
       'laptop',
@@ -211,14 +214,14 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     );
   });
 
-  it('does not offer to run a job again whose options or input it does not know', async () => {
+  it.runIf(thorough)('does not offer to run a job again whose options or input it does not know', async () => {
     await run('laptop', 'echo own variable', '--env', 'DRY=1');
     await desk.run(['run', '--on', 'laptop', '--', 'cat # fed'], { cwd, input: 'x' });
     const { jobs } = await desk.ask((api) => api.call('jobs', { all: false }));
     expect(jobs.slice(0, 3).map(({ again }) => again?.node)).toEqual([undefined, undefined, 'laptop']);
   });
 
-  it('still knows that a job had input after its daemon and its client were killed', async () => {
+  it.runIf(thorough)('still knows that a job had input after its daemon and its client were killed', async () => {
     const line = 'cat; sleep 603';
     const fed = desk.start(['run', '--on', 'laptop', '--', line], { cwd, input: 'fed' });
     await until('it has read', () => fed.stdoutSoFar().includes('fed'));
@@ -235,7 +238,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(record.again).toBeUndefined();
   });
 
-  it('shows what a job changed and what is held back, and applies and undoes that', async () => {
+  it.runIf(thorough)('shows what a job changed and what is held back, and applies and undoes that', async () => {
     const read = (name: string) => existsSync(join(cwd, name)) && readFileSync(join(cwd, name), 'utf8');
     await run('laptop', 'echo second >> a.txt; echo A=1 > .envrc');
     await show('echo second');
@@ -257,7 +260,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect([read('a.txt'), read('.envrc')]).toEqual(['first\n', false]);
   });
 
-  it('keeps a light command of an agent here when it is run again', async () => {
+  it.runIf(thorough)('keeps a light command of an agent here when it is run again', async () => {
     const mcp = await McpSession.start(desk.home, cwd);
     await mcp.call('cluster_bash', { command: 'echo light' }).finally(() => mcp.close());
     await show('echo light');
@@ -269,28 +272,31 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(await why()).toBe(first);
   });
 
-  it('gives the focus back after a job, goes back and forward, and says what is wrong with an id', async () => {
-    const focused = () => reads(page.locator(':focus'));
-    await page.getByRole('group', { name: /^List of jobs/ }).press('ArrowDown');
-    for (const close of [() => page.keyboard.press('Escape'), () => page.goBack()]) {
-      await page.keyboard.press('Enter');
+  it.runIf(thorough)(
+    'gives the focus back after a job, goes back and forward, and says what is wrong with an id',
+    async () => {
+      const focused = () => reads(page.locator(':focus'));
+      await page.getByRole('group', { name: /^List of jobs/ }).press('ArrowDown');
+      for (const close of [() => page.keyboard.press('Escape'), () => page.goBack()]) {
+        await page.keyboard.press('Enter');
+        await reads(job()).toMatch(/^✓ echo light/);
+        await close();
+        await expect.poll(() => job().count()).toBe(0);
+        await focused().toMatch(/^✓ echo light/);
+      }
+      await page.goForward();
       await reads(job()).toMatch(/^✓ echo light/);
-      await close();
-      await expect.poll(() => job().count()).toBe(0);
-      await focused().toMatch(/^✓ echo light/);
-    }
-    await page.goForward();
-    await reads(job()).toMatch(/^✓ echo light/);
-    await page.evaluate(`location.hash = '#job=ab'`);
-    await reads(job()).toMatch(/^Job ab Close "ab" is no job id/);
-    await page.keyboard.press('Escape');
-    await page.getByRole('group', { name: /^Time line/ }).press('ArrowDown');
-    expect(await page.locator('.bar:focus').count()).toBe(1);
-    await page.keyboard.press('Tab');
-    expect(await page.locator('.time-line :focus').count()).toBe(0);
-  });
+      await page.evaluate(`location.hash = '#job=ab'`);
+      await reads(job()).toMatch(/^Job ab Close "ab" is no job id/);
+      await page.keyboard.press('Escape');
+      await page.getByRole('group', { name: /^Time line/ }).press('ArrowDown');
+      expect(await page.locator('.bar:focus').count()).toBe(1);
+      await page.keyboard.press('Tab');
+      expect(await page.locator('.time-line :focus').count()).toBe(0);
+    },
+  );
 
-  it('shows a conflict with its difference', async () => {
+  it.runIf(thorough)('shows a conflict with its difference', async () => {
     const [gate, line] = [join(mesh.root, 'gate-conflict'), 'echo theirs > a.txt'];
     const id = await begin('laptop', `${line}; echo begun; until [ -e ${gate} ]; do sleep 0.1; done`);
     await until('it has written', async () => (await desk.run(['logs', id])).stdout.includes('begun'));
@@ -314,7 +320,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(readFileSync(join(cwd, 'a.txt'), 'utf8')).toBe('lost\n');
   });
 
-  it('has only real failures in its banner, until they succeed or are dismissed', async () => {
+  it.runIf(thorough)('has only real failures in its banner, until they succeed or are dismissed', async () => {
     const [banner, mended] = [page.locator('.failures'), 'test -e mended'];
     await banner.getByRole('button', { name: 'Dismiss' }).click();
     await run('laptop', mended);
@@ -330,7 +336,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(await banner.count()).toBe(0);
   });
 
-  it('lists no job of doctor, and takes no shell for work', async () => {
+  it.runIf(thorough)('lists no job of doctor, and takes no shell for work', async () => {
     await desk.run(['doctor', '--try']);
     const shell = desk.start(['shell', 'laptop'], { cwd, input: 'pipe' });
     onTestFinished(async () => void (shell.child.stdin?.end(), await shell.done));
@@ -354,35 +360,38 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(job()).toMatch(/succeeded.* active: \S+shop\/env .* Asked by this page/);
   });
 
-  it('has a lane for each machine, on which a batch is a few bars and its failure stands out', async () => {
-    const items = Array.from({ length: 100 }, (_, at) => String(at));
-    await desk.run(['map', '--on', 'laptop', '--', 'test {} != 77', ':::', ...items], { cwd });
-    const lane = page.getByRole('group', { name: 'Jobs of laptop' });
-    for (let times = 0; times < 4; times++) await page.getByRole('button', { name: 'Zoom out' }).click();
-    await expect
-      .poll(() =>
-        lane
-          .getByRole('link', { name: 'test 77 != 77: exit 1' })
-          .or(lane.getByRole('button', { name: /\d\d jobs.* failed/ }))
-          .count(),
-      )
-      .toBeGreaterThan(0);
-    expect(await lane.locator('.bar').count()).toBeLessThan(40);
-    const line = page.getByRole('group', { name: /^Time line/ });
-    const ticks = () => line.locator('.tick:not(:empty)').allInnerTexts();
-    const before = await ticks();
-    await line.hover({ position: { x: 300, y: 10 } });
-    await page.mouse.down();
-    await page.mouse.move(900, ((await line.boundingBox())?.y ?? 0) + 10, { steps: 3 });
-    await page.mouse.up();
-    await expect.poll(async () => (await ticks()).includes(before.at(-1) ?? '')).toBe(false);
-    await page.getByRole('button', { name: 'Back to now' }).click();
-    await lane.getByRole('link', { name: 'test 77 != 77: exit 1' }).press('Enter');
-    await reads(job()).toContain('Asked by a batch (map)');
-    await page.keyboard.press('Escape');
-  });
+  it.runIf(thorough)(
+    'has a lane for each machine, on which a batch is a few bars and its failure stands out',
+    async () => {
+      const items = Array.from({ length: 100 }, (_, at) => String(at));
+      await desk.run(['map', '--on', 'laptop', '--', 'test {} != 77', ':::', ...items], { cwd });
+      const lane = page.getByRole('group', { name: 'Jobs of laptop' });
+      for (let times = 0; times < 4; times++) await page.getByRole('button', { name: 'Zoom out' }).click();
+      await expect
+        .poll(() =>
+          lane
+            .getByRole('link', { name: 'test 77 != 77: exit 1' })
+            .or(lane.getByRole('button', { name: /\d\d jobs.* failed/ }))
+            .count(),
+        )
+        .toBeGreaterThan(0);
+      expect(await lane.locator('.bar').count()).toBeLessThan(40);
+      const line = page.getByRole('group', { name: /^Time line/ });
+      const ticks = () => line.locator('.tick:not(:empty)').allInnerTexts();
+      const before = await ticks();
+      await line.hover({ position: { x: 300, y: 10 } });
+      await page.mouse.down();
+      await page.mouse.move(900, ((await line.boundingBox())?.y ?? 0) + 10, { steps: 3 });
+      await page.mouse.up();
+      await expect.poll(async () => (await ticks()).includes(before.at(-1) ?? '')).toBe(false);
+      await page.getByRole('button', { name: 'Back to now' }).click();
+      await lane.getByRole('link', { name: 'test 77 != 77: exit 1' }).press('Enter');
+      await reads(job()).toContain('Asked by a batch (map)');
+      await page.keyboard.press('Escape');
+    },
+  );
 
-  it("finds an agent's job on another node, and adds up the work done elsewhere", async () => {
+  it.runIf(thorough)("finds an agent's job on another node, and adds up the work done elsewhere", async () => {
     const mcp = await McpSession.start(mesh.node('laptop').home, cwd);
     await mcp.call('offload_to', { command: 'echo from an agent', node_id: 'tower' }).finally(() => mcp.close());
     await page.getByRole('searchbox').fill('AGENT tower');
@@ -396,7 +405,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     );
   });
 
-  it('shows a drained machine, an unreachable one, and what doctor advises', async () => {
+  it.runIf(thorough)('shows a drained machine, an unreachable one, and what doctor advises', async () => {
     await desk.must(['drain', 'laptop']);
     await reads(card('laptop')).toContain('drained');
     await desk.must(['undrain', 'laptop']);
@@ -421,36 +430,44 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(await page.locator('img').count()).toBe(0);
   });
 
-  it('says that the daemon is gone, comes back by itself, and has only the rows in sight of 5,000 jobs', async () => {
-    const { local_node: self, mesh_id: id } = await desk.status();
-    await desk.down();
-    await reads(page.getByRole('alert')).toContain('The daemon does not answer');
-    const lines = Array.from({ length: 5000 }, (_, at) => {
-      const atMs = Date.now() - 3_600_000 - at * 2000;
-      const ended = { state: 'finished', reason: 'exited', return_code: 0, finished_ms: atMs + 900, duration_ms: 900 };
-      const names = {
-        origin_id: self,
-        executed_on_id: self,
-        executed_on: at === 4999 ? `${MARKUP}\x1b[2J` : 'desk',
-        mesh: id,
-      };
-      const record = {
-        ...ended,
-        ...names,
-        job: makeJobId(atMs, randomBytes(16)),
-        command: `make old${at}`,
-        submitted_ms: atMs,
-      };
-      return encodeEntry({ e: 'finished', record: jobRecord(record as Partial<JobRecord>) });
-    });
-    appendFileSync(join(desk.home, 'jobs/origin.journal'), Buffer.concat(lines));
-    await desk.up();
-    await reads(page.getByRole('alert')).toBe('');
-    await page.context().close();
-    await mesh.linked();
-    page = await open(mesh.node('laptop'));
-    await reads(part('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
-    const framesPerSecond = await page.evaluate(`(async () => {
+  it.runIf(thorough)(
+    'says that the daemon is gone, comes back by itself, and has only the rows in sight of 5,000 jobs',
+    async () => {
+      const { local_node: self, mesh_id: id } = await desk.status();
+      await desk.down();
+      await reads(page.getByRole('alert')).toContain('The daemon does not answer');
+      const lines = Array.from({ length: 5000 }, (_, at) => {
+        const atMs = Date.now() - 3_600_000 - at * 2000;
+        const ended = {
+          state: 'finished',
+          reason: 'exited',
+          return_code: 0,
+          finished_ms: atMs + 900,
+          duration_ms: 900,
+        };
+        const names = {
+          origin_id: self,
+          executed_on_id: self,
+          executed_on: at === 4999 ? `${MARKUP}\x1b[2J` : 'desk',
+          mesh: id,
+        };
+        const record = {
+          ...ended,
+          ...names,
+          job: makeJobId(atMs, randomBytes(16)),
+          command: `make old${at}`,
+          submitted_ms: atMs,
+        };
+        return encodeEntry({ e: 'finished', record: jobRecord(record as Partial<JobRecord>) });
+      });
+      appendFileSync(join(desk.home, 'jobs/origin.journal'), Buffer.concat(lines));
+      await desk.up();
+      await reads(page.getByRole('alert')).toBe('');
+      await page.context().close();
+      await mesh.linked();
+      page = await open(mesh.node('laptop'));
+      await reads(part('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
+      const framesPerSecond = await page.evaluate(`(async () => {
       const list = document.querySelector('.job-list');
       list.scrollIntoView();
       const startMs = performance.now();
@@ -460,17 +477,18 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       }
       return Math.round(${FRAMES * 1000} / (performance.now() - startMs));
     })()`);
-    if (soak) console.log(`5,000 jobs scroll at ${String(framesPerSecond)} frames a second`);
-    await reads(part('Jobs').getByRole('link').last()).toContain(`make old4999 exit 0 ${MARKUP}\\u001b[2J`);
-    expect([await part('Jobs').getByRole('link').count(), await page.locator('img').count()]).toEqual([18, 0]);
-    await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
-    await page.keyboard.press('End');
-    await reads(page.locator(':focus')).toContain('make old4999');
-    await page.keyboard.press('PageUp');
-    await reads(page.locator(':focus')).toContain('make old4989');
-  });
+      if (soak) console.log(`5,000 jobs scroll at ${String(framesPerSecond)} frames a second`);
+      await reads(part('Jobs').getByRole('link').last()).toContain(`make old4999 exit 0 ${MARKUP}\\u001b[2J`);
+      expect([await part('Jobs').getByRole('link').count(), await page.locator('img').count()]).toEqual([18, 0]);
+      await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
+      await page.keyboard.press('End');
+      await reads(page.locator(':focus')).toContain('make old4999');
+      await page.keyboard.press('PageUp');
+      await reads(page.locator(':focus')).toContain('make old4989');
+    },
+  );
 
-  it('fits a phone, lives through a reload, and gives another browser nothing', async () => {
+  it.runIf(thorough)('fits a phone, lives through a reload, and gives another browser nothing', async () => {
     const project = mesh.folder('customer-portal-frontend-v2');
     writeTree(project, { '.meshwork.toml': '' });
     await desk.run(['run', '--on', 'laptop', '--', 'true'], { cwd: project });
@@ -484,7 +502,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(other.locator('body')).toMatch(/^An address of `meshwork ui` lets one browser in/);
   });
 
-  it('shows a mesh of one how to add a machine, with a token that works', async () => {
+  it.runIf(thorough)('shows a mesh of one how to add a machine, with a token that works', async () => {
     const tower = mesh.node('tower');
     await page.context().close();
     await mesh.node('laptop').must(['leave']);

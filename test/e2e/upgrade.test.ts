@@ -20,7 +20,7 @@ import { type NodeId, VERSION } from '../../src/util/index.ts';
 import { CLI, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import { mockedAccount, realAccount } from '../fixtures/service-managers.ts';
-import { soak, someOf } from '../fixtures/soak.ts';
+import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 const OLD = '0.9.0';
 /** Has the new build's daemon run the file `fault` of its home first, if there is one. */
@@ -110,7 +110,7 @@ describe('upgrade', () => {
     expect(auditOf(mesh.node('laptop').home)).toEqual(['refused: it is no admin']);
   });
 
-  it('changes nothing if the package is damaged, or if a second transfer begins', async () => {
+  it.runIf(thorough)('changes nothing if the package is damaged, or if a second transfer begins', async () => {
     const node = (await mesh.node('tower').status()).local_node as NodeId;
     const send = async (step: UpgradeStep) => desk.ask((api) => api.call('upgrade', { node, step }));
     const [first, second, before] = [randomUUID(), randomUUID(), buildHashOf(packageOf('tower'))];
@@ -164,7 +164,7 @@ describe('upgrade', () => {
     expect(await desk.ask((api) => api.call('upgrade', { node, step }))).toMatchObject({ outcome: 'newer' });
   });
 
-  it.each(
+  it.runIf(thorough).each(
     someOf(
       [
         ['[upgrade]\naccept = "none"', 'upgrade.accept is "none"'],
@@ -221,7 +221,7 @@ describe('upgrade', () => {
   );
 });
 
-it('`up --name` holds at the next `up`', async () => {
+it.runIf(thorough)('`up --name` holds at the next `up`', async () => {
   const laptop = mesh.node('laptop');
   await laptop.down();
   expect(await laptop.must(['up', ...laptop.upFlags.slice(2)])).toMatch(/^started: laptop /);

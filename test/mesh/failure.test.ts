@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fullMesh, NodeSet, processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 const FREEZE_MS = 8_000;
 const EXIT_MESHWORK = 125;
@@ -44,7 +44,7 @@ beforeAll(async () => {
 });
 afterAll(() => set.close());
 
-describe('a node that dies', () => {
+describe.runIf(thorough)('a node that dies', () => {
   it('is suspect, then dead, gets no job meanwhile, and is back soon after its start', async () => {
     const [a, b, c] = [node(0), node(1), node(2)];
     await c.kill();
@@ -64,7 +64,7 @@ describe('a node that dies', () => {
   });
 });
 
-describe('a member that was silent since this node started', () => {
+describe.runIf(thorough)('a member that was silent since this node started', () => {
   it('is told as unreachable, not as unknown, and runs what it is given once it is back', async () => {
     const [a, b, c] = [node(0), node(1), node(2)];
     await c.kill();
@@ -81,7 +81,7 @@ describe('a member that was silent since this node started', () => {
   });
 });
 
-describe('a node that froze', () => {
+describe.runIf(thorough)('a node that froze', () => {
   it('accuses nobody when it wakes, and is alive again for the others', async () => {
     const [a, c] = [node(0), node(2)];
     const frozen = performance.now();
@@ -104,7 +104,7 @@ describe('a node that froze', () => {
   });
 });
 
-describe('what runs when something dies', () => {
+describe.runIf(thorough)('what runs when something dies', () => {
   it("the executor's daemon: exit 125, and the daemon that comes back ends the command", async () => {
     const [a, b] = [node(0), node(1)];
     const { mark, command } = tree();

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { background, finished, foreground, GatedCommand, jobSpec, readLog } from '../fixtures/job-rig.ts';
 import { fullMesh, IDLE, NodeSet, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { soak, someOf } from '../fixtures/soak.ts';
+import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 
@@ -35,7 +35,7 @@ async function backUp(victim: TestNode): Promise<void> {
   await fullMesh(nodes, END_MS_MAX);
 }
 
-describe("the origin's daemon is killed during a background job", () => {
+describe.runIf(thorough)("the origin's daemon is killed during a background job", () => {
   it.each(someOf(['a', 'b'], 1))(
     'on %s: it goes on; started again it tells status, output and exit code',
     async (where) => {
@@ -72,7 +72,7 @@ describe("the origin's daemon is killed during a background job", () => {
   });
 });
 
-describe("the executor's daemon is killed", () => {
+describe.runIf(thorough)("the executor's daemon is killed", () => {
   it('during a background job: the command goes on, its end and output are there after the restart', async () => {
     const [a, b, c] = [node(0), node(1), node(2)];
     const command = new GatedCommand(set.folder);

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { background, finished, GatedCommand, jobSpec, numberedLines, readLog } from '../fixtures/job-rig.ts';
 import { NodeSet, processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 const LINES = 200_000;
@@ -22,7 +23,7 @@ const three = (): readonly [TestNode, TestNode, TestNode] => {
   return [a, b, c];
 };
 
-describe('output of a job that ran on b for a', () => {
+describe.runIf(thorough)('output of a job that ran on b for a', () => {
   it('read from an offset at each of three nodes it is the tail, during and after the run', async () => {
     const [a] = three();
     const gate = join(set.folder, 'logs-gate');
@@ -74,7 +75,7 @@ describe('output of a job that ran on b for a', () => {
   });
 });
 
-describe('cancel from a third node', () => {
+describe.runIf(thorough)('cancel from a third node', () => {
   it('ends the tree; a second one says how it ended', async () => {
     const [a, , c] = three();
     const command = new GatedCommand(set.folder);
@@ -97,7 +98,7 @@ describe('cancel from a third node', () => {
   });
 });
 
-describe('ids', () => {
+describe.runIf(thorough)('ids', () => {
   it('unknown ones are told apart from ambiguous beginnings', async () => {
     const [a, , c] = three();
     const jobs = await Promise.all([0, 1].map(() => background(a, jobSpec('true', 'b'))));

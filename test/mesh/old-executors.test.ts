@@ -15,7 +15,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import type { RunObject } from '../../src/client/types.ts';
 import { CLI, PATIENT_LIMIT_S, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let desk: TestNode;
@@ -88,7 +88,7 @@ async function update(node: TestNode): Promise<void> {
 /** One adapter serves both releases, so they take turns. Under --soak, each test runs with both. */
 const RELEASES = someOf([RELEASED, SECOND_RELEASE].filter(hasCommit), 1);
 
-describe.each(RELEASES)('an executor of release %s', (release) => {
+describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) => {
   beforeAll(() => startMesh({ old: buildAt(release).cli }));
   beforeEach(newProject);
   afterAll(() => mesh.stop());
@@ -286,7 +286,7 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
   });
 });
 
-describe.each(RELEASES)('an origin that is updated from release %s', (release) => {
+describe.runIf(thorough).each(RELEASES)('an origin that is updated from release %s', (release) => {
   const startOldMesh = (): Promise<void> => startMesh({ desk: buildAt(release).cli, old: buildAt(release).cli });
 
   // One update serves these tests. Each has a project of its own, and leaves the mesh as the next one needs it.
@@ -370,53 +370,59 @@ describe.each(RELEASES)('an origin that is updated from release %s', (release) =
   });
 });
 
-it.runIf(hasCommit(SECOND_RELEASE))('brings a commit through a spare mirror that is older than its job', async () => {
-  const { cli } = buildAt(SECOND_RELEASE);
-  await startMesh({ desk: cli, old: cli });
-  onTestFinished(() => mesh.stop());
-  newProject();
-  await runOld('echo A=1 > .envrc');
-  await update(desk);
-  await until('it is on the shelf', () => readdirSync(join(desk.home, 'workspaces', 'changes')).length === 0);
-  write('d.txt', 'd\n');
-  git('add', '.');
-  git('commit', '-qm', 'mine');
-  const job = await begin('true', 'updated', 'echo c > c.txt; git add c.txt; git commit -qm job');
-  // Now no branch here has the commit on which the job builds.
-  git('commit', '--amend', '-qm', 'amended');
-  await update(old);
-  await finish(job, 'updated');
-  expect([git('log', '--format=%s'), git('status', '--short'), read('c.txt')]).toEqual([
-    'job\namended\nfirst',
-    '',
-    'c\n',
-  ]);
-});
+it.runIf(thorough && hasCommit(SECOND_RELEASE))(
+  'brings a commit through a spare mirror that is older than its job',
+  async () => {
+    const { cli } = buildAt(SECOND_RELEASE);
+    await startMesh({ desk: cli, old: cli });
+    onTestFinished(() => mesh.stop());
+    newProject();
+    await runOld('echo A=1 > .envrc');
+    await update(desk);
+    await until('it is on the shelf', () => readdirSync(join(desk.home, 'workspaces', 'changes')).length === 0);
+    write('d.txt', 'd\n');
+    git('add', '.');
+    git('commit', '-qm', 'mine');
+    const job = await begin('true', 'updated', 'echo c > c.txt; git add c.txt; git commit -qm job');
+    // Now no branch here has the commit on which the job builds.
+    git('commit', '--amend', '-qm', 'amended');
+    await update(old);
+    await finish(job, 'updated');
+    expect([git('log', '--format=%s'), git('status', '--short'), read('c.txt')]).toEqual([
+      'job\namended\nfirst',
+      '',
+      'c\n',
+    ]);
+  },
+);
 
-it.each(RELEASES)('keeps the changes of a job whose executor goes back to release %s', async (release) => {
-  await startMesh({});
-  onTestFinished(() => mesh.stop());
-  newProject();
-  // The first release can't take a running command over, so this one does its work first.
-  const job = await begin('echo early > early.txt; rm sub/b.txt; git add -A; git commit -qm job', 'back', 'true');
-  old.install(buildAt(release).cli);
-  await old.crash();
-  await old.up();
-  await mesh.linked();
-  open('back');
-  const ended = await desk.run(['wait', job]);
-  expect([ended.code, ended.stderr.toString()]).toEqual([
-    125,
-    expect.stringContaining('gone back to an earlier release'),
-  ]);
-  expect(await runOld('cat sub/b.txt; echo next > next.txt')).toMatchObject({
-    stdout: 'b\n',
-    notices: expect.arrayContaining([expect.stringContaining(`what job ${job} changed is missing`)]),
-  });
-  // That release deletes the trees that it does not list.
-  expect(await old.json(['workspaces'])).toMatchObject({ workspaces: [{}, {}] });
-  await update(old);
-  await desk.must(['apply', job]);
-  expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual(['early\n', false, 'job\nfirst']);
-  expect(await runOld('git status --short')).toMatchObject({ stdout: '?? next.txt\n' });
-});
+it.runIf(thorough).each(RELEASES)(
+  'keeps the changes of a job whose executor goes back to release %s',
+  async (release) => {
+    await startMesh({});
+    onTestFinished(() => mesh.stop());
+    newProject();
+    // The first release can't take a running command over, so this one does its work first.
+    const job = await begin('echo early > early.txt; rm sub/b.txt; git add -A; git commit -qm job', 'back', 'true');
+    old.install(buildAt(release).cli);
+    await old.crash();
+    await old.up();
+    await mesh.linked();
+    open('back');
+    const ended = await desk.run(['wait', job]);
+    expect([ended.code, ended.stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining('gone back to an earlier release'),
+    ]);
+    expect(await runOld('cat sub/b.txt; echo next > next.txt')).toMatchObject({
+      stdout: 'b\n',
+      notices: expect.arrayContaining([expect.stringContaining(`what job ${job} changed is missing`)]),
+    });
+    // That release deletes the trees that it does not list.
+    expect(await old.json(['workspaces'])).toMatchObject({ workspaces: [{}, {}] });
+    await update(old);
+    await desk.must(['apply', job]);
+    expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual(['early\n', false, 'job\nfirst']);
+    expect(await runOld('git status --short')).toMatchObject({ stdout: '?? next.txt\n' });
+  },
+);

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { CLI, processesAt, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE, THIRD_RELEASE } from '../fixtures/other-builds.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 const RELEASES = someOf([RELEASED, SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1);
 
@@ -129,7 +129,7 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     expect(readFileSync(join(desk.home, 'config.toml'), 'utf8')).toContain('[exec]');
   });
 
-  it('jobs that ran during the update end as they would have, here and on the other node', async () => {
+  it.runIf(thorough)('jobs that ran during the update end as they would have, here and on the other node', async () => {
     writeFileSync(gate('updated'), '');
     expect((await desk.run(['wait', jobs.here])).code).toBe(6);
     expect(await desk.must(['logs', jobs.here])).toBe('begun\nover\n');
@@ -149,17 +149,20 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     expect(readFileSync(join(desk.home, 'conflicts', jobs.conflict, 'mine.txt'), 'utf8')).toBe('theirs\n');
   });
 
-  it('changes that it keeps for another node are applied there', async () => {
+  it.runIf(thorough)('changes that it keeps for another node are applied there', async () => {
     expect(await apply(tower, jobs.ofTower)).toMatchObject({ returned: ['.mcp.json'], held_back: [] });
     expect(read('.mcp.json')).toBe('{}\n');
   });
 
-  it('changes that wait are applied once the other node is updated, too, and the project goes on there', async () => {
-    await update(tower);
-    expect(await apply(desk, jobs.cancelledToo)).toMatchObject({ returned: ['later.txt'] });
-    expect(read('later.txt')).toBe('later\n');
-    expect(await runOn('tower', 'cat later.txt mine.txt')).toMatchObject({ stdout: 'later\nmine\n', return_code: 0 });
-  });
+  it.runIf(thorough)(
+    'changes that wait are applied once the other node is updated, too, and the project goes on there',
+    async () => {
+      await update(tower);
+      expect(await apply(desk, jobs.cancelledToo)).toMatchObject({ returned: ['later.txt'] });
+      expect(read('later.txt')).toBe('later\n');
+      expect(await runOn('tower', 'cat later.txt mine.txt')).toMatchObject({ stdout: 'later\nmine\n', return_code: 0 });
+    },
+  );
 });
 
 describe.each(someOf([SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1))('a node of the release %s', (release) => {

@@ -15,7 +15,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 /** One adapter serves both releases, so they take turns. Under --soak, each test runs with both. */
@@ -102,7 +102,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(again).toMatchObject({ stdout: project.shell(list), changes: { returned: [], deleted: [] } });
   });
 
-  it('has its repository there, and gets a commit by `apply`', async () => {
+  it.runIf(thorough)('has its repository there, and gets a commit by `apply`', async () => {
     const project = new Project(mesh, 'git');
     const looked = await project.run('git diff-index --quiet HEAD && git status --short && git log --format=%s');
     expect(looked).toMatchObject({ stdout: 'first\n', changes: { returned: [], held_back: [] } });
@@ -125,7 +125,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect([project.read('a.txt'), library.read('a.txt')]).toEqual(['stashed\n', 'changed\n']);
   });
 
-  it('sends and gets more files than one batch holds, also those that a command locks', async () => {
+  it.runIf(thorough)('sends and gets more files than one batch holds, also those that a command locks', async () => {
     const files = Array.from({ length: 4200 }, (_, at) => [`many/${at % 7}/${at}`, randomBytes(3000)] as const);
     const project = new Project(mesh, 'many', { '.gitignore': '' });
     for (const [path, content] of files) project.write(path, content);
@@ -152,7 +152,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(changes).toMatchObject({ returned: [], deleted: ['c.txt'] });
   });
 
-  it('runs with `--clean` and `--no-return`', async () => {
+  it.runIf(thorough)('runs with `--clean` and `--no-return`', async () => {
     const project = new Project(mesh, 'private');
     await project.run('mkdir build; touch build/x');
     await project.run('test ! -e build && echo clean > a.txt', ['--clean']);
@@ -161,7 +161,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect([project.read('a.txt'), project.has('stray')]).toEqual(['clean\n', false]);
   });
 
-  it('has dependencies prepared once, and sees the project at its own path', async () => {
+  it.runIf(thorough)('has dependencies prepared once, and sees the project at its own path', async () => {
     const settings = '[prepare]\nrun = "mkdir -p node_modules && echo made >> node_modules/runs"\n';
     const project = new Project(mesh, 'prepared', { '.gitignore': 'node_modules\n', '.meshwork.toml': settings });
     project.write('node_modules/own', '');
@@ -190,7 +190,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     await long.end();
   });
 
-  it('gets the changes of a cancelled job by `apply` alone, also after a restart there', async () => {
+  it.runIf(thorough)('gets the changes of a cancelled job by `apply` alone, also after a restart there', async () => {
     const project = new Project(mesh, 'held');
     const job = await project.cancelled('echo half > half; rm b.txt');
     expect((await project.run('test ! -e half && cat b.txt')).stdout).toBe('b\n');
@@ -200,7 +200,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect([project.read('half'), project.has('b.txt')]).toEqual(['half\n', false]);
   });
 
-  it('gets the changes of a job during which the executor was restarted', async () => {
+  it.runIf(thorough)('gets the changes of a job during which the executor was restarted', async () => {
     const project = new Project(mesh, 'restart');
     const job = await project.begin('echo before > before', 'echo after > a.txt');
     await mesh.node('tower').must(['restart']);
@@ -209,7 +209,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(['before', 'a.txt'].map(project.read)).toEqual(['before\n', 'after\n']);
   });
 
-  it('goes on in the same tree after its own upgrade, and nothing old comes back', async () => {
+  it.runIf(thorough)('goes on in the same tree after its own upgrade, and nothing old comes back', async () => {
     const project = new Project(mesh, 'upgraded');
     await project.run('echo job > a.txt; echo made > made');
     const job = await project.cancelled('echo half > half');

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { JobSpec } from '../../src/client/types.ts';
 import { jobSpec } from '../fixtures/job-rig.ts';
 import { fullMesh, NodeSet, until, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 const LINES = 300_000;
@@ -55,7 +55,7 @@ async function restart(which: TestNode): Promise<void> {
   expect(which.pid).not.toBe(before);
 }
 
-it('a node knows on its disk where the others are, also those that only ever dialled it', async () => {
+it.runIf(thorough)('a node knows on its disk where the others are, also those that only ever dialled it', async () => {
   const path = join(node('a').home, 'members.json');
   const others = [node('b').id, node('c').id];
   await until('a has written down where they are', END_MS_MAX, () => {
@@ -64,7 +64,7 @@ it('a node knows on its disk where the others are, also those that only ever dia
   });
 });
 
-describe('a foreground job', () => {
+describe.runIf(thorough)('a foreground job', () => {
   it.each(
     someOf(
       [
@@ -87,7 +87,7 @@ describe('a foreground job', () => {
   });
 });
 
-describe('a job in the background', () => {
+describe.runIf(thorough)('a job in the background', () => {
   it('goes on while both daemons are restarted, and can be followed from everywhere', async () => {
     const command = gated();
     const { handle } = await submit(node('a'), jobSpec(command.line, 'b', { durable: true }));

@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { ifThere } from '../../src/platform/if-there.ts';
 import { processesWith } from '../fixtures/mesh-nodes.ts';
 import { PATIENT_LIMIT_S, type Ran, type Running, type StatusJson, TestMesh, until } from '../fixtures/nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let folder: string;
@@ -82,7 +82,7 @@ describe('a node whose runner does not answer', () => {
   });
 });
 
-describe('a node whose daemon stands still', () => {
+describe.runIf(thorough)('a node whose daemon stands still', () => {
   it('holds nobody longer than the time limit of a command', async () => {
     const { done } = await begun('--timeout', `${PATIENT_LIMIT_S}s`);
     stop((await mesh.node('there').status()).daemon_pid);

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MIB } from '../../src/util/units.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, processesAt, startProgram, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
@@ -17,7 +17,7 @@ const isLinkedTo =
 
 const sha = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
-describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh reaches', () => {
+describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))('a node whose port only ssh reaches', () => {
   let mesh: TestMesh;
   let box: SshMachine;
   let desk: TestNode;

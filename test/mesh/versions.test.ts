@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cleanEnv, CLI, run, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, UNRELEASED } from '../fixtures/other-builds.ts';
+import { thorough } from '../fixtures/soak.ts';
 
-describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
+describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version', () => {
   const released = buildAt(RELEASED);
   let mesh: TestMesh;
 
@@ -115,7 +116,7 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
   });
 });
 
-describe.runIf(hasCommit(UNRELEASED))('a build that speaks no version that this one knows', () => {
+describe.runIf(thorough && hasCommit(UNRELEASED))('a build that speaks no version that this one knows', () => {
   const unreleased = buildAt(UNRELEASED);
   let mesh: TestMesh;
 

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NodeSet, type RunOptions, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** Repositories of each kind, asked and changed at another node: what git says there is what it says here. */
@@ -50,7 +51,7 @@ async function expectSameAnswers(root: string): Promise<void> {
   expect(there.changes).toEqual({ returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] });
 }
 
-it('a clean work tree is clean there, an edited one is edited the same way', async () => {
+it.runIf(thorough)('a clean work tree is clean there, an edited one is edited the same way', async () => {
   const root = repository(FILES);
   await expectSameAnswers(root);
   writeTree(root, { 'a.c': 'edited\n', 'new/c.c': 'c\n', 'src/two\nlines': 'l\n' });
@@ -63,7 +64,7 @@ it('a clean work tree is clean there, an edited one is edited the same way', asy
   await expectSameAnswers(root);
 });
 
-it('a linked work tree', async () => {
+it.runIf(thorough)('a linked work tree', async () => {
   const main = repository(FILES);
   const root = join(set.folder, 'linked');
   git(main, 'worktree', 'add', '-q', '-b', 'other', root);
@@ -72,7 +73,7 @@ it('a linked work tree', async () => {
   await expectSameAnswers(root);
 });
 
-it('submodules and a repository within; what a job changes in them comes back', async () => {
+it.runIf(thorough)('submodules and a repository within; what a job changes in them comes back', async () => {
   const inner = repository({ 'inner.c': 'i\n' });
   const root = repository(FILES);
   git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
@@ -88,7 +89,7 @@ it('submodules and a repository within; what a job changes in them comes back', 
   expect(readFileSync(join(root, 'libs/inner/inner.c'), 'utf8')).toBe('i\nx\n');
 });
 
-it('a submodule deleted by a job keeps its repository, also after `apply`', async () => {
+it.runIf(thorough)('a submodule deleted by a job keeps its repository, also after `apply`', async () => {
   const inner = repository({ 'inner.c': 'i\n' });
   const root = repository(FILES);
   git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
@@ -104,7 +105,7 @@ it('a submodule deleted by a job keeps its repository, also after `apply`', asyn
   await expectSameAnswers(root);
 });
 
-it('a sparse checkout is no mass deletion', async () => {
+it.runIf(thorough)('a sparse checkout is no mass deletion', async () => {
   const root = repository({ ...FILES, 'big/one.c': '1\n', 'big/two.c': '2\n', 'big/three.c': '3\n' });
   git(root, 'sparse-checkout', 'set', '--cone', 'src');
   await expectSameAnswers(root);
@@ -112,7 +113,7 @@ it('a sparse checkout is no mass deletion', async () => {
   expect(end.changes).toMatchObject({ returned: ['src/b.c'], deleted: [], held_back: [] });
 });
 
-it('a commit that a job makes comes home through git, without `apply`', async () => {
+it.runIf(thorough)('a commit that a job makes comes home through git, without `apply`', async () => {
   const root = repository(FILES);
   const commit = `echo x >> a.c; git -c user.name=t -c user.email=t@example.org commit -qam there`;
   const end = await node('a').run(commit, onB(root));

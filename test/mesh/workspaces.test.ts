@@ -9,7 +9,7 @@ import { fullMesh, IDLE, NodeSet, until, type RunEnd, type RunOptions, type Test
 import { wasPassedOver } from '../fixtures/passed-over.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { filesBelow } from '../fixtures/temporary-folder.ts';
-import { soak, someOf } from '../fixtures/soak.ts';
+import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 /** Large files on a slow disk. */
@@ -78,7 +78,7 @@ function gate() {
   };
 }
 
-describe('a project goes along', () => {
+describe.runIf(thorough)('a project goes along', () => {
   it('as it is, uncommitted edits included, and what changed comes back', async () => {
     const root = project({ 'a.txt': 'one\n', 'sub/b.txt': 'two\n', 'gone.txt': 'x\n', '.gitignore': 'out/\n' });
     write(root, { 'a.txt': 'edited\n', 'new.txt': 'untracked\n' });
@@ -129,7 +129,7 @@ describe('a project goes along', () => {
   });
 });
 
-describe('changes', () => {
+describe.runIf(thorough)('changes', () => {
   it('of what tools trust wait for apply', async () => {
     const root = project({ 'a.txt': 'one\n' });
     write(root, { '.gitignore': 'GEMINI.md\n' });
@@ -162,7 +162,7 @@ describe('changes', () => {
   });
 });
 
-describe('daemons that are restarted while a job runs', () => {
+describe.runIf(thorough)('daemons that are restarted while a job runs', () => {
   it.runIf(soak)('both: its changes come back', async () => {
     const root = project({ 'a.txt': 'one\n' });
     const held = gate();
@@ -198,7 +198,7 @@ describe('daemons that are restarted while a job runs', () => {
   });
 });
 
-describe('a daemon that is killed while changes come back', () => {
+describe.runIf(thorough)('a daemon that is killed while changes come back', () => {
   it.each(someOf(['a', 'b'], 1))('%s: they come back whole', async (killed) => {
     const root = project({ 'a.txt': 'one\n' });
     const line = 'head -c 40000000 /dev/urandom > big.bin; cksum < big.bin';
@@ -219,7 +219,7 @@ describe('a daemon that is killed while changes come back', () => {
   });
 });
 
-describe('automatic routing', () => {
+describe.runIf(thorough)('automatic routing', () => {
   const automatic = (cwd: string): RunOptions => ({ target: { kind: 'bash' }, cwd, sync: SHIPPED });
   /** Longer than a node that was passed over has to have been heard of again to be asked. */
   const ASKED_AGAIN_MS = 500;
@@ -269,7 +269,7 @@ describe('automatic routing', () => {
   });
 });
 
-describe('a daemon that is killed while files are sent', () => {
+describe.runIf(thorough)('a daemon that is killed while files are sent', () => {
   /** @returns whether it was killed in the middle of the transfer */
   async function isKilledBetween(killed: string): Promise<boolean> {
     const root = project({ 'a.txt': 'one\n' });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, it, onTestFinished } from 'vitest';
 import { remedyFor } from '../fixtures/machine-needs.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 const WAIT = { timeout: 240_000 };
 const canRun = availableParallelism() >= 2 && ['sshd', 'cc', 'make', 'rsync'].every((need) => remedyFor(need) === null);
@@ -22,7 +22,7 @@ function bench(words: string, env: Record<string, string> = {}) {
   return { run, folder, leftovers };
 }
 
-it.runIf(canRun).each([
+it.runIf(thorough && canRun).each([
   ['--only nothing', {}, 'there is no part nothing: give streams, headline'],
   ['--only compile', { PATH: '/nowhere' }, /distcc, distccd not found\. On Debian: apt-get install .*make distcc$/],
 ])('the benchmark refuses %s before it starts anything', async (words, env, message) => {

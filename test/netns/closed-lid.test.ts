@@ -8,7 +8,7 @@ import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lasted } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { sized, soak } from '../fixtures/soak.ts';
+import { sized, soak, thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
@@ -67,7 +67,7 @@ function newProject(): string {
   return root;
 }
 
-it(
+it.runIf(thorough)(
   "vim, a dev server, ports and files go on after sleep, while a script's command ends and says why",
   async () => {
     const tower = peer.node('tower');

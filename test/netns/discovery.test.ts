@@ -9,7 +9,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { isLacking } from '../fixtures/needs.ts';
 import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
 import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 const PORT = 47_470;
 const FORGED_NAMES = 5000;
@@ -121,7 +121,7 @@ describe('discovery between network namespaces', () => {
     await until(async () => expect(await resolved()).toEqual(expected.slice(0, 2)));
   });
 
-  it('two nodes with two interfaces each announce on each its own address alone', async () => {
+  it.runIf(thorough)('two nodes with two interfaces each announce on each its own address alone', async () => {
     lan = createLan(2);
     const [a, b] = [lan.host(0), lan.host(1)];
     for (const host of [a, b]) {
@@ -141,18 +141,21 @@ describe('discovery between network namespaces', () => {
     expect(probe.hints).toEqual([hintOf(b)]);
   });
 
-  it('a node with a literal address announces that one; with loopback nothing, and still finds others', async () => {
-    lan = createLan(3);
-    const [a, b, c] = [lan.host(0), lan.host(1), lan.host(2)];
-    await lan.execOk(a, ['ip', 'addr', 'add', '10.77.0.200/24', 'dev', 'eth0']);
-    const literal = new Probe(a, '10.77.0.200');
-    const loopback = new Probe(b, '127.0.0.1');
-    const plain = new Probe(c);
-    await until(() => expect(loopback.hints).toEqual([`a 10.77.0.200:${PORT}`, hintOf(c)]));
-    await until(() => expect(plain.hints).toEqual([`a 10.77.0.200:${PORT}`]));
-    await until(() => expect(literal.hints).toEqual([hintOf(c)]));
-    await until(() => expect(loopback.state?.kind).toBe('running'));
-  });
+  it.runIf(thorough)(
+    'a node with a literal address announces that one; with loopback nothing, and still finds others',
+    async () => {
+      lan = createLan(3);
+      const [a, b, c] = [lan.host(0), lan.host(1), lan.host(2)];
+      await lan.execOk(a, ['ip', 'addr', 'add', '10.77.0.200/24', 'dev', 'eth0']);
+      const literal = new Probe(a, '10.77.0.200');
+      const loopback = new Probe(b, '127.0.0.1');
+      const plain = new Probe(c);
+      await until(() => expect(loopback.hints).toEqual([`a 10.77.0.200:${PORT}`, hintOf(c)]));
+      await until(() => expect(plain.hints).toEqual([`a 10.77.0.200:${PORT}`]));
+      await until(() => expect(literal.hints).toEqual([hintOf(c)]));
+      await until(() => expect(loopback.state?.kind).toBe('running'));
+    },
+  );
 
   it.runIf(soak)('an exclusive holder of port 5353: the state says so, the process lives and recovers', async () => {
     lan = createLan(2);
@@ -187,25 +190,28 @@ describe('discovery between network namespaces', () => {
     await until(() => expect(probes[1]?.hints).toEqual([hintOf(lan.host(0))]));
   });
 
-  it('a firewall that drops multicast, and a machine with no network: the state says so, and heals', async (context) => {
-    lan = createLan(2);
-    const [a, b] = [lan.host(0), lan.host(1)];
-    lan.setCable(b, false);
-    const unplugged = new Probe(b);
-    await until(() => expect(unplugged.state?.message).toMatch(/no network interface/));
-    lan.setCable(b, true);
-    await until(() => expect(unplugged.state?.kind).toBe('running'));
+  it.runIf(thorough)(
+    'a firewall that drops multicast, and a machine with no network: the state says so, and heals',
+    async (context) => {
+      lan = createLan(2);
+      const [a, b] = [lan.host(0), lan.host(1)];
+      lan.setCable(b, false);
+      const unplugged = new Probe(b);
+      await until(() => expect(unplugged.state?.message).toMatch(/no network interface/));
+      lan.setCable(b, true);
+      await until(() => expect(unplugged.state?.kind).toBe('running'));
 
-    context.skip(isLacking('a firewall', lan.blockMulticastAt(a)));
-    const probe = new Probe(a);
-    await until(() => expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/));
-    expect(probe.hints).toEqual([]);
-    lan.unblockMulticastAt(a);
-    await until(() => expect(probe.state?.kind).toBe('running'));
-    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
-  });
+      context.skip(isLacking('a firewall', lan.blockMulticastAt(a)));
+      const probe = new Probe(a);
+      await until(() => expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/));
+      expect(probe.hints).toEqual([]);
+      lan.unblockMulticastAt(a);
+      await until(() => expect(probe.state?.kind).toBe('running'));
+      await until(() => expect(probe.hints).toEqual([hintOf(b)]));
+    },
+  );
 
-  it('a changed address is announced and noticed', async () => {
+  it.runIf(thorough)('a changed address is announced and noticed', async () => {
     lan = createLan(2);
     const [a, b] = [lan.host(0), lan.host(1)];
     const probe = new Probe(a);
@@ -217,22 +223,25 @@ describe('discovery between network namespaces', () => {
     await until(() => expect(probe.latestHost).toBe(moved.address));
   });
 
-  it(`${FORGED_NAMES} forged names: the event loop stays responsive, hints stay few, true nodes are found`, async () => {
-    lan = createLan(3);
-    const [a, b, c] = [lan.host(0), lan.host(1), lan.host(2)];
-    const probe = new Probe(a);
-    await until(() => expect(probe.state?.kind).toBe('running'));
-    probe.clear();
-    await lan.execOk(b, [process.execPath, 'test/fixtures/mdns-flood.mjs', b.address, String(FORGED_NAMES)]);
-    const late = new Probe(c);
-    await until(() => expect(probe.hints).toContain(hintOf(c)));
-    await until(() => expect(late.hints).toContain(hintOf(a)));
-    await until(() => expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(3));
-    expect(Math.max(...probe.events.map((event) => event.busyMs ?? 0))).toBeLessThan(BUSY_MS_MAX);
-    expect(probe.hints.length).toBeLessThanOrEqual(20);
-    await until(() => expect(probe.events.some((event) => event.message?.includes('dropped'))).toBe(true));
-    expect(probe.isAlive).toBe(true);
-  });
+  it.runIf(thorough)(
+    `${FORGED_NAMES} forged names: the event loop stays responsive, hints stay few, true nodes are found`,
+    async () => {
+      lan = createLan(3);
+      const [a, b, c] = [lan.host(0), lan.host(1), lan.host(2)];
+      const probe = new Probe(a);
+      await until(() => expect(probe.state?.kind).toBe('running'));
+      probe.clear();
+      await lan.execOk(b, [process.execPath, 'test/fixtures/mdns-flood.mjs', b.address, String(FORGED_NAMES)]);
+      const late = new Probe(c);
+      await until(() => expect(probe.hints).toContain(hintOf(c)));
+      await until(() => expect(late.hints).toContain(hintOf(a)));
+      await until(() => expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(3));
+      expect(Math.max(...probe.events.map((event) => event.busyMs ?? 0))).toBeLessThan(BUSY_MS_MAX);
+      expect(probe.hints.length).toBeLessThanOrEqual(20);
+      await until(() => expect(probe.events.some((event) => event.message?.includes('dropped'))).toBe(true));
+      expect(probe.isAlive).toBe(true);
+    },
+  );
 
   it('malformed and odd packets do no harm', async () => {
     lan = createLan(3);

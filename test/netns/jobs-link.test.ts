@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { background, finished, GatedCommand, jobSpec, numberedLines, readLog } from '../fixtures/job-rig.ts';
 import { LanPair, lasted } from '../fixtures/lan-pair.ts';
 import { residentBytes, until } from '../fixtures/mesh-nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 const MIB = 2 ** 20;
 const CUT_MS = 5_000;
@@ -42,7 +42,7 @@ function watchMemory(): { readonly grown: () => number; readonly stop: () => voi
   };
 }
 
-describe('the link is cut for 5 s in the middle of much output', () => {
+describe.runIf(thorough)('the link is cut for 5 s in the middle of much output', () => {
   it.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))(
     'what the reader gets is identical, it ran once, the daemons stay small (%i)',
     async (round) => {
@@ -84,7 +84,7 @@ describe('the link is cut for 5 s in the middle of much output', () => {
   );
 });
 
-describe('the link is cut for so long that each holds the other dead', () => {
+describe.runIf(thorough)('the link is cut for so long that each holds the other dead', () => {
   it.each(soak ? [12_000, LONG_CUT_MS] : [12_000])('jobs that end meanwhile and after %i ms', async (cutMs) => {
     const { a, b, nodes } = pair;
     const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(set.folder));

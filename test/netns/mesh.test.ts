@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
 import { fullMesh, NodeSet, processesWith, until, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 const PORT = 47_470;
 /** Some rounds of mDNS questions, 10 to 30 s each, since any of them may be lost; the longest wait before a dial. */
@@ -60,7 +60,7 @@ afterEach(async () => {
   await lan.close();
 }, 90_000);
 
-describe('three machines on one LAN', () => {
+describe.runIf(thorough)('three machines on one LAN', () => {
   it('started with no addresses they see each other nearby, link once paired, and find each other again', async (context) => {
     lan = createLan(4);
     set = new NodeSet();
@@ -155,7 +155,7 @@ describe('three machines on one LAN', () => {
 });
 
 describe('a LAN that breaks and heals', () => {
-  it('a partition: each side holds the other dead, and after it the views agree', async () => {
+  it.runIf(thorough)('a partition: each side holds the other dead, and after it the views agree', async () => {
     lan = createLan(3);
     set = new NodeSet();
     const nodes = await startNodes(lan.hosts);

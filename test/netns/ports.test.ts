@@ -11,7 +11,7 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { type RunOptions, until } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 const POSTGRES = existsSync('/usr/lib/postgresql')
@@ -26,7 +26,7 @@ const [LONG_MB, DOWNLOADS] = [sized(500, 10), sized(100, 5)];
 const STALLED_MB = 30;
 const LOAD_MS_MAX = 150_000;
 
-describe('ports', () => {
+describe.runIf(thorough)('ports', () => {
   const peer = new ForeignPeer({ hasLan: true });
   let shared: string | undefined;
   const root = (): string =>

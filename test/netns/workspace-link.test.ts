@@ -10,7 +10,7 @@ import { LanPair } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/mesh-nodes.ts';
 import type { LanHost } from '../fixtures/netns.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
-import { soak } from '../fixtures/soak.ts';
+import { soak, thorough } from '../fixtures/soak.ts';
 
 const MIB = 2 ** 20;
 const END_MS_MAX = 150_000;
@@ -121,7 +121,7 @@ async function cutTenTimes({ sender, receiver, bytes, random, isUnderWay }: Tran
   return crossed;
 }
 
-describe('cut at ten random points', () => {
+describe.runIf(thorough)('cut at ten random points', () => {
   it('a project on its way there arrives whole, little of it is sent twice, and the command runs once', async () => {
     const random = seededRandom(seed);
     const root = join(set.folder, 'project');

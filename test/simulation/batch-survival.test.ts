@@ -12,6 +12,7 @@ import { BatchWorld, type BatchWorldSetup } from './batch-world.ts';
 import { failureOf, shareOfSeeds, simulationSeeds } from './seeds.ts';
 import { VirtualClock } from './virtual-clock.ts';
 import { runWithPromises, withVirtualTimers } from './virtual-timers.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** With fewer seeds than these, not everything happens. */
 const SEEDS_USUAL = 12;
@@ -178,7 +179,9 @@ async function playSeeds(plotOf: (random: Random, seed: number) => Plot, share =
 }
 
 describe('a batch with groups', () => {
-  it('runs every item once, with its own result and output', () => playSeeds(() => ({ mishaps: [], halt: null })));
+  it.runIf(thorough)('runs every item once, with its own result and output', () =>
+    playSeeds(() => ({ mishaps: [], halt: null })),
+  );
 
   it('lets items meet although the only slot that takes groups has one of them', () => {
     const nodes = [true, false].map((takesGroups) => ({ slots: 1, cores: 4, takesGroups }));
@@ -186,18 +189,20 @@ describe('a batch with groups', () => {
     return playSeeds(() => ({ mishaps: [], halt: null, width: 2, setup }), 0.25);
   });
 
-  it('halts and is cancelled without a wrong result', () =>
+  it.runIf(thorough)('halts and is cancelled without a wrong result', () =>
     playSeeds((_random, seed) => {
       const how = (['cancel all', 'now', 'soon', 'cancel one'] as const)[seed % 4] ?? 'now';
       if (how === 'now' || how === 'soon') return { mishaps: [], halt: { when: how, failures: 1, unit: 'jobs' } };
       return { mishaps: [how, 'cancel one'], halt: null };
-    }));
+    }),
+  );
 
-  it('lives through cut links and killed daemons and runners', () =>
+  it.runIf(thorough)('lives through cut links and killed daemons and runners', () =>
     playSeeds((random, seed) => ({
       mishaps: [FAULTS[seed % FAULTS.length] ?? 'cut', ...someFaults(random)],
       halt: null,
-    })));
+    })),
+  );
 
   it('is cancelled in the midst of faults', () =>
     playSeeds((random) => ({
@@ -205,10 +210,13 @@ describe('a batch with groups', () => {
       halt: oneOf<Halt | null>(random, [null, { when: 'soon', failures: 3, unit: 'jobs' }]),
     })));
 
-  it.skipIf(simulationSeeds().length < SEEDS_USUAL)('has met in these runs what they are there for', () => {
-    const inGroups = ['slow item', 'failing item', 'wordy item', 'meeting item', 'cancelled', 'unknown'];
-    const others = ['given back', 'last item goes on', 'lost message', 'halt'];
-    const wanted = [...inGroups.map((what) => `${what} in a group`), ...others];
-    expect(wanted.filter((what) => !seen.has(what))).toEqual([]);
-  });
+  it.skipIf(!thorough || simulationSeeds().length < SEEDS_USUAL)(
+    'has met in these runs what they are there for',
+    () => {
+      const inGroups = ['slow item', 'failing item', 'wordy item', 'meeting item', 'cancelled', 'unknown'];
+      const others = ['given back', 'last item goes on', 'lost message', 'halt'];
+      const wanted = [...inGroups.map((what) => `${what} in a group`), ...others];
+      expect(wanted.filter((what) => !seen.has(what))).toEqual([]);
+    },
+  );
 });

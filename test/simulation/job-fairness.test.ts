@@ -5,6 +5,7 @@ import { seededRandom } from '../../src/util/random.ts';
 import { JobWorld } from './job-world.ts';
 import { SchedulingSimulator } from './scheduling-simulator.ts';
 import { shareOfSeeds } from './seeds.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const HEAVY: PlacementRequest = {
   jobClass: 'heavy',
@@ -29,7 +30,7 @@ function expectIdle(simulator: SchedulingSimulator, seed: number): void {
   }
 }
 
-describe('three origins, 100 one-second jobs from each at once', () => {
+describe.runIf(thorough)('three origins, 100 one-second jobs from each at once', () => {
   test.each(shareOfSeeds(0.1))(
     'none finishes more than a fifth later than another, slots are kept (seed %i)',
     (seed) => {
@@ -58,7 +59,7 @@ describe('three origins, 100 one-second jobs from each at once', () => {
   });
 });
 
-describe('three submitters at one origin, 100 one-second jobs from each at once', () => {
+describe.runIf(thorough)('three submitters at one origin, 100 one-second jobs from each at once', () => {
   const SUBMITTERS = ['one', 'two', 'three'] as const;
   const submitAll = (world: JobWorld): JobId[][] =>
     SUBMITTERS.map((submitter) =>

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { JobId } from '../../src/util/ids.ts';
 import { JobWorld, type JobSetup } from './job-world.ts';
 import { shareOfSeeds } from './seeds.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const FAULTS_END_MS = 60_000;
 /** Grace times, kills and redials after the last fault. */
@@ -38,7 +39,7 @@ function randomJob(world: JobWorld): JobSetup {
   };
 }
 
-describe('crashes, cuts and restarts with real journals', () => {
+describe.runIf(thorough)('crashes, cuts and restarts with real journals', () => {
   test.each(shareOfSeeds(0.4))('one outcome each, one execution an attempt, nothing left (seed %i)', (seed) => {
     const world = new JobWorld({
       seed,
@@ -94,7 +95,7 @@ describe('crashes, cuts and restarts with real journals', () => {
   });
 });
 
-describe('faults while files are on their way', () => {
+describe.runIf(thorough)('faults while files are on their way', () => {
   test.each(shareOfSeeds(0.3))('nothing of them runs, nothing is kept, the job goes on (seed %i)', (seed) => {
     const world = new JobWorld({
       seed,
@@ -154,7 +155,7 @@ describe('faults while files are on their way', () => {
   });
 });
 
-describe('executors that keep little', () => {
+describe.runIf(thorough)('executors that keep little', () => {
   test.each(shareOfSeeds(0.1))('run nothing again because its end was dropped (seed %i)', (seed) => {
     const nodes = [0, 1, 2].map(() => ({ slots: 3, cores: 4 }));
     const world = new JobWorld({ seed, nodes, keptMax: 2 });
@@ -304,7 +305,7 @@ describe('no process is left where only the client went', () => {
   });
 });
 
-describe('a job that submits jobs', () => {
+describe.runIf(thorough)('a job that submits jobs', () => {
   test.each(shareOfSeeds(0.2))('finishes although every slot is taken, three levels deep (seed %i)', (seed) => {
     const world = new JobWorld({ seed, nodes: [0, 1, 2].map(() => ({ slots: 2, cores: 4 })) });
     const { clock, ledger } = world;

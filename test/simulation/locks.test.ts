@@ -4,6 +4,7 @@ import { assert } from '../../src/util/assert.ts';
 import type { JobId } from '../../src/util/ids.ts';
 import { type JobSetup, JobWorld } from './job-world.ts';
 import { shareOfSeeds } from './seeds.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const SEEDS = shareOfSeeds(0.03);
 const PLAIN: JobSetup = { durationMs: 1000, durable: true, retries: 0, cpus: null };
@@ -67,7 +68,7 @@ const ENDS: Readonly<Record<string, (world: JobWorld, holder: JobId) => void>> =
   'loses its runner': (world) => world.killRunner(0),
 };
 
-test.each(Object.entries(ENDS))('a lock holds over a restart, and ends when its job %s', (_, end) => {
+test.runIf(thorough).each(Object.entries(ENDS))('a lock holds over a restart, and ends when its job %s', (_, end) => {
   const { world, pass, submit, hasRun } = worldOf(1, 4, 0);
   const holder = submit({ ...LOCKED, durable: false, durationMs: LONG_MS }, 1);
   pass(1000);

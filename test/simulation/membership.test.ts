@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { pick } from '../../src/util/random.ts';
 import { MEMBER_SILENCE_MS } from '../../src/protocol/timings.ts';
-import { sized, someOf } from '../fixtures/soak.ts';
+import { sized, someOf, thorough } from '../fixtures/soak.ts';
 import { World, type SimNode } from './membership-world.ts';
 import { runSeed, shareOfSeeds } from './seeds.ts';
 
@@ -93,11 +93,15 @@ function chaosThenHeal(seed: number): void {
  */
 const FOUND_SEEDS = [2_511_497_652, 3_569_272_628];
 
-test('views agree after heal, nobody is resurrected, incarnations only grow', () => {
-  for (const seed of [...someOf(FOUND_SEEDS, 1), ...shareOfSeeds(sized(1, 0.3))]) runSeed(seed, chaosThenHeal);
-}, 3_600_000);
+test.runIf(thorough)(
+  'views agree after heal, nobody is resurrected, incarnations only grow',
+  () => {
+    for (const seed of [...someOf(FOUND_SEEDS, 1), ...shareOfSeeds(sized(1, 0.3))]) runSeed(seed, chaosThenHeal);
+  },
+  3_600_000,
+);
 
-test.each([3, 5, 12, 30])(
+test.runIf(thorough).each([3, 5, 12, 30])(
   'SIGKILL in a mesh of %i: suspect within 3.5 s, dead within 9 s, back within 10 s',
   (count) => {
     const world = formedMesh(count, count);
@@ -130,7 +134,7 @@ test('a cable pulled: suspect after 5 s of silence, dead 4 s later, back after i
   expect(world.runUntil(() => world.disagreement() === '', AGREE_MS)).not.toBeNull();
 });
 
-test('a calm mesh with slow links accuses nobody for ten minutes', () => {
+test.runIf(thorough)('a calm mesh with slow links accuses nobody for ten minutes', () => {
   const world = formedMesh(11, 10);
   world.weather.delayMaxMs = 800;
   world.weather.duplication = 0.1;

@@ -3,7 +3,7 @@ import type { JobId } from '../../src/util/ids.ts';
 import type { PlacementRequest } from '../../src/commands/rules/placement-request.ts';
 import { shareOfSeeds as seeds } from './seeds.ts';
 import { SchedulingSimulator, type NodeSetup } from './scheduling-simulator.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 
 const HEAVY: PlacementRequest = {
   jobClass: 'heavy',
@@ -37,7 +37,7 @@ function expectSound(simulator: SchedulingSimulator, seed: number): void {
   }
 }
 
-describe('many origins, few nodes', () => {
+describe.runIf(thorough)('many origins, few nodes', () => {
   const JOBS = sized(50, 15);
 
   test.each(seeds(0.06))(`20 origins × ${JOBS} jobs: slots kept, each runs once, all end (seed %i)`, (seed) => {
@@ -97,7 +97,7 @@ describe('spreading', () => {
 });
 
 describe('the queue', () => {
-  test.each(seeds(0.2))('one long queue does not starve another origin (seed %i)', (seed) => {
+  test.runIf(thorough).each(seeds(0.2))('one long queue does not starve another origin (seed %i)', (seed) => {
     const simulator = new SchedulingSimulator({ seed, nodes: nodesOf([1, { slots: 2 }], [2, { slots: 0 }]) });
     simulator.run(100);
     for (let job = 0; job < 200; job++) simulator.submit(0, 200, HEAVY);
@@ -126,7 +126,7 @@ describe('the queue', () => {
   });
 });
 
-describe('faults', () => {
+describe.runIf(thorough)('faults', () => {
   test.each(seeds(1))('cuts, crashes and cancellations leak no slot and run nothing twice (seed %i)', (seed) => {
     const simulator = new SchedulingSimulator({
       seed,

@@ -8,6 +8,7 @@ import { defaultClassPatterns } from '../../../src/commands/rules/default-class-
 import { codexFilter } from '../../../src/agents/codex-filter.ts';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
 import { lacks } from '../../fixtures/needs.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';
 import { COMMAND_TABLE } from '../commands/rules/command-table.ts';
 
@@ -48,7 +49,7 @@ it('matches no pattern while IFS has a wildcard, which bash 3.2 would take for a
   expect(untilNextIfs).toEqual([expect.not.stringContaining('case ')]);
 });
 
-it('no command of the table of heavy programs is passed over, by any of its names', () => {
+it.runIf(thorough)('no command of the table of heavy programs is passed over, by any of its names', () => {
   const heavy = defaultClassPatterns.heavy.map((pattern) => pattern.replace(/ \$$/, ''));
   const others = [...SAME_AS].flatMap(([other, name]) =>
     heavy.filter((line) => line.split(' ')[0] === name).map((line) => line.replace(name, other)),
@@ -56,7 +57,7 @@ it('no command of the table of heavy programs is passed over, by any of its name
   expect(missed([...heavy, ...others, ...COMMAND_TABLE.map(({ line }) => line)])).toEqual([]);
 });
 
-it('nor any that is quoted, wrapped or joined in another way', () => {
+it.runIf(thorough)('nor any that is quoted, wrapped or joined in another way', () => {
   const words = `make ma ke gcc-12 aarch64-linux-gnu-gcc python3.12 -m build pytest npm run test node --test cat echo git rg
     cd x FOO=1 bash -c time env`;
   const signs = [

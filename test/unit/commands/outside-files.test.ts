@@ -7,6 +7,7 @@ import { whatItChanges } from '../../../src/commands/outside-files.ts';
 import { callsOf } from '../../../src/commands/tools/tool-calls.ts';
 import { whatIsOutside } from '../../../src/commands/tools/tool-needs.ts';
 import { SmallFileReader } from '../../../src/platform/small-file-reader.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -131,7 +132,7 @@ describe('no reason to stay here', () => {
     expect(lines.length).toBeGreaterThanOrEqual(60);
   });
 
-  it.each(lines)('%s', async (line) => {
+  it.runIf(thorough).each(lines)('%s', async (line) => {
     expect(await reasonFor(project(), line)).toBeNull();
   });
 
@@ -425,7 +426,7 @@ describe('what tools read besides the project', () => {
   });
 
   const targets = Array.from({ length: 20_000 }, (_, at) => `t${at}: $(A)\n\t$(A) ${at}\n$(A): t${at}\n`).join('');
-  it.each([
+  it.runIf(thorough).each([
     ['cargo test', 'Cargo.toml', 'a\r'.repeat(400_000)],
     ['cargo test', 'Cargo.toml', 'a\u2028'.repeat(200_000)],
     ['cargo test', 'Cargo.toml', 'members = [\n'.repeat(80_000)],

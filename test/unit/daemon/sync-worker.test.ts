@@ -8,6 +8,7 @@ import { SyncThread } from '../../../src/sync/thread/sync-thread.ts';
 import { makeJobId, type NodeId } from '../../../src/util/ids.ts';
 import { silentLogger } from '../../../src/util/log.ts';
 import type { RoundRequest } from '../../../src/sync/thread/origin-interface.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -41,7 +42,7 @@ function started(): SyncThread {
   });
 }
 
-it('finds a project, surveys it, and fills a tree that the same thread serves meanwhile', async () => {
+it.runIf(thorough)('finds a project, surveys it, and fills a tree that the same thread serves meanwhile', async () => {
   const root = temporaryFolder();
   writeTree(root, { '.meshwork.toml': '', 'a/b': 'content', c: 'c' });
   const large = Buffer.alloc(5_000_000, 'large ');

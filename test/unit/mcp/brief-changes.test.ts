@@ -5,7 +5,7 @@ import { INSTRUCTIONS } from '../../../src/mcp/sdk-server.ts';
 import { jsonChars } from '../../../src/mcp/shown-text.ts';
 import type { Changes } from '../../../src/client/types.ts';
 import { outcomeOf } from './fixtures.ts';
-import { sized } from '../../fixtures/soak.ts';
+import { sized, thorough } from '../../fixtures/soak.ts';
 
 const NONE: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 const many = (count: number, chars: number): string[] =>
@@ -33,7 +33,7 @@ describe('changes for a model', () => {
     expect(jsonChars(brief)).toBeLessThan(RESULT_CHARS_MAX * 0.7);
   });
 
-  it('never make a result too long, and leave room for output', () => {
+  it.runIf(thorough)('never make a result too long, and leave room for output', () => {
     const document = runDocument(outcomeOf({ changes: HUGE }, { stdout: 'x'.repeat(60_000) }));
     expect(jsonChars(document)).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(String(document['stdout']).length).toBeGreaterThan(5000);

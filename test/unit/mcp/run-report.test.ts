@@ -10,7 +10,7 @@ import { anyCharacter } from '../../fixtures/any-text.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 import { RUN_KEYS } from '../../fixtures/job-record.ts';
 import { outcomeOf } from './fixtures.ts';
-import { sized } from '../../fixtures/soak.ts';
+import { sized, thorough } from '../../fixtures/soak.ts';
 
 const temporary = temporaryFolders();
 
@@ -46,16 +46,19 @@ describe('the run object of a tool', () => {
     expect(document['notices']).toHaveLength(2);
   });
 
-  it('keeps both ends of output that is long as JSON, whatever number of characters is left over by escapes', () => {
-    for (let spare = 0; spare < 24; spare += sized(1, 5)) {
-      for (const unit of ['"', '\u001b', '\u009b"x\\', '\ufffd\u0007', 'x\u2028']) {
-        const long = unit.repeat(Math.floor(70_000 / unit.length));
-        const document = runDocument(outcomeOf({ route: 'r'.repeat(spare) }, { stdout: long, stderr: `y${long}` }));
-        expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-        expect(JSON.stringify(document).length).toBeGreaterThan(RESULT_CHARS_MAX - 1000);
+  it.runIf(thorough)(
+    'keeps both ends of output that is long as JSON, whatever number of characters is left over by escapes',
+    () => {
+      for (let spare = 0; spare < 24; spare += sized(1, 5)) {
+        for (const unit of ['"', '\u001b', '\u009b"x\\', '\ufffd\u0007', 'x\u2028']) {
+          const long = unit.repeat(Math.floor(70_000 / unit.length));
+          const document = runDocument(outcomeOf({ route: 'r'.repeat(spare) }, { stdout: long, stderr: `y${long}` }));
+          expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+          expect(JSON.stringify(document).length).toBeGreaterThan(RESULT_CHARS_MAX - 1000);
+        }
       }
-    }
-  });
+    },
+  );
 
   it('is bounded whatever the output and whatever other nodes say', () => {
     const text = fc.string({ unit: anyCharacter, maxLength: 3000 });

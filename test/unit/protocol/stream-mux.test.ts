@@ -13,6 +13,7 @@ import {
 } from '../../../src/protocol/stream-frame.ts';
 import { joinStreams, STREAM_WINDOW_BYTES, StreamMux, STREAMS_MAX } from '../../../src/protocol/stream-mux.ts';
 import { frameOf, JoinedMuxes, numbered } from './joined-muxes.ts';
+import { thorough } from '../../fixtures/soak.ts';
 
 const noop = (): void => undefined;
 const IGNORE = { onData: noop, onEnd: noop, onAbort: noop };
@@ -62,7 +63,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 );
 
 describe('one stream between two muxes', () => {
-  test('delivers every byte in order, within its credit, and its end once, under any schedule', () => {
+  test.runIf(thorough)('delivers every byte in order, within its credit, and its end once, under any schedule', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 400 }), fc.array(action, { maxLength: 120 }), (windowBytes, actions) => {
         const { wire, told, received, incoming, outgoing, sent } = rig(windowBytes);

@@ -9,7 +9,7 @@ import { readPidNamespace } from '../../../src/platform/system/linux.ts';
 import { system } from '../../../src/platform/system/this-system.ts';
 import { acquireLock } from '../../../src/settings/daemon-lock.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
-import { sized } from '../../fixtures/soak.ts';
+import { sized, thorough } from '../../fixtures/soak.ts';
 
 const folder = temporaryFolders();
 
@@ -119,7 +119,7 @@ describe('the daemon lock', () => {
   });
 });
 
-describe('the daemon lock between processes', () => {
+describe.runIf(thorough)('the daemon lock between processes', () => {
   /** A program that tries once, says how it went, and keeps what it got until its stdin ends. */
   const PROGRAM = `
     import { acquireLock } from './src/settings/daemon-lock.ts';

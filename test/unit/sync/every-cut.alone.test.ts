@@ -14,7 +14,7 @@ import { CUT_ROUNDS, type CutRound } from '../../fixtures/cut-rounds.ts';
 import type { Failure, Point } from '../../fixtures/failing-nodes.ts';
 import { contentsOf } from '../../fixtures/folder-state.ts';
 import { sh } from '../../fixtures/round-trips.ts';
-import { soak, someOf } from '../../fixtures/soak.ts';
+import { soak, someOf, thorough } from '../../fixtures/soak.ts';
 import type { Editor } from '../../fixtures/written-lines.ts';
 
 const FAILURES: readonly Failure[] = ['kill here', 'kill there', 'full disk here', 'full disk there', 'cut link'];
@@ -112,7 +112,7 @@ function tryCut(round: CutRound, whole: Awaited<ReturnType<typeof rehearse>>, po
   });
 }
 
-describe('no line is lost, doubled or stale, at whichever call a round fails', () => {
+describe.runIf(thorough)('no line is lost, doubled or stale, at whichever call a round fails', () => {
   it.each(Object.entries(CUT_ROUNDS))(
     '%s',
     async (_, round) => {

@@ -7,6 +7,7 @@ import { TreeFolders } from '../../../src/sync/files/tree-folders.ts';
 import { TreeReader } from '../../../src/compat/origins/thread/tree-reader.ts';
 import type { RoundOutcome } from '../../../src/sync/thread/origin-interface.ts';
 import { COMMAND_ENV, RoundTrips } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -53,7 +54,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       vi.restoreAllMocks();
     });
 
-    it('come home, are reported, and are taken back', async () => {
+    it.runIf(thorough)('come home, are reported, and are taken back', async () => {
       const { job, returned } = await run(
         'chmod 700 full empty logs; echo 2 > full/a; mkdir -m 1777 new; mkdir -m 2750 shared',
       );
@@ -66,7 +67,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       expect(modesIn(root, 'full', 'new')).toBe('700 1777');
     });
 
-    it('go there, and those here win', async () => {
+    it.runIf(thorough)('go there, and those here win', async () => {
       typed(root, 'chmod 775 full; mkdir -m 700 own');
       const begun = await mesh.begin(root, ALL);
       expect(modesIn(begun.tree, 'full', 'own')).toBe('775 700');
@@ -76,7 +77,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       expect([root, begun.tree].map((top) => modesIn(top, 'full', 'both'))).toEqual(['750 750', '750 750']);
     });
 
-    it('do not depend on the umask of the daemons', async () => {
+    it.runIf(thorough)('do not depend on the umask of the daemons', async () => {
       const before = process.umask(0o077);
       try {
         const { tree, returned } = await run('umask 002; mkdir new');
@@ -90,13 +91,16 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       }
     });
 
-    it.each(['a-w', '644', '0'])('leave git at work there after chmod -R %s of the whole project', async (mode) => {
-      const { job } = await run(`top=$PWD; cd /; find "$top" -depth -exec chmod ${mode} {} +`);
-      await mesh.take(root, 'undo', job);
-      typed(root, 'echo 2 > full/a; git commit -qam 2');
-      await run('git log --format=%s | grep -qx 2; touch new; git add new; git commit -qm 3');
-      typed(root, 'git log --format=%s | grep -qx 3');
-    });
+    it.runIf(thorough).each(['a-w', '644', '0'])(
+      'leave git at work there after chmod -R %s of the whole project',
+      async (mode) => {
+        const { job } = await run(`top=$PWD; cd /; find "$top" -depth -exec chmod ${mode} {} +`);
+        await mesh.take(root, 'undo', job);
+        typed(root, 'echo 2 > full/a; git commit -qam 2');
+        await run('git log --format=%s | grep -qx 2; touch new; git add new; git commit -qm 3');
+        typed(root, 'git log --format=%s | grep -qx 3');
+      },
+    );
 
     it('are not taken for a lock of the user after a scan that came while a round worked in the folder', async () => {
       await run('chmod 0 full');
@@ -124,7 +128,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       expect(modesIn(root, 'full', 'full/in', 'empty')).toBe(who === 'root' ? '644 0 555' : '744 700 755');
     });
 
-    it.each(['555', '500', '600', '300', '0'])('such as %s break no later round', async (mode) => {
+    it.runIf(thorough).each(['555', '500', '600', '300', '0'])('such as %s break no later round', async (mode) => {
       const lock = `chmod ${mode} full/in full`;
       const open = 'chmod 755 full; chmod 755 full/in';
       await run(

@@ -7,6 +7,7 @@ import { expect, it, vi } from 'vitest';
 import type { Chunk } from '../../../src/protocol/sync/manifest.ts';
 import { MIB } from '../../../src/util/units.ts';
 import { RoundTrips } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const counted = vi.hoisted(() => ({ readBytes: 0 }));
@@ -47,7 +48,7 @@ async function afterEdit(edited: Buffer) {
   return { list: join(home, list), send };
 }
 
-it.each([
+it.runIf(thorough).each([
   ['a byte is inserted', NEW],
   ['its halves change places', Buffer.concat([NEW.subarray(5 * MIB), NEW.subarray(0, 5 * MIB)])],
   ['its end is cut off', OLD.subarray(0, 7 * MIB)],

@@ -13,7 +13,7 @@ import {
 } from '../../fixtures/build-projects.ts';
 import { lacks, lacksViews } from '../../fixtures/needs.ts';
 import { differences, SharedProject } from '../../fixtures/shared-project.ts';
-import { soak, someOf } from '../../fixtures/soak.ts';
+import { soak, someOf, thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Lines that are typed in a project, of which some are for another node. */
@@ -427,7 +427,7 @@ describe('a project in several folders is as one folder', () => {
     const [name, project, play] = sequence;
     const isSkipped = !(soak || drawn.includes(sequence)) || hasNoViews || lacks(...project.tools);
     const title = `${project.name}: ${name}`;
-    it.skipIf(isSkipped)(title, async () => {
+    it.skipIf(!thorough || isSkipped)(title, async () => {
       const one = await played('one folder', project, play);
       const several = await played('several', project, play);
       const spare = SPARE[title] ?? [];

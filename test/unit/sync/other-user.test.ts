@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { lacks } from '../../fixtures/needs.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const NOBODY = { uid: 65_534, gid: 65_534 };
@@ -23,7 +24,7 @@ function setUp(homeMode = 0o711): { root: string; home: string; mesh: RoundTrips
 }
 
 describe.skipIf(lacks('root'))('trees of another user', () => {
-  it('belong to that user, who passes through the folders above and cannot list them', async () => {
+  it.runIf(thorough)('belong to that user, who passes through the folders above and cannot list them', async () => {
     const { root, home, mesh } = setUp();
     const { tree, end } = await mesh.begin(root);
     const list = spawnSync('find', [tree, '-printf', '%U:%G\\n'], { encoding: 'utf8' }).stdout.trim().split('\n');

@@ -7,6 +7,7 @@ import { scannerThere } from '../../../src/sync/scan/scanners.ts';
 import { FolderEndpoint } from '../../../src/sync/endpoint/folder-endpoint.ts';
 import { clearOn, placeOn } from '../../../src/sync/endpoint/only-copy.ts';
 import type { Placing } from '../../../src/protocol/sync/tree-calls.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 /** Is called before each call that changes the file with this inode. A write that it fails is half done. */
@@ -96,17 +97,20 @@ describe('a write in place', () => {
     return count < nth ? null : { file, seen: placing.seen, next: how === 'kill' ? start() : side };
   }
 
-  it.each(Object.entries(CHANGES))('is taken back wherever it is cut off, if the file %s', async (_, text) => {
-    for (const how of ['error', 'kill'] as const) {
-      let nth = 1;
-      for (let cut; (cut = await cutOff(text, nth, how)) !== null; nth++) {
-        if (how === 'kill') await cut.next.finish();
-        expect(readFileSync(cut.file, 'utf8') === LONG, `${how} at change ${nth}`).toBe(true);
-        expect((await cut.next.entriesAt(['f'])).get('f')).toEqual(cut.seen);
+  it.runIf(thorough).each(Object.entries(CHANGES))(
+    'is taken back wherever it is cut off, if the file %s',
+    async (_, text) => {
+      for (const how of ['error', 'kill'] as const) {
+        let nth = 1;
+        for (let cut; (cut = await cutOff(text, nth, how)) !== null; nth++) {
+          if (how === 'kill') await cut.next.finish();
+          expect(readFileSync(cut.file, 'utf8') === LONG, `${how} at change ${nth}`).toBe(true);
+          expect((await cut.next.entriesAt(['f'])).get('f')).toEqual(cut.seen);
+        }
+        expect(nth).toBeGreaterThan(3);
       }
-      expect(nth).toBeGreaterThan(3);
-    }
-  });
+    },
+  );
 
   it('is not taken back over a later edit', async () => {
     const cut = await cutOff(CHANGES['is rewritten'], 2, 'kill');

@@ -9,7 +9,7 @@ import { messageOf } from '../../../src/util/errors.ts';
 import { pick, type Random, seededRandom } from '../../../src/util/random.ts';
 import { CutProject } from '../../fixtures/cut-project.ts';
 import type { Failure } from '../../fixtures/failing-nodes.ts';
-import { seedsOf, sized } from '../../fixtures/soak.ts';
+import { seedsOf, sized, thorough } from '../../fixtures/soak.ts';
 import { type Editor, LARGE } from '../../fixtures/written-lines.ts';
 
 const STEPS = 40;
@@ -105,7 +105,7 @@ class Sequence {
   }
 }
 
-describe('no line is lost, doubled or stale after random cuts, restores and renames', () => {
+describe.runIf(thorough)('no line is lost, doubled or stale after random cuts, restores and renames', () => {
   it.each(SEEDS)('MESHWORK_SEED=%i', async (seed) => {
     const sequence = new Sequence(seed);
     const { project } = sequence;

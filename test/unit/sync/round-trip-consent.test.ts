@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
-import { soak } from '../../fixtures/soak.ts';
+import { soak, thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Nothing that comes from a node makes a file go there that was withheld. */
@@ -79,7 +79,7 @@ describe('the next command gets no file that was withheld', () => {
   it.runIf(soak).each(DEEDS)('after `%s`', (deed) => expectNoLeak([deed]));
 });
 
-describe('what exposes nothing comes home', () => {
+describe.runIf(thorough)('what exposes nothing comes home', () => {
   it.each([
     'echo more >> .gitignore; echo more >> .meshworkignore',
     'sort -r -o .gitignore .gitignore',

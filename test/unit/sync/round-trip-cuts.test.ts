@@ -6,6 +6,7 @@ import { decodeCallFrame, encodeCallFrame } from '../../../src/sync/endpoint/cal
 import type { TreeCall } from '../../../src/protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../../src/protocol/sync/tree-session.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -39,7 +40,7 @@ async function liveJob({ isOldNode = false } = {}) {
   return { root, homes, trips, job, cut };
 }
 
-describe('a line is appended here, the link is cut during `place`, and the job edits the file', () => {
+describe.runIf(thorough)('a line is appended here, the link is cut during `place`, and the job edits the file', () => {
   it.each([
     { isOldNode: false, isDelivered: true, edit: 'sed -i "1a there" f', words: 'one there here', held: [] },
     { isOldNode: false, isDelivered: true, edit: 'echo one > f', words: 'one', held: [] },

@@ -2,6 +2,7 @@ import { existsSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Repositories that are not one folder `.git`, sent, used there and brought back. */
@@ -13,7 +14,7 @@ const ask = (root: string, line: string): string => {
   return `${stdout}${status === 0 ? '' : `exit ${status}`}`;
 };
 
-describe('a linked work tree', () => {
+describe.runIf(thorough)('a linked work tree', () => {
   it('is a work tree there, and a commit goes to where git has it', async () => {
     const folder = temporaryFolder();
     const [main, root] = [join(folder, 'main'), join(folder, 'linked')];
@@ -34,7 +35,7 @@ describe('a linked work tree', () => {
   });
 });
 
-describe('repositories within a repository', () => {
+describe.runIf(thorough)('repositories within a repository', () => {
   it('travel as such: nested ones and submodules', async () => {
     const folder = temporaryFolder();
     const [library, root] = [join(folder, 'library'), join(folder, 'project')];
@@ -61,7 +62,7 @@ describe('repositories within a repository', () => {
   });
 });
 
-describe('an index that git writes in another form', () => {
+describe.runIf(thorough)('an index that git writes in another form', () => {
   it.each(['feature.manyFiles', 'core.splitIndex'])(
     '(%s) is known there, and again after a commit there',
     async (name) => {
@@ -81,7 +82,7 @@ describe('an index that git writes in another form', () => {
   );
 });
 
-it.each([
+it.runIf(thorough).each([
   [REPOSITORY, 'git init -q lib', 'git -C lib'],
   [REPOSITORY, 'git init -q lib; echo x > lib/x; git -C lib add x', 'git -C lib'],
   ['echo 1 > a', 'git init -q; git add a', 'git'],
@@ -111,7 +112,7 @@ it('branches stay there after `git pack-refs` beside another command', async () 
   expect(ask(root, 'git for-each-ref --format="%(refname)"')).toBe('refs/heads/main\nrefs/heads/topic\n');
 });
 
-describe('a sparse checkout', () => {
+describe.runIf(thorough)('a sparse checkout', () => {
   it('is no mass deletion, neither there nor when changes come back', async () => {
     const root = temporaryFolder();
     sh(
@@ -131,7 +132,7 @@ describe('a sparse checkout', () => {
   });
 });
 
-describe('what git does while a job runs', () => {
+describe.runIf(thorough)('what git does while a job runs', () => {
   it('is no change where it only tidies up, and the next command finds the repository as it is here', async () => {
     const root = temporaryFolder();
     sh(root, `${REPOSITORY}; git branch b; git pack-refs --all; git commit -q --allow-empty -m second`);
@@ -165,7 +166,7 @@ describe('a stash', () => {
   const look =
     'git stash list; git status --porcelain; git stash show -p --include-untracked; git fsck --connectivity-only --no-dangling';
 
-  it.each([
+  it.runIf(thorough).each([
     ['without an earlier one', EDITS, 'git stash'],
     ['beside an earlier one', `${EARLIER}; ${EDITS}`, 'git stash'],
     ['with new files', EDITS, 'git stash -u'],
@@ -205,7 +206,7 @@ describe('a stash', () => {
     expect(ask(root, 'git stash list; cat a')).toBe('earlier\n');
   });
 
-  it('is added to those that were made here meanwhile', async () => {
+  it.runIf(thorough)('is added to those that were made here meanwhile', async () => {
     const root = project('echo there > a');
     const meanwhile = (): void => void sh(root, 'echo here > a; git stash');
     await new RoundTrips(temporaryFolder()).run(root, 'git stash', { meanwhile });
@@ -228,7 +229,7 @@ describe('ignored links that a command made', () => {
   });
 });
 
-describe('a folder with nothing but what is ignored', () => {
+describe.runIf(thorough)('a folder with nothing but what is ignored', () => {
   it('goes there and comes back', async () => {
     const root = temporaryFolder();
     sh(root, `${REPOSITORY} && echo '*.o' > .gitignore && mkdir -p obj/deep && echo 1 > obj/deep/a.o`);
@@ -251,7 +252,7 @@ describe('what would be held back', () => {
   const ON_MAIN = 'git checkout -q main; echo 2 > a; git commit -qam second';
   const look = 'git status --porcelain; git log --format=%s';
 
-  it.each([
+  it.runIf(thorough).each([
     ['', 'git checkout -q main'],
     [ON_MAIN, 'git checkout -q f; echo 3 > a; git commit -qam top'],
     [ON_MAIN, 'git merge -q --no-edit f'],
@@ -271,7 +272,7 @@ describe('what would be held back', () => {
     expect(ask(there, look)).toBe(ask(here, look));
   });
 
-  it.each([
+  it.runIf(thorough).each([
     ['', 'echo new > CLAUDE.md; git commit -qam new', 'CLAUDE.md'],
     ['', 'echo new > CLAUDE.md; git add -u; git write-tree > .git/MERGE_HEAD', 'CLAUDE.md'],
     ['ln -s ../../out l; git add l; git commit -qm l; git checkout -q main', 'git checkout -q f', 'l'],
@@ -319,7 +320,7 @@ describe('a commit there while git is locked here', () => {
     expect(ask(root, 'git log --format=%s; git status --porcelain')).toBe('there\nfirst\n');
   });
 
-  it('comes without a word if the lock goes soon', async () => {
+  it.runIf(thorough)('comes without a word if the lock goes soon', async () => {
     const { root, mesh, end } = await committed();
     mesh.link = (call, serve) => {
       sh(root, 'rm -f .git/index.lock');
@@ -345,7 +346,7 @@ it('`undo` of a commit that others follow is a conflict, and stages nothing', as
 });
 
 describe('a tree whose repository has lost objects', () => {
-  it.each([
+  it.runIf(thorough).each([
     ['', 'rm -rf .git/objects/*'],
     ['git gc -q', 'rm -f .git/objects/pack/*.pack'],
     ['git gc -q; echo 2 > a; git commit -qam second', 'rm -rf .git/objects/??'],

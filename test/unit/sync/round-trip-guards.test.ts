@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { decodeCallFrame, encodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** What a node may not do to this machine, whether its jobs try it or its answers are wrong; and links that are cut. */
@@ -39,7 +40,7 @@ interface Listed {
 }
 
 describe('a job', () => {
-  it.each([
+  it.runIf(thorough).each([
     ['git config core.hooksPath hk', 'mkdir hk; echo x > hk/pre-commit', 'hk/pre-commit'],
     ['git config include.path ../more', 'echo x > more', 'more'],
     [':', 'git init -q --bare lib', 'lib/config'],
@@ -64,7 +65,7 @@ describe('a job', () => {
     expect(applied.changes.held_back).toContain('hk/pre-commit');
   });
 
-  it('that was cut off has what runs things named by itself', async () => {
+  it.runIf(thorough)('that was cut off has what runs things named by itself', async () => {
     const { root, mesh } = setUp();
     const { tree, end } = await mesh.begin(root);
     sh(tree, 'touch 1 2 3 4 5; mkdir .vscode; echo x > .vscode/tasks.json');
@@ -72,17 +73,20 @@ describe('a job', () => {
     expect(notices).toContainEqual(expect.stringMatching(/programs obey such files.*\.vscode\/tasks\.json/));
   });
 
-  it('changes no protected file through a link that the user made, or through another name', async () => {
-    const { root, mesh } = setUp(
-      'echo a > dev; ln -s dev .envrc; mkdir cfg; ln -s cfg .vscode; echo a > mise.toml; ln mise.toml x.log',
-    );
-    const { tree, end } = await mesh.begin(root, { ignored });
-    sh(tree, 'echo b >> dev; echo b > cfg/tasks.json; echo b >> x.log');
-    expect((await end()).changes.held_back.toSorted()).toEqual(['cfg/tasks.json', 'dev', 'mise.toml']);
-    expect(sh(root, 'cat dev mise.toml; ls cfg').stdout).toBe('a\na\n');
-  });
+  it.runIf(thorough)(
+    'changes no protected file through a link that the user made, or through another name',
+    async () => {
+      const { root, mesh } = setUp(
+        'echo a > dev; ln -s dev .envrc; mkdir cfg; ln -s cfg .vscode; echo a > mise.toml; ln mise.toml x.log',
+      );
+      const { tree, end } = await mesh.begin(root, { ignored });
+      sh(tree, 'echo b >> dev; echo b > cfg/tasks.json; echo b >> x.log');
+      expect((await end()).changes.held_back.toSorted()).toEqual(['cfg/tasks.json', 'dev', 'mise.toml']);
+      expect(sh(root, 'cat dev mise.toml; ls cfg').stdout).toBe('a\na\n');
+    },
+  );
 
-  it('changes no protected file whose link leads through a link to a folder', async () => {
+  it.runIf(thorough)('changes no protected file whose link leads through a link to a folder', async () => {
     const { root, mesh } = setUp('mkdir real; echo mine > real/env; ln -s real conf; ln -s conf/env .envrc');
     const { applied } = await mesh.run(root, 'echo theirs > real/env');
     expect([applied.changes.held_back, sh(root, 'cat .envrc').stdout]).toEqual([['real/env'], 'mine\n']);
@@ -125,7 +129,7 @@ describe('a job', () => {
     expect(sh(tree, 'cat run/*').stdout).toBe('m\n');
   });
 
-  it('has its small result kept when a large folder with a program in it loses', async () => {
+  it.runIf(thorough)('has its small result kept when a large folder with a program in it loses', async () => {
     const { root, mesh } = setUp(
       'mkdir out; cp /bin/true out; head -c 70000000 /dev/zero > out/input; echo 1 > out/notes',
     );
@@ -148,7 +152,7 @@ describe('a job', () => {
     expect((await mesh.run(root, 'rm -r out', { ignored })).applied).toMatchObject({ fault: null, missing: null });
   });
 
-  it('of a project that was deleted puts nothing into a new one at its path', async () => {
+  it.runIf(thorough)('of a project that was deleted puts nothing into a new one at its path', async () => {
     const { root, mesh } = setUp();
     const old = await mesh.begin(root);
     sh(old.tree, 'echo n > n');
@@ -158,14 +162,14 @@ describe('a job', () => {
     expect(sh(root, 'ls; git branch').stdout).toBe('other\n');
   });
 
-  it('gets no protected file in by a commit that an earlier one has brought', async () => {
+  it.runIf(thorough)('gets no protected file in by a commit that an earlier one has brought', async () => {
     const { root, mesh } = setUp();
     await mesh.run(root, 'echo x > mise.toml; git add .; git commit -qm 2');
     const { applied } = await mesh.run(root, 'git reset -q --hard');
     expect([applied.changes.held_back, sh(root, 'ls mise.toml').stdout]).toEqual([['mise.toml'], '']);
   });
 
-  it('keeps a secret that it made itself', async () => {
+  it.runIf(thorough)('keeps a secret that it made itself', async () => {
     const { root, mesh } = setUp();
     const job = await mesh.begin(root, { isLive: true, ignored });
     sh(job.tree, 'echo A=1 > .env');
@@ -173,30 +177,38 @@ describe('a job', () => {
     expect((await mesh.run(root, 'cat .env', { ignored })).stdout).toBe('A=1\n');
   });
 
-  it('has what it wrote of .meshworkignore named, and fetched by an output, with a way back', async () => {
-    const { root, mesh } = setUp('echo dist/ > .meshworkignore; mkdir dist; echo mine > dist/p');
-    const { applied } = await mesh.run(root, 'mkdir -p dist/deep; echo 1 > dist/p; echo 2 > dist/deep/q', { ignored });
-    expect(applied.changes.left_there).toEqual([{ path: 'dist', files: 2, bytes: 4 }]);
-    expect(applied.overBudget).toEqual(applied.changes.left_there);
-    const { job } = await mesh.run(root, 'echo 3 > dist/p', { ignored, outputs: ['dist/p'] });
-    expect(sh(root, 'cat dist/p; ls dist').stdout).toBe('3\np\n');
-    await mesh.take(root, 'undo', job);
-    expect(sh(root, 'cat dist/p').stdout).toBe('mine\n');
-  });
+  it.runIf(thorough)(
+    'has what it wrote of .meshworkignore named, and fetched by an output, with a way back',
+    async () => {
+      const { root, mesh } = setUp('echo dist/ > .meshworkignore; mkdir dist; echo mine > dist/p');
+      const { applied } = await mesh.run(root, 'mkdir -p dist/deep; echo 1 > dist/p; echo 2 > dist/deep/q', {
+        ignored,
+      });
+      expect(applied.changes.left_there).toEqual([{ path: 'dist', files: 2, bytes: 4 }]);
+      expect(applied.overBudget).toEqual(applied.changes.left_there);
+      const { job } = await mesh.run(root, 'echo 3 > dist/p', { ignored, outputs: ['dist/p'] });
+      expect(sh(root, 'cat dist/p; ls dist').stdout).toBe('3\np\n');
+      await mesh.take(root, 'undo', job);
+      expect(sh(root, 'cat dist/p').stdout).toBe('mine\n');
+    },
+  );
 });
 
 describe('a node that answers wrongly', () => {
   const FILE = { kind: 'file', size: 0, mode: 0o755, timeUs: 1, hash: null };
 
-  it.each(['../x', '.git/hooks/post-checkout', '.GIT/config', '/tmp/x', 'a//b'])('gets no file to %s', async (path) => {
-    const { root, mesh } = setUp();
-    const { end } = await mesh.begin(root);
-    lie<Listed>(mesh, 'look', ({ entries }) => entries.push([path, FILE]));
-    expect((await end()).fault?.message).toContain('gave a wrong answer');
-    expect(readdirSync(join(root, '..'))).toEqual(['project']);
-  });
+  it.runIf(thorough).each(['../x', '.git/hooks/post-checkout', '.GIT/config', '/tmp/x', 'a//b'])(
+    'gets no file to %s',
+    async (path) => {
+      const { root, mesh } = setUp();
+      const { end } = await mesh.begin(root);
+      lie<Listed>(mesh, 'look', ({ entries }) => entries.push([path, FILE]));
+      expect((await end()).fault?.message).toContain('gave a wrong answer');
+      expect(readdirSync(join(root, '..'))).toEqual(['project']);
+    },
+  );
 
-  it('does not hide a mass deletion by calling the files ignored', async () => {
+  it.runIf(thorough)('does not hide a mass deletion by calling the files ignored', async () => {
     const { root, mesh } = setUp();
     const { tree, tick, end } = await mesh.begin(root, { ignored, isLive: true });
     lie<Listed>(mesh, 'look', ({ entries }) => {
@@ -217,7 +229,7 @@ describe('a node that answers wrongly', () => {
     expect(sh(root, 'cat f1').stdout).toBe('1\n');
   });
 
-  it('is not sent a repository that is left out here, although it names it', async () => {
+  it.runIf(thorough)('is not sent a repository that is left out here, although it names it', async () => {
     const { root, mesh } = setUp(`echo own > .meshworkignore; mkdir own; cd own; ${SET_UP}`);
     const { tree, end } = await mesh.begin(root);
     sh(tree, 'git init -q own');
@@ -264,7 +276,7 @@ describe('what changes under a round', () => {
     expect(sh(root, 'cat a.log').stdout).toBe('AAAAAAAAAAAAAAAA\n');
   });
 
-  it('leaves `undo` the first version, although the round began again', async () => {
+  it.runIf(thorough)('leaves `undo` the first version, although the round began again', async () => {
     const { root, mesh } = setUp('echo v0 > f1');
     const { job, tree, end } = await mesh.begin(root);
     sh(tree, `echo v1 > f1; echo v1 > f2; ${LARGE_FILE}`);
@@ -281,25 +293,28 @@ describe('what changes under a round', () => {
     expect(sh(root, 'cat f1 f2').stdout).toBe('v0\n2\n');
   });
 
-  it('is not deleted here when it has come back, after the answer to its deletion was lost', async () => {
-    const { root, mesh } = setUp();
-    const job = await mesh.begin(root);
-    sh(root, 'mv f1 ..');
-    mesh.link = async (call, serve) => {
-      const isLost = opOf(call) === 'place';
-      const answer = await serve(call);
-      if (isLost) throw new Error('the link is down');
-      return answer;
-    };
-    expect((await job.tick()).fault?.code).toBe('away');
-    mesh.link = (call, serve) => serve(call);
-    sh(root, 'mv ../f1 .');
-    await job.end();
-    expect(sh(root, `cat f1 ${job.tree}/f1`).stdout).toBe('1\n1\n');
-  });
+  it.runIf(thorough)(
+    'is not deleted here when it has come back, after the answer to its deletion was lost',
+    async () => {
+      const { root, mesh } = setUp();
+      const job = await mesh.begin(root);
+      sh(root, 'mv f1 ..');
+      mesh.link = async (call, serve) => {
+        const isLost = opOf(call) === 'place';
+        const answer = await serve(call);
+        if (isLost) throw new Error('the link is down');
+        return answer;
+      };
+      expect((await job.tick()).fault?.code).toBe('away');
+      mesh.link = (call, serve) => serve(call);
+      sh(root, 'mv ../f1 .');
+      await job.end();
+      expect(sh(root, `cat f1 ${job.tree}/f1`).stdout).toBe('1\n1\n');
+    },
+  );
 });
 
-describe('a link that is cut in the middle of a large file', () => {
+describe.runIf(thorough)('a link that is cut in the middle of a large file', () => {
   /** Cuts the link after every few calls. @returns the bytes that have crossed it */
   function cutOften(mesh: RoundTrips): () => number {
     let [calls, bytes] = [0, 0];

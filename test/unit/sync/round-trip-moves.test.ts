@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Files that a command moves there, most of them with their folder, which leaves their own times as they were. */
@@ -25,7 +26,7 @@ async function projectsThere(lines: readonly string[]): Promise<{ mesh: RoundTri
 }
 
 describe('a command that moves ignored files there', () => {
-  it('leaves the same files as here', async () => {
+  it.runIf(thorough)('leaves the same files as here', async () => {
     const { mesh, roots } = await projectsThere([
       'mv sub docs',
       'git mv sub docs',
@@ -53,16 +54,19 @@ describe('a command that moves ignored files there', () => {
     }
   });
 
-  it('keeps what is over the budget there, also after this machine has forgotten the agreed state', async () => {
-    const [home, root] = [temporaryFolder(), temporaryFolder()];
-    const [mesh, ignored] = [new RoundTrips(home), { ...IGNORED, bytesMax: 1000 }];
-    sh(root, SET_UP);
-    await mesh.run(root, 'head -c 2000 /dev/zero > dist/large', { ignored });
-    await mesh.run(root, 'true', { ignored });
-    expect(sh(home, 'find origin/ -name agreed -prune -print -exec rm -r {} +').stdout).toContain('agreed');
-    mesh.restart();
-    expect((await mesh.run(root, 'wc -c < dist/large', { ignored })).stdout).toBe('2000\n');
-  });
+  it.runIf(thorough)(
+    'keeps what is over the budget there, also after this machine has forgotten the agreed state',
+    async () => {
+      const [home, root] = [temporaryFolder(), temporaryFolder()];
+      const [mesh, ignored] = [new RoundTrips(home), { ...IGNORED, bytesMax: 1000 }];
+      sh(root, SET_UP);
+      await mesh.run(root, 'head -c 2000 /dev/zero > dist/large', { ignored });
+      await mesh.run(root, 'true', { ignored });
+      expect(sh(home, 'find origin/ -name agreed -prune -print -exec rm -r {} +').stdout).toContain('agreed');
+      mesh.restart();
+      expect((await mesh.run(root, 'wc -c < dist/large', { ignored })).stdout).toBe('2000\n');
+    },
+  );
 
   it('keeps a way back for what went into a folder that scans leave out', async () => {
     const { mesh, roots } = await projectsThere([
@@ -76,7 +80,7 @@ describe('a command that moves ignored files there', () => {
     }
   });
 
-  it('deletes nothing here that is held back at its new place', async () => {
+  it.runIf(thorough)('deletes nothing here that is held back at its new place', async () => {
     const { mesh, roots } = await projectsThere(['mkdir .vscode; mv sub/t .vscode/', 'mv sub/notes.log notes.txt']);
     const [[protect = '', one = ''] = [], [show = '', other = ''] = []] = [...roots];
     const { applied } = await mesh.run(one, protect, { ignored: IGNORED });

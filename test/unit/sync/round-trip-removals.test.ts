@@ -2,6 +2,7 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -19,7 +20,7 @@ function newProject(): string {
   return root;
 }
 
-it.each(['rm -rf build src', 'rm -r sub', 'rm -rf sub/t; rm -rf build'])(
+it.runIf(thorough).each(['rm -rf build src', 'rm -r sub', 'rm -rf sub/t; rm -rf build'])(
   'a folder that a command deletes there by name is gone here, with dependencies and caches: %s',
   async (line) => {
     const [here, there] = [newProject(), newProject()];
@@ -38,7 +39,7 @@ it('names a secret that stays in such a folder', async () => {
   expect(sh(root, 'find build').stdout).toBe('build\nbuild/.env\n');
 });
 
-it.each([
+it.runIf(thorough).each([
   ['was not named', 'find sub -name t -delete', 'sub/node_modules/a/a.js'],
   ['holds a new file', 'rm -rf sub; mkdir sub; echo n > sub/n', 'sub/node_modules/a/a.js'],
   ['would not go here either', 'rm sub/t; rmdir sub', 'sub/node_modules/a/a.js'],
@@ -60,7 +61,7 @@ it('leaves dependencies that were made here while the command ran', async () => 
   expect(applied.notices).toEqual([expect.stringContaining('still here: sub/node_modules')]);
 });
 
-it('folders that a command made there stay deleted here while another one runs there', async () => {
+it.runIf(thorough)('folders that a command made there stay deleted here while another one runs there', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
   const running = await mesh.begin(root, { ignored });

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -20,7 +21,7 @@ const edit = (change: string, path: string): string => `f=$(ls ${path}); t=$(sed
 const unseenIn = (root: string): string => sh(root, 'find . -name kept').stdout;
 const UNSEEN = 'mkdir app/runs; echo k > app/runs/kept';
 
-it.each([
+it.runIf(thorough).each([
   ['mv app web', 'web'],
   ['mkdir -m 700 new; mv app new/web', 'new/web'],
   ['mv app web; rm web/b; echo 6 >> web/a.txt; echo n > web/n', 'web'],
@@ -97,7 +98,7 @@ it('holds back the rename of a command that was cut off', async () => {
   expect([sh(root, 'ls . other').stdout, seenIn(job.tree)]).toEqual(['.:\napp\nother\n\nother:\no\n', seenIn(root)]);
 });
 
-it.each([
+it.runIf(thorough).each([
   ['before', 'mv app web', 'web/a.txt'],
   ['after', 'mv app web', 'web/a.txt'],
   ['after', 'mv app/a.txt app/z.txt', 'app/z.txt'],

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Commands that put a file in the place of a folder, or the other way round, while others run in the same tree. */
@@ -26,7 +27,7 @@ function newProject(): string {
   return root;
 }
 
-it('what came back while its command ran is here as the command left it', async () => {
+it.runIf(thorough)('what came back while its command ran is here as the command left it', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
   const [short, long] = [await mesh.begin(root, { ignored }), await mesh.begin(root, { ignored })];
@@ -38,18 +39,21 @@ it('what came back while its command ran is here as the command left it', async 
   expect(seenIn(root)).toEqual(seenIn(long.tree));
 });
 
-it('what an earlier command made is here as a later one left it, although a third one ends first', async () => {
-  const root = newProject();
-  const mesh = new RoundTrips(temporaryFolder());
-  const running = await mesh.begin(root, { ignored });
-  await mesh.run(root, MAKE_ALL, { ignored });
-  const replacing = await mesh.begin(root, { ignored });
-  sh(replacing.tree, REPLACE_ALL);
-  const applied = [await running.end(), await replacing.end()];
-  expect(applied.flatMap((one) => one.changes.conflicts)).toEqual([]);
-  expect(seenIn(root)).toEqual(seenIn(replacing.tree));
-});
-it('a command that begins leaves what another one replaced there', async () => {
+it.runIf(thorough)(
+  'what an earlier command made is here as a later one left it, although a third one ends first',
+  async () => {
+    const root = newProject();
+    const mesh = new RoundTrips(temporaryFolder());
+    const running = await mesh.begin(root, { ignored });
+    await mesh.run(root, MAKE_ALL, { ignored });
+    const replacing = await mesh.begin(root, { ignored });
+    sh(replacing.tree, REPLACE_ALL);
+    const applied = [await running.end(), await replacing.end()];
+    expect(applied.flatMap((one) => one.changes.conflicts)).toEqual([]);
+    expect(seenIn(root)).toEqual(seenIn(replacing.tree));
+  },
+);
+it.runIf(thorough)('a command that begins leaves what another one replaced there', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
   const [short, long] = [await mesh.begin(root, { ignored }), await mesh.begin(root, { ignored })];

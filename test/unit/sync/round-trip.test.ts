@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
 import { COMMAND_ENV, RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
-import { sized, someOf } from '../../fixtures/soak.ts';
+import { sized, someOf, thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** A project from one folder to another and back: the same commands here and there. */
@@ -52,36 +52,41 @@ const COMMANDS = [
 ];
 
 describe('a command that ran there', () => {
-  it.each(someOf(COMMANDS, 5))('leaves the same tree, output and exit code as here: %j', async (line) => {
-    const here = newProject({ hasLargeFile: line.includes('big.bin') });
-    const there = temporaryFolder();
-    execFileSync('cp', ['-a', `${here}/.`, there]);
-    const local = sh(here, line);
-    const trip = await new RoundTrips(temporaryFolder()).run(there, line);
-    expect({ status: trip.status, stdout: trip.stdout }).toEqual(local);
-    expect(trip.applied.changes.conflicts).toEqual([]);
-    const expected = seenIn(here);
-    // Ignored products stay there.
-    for (const path of ['build/out.bin', 'a.o']) if (!existsSync(join(there, path))) delete expected[path];
-    expect(seenIn(there)).toEqual(expected);
-    expect(sh(there, 'git status --porcelain -z').stdout).toEqual(
-      sh(here, 'git status --porcelain -z -- . :!build').stdout,
-    );
-  });
+  it.runIf(thorough).each(someOf(COMMANDS, 5))(
+    'leaves the same tree, output and exit code as here: %j',
+    async (line) => {
+      const here = newProject({ hasLargeFile: line.includes('big.bin') });
+      const there = temporaryFolder();
+      execFileSync('cp', ['-a', `${here}/.`, there]);
+      const local = sh(here, line);
+      const trip = await new RoundTrips(temporaryFolder()).run(there, line);
+      expect({ status: trip.status, stdout: trip.stdout }).toEqual(local);
+      expect(trip.applied.changes.conflicts).toEqual([]);
+      const expected = seenIn(here);
+      // Ignored products stay there.
+      for (const path of ['build/out.bin', 'a.o']) if (!existsSync(join(there, path))) delete expected[path];
+      expect(seenIn(there)).toEqual(expected);
+      expect(sh(there, 'git status --porcelain -z').stdout).toEqual(
+        sh(here, 'git status --porcelain -z -- . :!build').stdout,
+      );
+    },
+  );
 
-  it.each(
-    someOf(
-      [
-        ...COMMANDS,
-        'mkdir -p build/deep/er; echo 1 > build/deep/er/f; rm build/old.bin',
-        'rm build/old.bin; mkdir build/old.bin; echo f > build/old.bin/f',
-        'rm -r build; echo file > build; rm -r src; echo file > src',
-        'mv build/old.bin build/new.bin; mkdir build/empty; ln -s new.bin build/link',
-        'rm -r build; mkdir build',
-      ],
-      5,
-    ),
-  )('leaves ignored files, too, as it does here: %j', async (line) => {
+  it
+    .runIf(thorough)
+    .each(
+      someOf(
+        [
+          ...COMMANDS,
+          'mkdir -p build/deep/er; echo 1 > build/deep/er/f; rm build/old.bin',
+          'rm build/old.bin; mkdir build/old.bin; echo f > build/old.bin/f',
+          'rm -r build; echo file > build; rm -r src; echo file > src',
+          'mv build/old.bin build/new.bin; mkdir build/empty; ln -s new.bin build/link',
+          'rm -r build; mkdir build',
+        ],
+        5,
+      ),
+    )('leaves ignored files, too, as it does here: %j', async (line) => {
     const here = newProject({ hasLargeFile: line.includes('big.bin') });
     const there = temporaryFolder();
     execFileSync('cp', ['-a', `${here}/.`, there]);
@@ -104,7 +109,7 @@ describe('a command that ran there', () => {
     expect(sh(root, 'readlink build/data').stdout).toBe('/srv/data\n');
   });
 
-  it('brings a commit home at once, through git', async () => {
+  it.runIf(thorough)('brings a commit home at once, through git', async () => {
     const root = newProject();
     const { applied } = await new RoundTrips(temporaryFolder()).run(
       root,
@@ -115,7 +120,7 @@ describe('a command that ran there', () => {
     expect(sh(root, 'git fsck --strict && git describe --tags && git status --porcelain').stdout).toBe('v1\n');
   });
 
-  it('returns to a project that goes on: no conflicts, little to send, edits are kept', async () => {
+  it.runIf(thorough)('returns to a project that goes on: no conflicts, little to send, edits are kept', async () => {
     const root = newProject({ hasLargeFile: true });
     const mesh = new RoundTrips(temporaryFolder());
     const first = await mesh.run(root, 'echo 1 > made; date > stamp');
@@ -129,7 +134,7 @@ describe('a command that ran there', () => {
     expect((await mesh.run(root, 'cat made')).stdout).toBe('mine');
   });
 
-  it('brings products that were asked for, again and again', async () => {
+  it.runIf(thorough)('brings products that were asked for, again and again', async () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     await diskClockMovedOn(temporaryFolder());
@@ -141,7 +146,7 @@ describe('a command that ran there', () => {
     }
   });
 
-  it('finds the names of a hard link as one file, and leaves them as one file here', async () => {
+  it.runIf(thorough)('finds the names of a hard link as one file, and leaves them as one file here', async () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     const ignored = { bytesMax: 1e8, filesMax: 1000 };
@@ -156,7 +161,7 @@ describe('a command that ran there', () => {
     expect(sh(root, 'echo 6 > too.sh; echo 7 >> same.c; cat a.c last.c run.sh').stdout).toBe('4\n5\n7\n6\n');
   });
 
-  it('takes a log along that grows without a pause, as one look saw it', async () => {
+  it.runIf(thorough)('takes a log along that grows without a pause, as one look saw it', async () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     const writer = spawn('/bin/sh', ['-c', 'while :; do echo line; done >> server.log'], {
@@ -252,7 +257,7 @@ const anyScript = fc.array(anyStep, { maxLength: 6 }).map((steps) => ['exec 2>/d
 const REPOSITORY = 'git init -q .; echo 1 > a; git add a; git commit -qm x';
 const anyRound = fc.record({ edits: anyScript, job: anyScript, node: fc.constantFrom('one', 'two') });
 
-describe('any commands, one after the other, with edits in between', () => {
+describe.runIf(thorough)('any commands, one after the other, with edits in between', () => {
   it.each([
     ['a repository', REPOSITORY, undefined],
     ['a plain folder', 'echo > .meshworkignore', undefined],
@@ -363,17 +368,20 @@ it('what a command does to files that were made here since another one began com
   expect(sh(root, 'ls f; cat g edited.txt').stdout).toBe('x\ny\n2\n3\n');
 });
 
-it('an edit here between two commands there is newer than what the first one builds, and a change beats a deletion', async () => {
-  const root = newProject();
-  const mesh = new RoundTrips(temporaryFolder());
-  const more = { ignored: { bytesMax: 1e8, filesMax: 1000 } };
-  const first = await mesh.begin(root, more);
-  sh(first.tree, 'echo there > edited.txt');
-  sh(root, 'echo edited > a.c; rm edited.txt');
-  const second = await mesh.begin(root, more);
-  await diskClockMovedOn(root);
-  sh(first.tree, 'mkdir -p build; echo old > build/app');
-  expect((await first.end()).changes.conflicts).toEqual([]);
-  await second.end();
-  expect(sh(root, 'test a.c -nt build/app; echo $?; cat edited.txt').stdout).toBe('0\nthere\n');
-});
+it.runIf(thorough)(
+  'an edit here between two commands there is newer than what the first one builds, and a change beats a deletion',
+  async () => {
+    const root = newProject();
+    const mesh = new RoundTrips(temporaryFolder());
+    const more = { ignored: { bytesMax: 1e8, filesMax: 1000 } };
+    const first = await mesh.begin(root, more);
+    sh(first.tree, 'echo there > edited.txt');
+    sh(root, 'echo edited > a.c; rm edited.txt');
+    const second = await mesh.begin(root, more);
+    await diskClockMovedOn(root);
+    sh(first.tree, 'mkdir -p build; echo old > build/app');
+    expect((await first.end()).changes.conflicts).toEqual([]);
+    await second.end();
+    expect(sh(root, 'test a.c -nt build/app; echo $?; cat edited.txt').stdout).toBe('0\nthere\n');
+  },
+);

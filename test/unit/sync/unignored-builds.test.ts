@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -18,7 +19,7 @@ async function builtThere() {
 }
 
 describe('a folder that git does not ignore, and that CMake has filled at another place', () => {
-  it('gets the files that are put into it here, with their changes, and keeps the build', async () => {
+  it.runIf(thorough)('gets the files that are put into it here, with their changes, and keeps the build', async () => {
     const { here, there } = await builtThere();
     here('mkdir -p build/data; echo 1 > build/in; echo 2 > build/data/in');
     expect((await there('cat build/in build/data/in')).stdout).toBe('1\n2\n');

@@ -2,6 +2,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { RoundTrips } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const SET_MS = vi.hoisted(() => 1_600_000_000_500);
@@ -25,7 +26,7 @@ vi.mock('node:fs', async (importOriginal) => {
 
 const temporaryFolder = temporaryFolders();
 
-it('sees what is rewritten within a second, with the same size, here and there', async () => {
+it.runIf(thorough)('sees what is rewritten within a second, with the same size, here and there', async () => {
   const root = temporaryFolder();
   const mesh = new RoundTrips(temporaryFolder());
   writeTree(root, { '.meshwork.toml': '', here: '', there: '0', kept: 'k' });

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { NODE_VERSION_MIN, VERSION } from '../../../src/util/version.ts';
+import { thorough } from '../../fixtures/soak.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as {
@@ -16,7 +17,7 @@ test('the product says the version of its package', () => {
   expect(manifest.engines.node).toBe(`>=${NODE_VERSION_MIN}`);
 });
 
-test('the package holds the example of every setting and what a user reads', () => {
+test.runIf(thorough)('the package holds the example of every setting and what a user reads', () => {
   const listed = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
     cwd: ROOT,
     encoding: 'utf8',

@@ -12,7 +12,7 @@ import { Spool } from '../../../../src/cli/map/spool.ts';
 import { ProgressBar } from '../../../../src/cli/progress-bar.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
 import { until } from '../../../fixtures/nodes.ts';
-import { sized } from '../../../fixtures/soak.ts';
+import { sized, thorough } from '../../../fixtures/soak.ts';
 
 const KIB = 1024;
 let api: FakeBatchApi;
@@ -163,54 +163,57 @@ describe('the order of a batch', () => {
 describe('memory', () => {
   const MANY = sized(10_000, 2000);
 
-  test(`${MANY} arguments with 20 KB each: little of it is held, and nothing lost or left`, async () => {
-    let produced = 0;
-    let ahead = 0;
-    const spool = new Spool({ memoryBytesMax: 1024 * KIB, fileBytesMax: 8 * 1024 * KIB });
-    function* args(): Generator<string> {
-      for (; produced < MANY; produced++) yield String(produced);
-    }
-    const body = 'x'.repeat(20_000);
-    let bytes = 0;
-    let next = 0;
-    vi.mocked(process.stdout.write).mockImplementation((chunk, ...rest: unknown[]) => {
-      const text = Buffer.from(chunk as Uint8Array).toString();
-      bytes += text.length;
-      for (const [tag] of text.matchAll(/<\d+>/g)) {
-        expect(tag).toBe(`<${next}>`);
-        next += 1;
+  test.runIf(thorough)(
+    `${MANY} arguments with 20 KB each: little of it is held, and nothing lost or left`,
+    async () => {
+      let produced = 0;
+      let ahead = 0;
+      const spool = new Spool({ memoryBytesMax: 1024 * KIB, fileBytesMax: 8 * 1024 * KIB });
+      function* args(): Generator<string> {
+        for (; produced < MANY; produced++) yield String(produced);
       }
-      (rest.at(-1) as () => void)();
-      return true;
-    });
-    // Each group of jobs ends in the reverse order.
-    const group: FakeJob[] = [];
-    api.onSubmit = (job) => {
-      job.stdout(`<${argOf(job)}>`);
-      job.stdout(body);
-      api.jobs.length = 0;
-      group.push(job);
-      if (group.length < 16 && Number(argOf(job)) < MANY - 16) return;
-      for (const one of group.splice(0).toReversed()) one.end();
-    };
-    globalThis.gc?.();
-    const before = process.memoryUsage().rss;
-    const watch = setInterval(() => {
-      ahead = Math.max(ahead, process.memoryUsage().rss - before);
-    }, 20);
-    expect(await batchOf(args(), { width: 16 }, spool).run()).toBe(0);
-    clearInterval(watch);
-    expect({ next, bytes }).toEqual({
-      next: MANY,
-      bytes:
-        MANY * 20_000 +
-        numbers(MANY)
-          .map((n) => `<${Number(n) - 1}>`)
-          .join('').length,
-    });
-    expect(ahead).toBeLessThan(150 * 1024 * KIB);
-    expect(readdirSync(folder)).toEqual([]);
-  });
+      const body = 'x'.repeat(20_000);
+      let bytes = 0;
+      let next = 0;
+      vi.mocked(process.stdout.write).mockImplementation((chunk, ...rest: unknown[]) => {
+        const text = Buffer.from(chunk as Uint8Array).toString();
+        bytes += text.length;
+        for (const [tag] of text.matchAll(/<\d+>/g)) {
+          expect(tag).toBe(`<${next}>`);
+          next += 1;
+        }
+        (rest.at(-1) as () => void)();
+        return true;
+      });
+      // Each group of jobs ends in the reverse order.
+      const group: FakeJob[] = [];
+      api.onSubmit = (job) => {
+        job.stdout(`<${argOf(job)}>`);
+        job.stdout(body);
+        api.jobs.length = 0;
+        group.push(job);
+        if (group.length < 16 && Number(argOf(job)) < MANY - 16) return;
+        for (const one of group.splice(0).toReversed()) one.end();
+      };
+      globalThis.gc?.();
+      const before = process.memoryUsage().rss;
+      const watch = setInterval(() => {
+        ahead = Math.max(ahead, process.memoryUsage().rss - before);
+      }, 20);
+      expect(await batchOf(args(), { width: 16 }, spool).run()).toBe(0);
+      clearInterval(watch);
+      expect({ next, bytes }).toEqual({
+        next: MANY,
+        bytes:
+          MANY * 20_000 +
+          numbers(MANY)
+            .map((n) => `<${Number(n) - 1}>`)
+            .join('').length,
+      });
+      expect(ahead).toBeLessThan(150 * 1024 * KIB);
+      expect(readdirSync(folder)).toEqual([]);
+    },
+  );
 
   test('a full spool holds back those whose turn has not come, and lets the one whose turn it is through', async () => {
     const spool = new Spool({ memoryBytesMax: 64 * KIB, fileBytesMax: 128 * KIB });

@@ -4,6 +4,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
 import { HOSTILE_ARGUMENTS, PLACES, PLACES_OF_BASH } from '../../../fixtures/shell-places.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -87,7 +88,7 @@ describe("map's arguments", () => {
     [`{ cat; printf '\\0'; } <<-\\EOF\n\t{}F\n\tEOF`, '@F\n'],
   ];
 
-  test.each([
+  test.runIf(thorough).each([
     ...[...PLACES, ...quotedDocuments].flatMap((place) => [
       ['sh', ...place],
       ['bash', ...place],

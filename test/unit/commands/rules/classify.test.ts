@@ -10,7 +10,7 @@ import {
 import { REQUIRED_TOOLS_MAX } from '../../../../src/commands/rules/tools/needed-tools.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { COMMAND_TABLE, TABLE_SCRIPTS } from './command-table.ts';
-import { soak } from '../../../fixtures/soak.ts';
+import { soak, thorough } from '../../../fixtures/soak.ts';
 
 const context: ClassContext = { scripts: (name) => TABLE_SCRIPTS[name] ?? null, lists: defaultClassLists };
 const ofLine = (line: string, ctx: ClassContext = context) => classify({ kind: 'line', line }, ctx);
@@ -289,7 +289,7 @@ describe('any command at all', () => {
     fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 300 }), total));
   });
 
-  it('has a class, as words', () => {
+  it.runIf(thorough)('has a class, as words', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) => total(words.join(' '))),
       { numRuns: 600 },

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { defaultClassLists, classify } from '../../../../src/commands/rules/classify.ts';
 import { isPlainCommand, parseShellLine, readWord } from '../../../../src/commands/rules/shell-line.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
-import { someOf } from '../../../fixtures/soak.ts';
+import { someOf, thorough } from '../../../fixtures/soak.ts';
 
 const LINE_CHARS = 120_000;
 /** How many substitutions the parser is given in a line of that length. */
@@ -91,7 +91,9 @@ describe('any text at all', () => {
     );
   });
 
-  it.each(someOf(['$(', '( ', '{ ', '"$(', '<(', 'if ', '${a:-', '$((', 'f() ', 'coproc ', 'function ', '<<$('], 4))(
+  it
+    .runIf(thorough)
+    .each(someOf(['$(', '( ', '{ ', '"$(', '<(', 'if ', '${a:-', '$((', 'f() ', 'coproc ', 'function ', '<<$('], 4))(
     'is bound where it nests too deeply, here %j',
     (opening) => {
       expect(classOf(opening.repeat(LINE_CHARS / opening.length))).toBe('bound');
@@ -115,7 +117,7 @@ describe('any text at all', () => {
   });
 
   // Work that grows with the square of the length takes minutes, which is more than the test's time limit.
-  it.each(someOf(PIECES, 2))('gets a class however long it is, here %j', (piece) => {
+  it.runIf(thorough).each(someOf(PIECES, 2))('gets a class however long it is, here %j', (piece) => {
     for (const line of [piece.repeat(LINE_CHARS / piece.length), longLine(piece, SUBSTITUTIONS_MAX)]) {
       expect(['bound', 'heavy', 'other', 'light']).toContain(classOf(line));
     }

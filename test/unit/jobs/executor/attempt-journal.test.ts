@@ -8,6 +8,7 @@ import { emptyResult } from '../../../../src/protocol/jobs.ts';
 import { AttemptJournal } from '../../../../src/jobs/executor/attempt-journal.ts';
 import type { AttemptEntry } from '../../../../src/protocol/journal-entries.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -88,7 +89,7 @@ describe('the journal of attempts', () => {
     expect(journal.records.find('')).toHaveLength(2);
   });
 
-  test('is written anew when it has grown far beyond what it tells', async () => {
+  test.runIf(thorough)('is written anew when it has grown far beyond what it tells', async () => {
     const file = new MemoryJournalFile();
     const journal = new AttemptJournal(file.open(), BOUNDS, silentLogger, 'executor.journal');
     let most = 0;

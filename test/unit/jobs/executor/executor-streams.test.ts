@@ -7,6 +7,7 @@ import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import { type IncomingStream, type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
 import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const ENDED: RunResult = {
@@ -231,7 +232,7 @@ describe("a job's streams from front to process", () => {
     expect(stdinAborted()).toBe(true);
   });
 
-  test("hold the process back at the front's pace", () => {
+  test.runIf(thorough)("hold the process back at the front's pace", () => {
     const { front, start, settle } = rig(1000);
     const { process, begin } = start();
     begin();

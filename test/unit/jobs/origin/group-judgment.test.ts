@@ -8,7 +8,7 @@ import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
 import { type PreparationContext, prepareJob } from '../../../../src/jobs/origin/job-preparation.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
-import { someOf } from '../../../fixtures/soak.ts';
+import { someOf, thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { COMMAND_TABLE } from '../../commands/rules/command-table.ts';
 import { LINE_TABLE, SCRIPTS, VARIABLES } from '../../commands/rules/line-table.ts';
@@ -81,7 +81,7 @@ async function expectAsAlone(root: string, others: readonly Command[], item: Com
 }
 
 describe('a group goes where each of its items would go alone, or is refused', () => {
-  it('for the lines of the tables, among harmless ones', async () => {
+  it.runIf(thorough)('for the lines of the tables, among harmless ones', async () => {
     const root = project();
     const harmless = [line('cd sub; OUT=x; ./tool a'), line('./tool b')];
     const taken: boolean[] = [];
@@ -118,15 +118,17 @@ describe('a group goes where each of its items would go alone, or is refused', (
     await expectAsAlone(project(files), others, item);
   });
 
-  it.each([
-    'gzip N.txt',
-    'cp N.txt out/N.txt',
-    'wc -l N.txt > N.count',
-    'rm N.txt',
-    'put N',
-    'cp N /opt/app',
-    'git push N',
-  ])('and a full group of `%s` is taken', async (text) => {
+  it
+    .runIf(thorough)
+    .each([
+      'gzip N.txt',
+      'cp N.txt out/N.txt',
+      'wc -l N.txt > N.count',
+      'rm N.txt',
+      'put N',
+      'cp N /opt/app',
+      'git push N',
+    ])('and a full group of `%s` is taken', async (text) => {
     const others = many(127, (at) => text.replaceAll('N', String(at)));
     expect(await expectAsAlone(project(), others, line(text))).toBe(true);
   });

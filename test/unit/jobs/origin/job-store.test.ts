@@ -8,6 +8,7 @@ import type { OriginEntry } from '../../../../src/protocol/journal-entries.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 import { BETA, silent, specOf } from './origin-rig.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));
 const recordFixture = (job: JobId) => jobRecord({ job, ...ended });
@@ -239,7 +240,7 @@ test('a state tells entries that add up to it', () => {
   );
 });
 
-test('damage is told and costs only what it hit', () => {
+test.runIf(thorough)('damage is told and costs only what it hit', () => {
   const file = new MemoryJournalFile();
   const store = bookOf(file);
   for (let number = 1; number <= 50; number++) store.note(finished(number));

@@ -7,6 +7,7 @@ import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { numbered } from '../../protocol/joined-muxes.ts';
 import { LOAD } from '../rules/scheduling/nodes.ts';
 import { OriginRig, peek, specOf } from './origin-rig.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const ignore = (): void => undefined;
@@ -68,7 +69,7 @@ describe('a foreground job', () => {
     }
   });
 
-  test('goes on over a new link, byte for byte', async () => {
+  test.runIf(thorough)('goes on over a new link, byte for byte', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { front, job, result } = submitTo(rig, specOf({ stdin: true }));
     front.stdin?.write(numbered(0, 100_000));

@@ -9,6 +9,7 @@ import { loadOrCreateIdentity, renewIdentity } from '../../../../src/mesh/identi
 import { isSigned, nodeIdOf } from '../../../../src/mesh/identity/signatures.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { isNodeId } from '../../../../src/util/ids.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const NOW_WALL_MS = Date.UTC(2026, 0, 15);
 let home = '';
@@ -96,7 +97,7 @@ describe('identity', () => {
     expect(readdirSync(home)).toEqual(['identity']);
   });
 
-  it('prints nothing while an identity is made', async () => {
+  it.runIf(thorough)('prints nothing while an identity is made', async () => {
     const bundle = join(home, 'probe.mjs');
     await build({
       entryPoints: [resolve('src/mesh/identity/identity.ts')],

@@ -7,6 +7,7 @@ import { MIB } from '../../../../src/util/units.ts';
 import type { PeerLink } from '../../../../src/mesh/transport/link-interface.ts';
 import { encodeStreamHeader, FRAME_DATA } from '../../../../src/protocol/stream-frame.ts';
 import { STREAM_WINDOW_BYTES, StreamMux } from '../../../../src/protocol/stream-mux.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../../../fixtures/test-certificate.ts';
 import { Cleanup, OTHER_MESH, startPeer, type TestPeer, trustEachOther, until } from './link-harness.ts';
 
@@ -117,7 +118,7 @@ describe('a link', () => {
     expect([...(there.bulk[0] ?? [])]).toEqual([1, 0, 0, 0, 2]);
   });
 
-  test('carries 50 MiB each way under credit-based flow, equal by hash', async () => {
+  test.runIf(thorough)('carries 50 MiB each way under credit-based flow, equal by hash', async () => {
     const { ours, theirs } = await linkedPair();
     const [here, there] = [
       new StreamMux(ours.sendBulk.bind(ours), 'first'),

@@ -4,6 +4,7 @@ import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { MIB } from '../../../../src/util/units.ts';
 import { PROTOCOLS } from '../../../../src/protocol/version.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../../../fixtures/test-certificate.ts';
 import {
   Cleanup,
@@ -315,7 +316,7 @@ describe('a hello is refused', () => {
 
 describe('a link is closed, and memory stays flat, on', () => {
   const zeroes = Buffer.alloc(MIB);
-  test.each<[string, 'control' | 'bulk', string, () => Buffer[]]>([
+  test.runIf(thorough).each<[string, 'control' | 'bulk', string, () => Buffer[]]>([
     ['an empty control message', 'control', 'an empty control message', () => [frame(0x81, Buffer.alloc(0))]],
     ['an empty bulk message', 'bulk', 'an empty bulk message', () => [frame(0x82, Buffer.alloc(0))]],
     ['binary on control', 'control', 'binary data on the control socket', () => [frame(0x82, Buffer.from('{}'))]],

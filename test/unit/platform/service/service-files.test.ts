@@ -6,6 +6,7 @@ import { launchdPlist } from '../../../../src/platform/service/launchd.ts';
 import type { ServiceCommand, ServiceScope } from '../../../../src/platform/service/service-host.ts';
 import { systemdUnit } from '../../../../src/platform/service/systemd.ts';
 import { lacks } from '../../../fixtures/needs.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -55,7 +56,7 @@ describe('a systemd unit', () => {
     expect(values('Delegate')).toEqual(['yes']);
   });
 
-  it.skipIf(lacks('systemd-analyze')).each(cases)(
+  it.skipIf(!thorough || lacks('systemd-analyze')).each(cases)(
     'with %s, for the %s, is what systemd accepts',
     (_what, scope, of) => {
       const file = join(folder(), 'meshwork.service');

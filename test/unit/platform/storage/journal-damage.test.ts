@@ -4,6 +4,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DAMAGE_LISTED_MAX, decodeJournal, encodeEntry } from '../../../../src/platform/storage/journal-lines.ts';
 import { openJournal } from '../../../../src/platform/storage/journal.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -17,7 +18,7 @@ const ends = lines.map((line) => (written += line.byteLength));
 /** Seeds are printed by fast-check when a property fails. */
 const RUNS = { numRuns: 400 };
 
-describe('a journal that was cut', () => {
+describe.runIf(thorough)('a journal that was cut', () => {
   const CUTS = Array.from({ length: 4096 }, (_, back) => whole.byteLength - 1 - back);
   /** A record is whole without its newline. */
   const keptAt = (cut: number): number => ends.filter((end) => end - 1 <= cut).length;
@@ -57,7 +58,7 @@ describe('a journal with flipped bits', () => {
   const lineOf = (offset: number): number => ends.findIndex((end) => offset < end);
   const bit = fc.integer({ min: 0, max: whole.byteLength * 8 - 1 });
 
-  it('loses at most the records that were touched, and tells each of them', () => {
+  it.runIf(thorough)('loses at most the records that were touched, and tells each of them', () => {
     fc.assert(
       fc.property(fc.uniqueArray(bit, { minLength: 1, maxLength: 12 }), (bits) => {
         const { entries: found, damage } = decodeJournal(flip(bits));
@@ -82,26 +83,29 @@ describe('a journal with flipped bits', () => {
     );
   });
 
-  it('and cut, and grown by noise: never throws, and opens clean the second time but for what is told', async () => {
-    const path = join(folder(), 'a.journal');
-    await fc.assert(
-      fc.asyncProperty(
-        fc.uniqueArray(bit, { maxLength: 6 }),
-        fc.integer({ min: 0, max: whole.byteLength }),
-        fc.uint8Array({ maxLength: 200 }),
-        async (bits, cut, noise) => {
-          writeFileSync(path, Buffer.concat([flip(bits).subarray(0, cut), noise]));
-          const first = openJournal(path);
-          first.journal.append({ after: 'damage' });
-          await first.journal.close();
-          const second = openJournal(path);
-          await second.journal.close();
-          expect(second.entries).toEqual([...first.entries, { after: 'damage' }]);
-        },
-      ),
-      RUNS,
-    );
-  });
+  it.runIf(thorough)(
+    'and cut, and grown by noise: never throws, and opens clean the second time but for what is told',
+    async () => {
+      const path = join(folder(), 'a.journal');
+      await fc.assert(
+        fc.asyncProperty(
+          fc.uniqueArray(bit, { maxLength: 6 }),
+          fc.integer({ min: 0, max: whole.byteLength }),
+          fc.uint8Array({ maxLength: 200 }),
+          async (bits, cut, noise) => {
+            writeFileSync(path, Buffer.concat([flip(bits).subarray(0, cut), noise]));
+            const first = openJournal(path);
+            first.journal.append({ after: 'damage' });
+            await first.journal.close();
+            const second = openJournal(path);
+            await second.journal.close();
+            expect(second.entries).toEqual([...first.entries, { after: 'damage' }]);
+          },
+        ),
+        RUNS,
+      );
+    },
+  );
 
   it('whose newline is damaged, and that was cut behind: the record before it stays', () => {
     const path = join(folder(), 'a.journal');

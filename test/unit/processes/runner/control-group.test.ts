@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { groupFolder, outsideJobs, ownGroup } from '../../../../src/processes/control-groups.ts';
 import { groupOf, isAlive, makeDaemon, makeRig, newJob, type Rig, run, until } from './rig.ts';
 import { isLacking } from '../../../fixtures/needs.ts';
-import { soak } from '../../../fixtures/soak.ts';
+import { soak, thorough } from '../../../fixtures/soak.ts';
 
 const GONE_MS = 30_000;
 const trialHome = mkdtempSync(path.join(tmpdir(), 'mw-group-'));
@@ -49,7 +49,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
     expect(isAlive(await pidIn(file))).toBe(false);
   });
 
-  it('is ended when the command is cancelled, and by a time limit', async () => {
+  it.runIf(thorough)('is ended when the command is cancelled, and by a time limit', async () => {
     const [one, two] = [escape(), escape()];
     const cancelled = run(rig.runner, `${one.line}; sleep 98765`);
     // Long enough that it has escaped by then, also where the machine stands still for a while.
@@ -71,7 +71,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
     await until('its groups are gone', () => groups(rig.home).length === 0);
   });
 
-  it('is killed with KILL where TERM does not end it, however fast it forks', async () => {
+  it.runIf(thorough)('is killed with KILL where TERM does not end it, however fast it forks', async () => {
     const { line, file } = escape();
     const storm = line.replace('exec sleep 98765', `trap "" TERM; while :; do setsid sleep 98765 & sleep 0.02; done`);
     const job = run(rig.runner, `${storm}; sleep 98765`);
@@ -82,7 +82,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
     await until('its group is gone', () => groups(rig.home).length === 0);
   });
 
-  it('is ended by the next runner where runner and daemon were killed', async () => {
+  it.runIf(thorough)('is ended by the next runner where runner and daemon were killed', async () => {
     const { line, file } = escape();
     const daemon = await makeDaemon(`${line}; sleep 98765`);
     const pid = await pidIn(file);
@@ -138,7 +138,7 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
     await off.close();
   });
 
-  it('was born there, many at once, and nothing stays of the groups', async () => {
+  it.runIf(thorough)('was born there, many at once, and nothing stays of the groups', async () => {
     const all = Array.from({ length: 60 }, () => run(rig.runner, 'sed -n s/^0:://p /proc/self/cgroup'));
     for (const each of all) {
       const { stdout, outcome, left_running } = await each.result;

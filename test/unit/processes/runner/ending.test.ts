@@ -8,6 +8,7 @@ import { takeLock } from '../../../../src/platform/storage/instance-lock.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { alive, isAlive, makeDaemon, makeRig, newJob, type Rig, run, type Run, until } from './rig.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 /** A tree is gone within 7 s: TERM, 5 s, KILL. Here on a machine that is busy with other tests, and may stand still. */
 const GONE_MS = 30_000;
@@ -70,7 +71,7 @@ describe('a cancelled command leaves nothing', () => {
     expect(pids.filter(isAlive)).toEqual([]);
   });
 
-  it('what ignores TERM is killed after 5 s', async () => {
+  it.runIf(thorough)('what ignores TERM is killed after 5 s', async () => {
     await Promise.all(
       STUBBORN.map(async ([, line]) => {
         const { job, output } = start(line);
@@ -161,7 +162,7 @@ describe('what a command leaves running', () => {
     expect(await job.result).toMatchObject({ stdout: 'early\nlate\n', left_running: 0 });
   });
 
-  it.runIf(process.platform === 'linux')(
+  it.runIf(thorough && process.platform === 'linux')(
     'may finish what it computes from a pipe, however long that takes',
     async () => {
       const job = run(rig.runner, `echo x > >(perl -e '1 until time > $^T + 1; print "sorted\\n"')`);
@@ -202,22 +203,25 @@ describe('what a command leaves running', () => {
 });
 
 describe('the runner', () => {
-  it('outlives its daemon; foreground attempts do so for a grace time, and an idle runner for another', async () => {
-    const line = 'setsid sleep 98765 & nohup sleep 98765 & echo ready; wait';
-    const graceMs = 700;
-    const daemon = await makeDaemon(line, { graceMs });
-    await until('the tree stands', () => alive(daemon.job).length >= 3);
-    const startMs = performance.now();
-    await daemon.kill();
-    await until('one of the tree is gone', () => alive(daemon.job).length < 3, GONE_MS);
-    expect(performance.now() - startMs).toBeGreaterThan(graceMs - 10);
-    await until('the tree is gone', () => alive(daemon.job).length === 0, GONE_MS);
-    await until('the runner is gone', () => !isAlive(daemon.runnerPid), GONE_MS);
-    expect(performance.now() - startMs).toBeGreaterThan(2 * graceMs - 20);
-    daemon.remove();
-  });
+  it.runIf(thorough)(
+    'outlives its daemon; foreground attempts do so for a grace time, and an idle runner for another',
+    async () => {
+      const line = 'setsid sleep 98765 & nohup sleep 98765 & echo ready; wait';
+      const graceMs = 700;
+      const daemon = await makeDaemon(line, { graceMs });
+      await until('the tree stands', () => alive(daemon.job).length >= 3);
+      const startMs = performance.now();
+      await daemon.kill();
+      await until('one of the tree is gone', () => alive(daemon.job).length < 3, GONE_MS);
+      expect(performance.now() - startMs).toBeGreaterThan(graceMs - 10);
+      await until('the tree is gone', () => alive(daemon.job).length === 0, GONE_MS);
+      await until('the runner is gone', () => !isAlive(daemon.runnerPid), GONE_MS);
+      expect(performance.now() - startMs).toBeGreaterThan(2 * graceMs - 20);
+      daemon.remove();
+    },
+  );
 
-  it('killed together with its daemon: the next one ends what they left', async () => {
+  it.runIf(thorough)('killed together with its daemon: the next one ends what they left', async () => {
     const daemon = await makeDaemon('setsid sleep 98765 & echo ready; wait');
     await until('the tree stands', () => alive(daemon.job).length >= 2);
     process.kill(daemon.runnerPid, 'SIGSTOP');
@@ -229,7 +233,7 @@ describe('the runner', () => {
     await next.close();
   });
 
-  it('killed: outcomes are unknown, trees are gone, another can start', async () => {
+  it.runIf(thorough)('killed: outcomes are unknown, trees are gone, another can start', async () => {
     const other = await makeRig();
     const job = run(other.runner, 'setsid sleep 98765 & echo ready; sleep 98765');
     await job.started;
@@ -337,19 +341,22 @@ describe('the runner', () => {
   });
 });
 
-it('of two attempts of one job, the end of one leaves the other alone, and the last takes all that went astray', async () => {
-  const job = newJob();
-  const first = run(rig.runner, 'while read -t 0.01 line || [ $? -gt 128 ]; do sleep 0.01; done; echo well', {
-    job,
-    stdin: true,
-  });
-  await first.started;
-  for (let attempt = 2; attempt <= 6; attempt++) {
-    const line = 'setsid sleep 600 > /dev/null 2>&1 & sleep 0.05';
-    const { outcome } = await run(rig.runner, line, { job, attempt }).result;
-    expect(outcome).toEqual({ kind: 'exited', code: 0 });
-  }
-  first.stdin?.end();
-  expect(await first.result).toMatchObject({ outcome: { kind: 'exited', code: 0 }, stdout: 'well\n' });
-  await until('all are gone', () => alive(job).length === 0);
-});
+it.runIf(thorough)(
+  'of two attempts of one job, the end of one leaves the other alone, and the last takes all that went astray',
+  async () => {
+    const job = newJob();
+    const first = run(rig.runner, 'while read -t 0.01 line || [ $? -gt 128 ]; do sleep 0.01; done; echo well', {
+      job,
+      stdin: true,
+    });
+    await first.started;
+    for (let attempt = 2; attempt <= 6; attempt++) {
+      const line = 'setsid sleep 600 > /dev/null 2>&1 & sleep 0.05';
+      const { outcome } = await run(rig.runner, line, { job, attempt }).result;
+      expect(outcome).toEqual({ kind: 'exited', code: 0 });
+    }
+    first.stdin?.end();
+    expect(await first.result).toMatchObject({ outcome: { kind: 'exited', code: 0 }, stdout: 'well\n' });
+    await until('all are gone', () => alive(job).length === 0);
+  },
+);

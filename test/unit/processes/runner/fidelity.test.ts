@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { BASE_ENV, makePlainRig, makeRig, type Rig, run, type RunOptions, until } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';
-import { sized } from '../../../fixtures/soak.ts';
+import { sized, thorough } from '../../../fixtures/soak.ts';
 
 let rig: Rig;
 let folder: string;
@@ -144,7 +144,7 @@ describe('what a command does is what comes back', () => {
 const MEGABYTES = sized(1000, 200);
 
 describe('output', () => {
-  it(`${MEGABYTES} MB arrive unchanged, through flat memory`, async () => {
+  it.runIf(thorough)(`${MEGABYTES} MB arrive unchanged, through flat memory`, async () => {
     const job = run(rig.runner, `yes 0123456789abcde | head -c ${MEGABYTES}000000`);
     let peak = 0;
     const timer = setInterval(() => (peak = Math.max(peak, residentBytes(rig.runner.pid))), 20);
@@ -180,7 +180,7 @@ describe('output', () => {
 });
 
 describe('stdin', () => {
-  it('50 MB arrive unchanged, with their end', async () => {
+  it.runIf(thorough)('50 MB arrive unchanged, with their end', async () => {
     const block = Buffer.alloc(1_000_000, 'meshwork');
     let left = 50;
     let waiting = 0;
@@ -267,7 +267,7 @@ describe("a command does not read bash's start-up files", () => {
   });
 });
 
-describe('many commands', () => {
+describe.runIf(thorough)('many commands', () => {
   it('at once, each its own output; no descriptor stays open', async () => {
     const open = (): number => readdirSync(`/proc/${rig.runner.pid}/fd`).length;
     const jobs = Array.from({ length: 60 }, (_, index) => {

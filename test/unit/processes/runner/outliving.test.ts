@@ -8,6 +8,7 @@ import type { HeldAttempt, RunHandlers } from '../../../../src/processes/runner-
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { alive, isAlive, makeDaemon, makeRig, newJob, read, run, until } from './rig.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const first = (job: HeldAttempt['job']) => ({ job, attempt: 1 });
 const adopted = (runner: RunnerClient, name: HeldAttempt): Promise<RunResult> =>
@@ -52,7 +53,7 @@ describe('a runner that outlives its daemon', () => {
     await rig.close();
   });
 
-  it('goes on, and the next daemon takes over what runs', async () => {
+  it.runIf(thorough)('goes on, and the next daemon takes over what runs', async () => {
     const daemon = await makeDaemon('while ! [ -e go ]; do sleep 0.05; done');
     await until('the tree stands', () => alive(daemon.job).length >= 1);
     await daemon.kill();
@@ -67,7 +68,7 @@ describe('a runner that outlives its daemon', () => {
     expect(isAlive(daemon.runnerPid)).toBe(false);
   });
 
-  it('tells a result until it is acknowledged, also after it has ended itself', async () => {
+  it.runIf(thorough)('tells a result until it is acknowledged, also after it has ended itself', async () => {
     const folder = mkdtempSync(path.join(tmpdir(), 'mw-outliving-'));
     const go = path.join(folder, 'go');
     const line = `echo before; until [ -e ${go} ]; do sleep 0.05; done; echo after; exit 7`;
@@ -104,7 +105,7 @@ describe('a runner that outlives its daemon', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it('goes on byte-exactly for a reader that comes back over another connection', async () => {
+  it.runIf(thorough)('goes on byte-exactly for a reader that comes back over another connection', async () => {
     const rig = await makeRig();
     const job = newJob();
     run(rig.runner, 'seq 1 2000000; echo e >&2; exit 3', { job, stdout_stream: null, stderr_stream: null });
@@ -130,24 +131,27 @@ describe('a runner that outlives its daemon', () => {
     await rig.close();
   });
 
-  it('killed together with its daemon: the next one ends what they left and says that the outcome is unknown', async () => {
-    const daemon = await makeDaemon('echo out; setsid sleep 98765 & wait');
-    await until('the tree stands', () => alive(daemon.job).length >= 2);
-    await until('its output is in the log', () => isLogged(daemon.home, daemon.job));
-    process.kill(daemon.runnerPid, 'SIGSTOP');
-    await daemon.kill();
-    process.kill(daemon.runnerPid, 'SIGKILL');
-    await until('it is gone', () => !isAlive(daemon.runnerPid));
-    const rig = await makeRig(daemon.home);
-    const attempt = kept(rig.runner);
-    const result = attempt.kind === 'ended' ? attempt.result : await adopted(rig.runner, attempt);
-    expect(result).toMatchObject({ outcome: { kind: 'unknown' }, stdout_bytes: 4 });
-    expect(alive(daemon.job)).toEqual([]);
-    const output = read(rig.runner, daemon.job);
-    await output.end;
-    expect(output.bytes().toString()).toBe('out\n');
-    await rig.close();
-  });
+  it.runIf(thorough)(
+    'killed together with its daemon: the next one ends what they left and says that the outcome is unknown',
+    async () => {
+      const daemon = await makeDaemon('echo out; setsid sleep 98765 & wait');
+      await until('the tree stands', () => alive(daemon.job).length >= 2);
+      await until('its output is in the log', () => isLogged(daemon.home, daemon.job));
+      process.kill(daemon.runnerPid, 'SIGSTOP');
+      await daemon.kill();
+      process.kill(daemon.runnerPid, 'SIGKILL');
+      await until('it is gone', () => !isAlive(daemon.runnerPid));
+      const rig = await makeRig(daemon.home);
+      const attempt = kept(rig.runner);
+      const result = attempt.kind === 'ended' ? attempt.result : await adopted(rig.runner, attempt);
+      expect(result).toMatchObject({ outcome: { kind: 'unknown' }, stdout_bytes: 4 });
+      expect(alive(daemon.job)).toEqual([]);
+      const output = read(rig.runner, daemon.job);
+      await output.end;
+      expect(output.bytes().toString()).toBe('out\n');
+      await rig.close();
+    },
+  );
 
   it('that was stopped goes on with its attempts', async () => {
     const daemon = await makeDaemon('sleep 98765 & wait');
@@ -160,7 +164,7 @@ describe('a runner that outlives its daemon', () => {
     expect(alive(daemon.job)).toEqual([]);
   });
 
-  it('is ended, and its attempts with it, where it does not answer', async () => {
+  it.runIf(thorough)('is ended, and its attempts with it, where it does not answer', async () => {
     const daemon = await makeDaemon('sleep 98765 & wait');
     await until('the tree stands', () => alive(daemon.job).length >= 2);
     await daemon.kill();

@@ -21,6 +21,7 @@ import {
   removeOutputLog,
 } from '../../../../src/processes/runner/output-log.ts';
 import type { LogStream } from '../../../../src/protocol/job-query.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 let folder: string;
 beforeAll(() => {
@@ -105,40 +106,43 @@ describe('an output log', () => {
     expect(OutputLog.load(newFolder(), MIB, silentLogger)).toBeNull();
   });
 
-  it('gives every stream from any offset, while it is written, after its end and when it is read back', () => {
-    const writes = fc.array(
-      fc.record({
-        stream: fc.constantFrom<OutputStream>('stdout', 'stderr'),
-        size: fc.oneof(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 1, max: 65_536 })),
-      }),
-      { minLength: 1, maxLength: 40 },
-    );
-    fc.assert(
-      fc.property(writes, fc.nat(), (list, salt) => {
-        const log = newLog(64 * MIB);
-        const model = new Model();
-        for (const { stream, size } of list) model.write(log, stream, size);
-        const check = (of: OutputLog): void => {
-          for (const stream of STREAMS) {
-            const size = model.all(stream).byteLength;
-            expect(offsetIn(of.ends, stream)).toBe(size);
-            for (const offset of [0, 1, salt % (size + 1), size - 1, size]) {
-              if (offset < 0 || offset > size) continue;
-              expect(expectTrue(of, model, stream, offset)).toHaveLength(1);
+  it.runIf(thorough)(
+    'gives every stream from any offset, while it is written, after its end and when it is read back',
+    () => {
+      const writes = fc.array(
+        fc.record({
+          stream: fc.constantFrom<OutputStream>('stdout', 'stderr'),
+          size: fc.oneof(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 1, max: 65_536 })),
+        }),
+        { minLength: 1, maxLength: 40 },
+      );
+      fc.assert(
+        fc.property(writes, fc.nat(), (list, salt) => {
+          const log = newLog(64 * MIB);
+          const model = new Model();
+          for (const { stream, size } of list) model.write(log, stream, size);
+          const check = (of: OutputLog): void => {
+            for (const stream of STREAMS) {
+              const size = model.all(stream).byteLength;
+              expect(offsetIn(of.ends, stream)).toBe(size);
+              for (const offset of [0, 1, salt % (size + 1), size - 1, size]) {
+                if (offset < 0 || offset > size) continue;
+                expect(expectTrue(of, model, stream, offset)).toHaveLength(1);
+              }
             }
-          }
-        };
-        check(log);
-        log.end('{}');
-        check(log);
-        const loaded = OutputLog.load(log.folder, MIB, silentLogger);
-        expect(loaded?.result).toBe('{}');
-        if (loaded !== null) check(loaded.output);
-        removeOutputLog(log.folder, silentLogger);
-      }),
-      { numRuns: 40 },
-    );
-  });
+          };
+          check(log);
+          log.end('{}');
+          check(log);
+          const loaded = OutputLog.load(log.folder, MIB, silentLogger);
+          expect(loaded?.result).toBe('{}');
+          if (loaded !== null) check(loaded.output);
+          removeOutputLog(log.folder, silentLogger);
+        }),
+        { numRuns: 40 },
+      );
+    },
+  );
 
   it('keeps its head and its tail within its bound, and says where the gap is', () => {
     const log = newLog(MIB);

@@ -9,6 +9,7 @@ import { OutputLog, removeOutputLog } from '../../../../src/processes/runner/out
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { alive, makeRig, newJob, read, type Reading, type Rig, run, until } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 
@@ -110,7 +111,7 @@ describe('reads of an output log', () => {
     await until('the rest is dropped', () => size() <= MIB + 128 * 1024);
   });
 
-  it('of a foreground attempt lose nothing, however small the log and slow the reader', async () => {
+  it.runIf(thorough)('of a foreground attempt lose nothing, however small the log and slow the reader', async () => {
     const job = run(rig.runner, 'seq 1 2000000; seq 1 9 >&2');
     const result = await job.result;
     expect(result).toMatchObject({ stdout_bytes: lines(1, 2_000_000).length, truncated: false });
@@ -134,38 +135,41 @@ describe('a reader that loses its link', () => {
     };
   };
 
-  it('goes on byte-exactly from where it was, again and again, and the command waits for it', async () => {
-    const job = newJob();
-    const name = { job, attempt: 1 };
-    const got: Buffer[] = [];
-    let offset = 0;
-    const numbers = gated(6_000_000);
-    const ran = run(rig.runner, numbers.line, { job, stdout_stream: null, stderr_stream: null });
+  it.runIf(thorough)(
+    'goes on byte-exactly from where it was, again and again, and the command waits for it',
+    async () => {
+      const job = newJob();
+      const name = { job, attempt: 1 };
+      const got: Buffer[] = [];
+      let offset = 0;
+      const numbers = gated(6_000_000);
+      const ran = run(rig.runner, numbers.line, { job, stdout_stream: null, stderr_stream: null });
 
-    // So little is read by then that the command, which may be 32 MiB ahead of a reader that is away, can't have ended.
-    for (let round = 1; round <= 6; round++) {
-      const reading = read(rig.runner, job, {
-        holds: true,
-        offset,
-        stopAfter: round < 6 ? 100_000 * round : Infinity,
-      });
-      if (round === 1) await numbers.open(reading);
-      if (round === 6) await reading.end;
-      else {
-        await until('enough came', () => reading.bytes().byteLength >= 100_000 * round);
-        rig.runner.park(name);
-        await reading.end;
+      // So little is read by then that the command, which may be 32 MiB ahead of a reader that is away, can't have ended.
+      for (let round = 1; round <= 6; round++) {
+        const reading = read(rig.runner, job, {
+          holds: true,
+          offset,
+          stopAfter: round < 6 ? 100_000 * round : Infinity,
+        });
+        if (round === 1) await numbers.open(reading);
+        if (round === 6) await reading.end;
+        else {
+          await until('enough came', () => reading.bytes().byteLength >= 100_000 * round);
+          rig.runner.park(name);
+          await reading.end;
+        }
+        got.push(reading.bytes());
+        offset += reading.bytes().byteLength;
       }
-      got.push(reading.bytes());
-      offset += reading.bytes().byteLength;
-    }
-    expect((await ran.ended).truncated).toBe(false);
-    const text = lines(1, 6_000_000);
-    expect(offset).toBe(text.length);
-    expect(Buffer.concat(got).equals(Buffer.from(text))).toBe(true);
-  });
+      expect((await ran.ended).truncated).toBe(false);
+      const text = lines(1, 6_000_000);
+      expect(offset).toBe(text.length);
+      expect(Buffer.concat(got).equals(Buffer.from(text))).toBe(true);
+    },
+  );
 
-  it('may ask again for what was under way', async () => {
+  it.runIf(thorough)('may ask again for what was under way', async () => {
     const job = newJob();
     const numbers = gated(3_000_000);
     const ran = run(rig.runner, numbers.line, { job, stdout_stream: null, stderr_stream: null });
@@ -270,7 +274,7 @@ describe('the attempt mark', () => {
 });
 
 describe.skipIf(lacks('mount namespaces'))('a full disk', () => {
-  it('cuts the output of a command in the background, which is marked, and nothing else', async () => {
+  it.runIf(thorough)('cuts the output of a command in the background, which is marked, and nothing else', async () => {
     const home = mkdtempSync(path.join(folder, 'home-'));
     const jobs = path.join(home, 'jobs');
     mkdirSync(jobs);

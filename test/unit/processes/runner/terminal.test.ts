@@ -7,6 +7,7 @@ import { ifThere } from '../../../../src/platform/if-there.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { alive, BASE_ENV, makeRig, type Rig, run, until } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 let rig: Rig;
 beforeAll(async () => {
@@ -83,28 +84,31 @@ describe('a command on a pseudo-terminal', () => {
     expect((await job.result).stdout).toMatch(/^ready\s+200000\s+$/);
   });
 
-  it.runIf(process.platform === 'linux')('leaves no terminal and no descriptor open, however it ends', async () => {
-    const descriptors = `/proc/${rig.runner.pid}/fd`;
-    // The runner keeps some pipes ready, whatever runs.
-    const open = (): string[] =>
-      readdirSync(descriptors)
-        .flatMap((fd) => ifThere(() => readlinkSync(`${descriptors}/${fd}`)) ?? [])
-        .filter((target) => !target.startsWith('pipe:'));
-    const endInEveryWay = async (): Promise<void> => {
-      const unread = run(rig.runner, 'stty raw -echo; echo ready; exec sleep 98765', { terminal, env, stdin: true });
-      const others = ['true', 'kill -9 $$', 'sleep 98765 &', ['no-such-program']].map(
-        (command) => run(rig.runner, command, { terminal, env, stdin: true }).result,
-      );
-      await until('it is ready', () => unread.output() > 0);
-      unread.stdin?.write(Buffer.alloc(200_000, 'x'));
-      unread.cancel();
-      await Promise.all([unread.result, ...others]);
-    };
-    await endInEveryWay();
-    const before = open().length;
-    for (let round = 0; round < 12; round++) await endInEveryWay();
-    await until('all is closed', () => open().length <= before && !open().some((to) => to.startsWith('/dev/pt')));
-  });
+  it.runIf(thorough && process.platform === 'linux')(
+    'leaves no terminal and no descriptor open, however it ends',
+    async () => {
+      const descriptors = `/proc/${rig.runner.pid}/fd`;
+      // The runner keeps some pipes ready, whatever runs.
+      const open = (): string[] =>
+        readdirSync(descriptors)
+          .flatMap((fd) => ifThere(() => readlinkSync(`${descriptors}/${fd}`)) ?? [])
+          .filter((target) => !target.startsWith('pipe:'));
+      const endInEveryWay = async (): Promise<void> => {
+        const unread = run(rig.runner, 'stty raw -echo; echo ready; exec sleep 98765', { terminal, env, stdin: true });
+        const others = ['true', 'kill -9 $$', 'sleep 98765 &', ['no-such-program']].map(
+          (command) => run(rig.runner, command, { terminal, env, stdin: true }).result,
+        );
+        await until('it is ready', () => unread.output() > 0);
+        unread.stdin?.write(Buffer.alloc(200_000, 'x'));
+        unread.cancel();
+        await Promise.all([unread.result, ...others]);
+      };
+      await endInEveryWay();
+      const before = open().length;
+      for (let round = 0; round < 12; round++) await endInEveryWay();
+      await until('all is closed', () => open().length <= before && !open().some((to) => to.startsWith('/dev/pt')));
+    },
+  );
 
   it.skipIf(lacks('root'))('of another user has none of root’s groups, and may open it by its name', async () => {
     const user = { uid: 65_534, gid: 65_534, groups: [] };

@@ -7,6 +7,7 @@ import { silentLogger } from '../../../../src/util/log.ts';
 import { keptFolderOf, VIEW_VARIABLE } from '../../../../src/commands/rules/environment/server-tools.ts';
 import type { Command } from '../../../../src/protocol/job-spec.ts';
 import { lacks, lacksViews } from '../../../fixtures/needs.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -171,7 +172,7 @@ describe.skipIf(isSkipped)('a view for an account that may not make the path of 
     ]);
   });
 
-  it('has all else that lies beside it', async () => {
+  it.runIf(thorough)('has all else that lies beside it', async () => {
     const beside = ['/', '/etc/'].flatMap((folder) => readdirSync(folder).map((name) => `${folder}${name}`));
     const listed = (await opened('/etc/not-here/project'))?.split('\n');
     expect(listed).toContain('/etc/not-here');

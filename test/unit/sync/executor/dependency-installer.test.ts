@@ -10,6 +10,7 @@ import { type PrepareRequest, DependencyInstaller } from '../../../../src/sync/e
 import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
 import type { SiblingTree } from '../../../../src/sync/thread/executor-interface.ts';
 import type { PrepareStep } from '../../../../src/protocol/sync/tree-session.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { alive, BASE_ENV, makeRig, type Rig, until } from '../../processes/runner/rig.ts';
 
@@ -163,7 +164,7 @@ describe('a step', () => {
     ]);
   });
 
-  it.each<[string, () => void]>([
+  it.runIf(thorough).each<[string, () => void]>([
     ['its lockfile is another', () => put('package-lock.json', 'second')],
     ['an input appears', () => put('package.json', '{}')],
     ['an input is gone', () => rmSync(join(tree, 'package-lock.json'))],

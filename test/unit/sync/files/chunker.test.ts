@@ -2,6 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CHUNK_BYTES_AVERAGE, CHUNK_BYTES_MIN, chunkEnd, ContentChunks } from '../../../../src/sync/files/chunker.ts';
 import { CHUNK_BYTES_MAX } from '../../../../src/protocol/sync/manifest.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 
@@ -40,7 +41,7 @@ describe('chunkEnd', () => {
     );
   });
 
-  it('keeps sizes within their bounds, near the average, and loses nothing', () => {
+  it.runIf(thorough)('keeps sizes within their bounds, near the average, and loses nothing', () => {
     const sizes = sizesOf(noise(64 * MIB, 7));
     expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(64 * MIB);
     expect(Math.max(...sizes)).toBeLessThanOrEqual(CHUNK_BYTES_MAX);
@@ -58,7 +59,7 @@ describe('chunkEnd', () => {
     }
   });
 
-  it('finds the same chunks again around an edit: less than 4 MiB is new', () => {
+  it.runIf(thorough)('finds the same chunks again around an edit: less than 4 MiB is new', () => {
     const base = noise(24 * MIB, 3);
     const known = new Set(chunksOf(base));
     const edit = fc.record({ at: fc.nat(base.length), bytes: fc.uint8Array({ maxLength: 40 }), cut: fc.nat(40) });

@@ -4,6 +4,7 @@ import { pause } from '../../../../src/platform/pause.ts';
 import type { Outcome } from '../../../../src/protocol/jobs.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { awaited, bringing, roundsRigs } from './rounds-rig.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const newRig = roundsRigs();
 const numbersTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1);
@@ -39,26 +40,29 @@ test('200 short jobs share their rounds, and only a handful of those check every
   expect(rig.jobs.all).toEqual([]);
 });
 
-test('a batch of 1,000 short items needs a few dozen rounds, and each item returns after one that followed its end', async () => {
-  const rig = newRig();
-  rig.batch = jobId(5000);
-  const [waiting, slots] = [numbersTo(1000), new KeyedQueue()];
-  const line = async (): Promise<void> => {
-    for (let number = waiting.shift(); number !== undefined; number = waiting.shift()) {
-      const before = rig.requests.length;
-      const grant = await rig.submit(number);
-      await slots.take(String(number % 2), () => grant().then(() => pause(20)));
-      expect(rig.requests.slice(before).some(({ isPeriodic }) => !isPeriodic)).toBe(true);
-      const ended = rig.requests.length;
-      await rig.end(number);
-      expect(rig.requests[ended]?.jobs.find(({ job }) => job === jobId(number))?.stage).toBe('done');
-    }
-  };
-  await awaited(Promise.all(numbersTo(64).map(line)));
-  expect(rig.requests.length).toBeLessThan(45);
-  expect(rig.requests.filter(({ isThorough }) => isThorough).length).toBeLessThanOrEqual(5);
-  expect(rig.requests.at(-1)).toMatchObject({ kind: 'full', isThorough: true, batch: rig.batch });
-});
+test.runIf(thorough)(
+  'a batch of 1,000 short items needs a few dozen rounds, and each item returns after one that followed its end',
+  async () => {
+    const rig = newRig();
+    rig.batch = jobId(5000);
+    const [waiting, slots] = [numbersTo(1000), new KeyedQueue()];
+    const line = async (): Promise<void> => {
+      for (let number = waiting.shift(); number !== undefined; number = waiting.shift()) {
+        const before = rig.requests.length;
+        const grant = await rig.submit(number);
+        await slots.take(String(number % 2), () => grant().then(() => pause(20)));
+        expect(rig.requests.slice(before).some(({ isPeriodic }) => !isPeriodic)).toBe(true);
+        const ended = rig.requests.length;
+        await rig.end(number);
+        expect(rig.requests[ended]?.jobs.find(({ job }) => job === jobId(number))?.stage).toBe('done');
+      }
+    };
+    await awaited(Promise.all(numbersTo(64).map(line)));
+    expect(rig.requests.length).toBeLessThan(45);
+    expect(rig.requests.filter(({ isThorough }) => isThorough).length).toBeLessThanOrEqual(5);
+    expect(rig.requests.at(-1)).toMatchObject({ kind: 'full', isThorough: true, batch: rig.batch });
+  },
+);
 
 test.each([
   { what: 'an item of a batch', isItem: true, waitsMs: 0, outcome: null, starts: 1 },

@@ -5,7 +5,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OutputGlobs } from '../../../../src/sync/patterns/output-globs.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { sized } from '../../../fixtures/soak.ts';
+import { sized, thorough } from '../../../fixtures/soak.ts';
 import { IgnoreMatcher } from '../../../../src/compat/origins/thread/tree-reader.ts';
 
 const NAMES = [
@@ -178,18 +178,22 @@ test('patterns that a plain search would try for years are matched', () => {
   }
 });
 
-test('very long patterns are matched too', () => {
-  const many = 100_000;
-  const texts = ['*/', '[', '[a', '[a]*', String.raw`\ `, ' ', '?', String.raw`[\]`].map(
-    (part) => `${part.repeat(many)}x`,
-  );
-  for (const text of [...texts, `*b\n${texts.join('\n')}`]) {
-    const matcher = new IgnoreMatcher(true, [{ folder: '', text, source: 'project' }]);
-    matcher.learnGitignore('a', text);
-    expect(matcher.isIgnored('a/ab', false)).toBe(text.startsWith('*b'));
-    expect(matcher.isIgnored('a'.repeat(255), false)).toBe(false);
-  }
-}, 30_000);
+test.runIf(thorough)(
+  'very long patterns are matched too',
+  () => {
+    const many = 100_000;
+    const texts = ['*/', '[', '[a', '[a]*', String.raw`\ `, ' ', '?', String.raw`[\]`].map(
+      (part) => `${part.repeat(many)}x`,
+    );
+    for (const text of [...texts, `*b\n${texts.join('\n')}`]) {
+      const matcher = new IgnoreMatcher(true, [{ folder: '', text, source: 'project' }]);
+      matcher.learnGitignore('a', text);
+      expect(matcher.isIgnored('a/ab', false)).toBe(text.startsWith('*b'));
+      expect(matcher.isIgnored('a'.repeat(255), false)).toBe(false);
+    }
+  },
+  30_000,
+);
 
 test('very many rules in many folders are not written down for each of them', () => {
   const text = Array.from({ length: 20_000 }, (_, index) => `?${index}`).join('\n');

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { GitRound } from '../../../../src/sync/repository/git-round.ts';
 import { describeGitChange, namesOfGitChange } from '../../../../src/sync/repository/git-shelf.ts';
 import { START, TwoFolders } from './two-folders.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const UPSTREAM = `git init -q -b main ../up; cd ../up; mkdir d; for i in 1 2 3; do echo $i > a; echo $i > d/x; git add .; git commit -qm c$i; done
   git config uploadpack.allowFilter true; cd - > /dev/null`;
@@ -9,7 +10,7 @@ const CLASH =
   'git checkout -qb side; echo s > b; git commit -qam s; git checkout -q main; echo m > b; git commit -qam m';
 
 describe('a repository that goes there', () => {
-  it.each([
+  it.runIf(thorough).each([
     ['an unborn branch', 'git init -q -b trunk'],
     ['staged files without a commit', 'git init -q; echo 1 > a; git add a'],
     [
@@ -46,7 +47,7 @@ describe('a repository that goes there', () => {
     for (const side of [two.here, two.there]) side('git diff-index --quiet HEAD');
   });
 
-  it('keeps what a partial clone lacks missing', async () => {
+  it.runIf(thorough)('keeps what a partial clone lacks missing', async () => {
     const two = await TwoFolders.after(
       `${UPSTREAM}; git clone -q --filter=blob:none file://$PWD/../up .; mv ../up ../away`,
     );
@@ -70,7 +71,7 @@ describe('a repository that goes there', () => {
     await two.expectAlike();
   });
 
-  it('sends large packs in pieces, both ways', async () => {
+  it.runIf(thorough)('sends large packs in pieces, both ways', async () => {
     const two = await TwoFolders.after(
       `${START}; head -c 5000000 /dev/urandom > big; git add .; git commit -qm big; git gc -q`,
     );
@@ -113,7 +114,7 @@ describe('a repository that goes there', () => {
     await two.expectAlike([/^hooks of git never come back/]);
   });
 
-  it.each(['true', 'git gc -q'])('gets objects again that it has lost, after `%s`', async (line) => {
+  it.runIf(thorough).each(['true', 'git gc -q'])('gets objects again that it has lost, after `%s`', async (line) => {
     const two = await TwoFolders.after(`${START}; ${line}`);
     await two.job('rm -rf .git/objects/??/ .git/objects/pack/*.pack');
     await two.expectAlike([/had lost objects/]);
@@ -160,7 +161,7 @@ describe('a repository that goes there', () => {
     await two.expectAlike();
   });
 
-  it('goes on after both sides were started anew', async () => {
+  it.runIf(thorough)('goes on after both sides were started anew', async () => {
     const two = await TwoFolders.after();
     two.sides = { here: two.side('here'), there: two.side('there') };
     await two.round();
@@ -175,7 +176,7 @@ describe('a repository that goes there', () => {
 });
 
 describe('work on both sides', () => {
-  it('puts the second of two commits on top, and merges a file that both changed', async () => {
+  it.runIf(thorough)('puts the second of two commits on top, and merges a file that both changed', async () => {
     const two = await TwoFolders.after();
     two.here('sed -i s/1/one/ a; git commit -qam here');
     two.there('sed -i s/9/nine/ a; git commit -qam there; git mv b c; git commit -qm moved');
@@ -201,7 +202,7 @@ describe('work on both sides', () => {
     ]);
   });
 
-  it.each([
+  it.runIf(thorough).each([
     ['dropped', 'git reset -q --hard HEAD~', ['there', 'start']],
     ['amended', 'echo 3 > b; git commit -q --amend -am amended', ['there', 'amended', 'start']],
   ])('does not bring back a commit that was %s here', async (_, line, log) => {
@@ -229,7 +230,7 @@ describe('work on both sides', () => {
     expect(two.told).toEqual([expect.stringContaining('main.n1.2')]);
   });
 
-  it('keeps both of two branches of which one would be the folder of the other', async () => {
+  it.runIf(thorough)('keeps both of two branches of which one would be the folder of the other', async () => {
     const two = await TwoFolders.after();
     two.here('git branch x');
     await two.job('git branch x/y');
@@ -249,7 +250,7 @@ describe('work on both sides', () => {
     expect(two.here('git stash list')).toBe('');
   });
 
-  it('lets a merge that stopped there be finished here', async () => {
+  it.runIf(thorough)('lets a merge that stopped there be finished here', async () => {
     const two = await TwoFolders.after(`${START}; ${CLASH}`);
     await two.job('git merge side || true');
     await two.expectAlike();
@@ -300,26 +301,29 @@ describe('work on both sides', () => {
     expect(two.there('git status -s; find .git -name "*.lock"')).toBe('UU b\n');
   });
 
-  it('takes commits to their branch if the user went to another one, and shelves what was staged', async () => {
-    const two = await TwoFolders.after(`${START}; git branch other`);
-    two.there('echo 2 > b; git rm -q a; git commit -qam there; echo 3 > b; echo x > x; git add x');
-    two.here('git checkout -q other');
-    const deciding = async (round: GitRound): Promise<void> => {
-      expect(round.isOnOtherBranch(true)).toBe(true);
-      expect([...(await round.committed(['a', 'b', 'x']))]).toEqual([
-        ['a', null],
-        ['b', { mode: 0o100644, content: Buffer.from('2\n') }],
-      ]);
-    };
-    await two.round({ files: 'here', deciding });
-    expect(two.here('git status -sb; git log -1 --format=%s main')).toBe('## other\nthere\n');
-    await two.expectAlike([/its commits are in main/]);
-    two.here('git checkout -q main; echo x > x');
-    await two.take(two.shelf.find(({ waits }) => waits === 'another branch')?.change, 'apply');
-    expect(two.here('git status -s')).toBe('A  x\n');
-  });
+  it.runIf(thorough)(
+    'takes commits to their branch if the user went to another one, and shelves what was staged',
+    async () => {
+      const two = await TwoFolders.after(`${START}; git branch other`);
+      two.there('echo 2 > b; git rm -q a; git commit -qam there; echo 3 > b; echo x > x; git add x');
+      two.here('git checkout -q other');
+      const deciding = async (round: GitRound): Promise<void> => {
+        expect(round.isOnOtherBranch(true)).toBe(true);
+        expect([...(await round.committed(['a', 'b', 'x']))]).toEqual([
+          ['a', null],
+          ['b', { mode: 0o100644, content: Buffer.from('2\n') }],
+        ]);
+      };
+      await two.round({ files: 'here', deciding });
+      expect(two.here('git status -sb; git log -1 --format=%s main')).toBe('## other\nthere\n');
+      await two.expectAlike([/its commits are in main/]);
+      two.here('git checkout -q main; echo x > x');
+      await two.take(two.shelf.find(({ waits }) => waits === 'another branch')?.change, 'apply');
+      expect(two.here('git status -s')).toBe('A  x\n');
+    },
+  );
 
-  it.each([1, 2, 3, 4, 5])('loses nothing if the answer to call %i is lost', async (lost) => {
+  it.runIf(thorough).each([1, 2, 3, 4, 5])('loses nothing if the answer to call %i is lost', async (lost) => {
     const two = await TwoFolders.after();
     two.here('git commit -q --allow-empty -m here');
     two.there('echo 2 > b; git commit -qam there; echo 3 > b; git stash -q');
@@ -345,7 +349,7 @@ describe('work on both sides', () => {
 });
 
 describe('repositories that come and go', () => {
-  it.each([
+  it.runIf(thorough).each([
     ['init', 'git init -q -b x sub; cd sub; echo 1 > f; git add f; git commit -qm c3'],
     ['clone', 'git clone -q ../up sub'],
     ['a shallow clone', 'git clone -q --depth 1 file://$PWD/../up sub'],
@@ -358,7 +362,7 @@ describe('repositories that come and go', () => {
     await two.expectAlike();
   });
 
-  it('brings a commit in a submodule, and the one that takes it in', async () => {
+  it.runIf(thorough)('brings a commit in a submodule, and the one that takes it in', async () => {
     const two = new TwoFolders();
     two.repositories = ['', 'sub'];
     two.here(`${UPSTREAM}; ${START}; git submodule -q add ../up sub; git commit -qm sub`);
@@ -433,7 +437,7 @@ describe('the shelf', () => {
     expect(two.here('git fsck --no-dangling; git describe; git show :x stash:b')).toBe('v1\nx\n3\n');
   });
 
-  it('undoes what came home, and applies it again', async () => {
+  it.runIf(thorough)('undoes what came home, and applies it again', async () => {
     const two = await TwoFolders.after(`${START}; echo staged > b; git add b`);
     await two.job('git checkout -qb side; echo 2 > b; git commit -qam there');
     two.here('git reflog expire --expire=now HEAD side; git gc -q --prune=now');

@@ -4,6 +4,7 @@ import { gitFingerprintsSchema } from '../../../../src/protocol/sync/git-calls.t
 import { lacks } from '../../../fixtures/needs.ts';
 import { toolFolder } from '../../../fixtures/real-tools.ts';
 import { START, TwoFolders } from './two-folders.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const NOBODY = 65_534;
 const STATE =
@@ -22,7 +23,7 @@ function claim(two: TwoFolders, delta: GitDelta): void {
 }
 
 describe('what a node answers', () => {
-  it('is not taken if its names or values are wrong', async () => {
+  it.runIf(thorough)('is not taken if its names or values are wrong', async () => {
     const two = await TwoFolders.after();
     const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
     const before = two.here(STATE);
@@ -55,7 +56,7 @@ describe('what a node answers', () => {
     expect([two.here(STATE), two.told]).toEqual([before, [expect.stringContaining('must not take')]]);
   });
 
-  it.each([
+  it.runIf(thorough).each([
     ['refs/heads/x', (): string => 'a'.repeat(40)],
     ['refs/heads/x', (blob: string): string => blob],
     ['index:x', (_: string, commit: string): string => `100644 ${commit} 0 `],
@@ -68,7 +69,7 @@ describe('what a node answers', () => {
     expect([two.here(STATE), two.told]).toEqual([before, [expect.stringContaining('missing or of another type')]]);
   });
 
-  it.each([1, 150])('is refused if a commit with %i files holds a .git folder', async (files) => {
+  it.runIf(thorough).each([1, 150])('is refused if a commit with %i files holds a .git folder', async (files) => {
     const two = await TwoFolders.after();
     two.there(`for i in $(seq ${files}); do echo x$i > f$i; done; git add .; tree=$(printf '40000 tree %s\\t.git\\n' $(git write-tree) | git mktree)
       git branch x $(git commit-tree -m x $tree)`);
@@ -76,14 +77,14 @@ describe('what a node answers', () => {
     expect([two.here('git branch'), two.told]).toEqual(['* main\n', [expect.stringContaining('hasDotgit')]]);
   });
 
-  it("can't cut off a history that is whole here", async () => {
+  it.runIf(thorough)("can't cut off a history that is whole here", async () => {
     const two = await TwoFolders.after(`${START}; git commit -q --allow-empty -m two`);
     await two.job('git rev-parse HEAD > .git/shallow');
     expect(two.log()).toEqual(['two', 'start']);
     await two.expectAlike();
   });
 
-  it('completes a commit that an interrupted round has left here', async () => {
+  it.runIf(thorough)('completes a commit that an interrupted round has left here', async () => {
     const two = await TwoFolders.after();
     two.there(
       'echo 2 > b; git commit -qam two; git cat-file commit HEAD | git -C ../here hash-object -w -t commit --stdin',
@@ -168,7 +169,7 @@ describe("a job's tree", () => {
     expect([two.sh('outside', 'ls'), two.told]).toEqual(['file\n', [expect.stringContaining('through a link')]]);
   });
 
-  it.skipIf(lacks('root'))('keeps its owner', async () => {
+  it.skipIf(!thorough || lacks('root'))('keeps its owner', async () => {
     const two = new TwoFolders();
     two.here(`${START}; git gc -q; echo 2 > b; git stash -q; chmod 755 ..; chown ${NOBODY}:${NOBODY} ../there`);
     const handOver = (): string => two.there(`chown ${NOBODY} a b`);

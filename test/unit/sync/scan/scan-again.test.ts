@@ -19,7 +19,7 @@ import { scannerThere } from '../../../../src/sync/scan/scanners.ts';
 import { ifThere, UNSEEN } from '../../../../src/platform/if-there.ts';
 import { system } from '../../../../src/platform/system/this-system.ts';
 import { folderOf, isWithin } from '../../../../src/protocol/sync/tree-path.ts';
-import { sized } from '../../../fixtures/soak.ts';
+import { sized, thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { type Asked, Bench, namesBelow, sourcesOf, valueOf } from './bench.ts';
 
@@ -103,7 +103,7 @@ async function tick(): Promise<void> {
   await vi.waitUntil(() => performance.now() > beganMs + TICK_MS, { timeout: 60_000, interval: 2 });
 }
 
-test('watched and remembering looks find what a first look finds', async () => {
+test.runIf(thorough)('watched and remembering looks find what a first look finds', async () => {
   const files = fc.array(fc.tuple(fc.constant('write' as const), path, text), { minLength: 8, maxLength: 20 });
   const rounds = fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), { minLength: 6, maxLength: 12 });
   const property = fc.asyncProperty(fc.boolean(), fc.boolean(), files, rounds, async (isGit, isCalm, first, later) => {

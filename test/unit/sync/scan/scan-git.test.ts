@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { findProject } from '../../../../src/sync/scan/project-root.ts';
 import { diskClockMovedOn } from '../../../fixtures/disk-clock.ts';
-import { sized } from '../../../fixtures/soak.ts';
+import { sized, thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { Bench, outOf, sourcesOf, topsOf, valueOf } from './bench.ts';
 
@@ -279,7 +279,7 @@ test('of joined folders only the parts are scanned, and a missing part is no del
   });
 });
 
-test('random work trees: the sources are exactly what git lists, on both sides', async () => {
+test.runIf(thorough)('random work trees: the sources are exactly what git lists, on both sides', async () => {
   const name = fc.constantFrom('a', 'b', 'c.o', 'd.log', 'out', 'x y');
   const path = fc.array(name, { minLength: 1, maxLength: 4 }).map((parts) => parts.join('/'));
   const rule = fc.constantFrom(

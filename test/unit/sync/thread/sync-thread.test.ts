@@ -4,6 +4,7 @@ import { detachable } from '../../../../src/sync/thread/thread-messages.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { NodeId } from '../../../../src/util/ids.ts';
 import type { RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 /** A thread that answers as `code` says; `reply(value)` and `message` are there. */
 const threadOf = (code: string): URL =>
@@ -82,7 +83,7 @@ describe('WorkspaceThread', () => {
     await expect(thread.files.list()).rejects.toMatchObject({ name: 'MeshError', code: 'io', message: 'disk trouble' });
   });
 
-  it.each([
+  it.runIf(thorough).each([
     ['exits', 'process.exit(7)', 'code 7'],
     ['throws', `throw new Error('a fault')`, 'a fault'],
     ['eats memory', `const all = []; for (;;) all.push(new Array(1e6).fill(message));`, 'memory'],

@@ -5,6 +5,7 @@ import { MIB } from '../../../../src/util/units.ts';
 import { serveChannel, TreeChannel } from '../../../../src/sync/thread/tree-channel.ts';
 import type { TreeMessageOf } from '../../../../src/protocol/sync/tree-session.ts';
 import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const PATIENCE_MS = 60_000;
 
@@ -25,7 +26,7 @@ function opened() {
 }
 
 describe('the channel for calls about a tree', () => {
-  it('keeps the bytes of calls apart', async () => {
+  it.runIf(thorough)('keeps the bytes of calls apart', async () => {
     const { wire, channel, asked } = opened();
     const served = serveChannel(wire.second, asked, async (call) => Uint8Array.from(call), silentLogger);
     const calls = [MIB, 3, MIB + 7, 0, MIB - 1].map((bytes, at) => numbered(at * 1000, bytes));

@@ -4,6 +4,7 @@ import { type CommandKey, DurationHistory } from '../../../../../src/jobs/rules/
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import { candidate, request, RULES, self } from './nodes.ts';
+import { thorough } from '../../../../fixtures/soak.ts';
 
 const SLOTS = 2;
 /** Times as long as here; what the nodes say of themselves is the same. */
@@ -74,7 +75,7 @@ function makespanOf(works: readonly number[], history: DurationHistory | null, s
   }
 }
 
-describe('a batch on three nodes of which one is secretly five times slower', () => {
+describe.runIf(thorough)('a batch on three nodes of which one is secretly five times slower', () => {
   test.each([
     [9, 1.6],
     [16, 1.6],

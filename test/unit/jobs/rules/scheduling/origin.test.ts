@@ -5,6 +5,7 @@ import { ATTEMPTS_MAX } from '../../../../../src/protocol/jobs.ts';
 import { jobId, LEASE, OriginWorld } from './origin-world.ts';
 import { candidate, idOf, LOAD, self, type Overrides } from './nodes.ts';
 import { DEFAULT_TIMINGS } from '../../../../../src/protocol/timings.ts';
+import { thorough } from '../../../../fixtures/soak.ts';
 
 const worldOf = (...nodes: Candidate[]): OriginWorld => new OriginWorld(nodes);
 
@@ -209,7 +210,7 @@ describe('the queue', () => {
     expect(new Set(world.asked())).toEqual(new Set(['1@beta', '1@gamma']));
   });
 
-  test('is bounded', () => {
+  test.runIf(thorough)('is bounded', () => {
     const world = worldOf(slotless, one('beta', { load: { slots_free: 0 } }));
     for (let number = 0; number <= QUEUED_JOBS_MAX; number++) world.submit(number);
     expect(world.origin.jobsQueued).toBe(QUEUED_JOBS_MAX);

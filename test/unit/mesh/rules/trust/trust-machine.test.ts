@@ -17,6 +17,7 @@ import {
 import { EXPIRY_TOLERANCE_MS } from '../../../../../src/mesh/rules/trust/trust-set.ts';
 import { KEPT_MAX, trustMessageSchema, type Statement, type TrustMessage } from '../../../../../src/protocol/trust.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt, verified } from './statements.ts';
+import { thorough } from '../../../../fixtures/soak.ts';
 
 const [G, A, B, C, Z] = [nodeAt(50), nodeAt(1), nodeAt(2), nodeAt(3), nodeAt(99)];
 const ADMIN = { roles: ['submit', 'run', 'admin'] as const };
@@ -257,7 +258,7 @@ describe('bounds', () => {
   });
 });
 
-describe('a network of machines', () => {
+describe.runIf(thorough)('a network of machines', () => {
   const NODES = [G, A, B, C, nodeAt(4), nodeAt(5)];
 
   /** Random statements at random nodes over links that lose, repeat and reorder; then a few clean rounds of sync. */

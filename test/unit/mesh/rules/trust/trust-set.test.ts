@@ -14,6 +14,7 @@ import {
   type TrustSet,
 } from '../../../../../src/mesh/rules/trust/trust-set.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt, type GrantOptions } from './statements.ts';
+import { thorough } from '../../../../fixtures/soak.ts';
 
 const ADMIN: GrantOptions = { roles: ['submit', 'run', 'admin'] };
 const [G, A, B, C, D, Z] = [nodeAt(50), nodeAt(1), nodeAt(2), nodeAt(3), nodeAt(4), nodeAt(99)];
@@ -203,7 +204,7 @@ const summary = (trust: TrustSet) => ({
 describe('for any set of statements', () => {
   const shuffledOf = fc.tuple(statements, fc.infiniteStream(fc.nat()));
 
-  it('order and duplicates change nothing', () => {
+  it.runIf(thorough)('order and duplicates change nothing', () => {
     fc.assert(
       fc.property(shuffledOf, ([list, keys]) => {
         const shuffled = [...list, ...list.slice(0, 3)]

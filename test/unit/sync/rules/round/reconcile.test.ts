@@ -12,6 +12,7 @@ import {
   atomicUnitsOf,
 } from '../../../../../src/sync/rules/round/path-states.ts';
 import type { Entry, FileEntry } from '../../../../../src/protocol/sync/file-entry.ts';
+import { thorough } from '../../../../fixtures/soak.ts';
 
 type Tree = Readonly<Record<string, MaybeEntry>>;
 
@@ -122,7 +123,7 @@ describe('any three states', () => {
     return [agreed, sound({ ...agreed, ...mine }), sound({ ...agreed, ...theirs })] as const;
   });
 
-  it('give a tree in which every new content is, or is among the losers', () => {
+  it.runIf(thorough)('give a tree in which every new content is, or is among the losers', () => {
     fc.assert(
       fc.property(anyStates, fc.constantFrom('here' as const, null), ([agreed, here, there], winner) => {
         const { result, losers } = decide(agreed, here, there, { winnerAt: () => winner });
