@@ -172,7 +172,7 @@ export class FolderEndpoint implements Endpoint {
     const { memory } = this.#options;
     const known = memory.known(path, file.stat);
     const wasSeen = (known?.kind === 'file' ? known.timeUs : timeUsOf(file.where, file.stat)) === timeUs;
-    const sum = createHash('sha256');
+    const [sum, readMs] = [createHash('sha256'), Date.now()];
     let prefixHash = '';
     let done = 0;
     for (const end of [Math.min(prefixBytes, size), size]) {
@@ -187,7 +187,7 @@ export class FolderEndpoint implements Endpoint {
     }
     const hash = sum.digest('hex');
     const isSteady = wasSeen && file.stat.size === size && isUnchanged(file);
-    if (isSteady) memory.note(path, { hash, timeUs }, file.stat);
+    if (isSteady) memory.note(path, { hash, timeUs, readMs }, file.stat);
     return { hash, prefixHash, isSteady };
   }
 

@@ -27,6 +27,13 @@ export interface ScannedPath extends Stamp {
   entry: Entry | null;
 }
 
+export interface HashedFile {
+  readonly hash: string;
+  readonly timeUs: number;
+  /** When the reading began. If it is absent, that was at some moment since the last scan began. */
+  readonly readMs?: number;
+}
+
 /** What an entry says besides the facts of the file itself. */
 type EntryFlags = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
 
@@ -120,11 +127,11 @@ export class FileEntries {
     for (const path of this.#rewritten) if (!this.#all.has(path)) this.#rewritten.delete(path);
   }
 
-  note(path: string, { hash, timeUs }: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {
+  note(path: string, { hash, timeUs, readMs = this.#scanMs }: HashedFile, stat: Stats): void {
     const { mtimeMs, ctimeMs } = stat;
-    // The file was read at some moment since the last scan began. If its time is older, any write gives it a new one;
-    // only on a disk that stores whole seconds is there time to write and to set that old time again.
-    const isDoubted = mayBeSince(ctimeMs, this.#scanMs) && (mayBeSince(mtimeMs, this.#scanMs) || ctimeMs % 1000 === 0);
+    // If the file's time is older than its reading, any write gives it a new one; only on a disk that stores whole
+    // seconds is there time to write and to set that old time again.
+    const isDoubted = mayBeSince(ctimeMs, readMs) && (mayBeSince(mtimeMs, readMs) || ctimeMs % 1000 === 0);
     if (isDoubted) this.#doubted.set(path, hash);
     this.#trackRewrite(path, stat, this.#memory.get(path));
     this.#memory.set(path, stat, timeUs, isDoubted ? null : hash, this.#remembered(path, stat)?.isCode ?? null);

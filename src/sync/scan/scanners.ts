@@ -13,6 +13,7 @@ import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { gitPlacesOf } from '../git/git-folders.ts';
 import { foldsNamesIn, identityOf } from './disk-facts.ts';
+import type { HashedFile } from './file-entries.ts';
 import { FolderWatch } from './folder-watch.ts';
 import { SecretFilter } from './secret-filter.ts';
 import { type Asked, PathClassifier, type Verdict } from './path-classifier.ts';
@@ -99,7 +100,7 @@ export class Scanner<Rules, Seen extends Scan> {
    * Notes the content of a file that a round has just read or placed. Later scans give this hash and this time as long
    * as `stat` stays the same, even if the disk stores a coarser time.
    */
-  note(path: string, file: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {
+  note(path: string, file: HashedFile, stat: Stats): void {
     this.#walker.files.note(path, file, stat);
   }
 

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { bytesOfText, err, type JobId, KIB, ok, type Result, unreachable } from '../../util/index.ts';
+import { mayBeSince } from '../../platform/disk-clock.ts';
 import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import type { FilesAhead, TreeAnswer, TreeCall, TreeCallOf, TreeFault } from '../../protocol/sync/tree-calls.ts';
@@ -59,6 +60,8 @@ export class TreeServer {
   #lastLook: TreeCallOf<'look'> | null = null;
   /** A round has begun to write, and has not finished. A scan would remove its staged files. */
   #isWriting = false;
+  /** Files that went with a scan in the tick of their last change, so that their hashes do not last. */
+  #sentTooNew: readonly File[] = [];
 
   constructor(tree: Tree, around: Surroundings) {
     const { root, meta } = tree;
@@ -173,6 +176,7 @@ export class TreeServer {
     const difference = sentList?.differenceTo(entries) ?? [];
     const mayBeOpen = depth === 'thorough' || running.length > 0;
     const files = call.wanted && (await filesAhead(this.endpoint, { entries, difference }, call.wanted, mayBeOpen));
+    if (files) this.#sentTooNew = files.sent.filter(({ timeUs }) => mayBeSince(timeUs / 1000, nowMs));
     const value: TreeAnswer<'look'> = {
       identity,
       version,
@@ -214,6 +218,9 @@ export class TreeServer {
     const tree = this.#tree;
     await this.endpoint.finish(true);
     await this.#git.refresh(repositories);
+    // Otherwise the next round would ask for these hashes, and wait a round trip.
+    await this.endpoint.hash(this.#sentTooNew.map((file) => ({ ...file, prefixBytes: 0 })));
+    this.#sentTooNew = [];
     this.scanner.flush();
     if (isSettled && tree.running.length === 0) {
       tree.update({ holdsOnlyCopies });
@@ -251,7 +258,7 @@ async function filesAhead(
   { entries, difference }: { readonly entries: Entries; readonly difference: Difference },
   wanted: Wanted,
   mayBeOpen: boolean,
-): Promise<{ readonly ahead: FilesAhead; readonly body: Uint8Array }> {
+): Promise<{ readonly ahead: FilesAhead; readonly body: Uint8Array; readonly sent: readonly File[] }> {
   // A file with a hash was in an earlier round already.
   const fresh = difference.flatMap(([path, entry]) =>
     entry?.kind === 'file' && entry.hash === null ? [{ ...entry, path }] : [],
@@ -279,5 +286,5 @@ async function filesAhead(
     files: sent.map(({ path, bytes }) => [path, bytes.length]),
     closed: checked.filter((path) => !open.has(path)),
   };
-  return { ahead, body: Buffer.concat(sent.map(({ bytes }) => bytes)) };
+  return { ahead, body: Buffer.concat(sent.map(({ bytes }) => bytes)), sent: files };
 }
