@@ -68,6 +68,8 @@ function readOptions() {
 }
 
 function checkMachine(names) {
+  if (tmpdir().startsWith('/dev/'))
+    fail('no view shows a project below /dev, so builds would stay there: set another TMPDIR');
   if (process.platform !== 'linux' || CORES.length < 2) fail('it needs Linux and two cores');
   const needed = ['ssh', 'sshd', ...linkKind().needs, ...names.flatMap((name) => PARTS[name].needs)];
   const isThere = (name) =>
