@@ -36,7 +36,11 @@ async function startMesh() {
   for (const path of [folder, home, bin]) mkdirSync(path, { recursive: true });
   writeFileSync(join(bin, 'meshwork'), `#!/bin/sh\nexec '${process.execPath}' '${CLI_PATH}' "$@"\n`, { mode: 0o755 });
   for (const [core, name] of ['desk', 'tower'].entries())
-    await mesh.start(name, { core, config: 'slots = 2\n', environment: { HOME: home } });
+    await mesh.start(name, {
+      prefix: ['taskset', '-c', String(core)],
+      config: 'slots = 2\n',
+      environment: { HOME: home },
+    });
   await mesh.pair('desk', 'tower');
   await mesh.linked();
 }
@@ -109,6 +113,8 @@ try {
   const untilMs = Date.now() + Number(minutes) * 60_000;
   await startMesh();
   const tests = await testsProject(home);
+  // The demo's suite is over before a second node could help.
+  writeFileSync(join(tests.cwd, 'settings.toml'), 'part_size = 600_000\n');
   const build = await buildJob(home, tests);
   // In a git work tree, products come home and dependencies go along.
   for (const { cwd } of [tests, build]) {
@@ -120,6 +126,8 @@ try {
     'cd primes && meshwork run --on tower -- make && ./primes',
     'cd ../goldbach && meshwork run --split -- npm test > test.log',
   ];
+  // The nodes still report the load of their own start.
+  await delay(PAUSE_MS);
   writeFileSync(join(folder, 'terminal.svg'), svgOf(await screenAfter(typed)));
   const work = [
     [build, 'run --on tower -- make -B'],
