@@ -19,7 +19,7 @@ function fileFor(words: readonly string[]): string {
 }
 
 const words = process.argv.slice(2);
-// This code stays if `main` never settles. Node.js uses the same one for a top-level `await` that never settles.
+// The exit code if `main` never settles. Node.js uses the same one for a top-level `await` that never settles.
 process.exitCode = 13;
 // An explicit exit is faster than the teardown that Node.js does after its event loop has ended.
 process.once('beforeExit', () => process.exit());

@@ -7,7 +7,7 @@ import { type PlainCommand, rewriteLine, type ShellCall } from './shell-call.ts'
 import { defaultClassPatterns } from '../commands/rules/default-class-patterns.ts';
 
 const SLOT_WAIT_MS_MAX = 300 * MS_PER_SECOND;
-/** Claude Code's own limits for a Bash call, where its environment names no others. */
+/** Claude Code's default and maximum timeout for a Bash call, unless its environment variables set others. */
 const DEFAULT_MS = 120 * MS_PER_SECOND;
 const MOST_MS = 600 * MS_PER_SECOND;
 
@@ -15,8 +15,8 @@ const MOST_MS = 600 * MS_PER_SECOND;
 const RULES_OF_ITS_OWN = /\s--(?:disallowed-?tools|(?:managed-)?settings|setting-sources)\b/i;
 
 /**
- * Answers a `PreToolUse` hook of Claude Code for its Bash tool: a heavy command that Claude Code would run without a
- * question goes through `meshwork run --auto`, and is allowed this once. Returns '' if the command stays as typed.
+ * Answers Claude Code's `PreToolUse` hook for Bash. A heavy command that Claude Code would run without a permission
+ * prompt is rewritten to `meshwork run --auto` and allowed this once. Returns '' to leave the command as typed.
  */
 export function answerClaude(
   event: unknown,
@@ -39,7 +39,7 @@ export function answerClaude(
   const folder = realFolder(resolve(cwd, line.call.directory ?? '.'));
   const project = realFolder(places.project);
   if (folder === null || project === null) return '';
-  // Claude Code asks before it leaves the project.
+  // Claude Code prompts the user before it leaves the project, and the hook must not skip that prompt.
   if (mode !== 'bypassPermissions' && !isAtOrBelow(project, folder)) return '';
   const rules = readClaudeRules(places);
   const texts = [input.command, line.command];
@@ -68,16 +68,16 @@ function timeoutWithWait(givenMs: number | undefined, env: NodeJS.ProcessEnv): n
   return Math.max(own, Math.min(own + SLOT_WAIT_MS_MAX, Number(env['BASH_MAX_TIMEOUT_MS']) || MOST_MS));
 }
 
-/** In these modes a command runs without a question only where a rule allows it. */
+/** In these permission modes, Claude Code runs a command without a prompt only if a rule allows it. */
 const BY_RULES: readonly string[] = ['default', 'acceptEdits', 'dontAsk', 'auto'];
-/** Patterns with `*` that Claude Code was seen to keep in auto mode. It ignores broad ones, such as `npm run *`. */
+/** Wildcard rules that Claude Code was seen to honour in auto mode. It ignores broad ones, such as `npm run *`. */
 const KEPT_IN_AUTO =
   /^(?:(?:make|ninja|cargo|gradle|mvn|tsc|eslint|pytest|tox|just)\b|(?:go|npm|pnpm|yarn|bun) test\b|npm run \w)/;
-/** Rules for these tools count for files that a command names, too. */
+/** Permission rules for these tools also apply to the files that a shell command names. */
 const FILE_TOOLS: readonly string[] = ['Read', 'Edit', 'Write', 'MultiEdit', 'NotebookEdit', 'Glob', 'Grep'];
 /** `rm` of a home, a root or a path that the shell computes. Claude Code asks about that in every mode. */
 const REMOVES_MUCH = /\brm(?:dir)?\s(?:[^;&|]*\s)?["']?(?:[/~$*]|\.)/;
-/** Programs that read what they are given by a pipe, with the options that name no file. */
+/** Programs that filter a pipe. With only these options, and at most `words` other arguments, they read no file. */
 const FILTERS: ReadonlyMap<string, { readonly options: RegExp; readonly words: number }> = new Map([
   ['head', { options: /^-(?:[nc]?\d*)$/, words: 0 }],
   ['tail', { options: /^-(?:[nc]?\d*)$/, words: 0 }],
@@ -89,8 +89,8 @@ const FILTERS: ReadonlyMap<string, { readonly options: RegExp; readonly words: n
 ]);
 
 /**
- * Whether Claude Code would run a line as typed without a question; false if that can't be known. Claude Code itself
- * checks only the line as the hook has rewritten it.
+ * Whether Claude Code would run the original line without a permission prompt; false if that can't be known. The hook
+ * has to check this, because Claude Code itself sees only the rewritten line.
  * @param texts the whole line as typed, and as rewritten: a rule may stop either
  */
 export function runsUnasked(
@@ -151,7 +151,7 @@ function mayForbid(rule: string, line: string, cwd: string, isPlain: boolean): b
     return [line, unquoted].some((text) => new RegExp(start + source, 's').test(text));
   }
   if (!FILE_TOOLS.some((name) => isFor.test(name))) return false;
-  // `Read(./secrets/**)` is looked for as `secrets`.
+  // For a rule such as `Read(./secrets/**)`, search the folder and the line for its longest name, `secrets`.
   const names = pattern.split(/[*/{},[\]?!~]+/).filter((name) => !/^\.{0,2}$/.test(name));
   const longest = names.toSorted((a, b) => b.length - a.length)[0];
   return !isPlain || longest === undefined || `${cwd}/ ${unquoted}`.includes(longest);

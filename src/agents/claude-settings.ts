@@ -16,7 +16,7 @@ export function placesOf(env: NodeJS.ProcessEnv, cwd: string) {
   const own = env['CLAUDE_CONFIG_DIR'];
   return {
     config: own ?? join(home, '.claude'),
-    /** Says which projects the user trusts. */
+    /** The file in which Claude Code records which projects the user trusts. */
     state: join(own ?? home, '.claude.json'),
     project: env['CLAUDE_PROJECT_DIR'] ?? cwd,
     /** Folders with settings of an organization. */
@@ -37,7 +37,7 @@ interface Settings {
   readonly allowManagedPermissionRulesOnly?: boolean;
 }
 
-/** The permission rules that count for a project; null if unknown, as in Claude Code's sandbox, which has its own. */
+/** A project's permission rules; null if they can't be known, as when Claude Code's sandbox applies other rules. */
 export function readClaudeRules({ config, state, project, managed }: ClaudePlaces): ClaudeRules | null {
   try {
     if (ifThere(() => statSync(PROFILE)) !== null) return null;
@@ -46,13 +46,13 @@ export function readClaudeRules({ config, state, project, managed }: ClaudePlace
     const ofProject = ['settings.json', 'settings.local.json'].map((name) =>
       readSettings(join(project, '.claude', name)),
     );
-    // Claude Code keeps what a user allowed for good in the main work tree of the repository.
+    // Claude Code stores the user's permanent approvals in the main work tree of the repository.
     if (checkout !== project) ofProject.push(readSettings(join(checkout, '.claude/settings.local.json')));
     const ofOrganization = [join(config, 'remote-settings.json'), ...managed.flatMap(settingsFiles)].map(readSettings);
     const all = [...ofUser, ...ofProject, ...ofOrganization];
     if (all.some(({ sandbox }) => sandbox?.enabled === true)) return null;
     const isOwnAlone = ofOrganization.some((settings) => settings.allowManagedPermissionRulesOnly === true);
-    // What a project allows counts only once the user trusts it.
+    // A project's `allow` rules apply only after the user has marked the project as trusted.
     const allowing = isOwnAlone
       ? ofOrganization
       : [...ofUser, ...ofOrganization, ...(trustsAnyOf(state, [project, checkout]) ? ofProject : [])];
@@ -104,7 +104,7 @@ export function readSessionShell(folder: string, shell: string): SessionShell {
   };
 }
 
-/** The text of an agent's file; '' if this process can't see it. */
+/** The text of an agent's file; '' if the file is missing or out of this process's reach. */
 export const textIfSeen = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '';
 
 /** A folder with all links followed; null if there is none. */

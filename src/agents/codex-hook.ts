@@ -12,8 +12,8 @@ const OFF = 'MESHWORK=off ';
 export const codexHome = (env: NodeJS.ProcessEnv): string => env['CODEX_HOME'] || join(env['HOME'] ?? '/', '.codex');
 
 /**
- * Answers a `PreToolUse` hook of Codex for its shell. From Codex's sandbox no command reaches the daemon, and one that
- * did would leave the sandbox. So only what runs without a sandbox is changed.
+ * Answers Codex's `PreToolUse` hook for shell commands. Commands are rewritten only if Codex has no sandbox: a
+ * sandboxed command can't reach the daemon, and if it could, it would escape from the sandbox.
  */
 export function answerCodex(event: unknown, env: NodeJS.ProcessEnv, onUnknown: (field: string) => void): string {
   const { cwd, transcript_path: record, tool_input: input } = (event ?? {}) as Readonly<Record<string, unknown>>;
@@ -29,14 +29,14 @@ export function answerCodex(event: unknown, env: NodeJS.ProcessEnv, onUnknown: (
   );
   const folders = [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))];
   if (line === null || hasUserRule(line.call.names, folders)) return '';
-  // A session may have no record file.
+  // Some sessions have no transcript file. Then it is unknown whether there is a sandbox, so nothing is rewritten.
   if (typeof record !== 'string') return '';
   const isFree = hasFullAccess(record);
   if (isFree === null) onUnknown('transcript_path');
   return isFree === true ? allowChanged({ command: off + line.command }) : '';
 }
 
-/** What codex-main.ts runs: `meshwork hook codex` without the rest of meshwork. @returns the exit code */
+/** The entry point for codex-main.ts: `meshwork hook codex` without the rest of meshwork. @returns the exit code */
 export const answerCodexHook = (): Promise<number> => hookCommand('codex', answerCodex);
 
 /** Whether the daemon waits to learn if this line, which has failed on another node, passes here. */
@@ -44,7 +44,7 @@ function hasFailedThere(line: string, env: NodeJS.ProcessEnv): boolean {
   return textIfSeen(join(resolveHome(undefined, env).shims, 'failed')).includes(` ${line}\n`);
 }
 
-/** Whether a rule of the user is for one of these programs. Codex would not find the program in a changed command. */
+/** Whether the user has a Codex rule for one of these programs. The rule would not match a rewritten command. */
 function hasUserRule(names: readonly string[], folders: readonly string[]): boolean {
   const filesIn = (rules: string): string[] =>
     (ifThere(() => readdirSync(rules), UNSEEN) ?? []).map((name) => join(rules, name));
@@ -55,10 +55,10 @@ function hasUserRule(names: readonly string[], folders: readonly string[]): bool
 /** Codex describes its sandbox in two fields. These are their types if there is no sandbox. */
 const NO_SANDBOX = { sandbox_policy: 'danger-full-access', permission_profile: 'disabled' };
 
-/** Whether the session's record shows that its latest turn has no sandbox; null if the record does not say. */
+/** Whether the session's transcript shows that its latest turn has no sandbox; null if it does not say. */
 function hasFullAccess(recordFile: string): boolean | null {
   const bytes = ifThere(() => readFileSync(recordFile), UNSEEN) ?? Buffer.alloc(0);
-  // Text of the conversation never fits this, since its quotes are escaped.
+  // Text of the conversation can't match this string, since its quotes are escaped in the JSON.
   const at = bytes.lastIndexOf('"type":"turn_context"');
   if (at === -1) return null;
   const end = bytes.indexOf('\n', at);

@@ -9,7 +9,7 @@ const EXIT_UNREADABLE = 125;
 export type HookedAgent = 'claude' | 'codex';
 const NAMES: Readonly<Record<HookedAgent, string>> = { claude: 'Claude Code', codex: 'Codex' };
 
-/** @param onUnknown called for a field whose shape a newer agent has changed @returns '' for no opinion */
+/** Returns a hook's answer; '' changes nothing. @param onUnknown gets the name of a field in an unknown format */
 type Answer = (event: unknown, env: NodeJS.ProcessEnv, onUnknown: (field: string) => void) => string;
 
 /** Answers a hook of an agent on stdin and stdout. @returns the exit code; EXIT_UNREADABLE if stdin holds no JSON */
@@ -23,7 +23,7 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
     return EXIT_UNREADABLE;
   }
   const note = (field: string): void => noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(field);
-  // Node.js takes some milliseconds to make a stream of stdout.
+  // Write to the descriptor directly, since Node.js takes some milliseconds to create `process.stdout`.
   writeSync(1, answerTo(event, process.env, note));
   return 0;
 }
@@ -31,7 +31,7 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
 const LOG_BYTES_MAX = 64 * KIB;
 const UNWRITABLE = [...UNSEEN, 'EROFS', 'ENOSPC', 'EDQUOT'];
 
-/** Logs to `file`, once for each field, that an agent sent its hook something that this version does not know. */
+/** Makes a function that logs to `file`, once per field, that an agent sent a field in an unknown format. */
 export const noteUnknown =
   (agent: string, file: string) =>
   (field: string): void => {
@@ -41,7 +41,7 @@ export const noteUnknown =
       if (known.includes(line) || known.length > LOG_BYTES_MAX) return;
       appendFileSync(file, `${new Date().toISOString()} ${line}\n`, { mode: 0o600 });
     };
-    // A log that can't be written is ignored: the agent needs its answer even where no node is set up.
+    // Errors in writing the log are ignored: the agent needs its answer even if no node is set up.
     ifThere(note, UNWRITABLE);
   };
 

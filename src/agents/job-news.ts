@@ -1,4 +1,4 @@
-// Answers the hooks by which Claude Code learns of the end of jobs that its tool calls left running.
+// Implements the hooks that tell Claude Code when jobs have ended that its tool calls left running in the background.
 import { readFileSync } from 'node:fs';
 import { append, escapeControls, hasCode, isTable, nullOn, parseJson, shortened } from '../util/index.ts';
 import { pause } from '../platform/pause.ts';
@@ -11,18 +11,18 @@ import type { JobRecord } from '../client/types.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import { nullIfRefused } from '../client/run-reports.ts';
 
-/** With this exit code of a hook, Claude Code gives its stderr to the model, and lets the model go on. */
+/** If a hook exits with this code, Claude Code passes the hook's stderr to the model, and lets the model go on. */
 const EXIT_WAKE = 2;
-/** How long `claude -p` is kept from ending. A job may be a server that nobody knows as one. */
+/** The longest time that `claude -p` is kept from exiting. A job may be an undetected server, which never ends. */
 const STOP_WAIT_MS_MAX = 600_000;
-/** How long a tool call may take to show an end. Its mark stays for longer only if its server was killed. */
+/** How long to wait for a tool call that may report the same end. Only a killed MCP server leaves its marker longer. */
 const READING_MS_MAX = 30_000;
 const POLL_MS = 250;
 const JOBS_SHOWN_MAX = 5;
 const LINES_SHOWN_MAX = 10;
 const LINE_CHARS_MAX = 200;
 const TAIL_CHARS_MAX = 4000;
-/** Each quoting as JSON adds backslashes. Ids with more than the fewest stand in a command's output, and don't count. */
+/** Finds job ids. Each level of JSON quoting adds backslashes, so ids with extra ones are just a command's output. */
 const JOB_ID = /job_id(\\*)": ?\\*"(\w+)/g;
 
 /** Waits for jobs of a `PostToolUse` or `Stop` event, and reports their ends on stderr. @returns the exit code */
@@ -35,7 +35,7 @@ export async function tellJobNews(env: NodeJS.ProcessEnv): Promise<number> {
     return 1;
   }
   const isStop = event['hook_event_name'] === 'Stop';
-  // `claude -p` runs PostToolUse in the foreground, and ends with the model's turn. So there, and only there, Stop waits.
+  // `claude -p` blocks on PostToolUse hooks and exits after the model's turn, so only there the Stop hook waits.
   if (isStop !== (env['CLAUDE_CODE_ENTRYPOINT'] === 'sdk-cli')) return 0;
   const found = [...JSON.stringify(event['tool_response'] ?? '').matchAll(JOB_ID)];
   const [fewest] = found.map(([, slashes]) => slashes).toSorted();
@@ -71,7 +71,7 @@ export async function tellJobNews(env: NodeJS.ProcessEnv): Promise<number> {
   }
 }
 
-/** The commands of one `parallel_execute` are reported together. */
+/** Identifies the tool call that started a job, so that the jobs of one `parallel_execute` are reported together. */
 const callOf = ({ batch, job }: JobRecord): string => batch ?? job;
 
 async function isServer(api: ApiClient, { command, cwd, again, ports = [] }: JobRecord): Promise<boolean> {
@@ -79,7 +79,7 @@ async function isServer(api: ApiClient, { command, cwd, again, ports = [] }: Job
   const template = jobTemplateOf({ cwd: folder, env: {}, submitter: 'hook', requires: {}, sync: null });
   const spec = { ...template, command: { kind: 'line', line: command } } as const;
   const classified = await api.call('classify', { spec }).catch(nullOn('bad_config'));
-  // A test suite may listen, too, but it ends.
+  // A test suite may listen on a port, too, but it ends, so a heavy command does not count as a server.
   return classified?.serves ?? (classified?.class !== 'heavy' && ports.some(({ leads }) => leads === 'there'));
 }
 
@@ -101,7 +101,7 @@ async function firstToEnd(api: ApiClient, calls: readonly JobRecord[][], untilMs
   return ended.filter(({ state }) => state === 'finished');
 }
 
-/** Claude Code puts news between tags, which a command or its output must not be able to close. */
+/** Escapes tags in a text: Claude Code wraps the hook's message in tags, which job output must not be able to close. */
 const inert = (text: string): string =>
   escapeControls(shortened(text, LINE_CHARS_MAX), '\t').replaceAll(/<(?=\s*\/|[a-z])/gi, '&lt;');
 
@@ -126,7 +126,7 @@ async function lastLines(api: ApiClient, job: string): Promise<string[]> {
   const onBytes = (bytes: Uint8Array): void => {
     text = (text + decoder.decode(bytes, { stream: true })).slice(-TAIL_CHARS_MAX);
   };
-  // The end is news without its output, too. job_output says why that can't be read.
+  // The job's end is reported even if its output can't be read. The MCP tool job_output then gives the reason.
   await offsetOfTail(api, log, LINES_SHOWN_MAX)
     .then((offset) => api.logs({ ...log, offset, follow: false }, { onBytes }))
     .catch(nullIfRefused);

@@ -1,3 +1,4 @@
+// Parses the shell lines of coding agents, and rewrites heavy ones to `meshwork run --auto` if the effect is the same.
 import { nodesOf, parseShellLine, readWord, type LineNode } from '../commands/rules/shell-line.ts';
 import { quoted } from '../util/index.ts';
 import { classOf, defaultClassLists } from '../commands/rules/classify.ts';
@@ -11,12 +12,12 @@ export interface PlainCommand {
 
 /** A line that a coding agent gives to its shell, and that `meshwork run --auto` can run with the same effect. */
 export interface ShellCall {
-  /** The folder of a leading `cd DIR &&`. The agent's shell keeps it for later lines, so it stays outside. */
+  /** The folder of a leading `cd DIR &&`. That `cd` is not wrapped, since it must affect the agent's later lines. */
   readonly directory: string | null;
   /** That `cd DIR &&` as typed, or ''. */
   readonly lead: string;
   readonly line: string;
-  /** Null if the line has groups, loops, variables or files to read and write. */
+  /** The line's simple commands; null if it has `{ … }` groups, loops, variables or redirections of files. */
   readonly commands: readonly PlainCommand[] | null;
   readonly names: readonly string[];
 }
@@ -29,12 +30,12 @@ type Simple = Extract<Part, { type: 'Command' }>;
 const HARMLESS_VARIABLE = /^(?:CI|NODE_ENV)=\w*$/;
 const MOVES = new Set(['cd', 'pushd', 'popd']);
 const OWN_CALL = /(?:^|[\s;&|('"/])(?:meshwork|mw)(?=\s|$)|\bMESHWORK=/;
-/** Outside of quotes zsh reads these in another way than bash: it splits no variables, and `**` goes through all folders. */
+/** Unquoted, these mean something else in zsh than in bash: zsh splits no variables, and its `**` is recursive. */
 const READ_OTHERWISE_BY_ZSH = new Set(['SimpleExpansion', 'ParameterExpansion', 'Glob', 'ExtendedGlob']);
 
 /**
- * Reads a line of an agent's shell; null if it would not do exactly the same within `meshwork run --auto`, which takes
- * bash. The caller has to check that none of the result's `names` is a function or alias.
+ * Parses a line for an agent's shell. Returns null if the line would behave differently in `meshwork run --auto`, which
+ * uses bash. The caller has to check that none of the result's `names` is a function or alias.
  */
 export function readShellCall(text: string, isZsh: boolean): ShellCall | null {
   const script = parsed(text);
@@ -79,7 +80,7 @@ function leadingFolder(first: Part): { readonly directory: string; readonly end:
   return word.dynamic || /^[-~+]|^$/.test(folder.text) ? null : { directory: word.text, end: next.pos };
 }
 
-/** Whether it changes the shell's directory, runs in the background or is a here-document, which may hold anything. */
+/** Whether a syntax node changes the directory, runs in the background or is a here-document (of any content). */
 function needsAgentShell({ node, isInSubshell }: LineNode): boolean {
   if (node.type === 'Statement') return node.background === true;
   if (node.type === 'Command') return !isInSubshell && MOVES.has(node.name?.value ?? '');
@@ -106,7 +107,7 @@ function partsOf(part: Part): Part[] {
   return isList ? part.commands.flatMap(partsOf) : [part];
 }
 
-/** Null if it sets variables but CI and NODE_ENV, redirects files but /dev/null, or has words only a shell reads. */
+/** Null if the command sets variables (except CI, NODE_ENV), redirects a file (except /dev/null) or needs expansion. */
 function plainCommand({ name, args, prefix, redirects }: Simple): PlainCommand | null {
   if (name === undefined || prefix.some((part) => part.type === 'Assignment' && !HARMLESS_VARIABLE.test(part.text)))
     return null;
@@ -142,6 +143,6 @@ export function rewriteLine(text: string, sessionShell: () => SessionShell) {
   return { command: `${call.lead}meshwork run --auto -- ${quoted(call.line)}`, call };
 }
 
-/** By the built-in lists. Scripts of package.json count by name here; `run --auto` reads them. */
+/** Classifies by the built-in lists alone. package.json scripts are judged by name; `run --auto` reads them later. */
 const isHeavy = (line: string): boolean =>
   classOf({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null }) === 'heavy';

@@ -12,12 +12,12 @@ export type StartUi = (
   port: number,
 ) => Promise<{ readonly address: string; open(onFailure: (why: string) => void): void; close(): void }>;
 
-/** With `trial`, a tiny project is run on each node, unless that is aborted. */
+/** Runs the checks of `doctor`. If `trial` is given, also runs a tiny project on each node until it is aborted. */
 export type Examine = (home: Home, trial: AbortSignal | null) => Promise<readonly Check[]>;
 
 /** What src/main.ts gives to the command line, so that this folder needs no code of the daemon or the MCP server. */
 export interface CliParts {
-  /** dist/cli.js, started again for the daemon. */
+  /** The path of dist/cli.js, which is run again to start the daemon. */
   readonly cliPath: string;
   readonly runDaemon: (home: Home, flags: UpOptions) => Promise<number>;
   readonly examine: Examine;
@@ -73,7 +73,7 @@ export const repeat = (value: string, previous: readonly string[] | undefined): 
   value,
 ];
 
-/** Reads a job's id from the command line. It is empty where a script has not set its variable. */
+/** Checks a job id from the command line. An empty one, as from an unset variable in a script, is refused. */
 export function givenJobId(text: string): string {
   if (text !== '') return text;
   throw new MeshError('bad_argument', 'the id of the job is empty, so nothing was done; `meshwork jobs` lists the ids');

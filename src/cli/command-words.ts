@@ -10,6 +10,7 @@ export const CAPABILITY = /^(?:gpu$|tool:|label:)/;
 
 export interface SplitCommand {
   readonly command: Command | undefined;
+  /** The words that are meant for meshwork itself. */
   readonly own: readonly string[];
   /** The user's command. None of its words is an option of meshwork, even if it looks so. */
   readonly words: readonly string[];

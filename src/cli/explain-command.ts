@@ -7,7 +7,7 @@ import { type CliContext, askDaemon } from './command-context.ts';
 import { printReport } from './output.ts';
 import { checkRunsHere, namedOpenFiles, openFilesText } from './run/open-files.ts';
 
-/** Shorter terms of a score are not shown. */
+/** A node's score is a sum of estimated times. Parts below this many seconds are not shown. */
 const TERM_S_MIN = 0.05;
 type ExplainCandidate = ExplainReport['candidates'][number];
 
@@ -32,7 +32,7 @@ export async function explainCommand({ connect, json, words }: CliContext, optio
 
 /** One sentence: where the command would run, and why. */
 function verdictOf({ error, route, would_run_on: node }: ExplainReport): string {
-  // The rest of an error are the reasons that are listed below, and a route begins with its place.
+  // Keep only an error's first line, since its reasons are listed below. From a route, drop the leading place name.
   const [why = ''] = error?.message.split(/, so nothing ran:\n|\n/) ?? [route.replace(/^[\w.-]+: /, '')];
   return `This command runs on ${error === undefined ? node : 'no node'}: ${why.replace(/\.$/, '')}.`;
 }

@@ -1,8 +1,8 @@
 // This file is part of dist/cli.js, which Node.js compiles at each start, so it imports nothing.
 
 /**
- * These commands must start quickly. They must not use `import()` of our own files, since their build leaves such files
- * out. Only `map` and `run --split` do, which get builds with the shell's parser.
+ * These commands must start quickly. They must not `import()` our own files, since their bundle leaves such files out.
+ * The exceptions are `map` and `run --split`, which get other bundles that include the shell parser.
  */
 export const QUICK = ['run', 'map', 'explain', 'jobs', 'logs', 'wait', 'cancel', 'status', 'shims', '--version'];
 

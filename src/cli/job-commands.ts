@@ -29,7 +29,7 @@ export async function jobsCommand({ connect, json }: CliContext, { all = false, 
   else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));
 }
 
-/** The jobs that run or ran on a node, or wait for it. Its last ended ones may be older than those of the whole mesh. */
+/** Lists the jobs that run, ran or wait on a node. Fetches all jobs, since the short list may lack its ended ones. */
 async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<JobsReport> {
   const { id } = nodeNamed(typed, await api.call('status', {}));
   const report = await api.call('jobs', { all: true });
@@ -89,7 +89,7 @@ export async function cancelCommand({ connect, json }: CliContext, job: string):
 function reportCancelled(record: JobRecord): void {
   const { job, executed_on: node } = record;
   if (record.reason !== 'cancelled') {
-    // It ended by itself at the same moment, or its node is gone.
+    // The job ended by itself just as it was cancelled, or its node is gone.
     printLine(`ended (${escapeControls(stateText(record))}): ${job}`);
   } else if (node === null) printLine(`cancelled before it ran: ${job}`);
   else printLine(`cancelled on ${escapeControls(node)}: ${job}; its process tree is gone`);
@@ -161,7 +161,7 @@ function plainOutput(stream: LogStream): LogsIo {
 /** Prints JSON Lines: `{offset, bytes, text}`, `{gap}`, `{attempt}`, and last `{job_id, next_offset, ended}`. */
 function jsonLines(stream: LogStream, from: number) {
   let offset = from;
-  /** The beginning of a character whose rest has not come. */
+  /** The first bytes of a UTF-8 character whose other bytes have not arrived yet. */
   let rest: Uint8Array = new Uint8Array(0);
   const print = (bytes: Uint8Array): void => {
     if (bytes.byteLength === 0) return;

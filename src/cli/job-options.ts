@@ -42,7 +42,7 @@ export interface JobOptions extends SyncOptions {
   readonly trace?: boolean;
   readonly split?: boolean;
   readonly junit?: string;
-  /** The batch of a split run that is itself a job. */
+  /** Internal: the batch id for the parts of a split test suite, when the split run is itself a job. */
   readonly splitId?: string;
   /** Set by `meshwork shell`. */
   readonly isShell?: boolean;
@@ -107,7 +107,7 @@ export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'
 export const badArgument = (message: string): MeshError => new MeshError('bad_argument', `${message}; nothing was run`);
 const badCommand = (message: string): MeshError => new MeshError('bad_command', `${message}; nothing was run`);
 
-/** The refusal of two options that can't be given together. */
+/** The error for two options that can't be given together. */
 export const clash = (one: string, other: string, why?: string): MeshError =>
   badArgument(`${one} and ${other} exclude each other${why === undefined ? '' : `: ${why}`}`);
 
@@ -141,9 +141,9 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
 }
 
 /**
- * A job by which a command of meshwork does its work on a node: in that node's home, without a slot, files or ports.
- * As a job it needs the same rights as any other command, and is in the audit log.
- * @param serves the words of the meshwork command, which lists of jobs show
+ * Makes a helper job for a meshwork command such as `cp`. It runs in the node's home folder, without a slot, file sync
+ * or ports. Being a job, it needs the same rights as any other command, and appears in the audit log.
+ * @param serves the meshwork command that the job works for; lists of jobs show this as its command
  */
 export const ownJobSpec = (serves: string, node: string, words: readonly string[], stdin: boolean): JobSpec => ({
   ...jobSpecOf(words, { on: node, cwd: homedir(), sync: false, ports: false }, stdin),
@@ -151,9 +151,9 @@ export const ownJobSpec = (serves: string, node: string, words: readonly string[
   serves,
 });
 
-/** Makes the command of a job. If it or a variable has bytes that are not UTF-8, that is a line which produces them. */
+/** Makes a job's command. If a word or variable is not UTF-8, the command is a shell line that recreates the bytes. */
 export function jobCommandOf(words: readonly string[], options: JobOptions): Command {
-  // JSON can't hold other bytes, so a shell sets these variables.
+  // JSON can't carry bytes that are not UTF-8, so the shell line sets such variables.
   const exported = (options.env ?? []).filter((item) => !isUtf8(item));
   const command = commandOf(words, options);
   if (exported.length === 0 && words.every(isUtf8)) return command;
@@ -169,7 +169,7 @@ export function wholeNumber(flag: string, text: string | undefined, least: numbe
   throw badArgument(`${flag} ${text}: give a whole number from ${least} to ${most}`);
 }
 
-/** The absolute directory for `--cwd`. Links stay in its path as the user's shell shows it. */
+/** The absolute directory for `--cwd`. Symlinks are not resolved, so the path is as the user's shell shows it. */
 function directoryOf(given: string | undefined): string {
   if (given === '') throw badArgument('--cwd is empty: give a directory');
   if (given !== undefined && isAbsolute(given)) return resolve(given);
@@ -249,7 +249,7 @@ interface SyncOptions {
   readonly exclude?: readonly string[];
   readonly return?: boolean;
   readonly clean?: boolean;
-  /** `map` does not have it. */
+  /** `--live`, which `map` does not have. */
   readonly live?: boolean;
 }
 
@@ -266,7 +266,7 @@ function addSyncOptions(program: Program): void {
     .option('--exclude <glob...>', 'do not send these files; may be repeated')
     .option('--no-return', 'do not bring back files that the command changes')
     .option('--clean', 'run without git-ignored files');
-  // Both set the same value, so without this check the last one would count.
+  // `--sync` and `--no-sync` set the same value, so without this check the last one would silently win.
   const given = new Set<string>();
   for (const name of ['sync', 'no-sync']) {
     program.on(`option:${name}`, () => {

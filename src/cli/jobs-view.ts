@@ -1,3 +1,4 @@
+// Formats the table that `meshwork jobs` prints, and the texts for a job's state and age that other commands share.
 import { escapeControls, formatDuration, HOUR_MS, namesOf, ownCommand, withShortIds } from '../util/index.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
@@ -41,7 +42,7 @@ export function jobsView(report: JobsReport, nowMs: number, columns: number | nu
   return lines.join('\n');
 }
 
-/** Says where a job's servers are reached, which a job in the background has no other way to tell. */
+/** Says at which local ports a job's servers can be reached, since a background job can't print that itself. */
 function portLines({ job, origin, ports = [] }: JobRecord, idChars: number): string[] {
   const open = ports.filter(({ leads }) => leads === 'there').map(({ port }) => `localhost:${port}`);
   if (open.length === 0) return [];
@@ -54,7 +55,7 @@ export const awayNotices = (jobs: readonly JobRecord[]): string[] => [
   ...new Set(jobs.flatMap(({ away }) => (away === undefined ? [] : [awayText(away)]))),
 ];
 
-/** A late result is shown until a command has reported it, and for LATE_SHOWN_MS if its changes may still wait. */
+/** Whether to mention a late result: until a command has reported it, or for LATE_SHOWN_MS if changes may wait. */
 function isLateNews(job: JobRecord, nowMs: number): boolean {
   const mayWait = hasLeftChanges(job) || (job.late && adviceOf(job) !== undefined);
   return job.untold === true || (mayWait && nowMs - (job.finished_ms ?? 0) < LATE_SHOWN_MS);

@@ -45,7 +45,7 @@ export function addOtherCommands(program: CliCommand, parts: CliParts): void {
   groupCommands(program);
 }
 
-/** Adds the commands that coding agents run. They call `hook` before each shell command; it needs no node or context. */
+/** Adds the commands that coding agents run. `hook` runs before each shell command, and needs no node or CliContext. */
 function addAgentCommands(program: CliCommand, parts: CliParts): void {
   program
     .subcommand('mcp', 'the MCP server on stdio, for coding agents; starts the daemon if none runs')

@@ -24,7 +24,7 @@ let fault: string | null = null;
 
 export const outputFault = (): string | null => fault;
 
-/** Notes why writing has failed, and throws that. */
+/** Records why writing failed, for `outputFault`, and rethrows the error. */
 function writeFailed(error: unknown): never {
   if (systemCodeOf(error) !== 'EPIPE') fault ??= messageOf(error);
   throw error;
@@ -34,7 +34,7 @@ export type OutStream = NodeJS.WriteStream & { readonly fd: number };
 
 /** Writes, and waits while the stream is full. Rejects if writing fails; see `outputFault`. */
 export async function writeTo(stream: OutStream, bytes: Uint8Array): Promise<void> {
-  // Node.js does not check how many of the bytes a file took.
+  // Node.js ignores partial writes to a file, so files are written by `writeAll` instead of through the stream.
   const isFile = !((stream as object) instanceof Socket) && !isPipeOrSocket(stream.fd);
   if (isFile) return writeAll(stream.fd, bytes);
   await new Promise<void>((resolve, reject) => {
@@ -78,7 +78,7 @@ export const nameAndId = (name: string, id: string): string => `${name} (${id.sl
 
 /** JSON without characters that a terminal may obey, because parts of it come from other nodes. */
 export function jsonText(document: unknown, indent: number): string {
-  // JSON leaves DEL, C1, separators and bidirectional controls as they are. The newlines here are its own.
+  // JSON.stringify leaves DEL, C1, separators and bidirectional control characters raw. Newlines are only its layout.
   return escapeControls(JSON.stringify(document, null, indent), '\n');
 }
 
@@ -155,7 +155,7 @@ export const terminalColumns = (): number | null => (process.stdout.isTTY && pro
 export const colourWanted = (): boolean => process.stdout.isTTY && (process.env['NO_COLOR'] ?? '') === '';
 export const stderrColourWanted = (): boolean => process.stderr.isTTY && (process.env['NO_COLOR'] ?? '') === '';
 
-/** Stands for the answer of somebody who has ended the question without ending its line. */
+/** Stands for the answer if the user aborts the prompt by Ctrl-C or Ctrl-D, which leaves the line unfinished. */
 const BROKEN_OFF = '\x03';
 
 /** Asks the person at the terminal once. @throws MeshError `refused` unless the answer is yes */
@@ -163,7 +163,7 @@ export async function requireYes(question: string): Promise<void> {
   const { createInterface } = await import('node:readline/promises');
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {
-    // Ctrl-C and Ctrl-D reject the question, or only close it, by the version of Node.js. Both mean no.
+    // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the prompt. Both mean no.
     const closed = once(lines, 'close').then(() => BROKEN_OFF);
     const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(() => BROKEN_OFF);
     if (answer === BROKEN_OFF) process.stderr.write('\n');

@@ -96,7 +96,7 @@ function usageEnd(error: CommanderError, json: boolean, program: Command, comman
     return EXIT_MESHWORK;
   }
   const where = ['meshwork', ...(command === undefined ? [] : [command.name()]), '--help'].join(' ');
-  // `ls` and `ps` are programs, too.
+  // `ls` and `ps` are aliases of meshwork commands, but the user may have meant the programs of these names.
   const mayBeProgram = error.code === 'commander.unknownCommand' || ['ls', 'ps'].includes(program.args[0] ?? '');
   const run = mayBeProgram ? '. To run a program: `meshwork run -- COMMAND`' : '';
   const refusal = new MeshError('bad_argument', `${usageFault(error, command)}; see \`${where}\`${run}`);

@@ -100,7 +100,7 @@ export class WaitLine {
   /** Shows what the job waits for, if that takes longer than a moment, and removes the line once it runs. */
   onEvent(event: JobEvent): void {
     if (event.kind !== 'state') return;
-    // Nothing is on its way to or from a node that is out of reach.
+    // While the node is unreachable nothing is transferred, so the progress line is removed.
     if (event.away != null) this.clear();
     if (event.away !== undefined) return this.#reach.onEvent(event);
     if (event.state === 'running') return this.clear();
@@ -109,7 +109,7 @@ export class WaitLine {
     this.#timer ??= setTimeout(this.#draw, this.#bar === null ? PLAIN_QUIET_MS : QUIET_MS).unref();
   }
 
-  /** For a command that says little: one line, and only if it waits for its turn. Agents take silence for slowness. */
+  /** The terse form of `onEvent`: one line, only if the job is queued, since agents mistake silence for slowness. */
   onEventBriefly(event: JobEvent): void {
     if (event.kind !== 'state' || this.#hasSaidWait) return;
     if (event.state !== 'queued') return this.clear();

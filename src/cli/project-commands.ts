@@ -1,3 +1,4 @@
+// The commands for projects and their files: `workspaces`, `unmark`, `secrets`, `diff`, `undo` and `apply`.
 import { resolve } from 'node:path';
 import {
   escapeControls,
@@ -16,7 +17,7 @@ import { type Cell, type Colour, fitted, headerOf, type Paint, painter, textTabl
 import type { ApiClient } from '../client/api-client.ts';
 import { leftText } from './run/changes-view.ts';
 
-/** One of the named workspaces was not removed. rm(1) uses 1, too. */
+/** The exit code if one of the named workspaces was not removed. rm(1) uses 1, too. */
 const EXIT_KEPT = 1;
 
 const NAMES_MAX = 64;
@@ -174,7 +175,7 @@ export function secretsView(report: SecretsReport): string {
   ].join('\n');
 }
 
-/** Not all changes could be applied or taken back. patch(1) and git merge use 1, too. */
+/** The exit code if not all changes could be applied or undone. patch(1) and git merge use 1, too. */
 const EXIT_CONFLICTS = 1;
 /** Ids of jobs begin with a digit. A file with such a name is given as `./NAME`. */
 const JOB_NAME = /^\d[0-9A-Za-z]*$/;
@@ -204,7 +205,7 @@ export function addShelfCommands(program: CliCommand): void {
     .runs(applyCommand);
 }
 
-/** `apply`: brings a job's changes that were held back or undone, and losers of conflicts that `paths` name. */
+/** `apply`: applies a job's held or undone changes. For named `paths`, also its versions that lost a conflict. */
 export async function applyCommand(context: CliContext, job: string, paths: readonly string[]): Promise<number> {
   const params = { job, ...pathsOf(paths), cwd: resolve('/', shownFolder()) };
   return printApplied(await askDaemon(context.connect, 'apply', params), applyView, context.json);
@@ -248,7 +249,7 @@ export async function diffCommand({ connect, json }: CliContext, name: string | 
   });
 }
 
-/** Asks for the later files by the whole id, because another job may become the project's last one meanwhile. */
+/** Yields a diff's files, page by page. Later requests name the job, since the project's last job may change. */
 async function* filesOf(api: ApiClient, first: DiffReport): AsyncGenerator<DiffFile> {
   let part = first;
   let offset = 0;
@@ -294,7 +295,7 @@ function fileLines(changes: Changes, placed: string, removed: string): string[] 
   ];
 }
 
-/** If no file changed, a notice says why, or that only branches moved. `nothing` stands in for it. */
+/** Joins the file lines and the notices, which explain why no file changed. If there are neither, returns `nothing`. */
 function withNotices(lines: readonly string[], notices: readonly string[], nothing: string): string {
   const all = [...lines, ...notices.map((notice) => `! ${escapeControls(notice)}`)];
   return all.length === 0 ? nothing : withShortIds(all.join('\n'));
@@ -310,7 +311,7 @@ const COMMENTS: Readonly<Record<DiffFile['state'], (job: string, path: string) =
   undone: (job) => [`# undone: \`${ownCommand(`apply ${job}`)}\` makes this change again`],
 };
 
-/** A file's patch without its last line end. @param paint null unless for a terminal: programs need every byte */
+/** A file's patch without its last newline. @param paint null without a terminal: programs need the exact bytes */
 export function diffView(job: string, { path, state, patch }: DiffFile, paint: Paint | null): string {
   const lines = [...COMMENTS[state](job, path).map(withShortIds), ...patch.replace(/\n$/, '').split('\n')];
   if (paint === null) return lines.join('\n');

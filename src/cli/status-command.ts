@@ -94,7 +94,7 @@ async function jobsToShow(api: ApiClient, { nodes }: StatusReport): Promise<read
   return (await api.call('jobs', { all: false }).catch(nullOn('not_permitted')))?.jobs ?? [];
 }
 
-/** Takes single keys from the terminal: `q` quits, Ctrl-C and Ctrl-Z do as always. @returns what ends that */
+/** Reads single keys: `q` quits, Ctrl-C and Ctrl-Z work as usual. @returns a function that restores the terminal */
 function takeKeys(quit: () => void): () => void {
   const makeRaw = (): void => void process.stdin.setRawMode(true);
   const release = (): void => {
@@ -180,7 +180,7 @@ export function statusView(
   return lines.join('\n');
 }
 
-/** Only admins can invite, so this says where: here or, if this node is no admin, on those that are. */
+/** Says how to invite a machine. Only admins can, so if this node is no admin, the text names the nodes that are. */
 function howToInvite({ nodes, local_node: own }: StatusReport): string {
   const admins = nodes.filter(({ roles }) => roles.includes('admin'));
   if (admins.length === 0 || admins.some(({ id }) => id === own)) {
@@ -214,7 +214,7 @@ function runningRows(running: readonly JobRecord[]): Rows {
   ];
 }
 
-/** `2/4`, or `2/4 +1 without a slot` if a job runs beside the slots. */
+/** `2/4`, or `2/4 +1 without a slot` if a job runs that takes no slot. */
 function slotsText({ slots, jobs_slotless: slotless }: NodeReport, running: number): string {
   return `${running - (slotless ?? 0)}/${slots ?? '?'}${slotless ? ` +${slotless} without a slot` : ''}`;
 }

@@ -75,7 +75,7 @@ export function withoutColumn(rows: readonly Row[], header: string): readonly Ro
   return rows.map((row) => row.filter((_, column) => column !== at));
 }
 
-/** Breaks a text between its words. Only a word that is wider than the terminal is left to the terminal. */
+/** Wraps a text at spaces. A word that is wider than the terminal stays whole, and the terminal wraps it. */
 export function wrapped(text: string, columns: number | null, indent = ''): string {
   if (columns === null || displayWidth(text) <= columns) return text;
   const lines: string[] = [];
@@ -105,7 +105,7 @@ function widthsOf(rows: readonly Row[]): number[] {
 /** Characters that take one cell in every terminal. */
 const PLAIN = /^[\u0020-\u007E]*$/;
 
-/** Made only if needed, because that takes as long as the rest of a table. */
+/** Created on first use, because creating it takes as long as laying out the rest of a table. */
 let segmenter: Intl.Segmenter | null = null;
 
 /** How many cells of a terminal a text without control characters takes. */
@@ -130,7 +130,7 @@ function charactersOf(text: string): string[] {
   return Array.from(segmenter.segment(text), ({ segment }) => segment);
 }
 
-/** The patterns are not constants of the module, since making them would cost every command a millisecond. */
+/** The width of one character. The regexes are local, since at module level they would slow each start by 1 ms. */
 function cellsOf(character: string): number {
   if (/^[\p{Mark}\p{Cf}]/u.test(character)) return 0;
   // Wide and fullwidth characters as far as names and commands have them (UAX #11), and emoji.

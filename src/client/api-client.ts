@@ -81,7 +81,7 @@ export class ApiClient {
     return readLogs(this.#link, request, io);
   }
 
-  /** Ends the foreground jobs of this client, too. */
+  /** Closes the connection for good, which also ends this client's foreground jobs. */
   close(): void {
     this.#ended = true;
     this.#connection.close();
@@ -95,14 +95,14 @@ export class ApiClient {
     };
   }
 
-  /** Connects again after a lost connection. All who ask meanwhile get the same new one. */
+  /** Reconnects after a lost connection. Concurrent callers share the same new connection. */
   #nextConnection(): Promise<ApiConnection> {
     if (!this.#connection.closed) return Promise.resolve(this.#connection);
     this.#comingBack ??= this.#reconnect().finally(() => (this.#comingBack = null));
     return this.#comingBack;
   }
 
-  /** Throws `lost` after COME_BACK_MS, or at once if the daemon has said that no other follows it. */
+  /** Throws `lost` after COME_BACK_MS, or at once if the daemon has said that no new daemon will replace it. */
   async #reconnect(): Promise<ApiConnection> {
     const reason = await this.#connection.whenClosed;
     const deadlineMs = performance.now() + COME_BACK_MS;

@@ -5,11 +5,11 @@ import type { Home } from '../settings/home-paths.ts';
 
 export type { AuditCheck } from '../mesh/audit/audit-chain.ts';
 
-/** A daemon that writes a line right now has written it within one such pause. */
+/** Long enough for the daemon to finish a line that it is writing. */
 const WRITING_MS = 50;
 const TRIES_MAX = 5;
 
-/** @param lastWritten asks a running daemon for the hash of its last line; null if none tells it */
+/** Checks the audit log. @param lastWritten asks the daemon for the hash of its last line; null without an answer */
 export async function verifyAudit({ auditLog }: Home, lastWritten: () => Promise<string | null>): Promise<AuditCheck> {
   for (let tries = 1; ; tries++) {
     const written = await lastWritten();

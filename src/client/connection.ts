@@ -38,13 +38,13 @@ interface OpenRequest {
 export class ApiConnection {
   readonly daemon: { readonly pid: number; readonly version: string };
   readonly whenClosed: Promise<string>;
-  /** False if the daemon said that no other follows it, or if this side closed the connection. */
+  /** False if the daemon said that no new daemon will replace it, or if this side closed the connection. */
   mayComeBack = true;
   readonly #channel: FrameSocket;
   readonly #hello: DaemonHello;
   readonly #pending = new Pending<number, Result<unknown, MeshError>, OpenRequest>();
   #lastId = 0;
-  /** Requests with a higher id came too late for a daemon that was restarted. */
+  /** The id of the last request that a restarting daemon acted on. Later submissions can safely be sent again. */
   #lastTaken = Infinity;
   #isEnvironmentSent = false;
   #settleClosed: (reason: string) => void = () => undefined;
@@ -66,7 +66,7 @@ export class ApiConnection {
   }
 
   /**
-   * Rejects with the daemon's refusal, or `lost`. Sends this process's environment before the first use of it.
+   * Sends a request; rejects with the daemon's error, or `lost`. Sends this process's environment first if needed.
    * @param more variables that are added to that environment for this request alone
    */
   request(
@@ -82,7 +82,7 @@ export class ApiConnection {
       const variables = ownEnvironment();
       if (variables === null) return Promise.reject(environmentTooLarge());
       this.#isEnvironmentSent = more === undefined;
-      // A daemon of an earlier release refuses this, and uses the environment as it always did.
+      // An older daemon refuses the `environment` request, which is harmless: it treats the environment as before.
       mayFail(this.request('environment', { variables: { ...variables, ...more } }));
     }
     if (this.closed) return Promise.reject(connectionLost('the connection is closed'));
@@ -144,11 +144,11 @@ export const connectionLost = (reason: string): MeshError =>
     `the connection to this machine's daemon was lost (${reason}); the jobs of this connection are ended`,
   );
 
-/** The answer to a submission that a daemon has certainly not taken, since it makes way for the next one. */
+/** The error for a submission that a restarting daemon has certainly not accepted, so that it can be sent again. */
 export const daemonRestarting = (): MeshError =>
   new MeshError('daemon_restarting', "this machine's daemon is being restarted; nothing was run");
 
-/** Whether a daemon of an earlier release would drop an option, and so do something else than was asked. */
+/** Whether a request has an option that a daemon without `rounds` in its hello would silently ignore. */
 function needsRounds(method: ApiMethod, params: unknown): boolean {
   if (method === 'apply') return (params as ApiParams<'apply'>).paths !== undefined;
   if (method !== 'submit' && method !== 'explain') return false;
@@ -156,13 +156,13 @@ function needsRounds(method: ApiMethod, params: unknown): boolean {
   return sync?.live === true || shell === true || group !== undefined || (durable && terminal !== null);
 }
 
-/** The same for a daemon that knows no locks. It would also record what is not to be recorded. */
+/** Whether a job has an option that a daemon without `locks` in its hello would ignore, such as `unrecorded`. */
 function needsFourthRelease(method: ApiMethod, params: unknown): boolean {
   const { locks, unrecorded, forward } = (params as Partial<ApiParams<'submit'>>).spec ?? {};
   return method === 'submit' && (locks !== undefined || unrecorded === true || forward !== undefined);
 }
 
-/** The daemon of the first release refuses a job with a field that it does not know. */
+/** Removes newer fields from a job's spec, since the daemon of the first release refuses fields it does not know. */
 function withoutContext(params: unknown): unknown {
   const { spec } = params as Partial<ApiParams<'explain'>>;
   const later = { context: undefined, typed: undefined, keeps_leftovers: undefined, in_home: undefined };
@@ -244,5 +244,5 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
   });
 }
 
-/** Waits for nothing and takes a rejection as handled. Each caller says what makes up for the failure. */
+/** Ignores a promise's outcome, without an unhandled rejection. Each caller says why a failure is acceptable. */
 export const mayFail = (call: Promise<unknown>): void => void Promise.allSettled([call]);

@@ -28,7 +28,7 @@ const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 25;
 const START_REPORT_BYTES_MAX = 8192;
 
-/** Checks home (made if missing) and settings as a new daemon will, so `restart` ends no daemon without a successor. */
+/** Checks home (made if missing) and settings as a new daemon will, so `restart` stops none that it can't replace. */
 export async function checkSettings(home: Home, flags: ConfigFlags): Promise<void> {
   const { loadConfig } = await import('../settings/load-config.ts');
   try {
@@ -40,7 +40,7 @@ export async function checkSettings(home: Home, flags: ConfigFlags): Promise<voi
   }
 }
 
-/** The command line of a daemon, as `up` or a service manager starts it; the group is its home. */
+/** The command line of a daemon, as `up` or a service manager starts it. The capture group is its home. */
 const DAEMON_LINE = / --home (.+) up --foreground(?: |$)/;
 
 /** Finds another home in which this user's node runs, so that no second node is started by mistake; else null. */
@@ -103,7 +103,7 @@ export async function ensureDaemon(
 
 /** A daemon that is being started. */
 interface Starting {
-  /** Why it has ended; null while it may become ready. */
+  /** The error with which the daemon has exited; null while it may still become ready. */
   readonly failure: () => MeshError | null;
   readonly isOurs: (pid: number) => boolean;
   /** Keeps the service manager, if it starts the daemon, from trying again. */
@@ -115,7 +115,7 @@ export async function installedService(home: Home): Promise<SystemService | null
   return existsSync(home.service) ? new (await import('./system-service.ts')).SystemService(home) : null;
 }
 
-/** Starts the daemon by the installed service, which keeps new flags; detached if there is no usable service. */
+/** Starts the daemon through the installed service, which stores new flags; without a usable service, detached. */
 async function start(home: Home, options: LaunchOptions): Promise<Starting> {
   const service = await installedService(home);
   if (service === null) return startDetached(home, options);
@@ -189,7 +189,7 @@ export async function bringDown(api: ApiClient, drain: boolean): Promise<number>
   }
 }
 
-/** Stops the daemon's service, which would start it again at once. Says when it next does; null if there is none. */
+/** Stops the service, which would otherwise restart the daemon. @returns when it next starts; null without a service */
 export async function stopService(home: Home): Promise<'boot' | 'login' | null> {
   const service = await installedService(home);
   await service?.host.stop();

@@ -12,12 +12,12 @@ import { InputFeed, OutputReader, type OutputHandler } from './streams.ts';
 /** How many daemons in a row may turn a job away because they are being restarted. */
 const RESTARTS_MAX = 8;
 
-/** Each byte is delivered once, even if the daemon restarts. */
+/** The input and the output handlers of a job. Each byte is delivered once, even if the daemon restarts. */
 export interface JobIo {
   readonly stdin: Readable | null;
   readonly onStdout: OutputHandler;
   readonly onStderr: OutputHandler;
-  /** Variables that count as this process's own for this job. */
+  /** Variables that are added to this process's environment for this job alone. */
   readonly variables?: Readonly<Record<string, string>>;
   readonly onEvent?: (event: JobEvent) => void;
   readonly onGroupEvent?: (event: GroupEvent) => void;
@@ -30,7 +30,7 @@ export type JobHandle = Pick<JobSession, keyof JobSession>;
 /** One submitted job as its client sees it: submits the job, moves its bytes, and finds it again after a restart. */
 export class JobSession {
   /**
-   * The run object without output, which the handlers have by then; unfinished for a job in the background. Rejects if
+   * The job's result without its output, which the handlers have by then; unfinished for a background job. Rejects if
    * the daemon refused the job or went away for good, or if stdin or an output handler failed. The job is ended then.
    */
   readonly result: Promise<RunObject>;
@@ -128,7 +128,7 @@ export class JobSession {
           answer = this.#submit(connection);
           continue;
         }
-        // A job without an id can't be found again. The next jobs of its batch still need the next daemon.
+        // A job without an id can't be found again. Reconnect anyway: later jobs of its batch need the new daemon.
         if (connection.closed && connection.mayComeBack && this.#id === null) mayFail(this.#link.comeBack());
         if (!connection.closed || this.#id === null) throw error;
         connection = await this.#waitForDaemon(this.#id, error);
@@ -148,7 +148,7 @@ export class JobSession {
     const streams = { stdin: stdinId, stdout: this.#stdout.open(mux), stderr: this.#stderr.open(mux) };
     if (this.#stdin !== null && stdinId !== null) this.#stdin.moveTo(mux, stdinId);
     else if (stdin !== null && stdinId !== null) {
-      // A signal reports a terminal that is gone, so a read error matters only for other input.
+      // A read error cancels the job, except on a terminal, whose loss is reported by a signal instead.
       this.#stdin = new InputFeed(mux, stdinId, stdin, this.#spec.terminal === null ? () => this.cancel() : null);
     }
     const params = { spec: this.#spec, streams, window_bytes: STREAM_WINDOW_BYTES };
@@ -164,7 +164,7 @@ export class JobSession {
     return this.#request(connection, 'attach', params);
   }
 
-  /** Gives the new daemon the stdin: a terminal's from now on, any other only if the old daemon took none of it. */
+  /** Connects stdin to the new daemon: always for a terminal, otherwise only if the old daemon consumed none of it. */
   #feedAgain(mux: StreamMux): { readonly stdin_stream?: number } {
     const { stdin } = this.#io;
     if (stdin === null) return {};
@@ -202,7 +202,7 @@ export class JobSession {
     this.#io.onEvent?.({ kind: 'accepted', job });
   }
 
-  /** Waits for the daemon after one that has not taken the job. Throws if none comes, or if the job is cancelled. */
+  /** Waits for a new daemon after the last one did not accept the job. Throws if none comes or the job is cancelled. */
   async #waitToSubmit(last: ApiConnection): Promise<ApiConnection> {
     const next = await this.#unlessCancelled(last.whenClosed.then(() => this.#link.comeBack()));
     if (next !== null) return next;

@@ -4,12 +4,12 @@ import { MS_PER_SECOND } from '../../util/index.ts';
 /** How long a hook or a shell may take in a test. */
 const ANSWER_MS_MAX = 20 * MS_PER_SECOND;
 
-/** Options of execa for a hook or shell that is tested. */
+/** The execa options for running a hook or a shell in such a test. */
 export const TRIAL = { extendEnv: false, timeout: ANSWER_MS_MAX, reject: false } as const;
 
 export interface Change {
   readonly path: string;
-  /** For people: the lines that go begin with `-`, new ones with `+`. */
+  /** A diff to show to the user: removed lines begin with `-`, added lines with `+`. */
   readonly diff: readonly string[];
   readonly make: () => void;
   readonly undo: () => void;
@@ -21,12 +21,13 @@ interface Plan {
   readonly notices: readonly string[];
 }
 
+/** What `meshwork setup` can do for one coding agent, such as Claude Code or Codex. */
 export interface AgentClient {
   readonly name: string;
   readonly isSetUp: () => boolean;
-  /** @throws MeshError if setup can't do its work; nothing was changed then */
+  /** Works out the changes without making them. @throws MeshError if setup is impossible; nothing is changed */
   readonly plan: (isRemoval: boolean) => Plan;
-  /** What the user still has to do before the agent runs the hook; null if it does. */
+  /** What the user still has to do before the agent will run the hook; null if nothing is left to do. */
   readonly todo: () => string | null;
   /** Whether the agent's installed hook routes a heavy command to meshwork. Throws if the hook can't be run. */
   readonly takes: (command: string) => Promise<boolean>;

@@ -11,7 +11,7 @@ const BY_HAND = {
 export type AgentByHand = keyof typeof BY_HAND;
 export const AGENTS_BY_HAND = Object.keys(BY_HAND) as AgentByHand[];
 
-/** The files below the user's home in which people name meshwork themselves: start files of shells, settings of agents. */
+/** Files in the user's home to which users add meshwork by hand: startup files of shells, and settings of agents. */
 export const FILES_BY_HAND = [
   ...'.bashrc .bash_profile .profile .zshrc .zprofile .config/fish/config.fish .claude.json'.split(' '),
   ...Object.values(BY_HAND).map(({ file }) => file.slice('~/'.length)),
@@ -25,7 +25,7 @@ export function startLine(shell: string | undefined): { readonly line: string; r
   return { line: `eval "$(meshwork shims ${known})"`, file: `~/.${known}rc` };
 }
 
-/** What a user has to put where, or to take out again. Each step is a sentence, with its text on the line below. */
+/** Instructions for adding meshwork to an agent by hand, or removing it. Each is followed by the text to copy. */
 export function stepsByHand(
   agent: AgentByHand,
   { shell, serverArgs, isRemoval }: { shell: string | undefined; serverArgs: readonly string[]; isRemoval: boolean },

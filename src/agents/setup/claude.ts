@@ -38,9 +38,9 @@ const statusLineEntry: Entry = {
 };
 
 /**
- * The setup of Claude Code, which loads every plugin in `skills` of its settings folder. A link there leads into the
- * installed package, so the plugin is always of the same version as the program that it calls.
- * @param plugin the folder of the plugin, by a path that an upgrade of the package keeps
+ * Sets up Claude Code, which loads every plugin in the `skills` folder of its settings. Setup puts a symlink to the
+ * installed package there, so the plugin always has the same version as the program that it calls.
+ * @param plugin the plugin's folder, as a path that stays valid after an upgrade of the package
  */
 export function claudeClient(env: NodeJS.ProcessEnv, plugin: string, wantsStatusLine: boolean): AgentClient {
   const { config, state } = placesOf(env, '/');
@@ -94,7 +94,7 @@ function whyWithoutHooks(file: string): string | null {
 const textOf = (file: string): string => withoutMark(textIfSeen(file));
 const readJson = (file: string): unknown => JSON.parse(withoutMark(readFileSync(file, 'utf8')));
 
-/** Whether a link leads to this plugin, also where the package is gone. */
+/** Whether a symlink's target is this plugin. Only the path is checked, since the package may have been deleted. */
 const isPlugin = (target: string | null): target is string => target?.endsWith('/integrations/claude') === true;
 
 function planLink(link: string, before: string | null, after: string | null): Change {
@@ -131,14 +131,14 @@ function conflictNotices(settingsFile: string, stateFile: string, wantsStatusLin
   ];
 }
 
-/** Prints the PATH and the switch as a program gets them, on a line that differs from what start files print. */
+/** Prints $MESHWORK and $PATH on a line with a prefix that tells it apart from the output of startup files. */
 const TELL = String.raw`printf '\nplanted %s %s\n' "$MESHWORK" "$PATH"`;
 const PLANTED_LINE = /^planted (\S*) (.*)$/gm;
 
 /**
  * Tests the shims as Claude Code would use them: runs the plugin's hook, then a login shell that reads the user's start
  * file and what the hook wrote. The program is a stand-in and the home is empty, so no job is started.
- * @param config the folder of Claude Code's settings. The test lies there, since programs may not run from /tmp.
+ * @param config Claude Code's settings folder. The test's files go there, since /tmp may forbid running programs.
  * @returns whether the command reached its program through a shim
  */
 async function meetsShim(command: string, plugin: string, config: string, given: NodeJS.ProcessEnv): Promise<boolean> {
@@ -169,7 +169,7 @@ async function meetsShim(command: string, plugin: string, config: string, given:
     const { stdout = '' } = await execa(shell, ['-lc', [...lines, TELL, command].join('\n')], options);
     const [before, within] = stdout.matchAll(PLANTED_LINE);
     if (within?.[1] === 'off') throw new MeshError('refused', `MESHWORK=off is set in ${shell}, or in its start files`);
-    // Only a shim takes its own folder out of the PATH.
+    // A shim removes its folder from the PATH, and nothing else does. So this shows that the call went through a shim.
     return isShimFolder(before?.[2] ?? '') && within !== undefined && !isShimFolder(within[2] ?? '');
   } finally {
     rmSync(folder, { recursive: true, force: true });

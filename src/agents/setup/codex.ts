@@ -14,12 +14,12 @@ import { type AgentClient, TRIAL } from './agent-interface.ts';
 import { type Entry, fileChange } from './settings-file.ts';
 import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
 
-/** How long Codex waits for a hook that names no time. */
+/** Codex's default timeout for a hook. */
 const CODEX_TIMEOUT_S = 600;
 const PROGRAM = 'dist/codex-hook';
 const isOwnProgram = (command: string): boolean => command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
 
-/** The setup of Codex. `packageFolder` is a path that an upgrade of the package keeps. */
+/** Sets up Codex. `packageFolder` must be a path that stays valid after an upgrade of the package. */
 export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serverArgs: readonly string[]): AgentClient {
   const home = codexHome(env);
   const hooksFile = join(home, 'hooks.json');
@@ -79,7 +79,7 @@ function hashOf({ async, command, matcher, statusMessage, timeout }: OwnHook): s
   return `sha256:${createHash('sha256').update(text).digest('hex')}`;
 }
 
-/** What Codex writes into the record of a session when a turn begins. */
+/** The line that Codex writes into a session's transcript when a turn without a sandbox begins. */
 const TURN = `${JSON.stringify({ type: 'turn_context', payload: { sandbox_policy: { type: 'danger-full-access' } } })}\n`;
 
 interface Handler {
@@ -101,7 +101,7 @@ const PLACE = ['hooks', 'PreToolUse'] as const;
 
 type IsOurs = (command: string) => boolean;
 
-/** An entry for `PreToolUse` in a JSON file of hooks. It replaces those of other installations that fit `isOurs`. */
+/** Adds or removes our `PreToolUse` hook in hooks.json. Hooks of other installations (see `isOurs`) are replaced. */
 export function hookEntry({ matcher, command }: { matcher: string; command: string }, isOurs: IsOurs): Entry {
   const remove: Entry['remove'] = (text) => {
     let rest = text;
@@ -215,7 +215,7 @@ export function serverEntry(args: readonly string[]): Entry {
   };
 }
 
-/** What the user has decided about a hook. @param key its file, event and place, as Codex writes them */
+/** Whether the user has trusted and enabled a hook. @param key the hook's file, event and indexes, joined by colons */
 function hookState(configText: string, key: string): HookState {
   const read = readToml(configText);
   return (read.ok ? read.value.hooks?.state?.[key] : undefined) ?? {};
@@ -235,7 +235,7 @@ function withoutOurServer({ mcp_servers: servers = {}, ...rest }: Settings): obj
   return { ...rest, others };
 }
 
-/** Leaves out the table and those below it. Comments behind its last key belong to what follows. */
+/** Removes our TOML table and its subtables. Comments after its last key stay: they belong to the next table. */
 function withoutTable(text: string): string {
   const kept: string[] = [];
   let isInside = false;

@@ -28,7 +28,7 @@ export function readObject(text: string): Result<Readonly<Record<string, unknown
   return isTable(value) ? ok(value) : err('holds no JSON object');
 }
 
-/** Agents ignore a whole settings file if it has a fault or a comment. @returns null if they read it */
+/** Agents ignore a whole settings file that has a syntax error or a comment. @returns why; null if the file is fine */
 export function whyIgnored(file: string, text: string, agent: string): string | null {
   if (text.startsWith(BYTE_ORDER_MARK)) {
     return `${agent} ignores all of ${file}, since it begins with a byte order mark: save it as UTF-8 without one`;
@@ -41,7 +41,7 @@ export function whyIgnored(file: string, text: string, agent: string): string | 
   }
 }
 
-/** Adds a value, written as the rest of the text is. @param path ends with -1 to add to an array */
+/** Adds a value, with the text's indentation and line ends. @param path ends with -1 to append to an array */
 export function withValue(text: string, path: JSONPath, value: object): string {
   const start = text.trim() === '' ? '{}\n' : text;
   const indent = /^([ \t]+)\S/m.exec(start)?.[1] ?? '  ';
@@ -53,7 +53,7 @@ export function withValue(text: string, path: JSONPath, value: object): string {
   return applyEdits(start, modify(start, path, value, { formattingOptions, isArrayInsertion: path.at(-1) === -1 }));
 }
 
-/** Cuts out one value, with its name and one comma. The library's own removal takes comments before it along. */
+/** Removes one value, with its key and one comma. jsonc-parser's removal would also delete the comments before it. */
 export function withoutValue(text: string, path: JSONPath): string {
   const root = parseTree(text, [], OPTIONS);
   const value = root && findNodeAtLocation(root, path);

@@ -1,3 +1,4 @@
+// Plans and applies changes to the settings files of coding agents, with a backup copy and a way to undo them.
 import {
   chmodSync,
   copyFileSync,
@@ -16,7 +17,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
 import type { Change } from './agent-interface.ts';
 
-/** Something that setup writes into a settings file of a coding agent, and takes out again. '' stands for no file. */
+/** An entry that setup adds to an agent's settings file, or removes. The empty text stands for a missing file. */
 export interface Entry {
   /** Returns the text with the entry added (unchanged if it is there already), or why that is impossible. */
   readonly add: (text: string) => Result<string, string>;
@@ -29,6 +30,7 @@ const CONTEXT_LINES = 3;
 export const copyOf = (file: string): string => `${file}.before-meshwork`;
 const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8')) ?? '';
 
+/** Wraps an edit so that it does not see a byte-order mark, and the file keeps that mark. */
 const keepingMark =
   (change: Entry['add']): Entry['add'] =>
   (text) => {
@@ -79,7 +81,7 @@ function unifiedDiff(before: string, after: string): string[] {
   return patch.slice(patch.indexOf('@@')).trimEnd().split('\n');
 }
 
-/** Replaces a file at once, keeping its mode; an empty text removes it. If it is a link, that holds for its target. */
+/** Replaces a file atomically, keeping its mode; an empty text deletes it. For a symlink, acts on its target. */
 function put(file: string, text: string): void {
   const target = targetOf(file);
   if (text === '') return rmSync(target, { force: true });
@@ -89,7 +91,7 @@ function put(file: string, text: string): void {
   renameSync(temporaryOf(target), target);
 }
 
-/** Where links lead from this path, also if there is nothing yet. */
+/** Follows symlinks from this path to the final target, which need not exist yet. */
 function targetOf(file: string): string {
   const link = ifThere(() => readlinkSync(file), ['ENOENT', 'EINVAL']);
   return link === null ? file : targetOf(resolve(realpathSync(dirname(file)), link));

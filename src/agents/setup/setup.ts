@@ -19,13 +19,13 @@ const TRIAL_COMMAND = 'ninja -C planted-by-meshwork';
 interface SetupOptions {
   readonly env: NodeJS.ProcessEnv;
   readonly packageFolder: string;
-  /** How the MCP server is started, behind `meshwork`. */
+  /** The arguments of `meshwork` that start the MCP server. */
   readonly serverArgs?: readonly string[];
   /** Whether Claude Code's status line shows the slots of this machine. */
   readonly wantsStatusLine?: boolean;
 }
 
-/** Describes the agents that `meshwork setup` knows, by its names for them, and finds the `program` that they start. */
+/** Returns the agents that `meshwork setup` can configure, by name, and the path of the `meshwork` that they start. */
 export async function agentClients(options: SetupOptions) {
   const { env, packageFolder, serverArgs = ['mcp'], wantsStatusLine = false } = options;
   const program = await pathOfProgram(env);
@@ -47,7 +47,7 @@ async function pathOfProgram(env: SetupOptions['env']): Promise<string | null> {
   return found?.trim() || null;
 }
 
-/** The package's path that an upgrade keeps: through the program's link, if that leads here; else `packageFolder`. */
+/** The package's path that survives upgrades: via the symlink `program` if that leads here, else `packageFolder`. */
 function lastingPath(program: string, packageFolder: string): string {
   const target = ifThere(() => readlinkSync(program), ['ENOENT', 'EINVAL']);
   const folder = target === null ? null : dirname(dirname(resolve(dirname(program), target)));
@@ -70,7 +70,7 @@ export function makeChanges(changes: readonly Change[]): void {
   }
 }
 
-/** Undoes a change. @returns why it stays, for people; empty if it is undone */
+/** Undoes a change. @returns a message for the user if that failed; else an empty list */
 function faultOfUndo({ path, undo }: Change): string[] {
   try {
     undo();
@@ -80,7 +80,7 @@ function faultOfUndo({ path, undo }: Change): string[] {
   }
 }
 
-/** Tests an agent's hook with a heavy command. If the hook does not rewrite it, says why and whether setup helps. */
+/** Tests an agent's hook with a heavy command; null if it works. `isMended`: running setup again should fix it. */
 export async function faultOf({ name, takes, todo }: AgentClient): Promise<{ why: string; isMended: boolean } | null> {
   try {
     if (await takes(TRIAL_COMMAND)) return null;
@@ -128,7 +128,7 @@ function shimsFinding(env: NodeJS.ProcessEnv): Omit<Check, 'node'> {
   const hidden = [...new Set(earlier.flatMap(hiddenBy))];
   const shown = `${hidden.slice(0, NAMES_SHOWN_MAX).join(', ')}${hidden.length > NAMES_SHOWN_MAX ? ' and others' : ''}`;
   const found = `do not come first in this shell's PATH: ${shown} of ${earlier.join(', ')} run without meshwork. Their line belongs at the end of ${file}`;
-  // An environment that the user has just activated is no fault of the start file.
+  // It is normal that an activated environment (venv, conda, nvm) precedes the shims, so that is not a fault.
   const activated = [`${env['VIRTUAL_ENV']}/bin`, `${env['CONDA_PREFIX']}/bin`, env['NVM_BIN']];
   const isExpected = earlier.every((entry) => activated.includes(entry) || entry.endsWith('node_modules/.bin'));
   return finding(isExpected, found, line);

@@ -34,7 +34,7 @@ const PROGRAM = 'meshwork-shim';
 const BASH = '/bin/bash';
 /** Under bash, a shim reads the caller's SHELLOPTS from this file, which only Linux has. */
 const FIRST_ENVIRONMENT = '/proc/self/environ';
-/** The programs in these folders of a project are called by their paths. */
+/** Programs in these folders of a project are called by path, which bypasses the PATH, so they get shell functions. */
 const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin'];
 /**
  * These get a shell function wherever the shell starts, since it may move into a project later. Without one,
@@ -45,7 +45,7 @@ const USUAL_PATHS = ['./gradlew', './mvnw', './configure', '.venv/bin/pytest', '
 const isProgram = (path: string): boolean =>
   ifThere(() => statSync(path).isFile() && accessSync(path, constants.X_OK) === undefined, UNREADABLE) === true;
 
-/** The programs with which the patterns in `[locks]` of the project around a folder begin. They get shims, too. */
+/** The programs named by the `[locks]` patterns in the enclosing project's .meshwork.toml. They get shims, too. */
 function lockedPrograms(folder: string): string[] {
   const text = ifThere(() => readFileSync(join(folder, '.meshwork.toml'), 'utf8'), UNREADABLE);
   if (text === null)
@@ -54,7 +54,7 @@ function lockedPrograms(folder: string): string[] {
   return [...section.matchAll(/[[,]\s*["']((?:\.\/)?\w[\w./+-]*)[ "']/g)].flatMap(([, path]) => path ?? []);
 }
 
-/** Writes a file unless it has this text. Several shells may do so at once, while others read it. */
+/** Writes a file unless it has this text already. The write is atomic, since other shells may write or read it. */
 function place(path: string, text: string): void {
   if (ifThere(() => readFileSync(path, 'utf8')) === text) return;
   mkdirSync(dirname(path), { recursive: true, mode: OWN_MODE });
@@ -63,8 +63,8 @@ function place(path: string, text: string): void {
 }
 
 /**
- * Makes the shims for a shell with these variables, in the current directory. Only programs that exist get one, or
- * `command -v` would lie. So shells with other programs have other folders, and none changes what another one finds.
+ * Creates the shims for a shell with this environment and the current directory. Only installed programs get one, or
+ * `command -v` would find missing ones. Each set of programs has its own folder, so shells don't affect each other.
  */
 export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): Shims {
   const parts = JSON.parse(readFileSync(join(dirname(cliPath), 'shims.json'), 'utf8')) as ShimParts;
@@ -115,15 +115,15 @@ export function neededByShims(folder: string): string[] {
 
 interface Shims {
   readonly folder: string;
-  /** This shim takes the name or path of a program, and its arguments. */
+  /** The path of the generic shim, whose arguments are the name or path of a program and that program's arguments. */
   readonly program: string;
-  /** These programs are called by a path, such as `./gradlew`, so no folder of the PATH can stand before them. */
+  /** Programs that are called by path, such as `./gradlew`, so that a shim in the PATH can't intercept them. */
   readonly paths: readonly string[];
-  /** The words of `meshwork shims` for this node, whatever the PATH is. */
+  /** The command line that runs `meshwork shims` for this node, without relying on the PATH. */
   readonly command: readonly string[];
 }
 
-/** Only the user's shell sees these variables: they are gone before a shim or this program begins. */
+/** The user's shell has to print this warning, since macOS removes DYLD_* before a shim or this program starts. */
 const LOADER_NOTE =
   'meshwork: macOS takes your DYLD_* variables from programs that start through a shim. Call a program that needs them by its whole path';
 const COMMON = {
@@ -134,7 +134,7 @@ const COMMON = {
 
 const quotedForFish = (text: string): string => `'${text.replaceAll(/['\\]/g, String.raw`\$&`)}'`;
 
-/** `bash` has a function because a login shell drops the shims from its PATH. */
+/** The startup code for bash and zsh. It wraps `bash` in a function, since a login shell drops the shims from PATH. */
 function forBashAndZsh({ folder, program, paths, command }: Shims): string {
   const shim = quoted(program);
   const call = (name: string, when: string): string =>

@@ -9,7 +9,7 @@ import { projectLaunchers } from '../../commands/rules/wrappers.ts';
 export interface ShimParts {
   /** A rule is shell code that succeeds if a call may be heavy. Its key is the program's name in the lists. */
   readonly rules: Readonly<Record<string, string>>;
-  /** This is the rule for `bash -lc`. Bash has a function and no shim, so that scripts start as ever. */
+  /** The rule for `bash -lc`. Bash is wrapped by a shell function instead of a shim, so scripts start as usual. */
   readonly shellRule: string;
   /** This is the text of shim.sh, in which only the paths of a node are still to be filled in. */
   readonly script: string;
@@ -23,12 +23,12 @@ const patternsOf = (sources: readonly string[]): CommandPattern[] =>
 
 const HEAVY = patternsOf([...defaultClassPatterns.heavy, 'node --run']);
 const STAYING = patternsOf([...defaultClassPatterns.light, ...defaultClassPatterns.bound]);
-/** `timeout` has a shim so that its limit counts from the start of the command, and not while that waits for a slot. */
+/** `timeout` has a shim so that its limit counts from the command's start, without the time waited for a slot. */
 const TIMEOUT = 'timeout';
 /** The rule for a program that runs another command, which its arguments name. */
 const BY_WORDS = 'mw_names_one "$@"';
 
-/** Makes a pattern of `case` for calls that begin as the class pattern does. Their words stand between blanks. */
+/** Makes a shell `case` pattern for calls that begin like the class pattern. It expects a space around each word. */
 function beginning({ source, ends }: CommandPattern): string {
   const words = source.split(' ').slice(1, ends ? -1 : undefined);
   return `'${['', ...words, ''].join(' ').replaceAll('*', "'*'")}'${ends ? '' : '*'}`;
@@ -60,7 +60,7 @@ const spellings = (name: string): string[] => [
 export function shimParts(template: string): ShimParts {
   const { programs, tools } = heavyWords();
   const launchers = new Set([...projectLaunchers(), TIMEOUT]);
-  // Version managers, which are bound, must see the PATH as it is.
+  // Version managers (launchers of the class `bound`) get no shim, since they must see the PATH unchanged.
   const without = new Set([
     ...smallSteps,
     ...SAME_AS.keys(),

@@ -11,7 +11,7 @@ import { pollFor } from '../../platform/pause.ts';
 import { quote } from '../argument-bytes.ts';
 import { NAME_RULE } from '../mesh/up-flags.ts';
 
-/** How long the first facts of a new member, and then its link, may take. */
+/** How long to wait for a new member's addresses, and then again for the link to it. */
 const SEEN_MS_MAX = 30_000;
 const POLL_MS = 50;
 
@@ -32,9 +32,10 @@ interface Added {
   readonly notices: readonly string[];
 }
 
-/** The result of all steps. `remote` still has the earlier version of meshwork; null if nothing was replaced. */
+/** The result of all steps. `remote` is the machine that still keeps its earlier version; null if none was replaced. */
 type Steps = Added & { readonly remote: RemoteNode | null };
 
+/** What all steps of one `meshwork add` share. */
 interface Adding {
   readonly api: ApiClient;
   readonly cliPath: string;
@@ -49,7 +50,7 @@ interface Adding {
   readonly say: (text: string) => void;
   /** When aborted, the step in progress ends and all steps are undone. Its reason is the error for the user. */
   readonly stop: AbortSignal;
-  /** How to undo each step that was done, from the last entry to the first. */
+  /** How to undo each step that was done. After a failure, the entries are run in reverse order. */
   readonly undo: { readonly what: string; readonly act: () => Promise<unknown> }[];
 }
 
@@ -104,7 +105,7 @@ async function allowLinkKey({ ssh, sshKey, say, undo }: Adding): Promise<void> {
   const key = await linkKey(sshKey);
   const line = `restrict,command="~/.local/bin/meshwork link" ${key}`;
   const file = '~/.ssh/authorized_keys';
-  // A key that an earlier `add` put there is not removed if this one fails.
+  // If an earlier `add` installed the key, register no undo step: a failure of this `add` must not remove it.
   if ((await ssh.run(`grep -qF ${quote(key)} ${file}`)).code === 0) return;
   undo.push({ what: `the key in ${file}`, act: () => ssh.must('removing the key', withoutKey(key, file)) });
   // If the last line has no newline, the new key would become a part of it.
@@ -129,7 +130,7 @@ export async function addMachine(
   if (options.name !== undefined && !isNodeName(options.name))
     throw new MeshError('bad_argument', `--name ${options.name}: give ${NAME_RULE}; nothing was changed`);
   const before = await api.call('status', {});
-  // Only an admin gets a token, so this comes before anything is changed on the other machine.
+  // Only an admin can get a token, so ask for it before anything is changed on the other machine.
   const { token } = await api.call('invite', { ttl_ms: TOKEN_MS, admin: false });
   const say = (text: string): void => {
     stop.throwIfAborted();
@@ -170,7 +171,7 @@ async function takeSteps(token: string, adding: Adding): Promise<Steps> {
   if (options.linkKey === true) await allowLinkKey(adding);
   const address = await orStop(stop, link(id, sshUrl, adding));
   const needsAgent = address === sshUrl && !(await orStop(stop, linksWithoutAgent(to, sshKey)));
-  // In these notices, "here" means the other machine.
+  // The other machine wrote these notices, and "here" in them means that machine, so they get its name in front.
   const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);
   const notices = [...itsNotices, ...hintsAfterAdding(survey, host, needsAgent)];
   return { remote, change: 'added', node: id, name, host, address, notices };
@@ -218,7 +219,7 @@ async function startNode(remote: RemoteNode, { hasHome }: MachineSurvey, adding:
   return { id: status.local_node, name: own };
 }
 
-/** Has the new node join this mesh. It reaches this node through the connection of ssh. */
+/** Has the new node join this mesh. The new node reaches this one through a port that ssh forwards. */
 async function joinMesh(remote: RemoteNode, { id, name }: NewNode, token: string, adding: Adding): Promise<JoinReport> {
   const { api, ssh, before, say, undo } = adding;
   const here = before.nodes.find((node) => node.id === before.local_node)?.addresses[0] ?? '';
@@ -226,7 +227,7 @@ async function joinMesh(remote: RemoteNode, { id, name }: NewNode, token: string
   undo.push({
     what: 'its membership',
     act: async () => {
-      // The answer to a join may be lost on its way.
+      // The join may have succeeded although its answer was lost, so check both nodes.
       const isMember = (await api.call('status', {})).nodes.some((node) => node.id === id);
       if (!isMember && (await remote.status()).mesh_id !== before.mesh_id) return;
       if (isMember) await api.call('revoke', { node: id });
@@ -243,7 +244,7 @@ async function joinMesh(remote: RemoteNode, { id, name }: NewNode, token: string
 /** Undoes the steps that were done. @returns the error for the user, with the state of the machine */
 async function undoSteps(fault: unknown, adding: Pick<Adding, 'host' | 'undo' | 'stop'>): Promise<unknown> {
   const { host, undo, stop } = adding;
-  // Ctrl-C also ends each ssh, so the step may have failed because of that first.
+  // Ctrl-C also kills each ssh process, which may fail the step first. Report the interruption, not that failure.
   const error: unknown = stop.aborted ? stop.reason : fault;
   const left: string[] = [];
   for (const { what, act } of undo.toReversed())

@@ -22,7 +22,7 @@ export interface MachineSurvey {
   readonly freeBytes: number;
   /** MESHWORK_HOME as a login there sets it, else ''. */
   readonly meshworkHome: string;
-  /** Whether MESHWORK_HOME exists, with a node or only its settings. Then it is never removed. */
+  /** Whether MESHWORK_HOME exists already, with a node or only settings. If so, undoing `add` never removes it. */
   readonly hasHome: boolean;
   /** The id of the mesh that the machine's node belongs to; '' if the machine has no node. */
   readonly meshId: string;
@@ -109,10 +109,10 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
   const lib = `${survey.home}/.local/lib/meshwork`;
   const bin = `${survey.home}/.local/bin/meshwork`;
   const next = quote(`${lib}.new`);
-  /** @param call of a function of install.sh */
+  /** Runs a function of install.sh on the machine. @param call the function's name with its arguments */
   const step = (what: string, call: string): Promise<string> =>
     ssh.must(what, `${filled(INSTALL, { lib: quote(lib), bin: quote(bin) })}\n${call}`);
-  /** Runs a command of meshwork there. @returns its JSON @throws MeshError with the code that it gave */
+  /** Runs a meshwork command on the machine. @returns its JSON output @throws MeshError with its error code */
   async function command(words: readonly string[], input = ''): Promise<unknown> {
     const script = `exec ${[bin, '--json', ...words].map(quote).join(' ')}`;
     const { code, stdout, stderr } = await ssh.run(script, { input });
@@ -155,7 +155,7 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
   };
 }
 
-/** The script `meshwork`. It also works in shells that know neither Node.js nor MESHWORK_HOME, as with `ssh HOST`. */
+/** The launcher script `meshwork`. It also works without Node.js in the PATH or MESHWORK_HOME, as with `ssh HOST`. */
 function launcherOf(lib: string, { node, meshworkHome: home }: MachineSurvey): string {
   return [
     '# Made by `meshwork add`.',

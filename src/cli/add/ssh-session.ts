@@ -18,10 +18,10 @@ import {
   type SshFault,
 } from '../../platform/ssh.ts';
 
-/** How long the connection outlives a process that was killed and could not end it. */
+/** How long the shared ssh connection stays open if this process is killed before it can close it. */
 const IDLE_S_MAX = 600;
 const CLOSE_MS_MAX = 5000;
-/** How long a step whose ssh was ended may still take there. */
+/** How long to wait for a script on the other machine after the local ssh that started it was ended. */
 const STEP_S_MAX = 60;
 const OUTPUT_CHARS_MAX = 1024 * 1024;
 
@@ -91,14 +91,14 @@ export class SshSession {
     return { code: ran.exitCode ?? 1, stdout: ran.stdout, stderr: plain(ran.stderr), timedOut: ran.timedOut };
   }
 
-  /** From now on, `stop` ends no script any more. */
+  /** Stops obeying the abort signal `stop`, so that cleanup scripts can still run after Ctrl-C. */
   carryOn(): void {
     this.#stop = undefined;
   }
 
   /** After its ssh was ended here, waits until the script has ended there, too, but no longer than STEP_S_MAX. */
   async waitForScript(): Promise<void> {
-    // Ctrl-C also ends the ssh to a jump host. The connection breaks within a second, and later scripts make their own.
+    // Ctrl-C also ends the ssh to a jump host. The shared connection then breaks within 1 s; later scripts reconnect.
     const wait = `n=0; while sleep 1; [ -e ${this.#mark} ] && [ $n -lt ${STEP_S_MAX} ]; do n=$((n + 1)); done`;
     await execa('ssh', [...PLAIN_SESSION, ...this.#words, `sh -c ${quote(wait)}`], { input: '', reject: false });
   }
@@ -110,13 +110,13 @@ export class SshSession {
     throw new MeshError('io', `${what} at ${this.#host} failed: ${stderr.trim() || `exit code ${code}`}`);
   }
 
-  /** Lets the machine connect to an address of this one. @returns the port on its loopback; null if it refuses */
+  /** Forwards a loopback port of the other machine to `address` here. @returns that port; null if ssh refuses */
   async forward(address: string): Promise<number | null> {
     const { exitCode, stdout } = await this.#control('forward', address);
     return exitCode === 0 && Number(stdout) > 0 ? Number(stdout) : null;
   }
 
-  /** Accepts no more connections for `forward`. Open ones go on. */
+  /** Cancels the port forwarding of `forward`. Connections that are already open go on. */
   async endForward(address: string): Promise<void> {
     await this.#control('cancel', address);
   }
@@ -136,7 +136,7 @@ export class SshSession {
   /** Logs in. ssh then stays in the background, where Ctrl-C does not end it, because undoing needs the connection. */
   async #connect(words: readonly string[]): Promise<void> {
     const background = ['-f', '-M', '-N', '-S', this.#socket, ...sshOptions(`ControlPersist=${IDLE_S_MAX}`)];
-    // Questions of ssh go to the terminal itself.
+    // ssh prompts for passwords on the terminal directly, so it needs neither stdin nor stdout.
     const master = execa('ssh', [...PLAIN_SESSION, ...background, ...words], {
       stdio: ['ignore', 'ignore', 'pipe'],
       buffer: false,

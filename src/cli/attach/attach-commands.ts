@@ -22,7 +22,7 @@ import { runCommand } from '../run/run-command.ts';
 import { stateText } from '../jobs-view.ts';
 
 const TRY_AGAIN_MS = 200;
-/** How long keys that were typed before leaving may take to arrive. */
+/** When the user leaves the job, how long to wait until the keys typed before that have been delivered. */
 const LEAVE_MS_MAX = 2000;
 /** How long the line that tells how to leave is shown before a program draws over it. */
 const GREETING_MS = 1000;
@@ -76,7 +76,7 @@ async function attachCommand(
   });
 }
 
-/** Finds the newest shell that was left, else the newest unfinished job, if possible not a queued one. Jobs of this node come before all others. */
+/** The default job: the newest detached shell, else the newest unfinished job. Prefers this node's, then unqueued. */
 async function lastJob(api: ApiClient): Promise<JobRecord> {
   const [{ jobs, notices }, { local_node: self }] = await Promise.all([
     api.call('jobs', { all: false }),
@@ -85,7 +85,7 @@ async function lastJob(api: ApiClient): Promise<JobRecord> {
   const open = jobs.filter(({ state }) => state !== 'finished').toSorted((a, b) => b.submitted_ms - a.submitted_ms);
   const own = open.filter(({ origin_id: origin }) => origin === self);
   const among = own.length > 0 ? own : open;
-  // A shell of another node may have its terminal there still, as on a laptop that sleeps.
+  // A shell submitted on another node counts even if a terminal is still attached there, as on a sleeping laptop.
   const isLeftShell = (one: JobRecord): boolean =>
     one.command === SHELL_COMMAND && (one.background || own.length === 0);
   // A job whose files are still being sent counts as running, since the user has probably just submitted it.
@@ -106,7 +106,7 @@ async function whenBegun(api: ApiClient, found: JobRecord): Promise<JobRecord> {
   return record;
 }
 
-/** @returns null if the command has ended */
+/** Asks the job's node for the state of its terminal and its output offset. @returns null if the command has ended */
 async function inspectJob(api: ApiClient, job: string): Promise<Steered | null> {
   try {
     return await api.call('steer', { job, steering: { act: 'look' } });
@@ -173,7 +173,7 @@ function lend(terminal: LentTerminal, steer: Steer, modes: readonly string[]): P
     const resize = (size: TerminalSize): void =>
       void steerOrTell(steer, { act: 'resize', size, redraw: false }, 'the job has not got the size of this window');
     terminal.lendTo({ steer, resize, cancel: null, leave: () => resolve('left') });
-    // Whoever stopped the job may be gone, and a stopped program draws nothing.
+    // Resume the job in case it is suspended: whoever did that may be gone, and a suspended program draws nothing.
     void steerOrTell(steer, { act: 'continue' }, 'the job was not told to go on');
     noteModes(modes);
     terminal.takeUp(modes);
@@ -210,7 +210,7 @@ async function typeAll(keys: Readable, steer: Steer, over: AbortSignal): Promise
   }
 }
 
-/** Only such a name is put into the line that starts the shell. */
+/** The name of the user's shell is put into a shell line unquoted, so it is used only if it matches this. */
 const SHELL_NAME = /^\w[\w.+-]*$/;
 
 export function addShellCommand(program: CliCommand): void {
@@ -246,7 +246,7 @@ async function shellCommand(context: CliContext, node: string | undefined, given
   return runCommand({ ...context, words, options: { ...options, on } });
 }
 
-/** Makes a line that starts the user's kind of shell if the node has it, and else the account's shell there. */
+/** Makes a line that starts the same shell as the user has here, or if the node lacks it, that account's shell. */
 function shellLine(shellHere = ''): string {
   const name = basename(shellHere);
   const same = SHELL_NAME.test(name) ? `s=$(command -v ${name}) && export SHELL="$s"; ` : '';

@@ -1,4 +1,4 @@
-// What a client does about keys for a job: Ctrl-Z, the keys that leave it, and finding out when it wants any.
+// Keyboard handling for a job: Ctrl-Z, the keys that detach from the job, and detecting when its command reads input.
 import { type ErrorCode, hasCode, MeshError, messageOf, TokenBucket } from '../../util/index.ts';
 import { pause, within } from '../../platform/pause.ts';
 import type { Steered, Steering } from '../../client/types.ts';
@@ -11,7 +11,7 @@ const NOTHING_TO_TELL: readonly ErrorCode[] = ['job_finished', 'cancelled', 'los
 
 export type Steer = (steering: Steering) => Promise<Steered>;
 
-/** Steers a job, and says so if that fails although the job runs. @returns null if it failed */
+/** Sends a `steer` request, and prints `failure` if that fails while the job runs. @returns null if it failed */
 export async function steerOrTell(steer: Steer, steering: Steering, failure: string): Promise<Steered | null> {
   try {
     return await steer(steering);
@@ -44,12 +44,12 @@ export class Suspension {
     process.off('SIGTSTP', this.#onSignal);
   }
 
-  /** Called when Ctrl-Z went to the command's terminal as a key. Its node knows whether that stops the command. */
+  /** Called after Ctrl-Z was sent to the job's terminal as a key. The job's node says if that stops the command. */
   async onKey(): Promise<void> {
     if (this.#state !== 'running') return;
     this.#state = 'stopping';
     const steered = await steerOrTell(this.#steer, { act: 'suspend' }, 'Ctrl-Z does not stop the command');
-    // The terminal would have stopped a script that has called this process, too.
+    // Stop the whole process group (0), as a terminal would, so that a calling script stops, too.
     this.#finish(steered?.stopped === true ? 0 : null, steered?.stopped === true);
   }
 
@@ -93,7 +93,7 @@ type TakeKeys = (keys: Uint8Array) => void;
 
 /**
  * Watches typed keys for Ctrl-P Ctrl-Q, by which the user leaves a job running, and passes all others on.
- * @param holds false where Ctrl-P is in constant use, as in a shell, and must not be late
+ * @param holds whether to delay Ctrl-P by HOLD_MS; false if it is in constant use, as in a shell, and must not lag
  */
 export function watchLeaveKeys(pass: TakeKeys, leave: () => void, holds: boolean): TakeKeys {
   let isBegun = false;
@@ -119,16 +119,16 @@ export function watchLeaveKeys(pass: TakeKeys, leave: () => void, holds: boolean
 const ASK_MS = 100;
 /** Output after such a pause may be a prompt, even if it is a whole line. */
 const QUIET_MS = 1000;
-/** Questions soon become rare, since each costs the job's node a process. */
+/** Limits how often the job's node is asked whether the command reads input, since each request starts a process. */
 const ASKS_PER_S = 2;
 const ASKS_AT_ONCE = 12;
-/** How long output that may be a prompt waits for the answer, so that a password is not echoed here. */
+/** How long a possible prompt is delayed until that request is answered, so that a password is not echoed here. */
 const PROMPT_MS_MAX = 1000;
 const NEVER_ANSWERED: readonly string[] = ['protocol_mismatch', 'not_permitted', 'bad_argument'];
 
 /**
- * Finds out when a command first wants keys. Until then its client reads none, because keys that were read can't be
- * given back to the terminal: a line that is typed ahead stays there for the user's shell.
+ * Detects when a command first reads from its terminal. Until then the client reads no keys, because keys that were
+ * read can't be put back: this way, a line that the user types ahead is left for the user's shell.
  */
 export class KeyDemand {
   readonly #steer: Steer;
@@ -172,7 +172,7 @@ export class KeyDemand {
   async #ask(): Promise<void> {
     const isReading = await this.#steer({ act: 'look', asks_reading: true }).then(
       (steered) => steered.is_reading ?? true,
-      // After other errors the command has ended, or the next question may be answered.
+      // If the node can never answer, assume that the command reads. Otherwise it has ended, or a retry may succeed.
       (error: unknown) => !(error instanceof MeshError) || NEVER_ANSWERED.includes(error.code),
     );
     if (isReading && !this.#over.signal.aborted) this.#onDemand();

@@ -93,7 +93,7 @@ async function valuesOf(flags: string, connect: Connect): Promise<Completion> {
   const name = /[<[]([a-z]+)/.exec(flags)?.[1] ?? '';
   const source = Object.hasOwn(SOURCES, name) ? SOURCES[name] : undefined;
   if (typeof source !== 'function') return source ?? among([]);
-  // Without a daemon no name is known. A message would end up in the middle of the user's command line.
+  // Errors are ignored, as when no daemon runs: a message would appear in the middle of the user's command line.
   return among((await withApi(connect, source).catch(nullIfRefused)) ?? []);
 }
 

@@ -35,13 +35,13 @@ export function groupCommands(program: Command): void {
   }
 }
 
-/** People follow a suggestion without thinking, so nothing is suggested that is hard to undo or skips a question. */
+/** Never suggested for a typo, since users follow suggestions blindly: these are hard to undo or skip a prompt. */
 const NEVER_SUGGESTED: ReadonlySet<string> = new Set(
   `revoke leave down cancel stop kill undo apply rm uninstall close promote
   --purge --force --remove --clean --yes`.split(/\s+/),
 );
 
-/** Commands of other tools that people try, with what does the same here. */
+/** Commands of other tools that users may try, each with its equivalent in meshwork. */
 const KNOWN_ELSEWHERE: ReadonlyMap<string, string> = new Map([
   ['ssh', 'shell NODE'],
   ['exec', 'run --on NODE -- COMMAND'],

@@ -13,7 +13,7 @@ interface Item {
 
 const withoutExtension = (path: string): string => path.replace(/\.[^/.]*$/, '');
 
-/** GNU parallel's replacement strings. Unlike there, the name of `dir/` is `dir`: `rm -r out/{/}` must spare `out`. */
+/** GNU parallel's placeholders. Unlike there, `{/}` of `dir/` is `dir`, so `rm -r out/{/}` can't delete `out`. */
 const VALUES: Readonly<Record<string, (item: Item) => string>> = {
   '{}': ({ arg }) => arg,
   '{.}': ({ arg }) => withoutExtension(arg),
@@ -23,26 +23,26 @@ const VALUES: Readonly<Record<string, (item: Item) => string>> = {
   '{#}': ({ seq }) => String(seq),
   '{%}': ({ slot }) => String(slot),
 };
-/** `{}` anywhere, and the others outside of `${…}`, where they are the shell's. */
+/** Matches `{}` anywhere, and the other placeholders only outside of `${…}`, where they would be shell syntax. */
 const PLACEHOLDER = /(\{\}|(?=\{)(?<!\$|\$\{(?:[^{}]|\{[^{}]*\})*)\{(?:[.#%]|\/[./]?)\})/;
-/** Further replacement strings of GNU parallel as words of their own: `{1}`, `{2/.}`, `{= perl =}`, those of `--plus`. */
+/** GNU parallel's placeholders that `map` does not support: `{1}`, `{2/.}`, `{= perl =}` and those of `--plus`. */
 const UNSERVED = /(?<=^|[\s;&|<>(])(["']?)(\{(?:-?\d+[./]*|\d*=.*?=|[+#./]{2,})\})\1(?=$|[\s;&|<>)])/g;
 
 /** The command of `map`. Each placeholder in it is replaced so that the program gets its value, byte for byte. */
 export class CommandTemplate {
-  /** Words that look like placeholders, and stay as they are. */
+  /** Words that look like placeholders but are not supported, and so are left unchanged. */
   readonly unserved: readonly string[];
   readonly hasSlot: boolean;
   /** Each word, split: text at the even indexes, placeholders at the odd ones. */
   readonly #words: readonly (readonly string[])[];
-  /** For a shell line, the place of each placeholder. */
+  /** If the command is a shell line, the quoting context of each placeholder; else null. */
   readonly #places: readonly TextPlace[] | null;
 
   /** @throws MeshError if a placeholder stands where no value can be put */
   constructor(command: readonly string[]) {
     const line = command.length === 1 ? command[0] : undefined;
     const isAdded = !command.some((word) => PLACEHOLDER.test(word));
-    // After a last newline the argument would be a command.
+    // Without a placeholder, append `{}`. Trailing newlines are cut first, or the argument would run as a command.
     const words = !isAdded ? command : line === undefined ? [...command, '{}'] : [`${line.replace(/\n\s*$/, '')} {}`];
     this.#words = words.map((word) => word.split(PLACEHOLDER));
     this.#places = line === undefined ? null : placesIn(this.#words[0] ?? [], isAdded);
@@ -51,13 +51,13 @@ export class CommandTemplate {
     this.unserved = [...new Set(found)].filter((word) => !(word in VALUES) && (line ?? command).includes(word));
   }
 
-  /** Why no quoting makes the item's values safe at their places; null if they are. */
+  /** Says why the item's values can't be quoted safely where their placeholders stand; null if they can. */
   faultOf(item: Item): string | null {
     const values = (this.#words[0] ?? []).filter((_, at) => at % 2 === 1).map((name) => VALUES[name]?.(item) ?? '');
     return this.#places?.map((place, at) => faultAt(place, values, at)).find((fault) => fault !== null) ?? null;
   }
 
-  /** The words of an item's job. They must not be run if it has a fault. */
+  /** The command with the item's values filled in. It must not be run if `faultOf` reports a fault for the item. */
   wordsFor(item: Item): string[] {
     let variables = '';
     const words = this.#words.map(([first = '', ...rest]) => {
@@ -68,7 +68,7 @@ export class CommandTemplate {
         if (place === undefined || !needsQuotes(place, value, word, after)) word += value;
         else if (place.within === 'comment') word += rest[at];
         else {
-          // The shell never reads the value of a variable as code, whatever surrounds it.
+          // In nested contexts, pass the value in a variable: the shell never reads a variable's value as code.
           const name = `mw_arg_${at / 2}`;
           if (place.isNested) variables += `${name}=${quote(value)}; `;
           word = appended(word, place, place.isNested ? `"\${${name}}"` : inQuotes(value));
@@ -126,7 +126,7 @@ function needsQuotes({ within, isSyntax }: TextPlace, value: string, before: str
   return within === '' && isSyntax && !WHOLE_NUMBER.test(value);
 }
 
-/** Adds a quoted word to the beginning of a line. Quotes that are open there are closed around it. */
+/** Appends a quoted word to the line so far. An open quote is closed before the word, and reopened after it. */
 function appended(before: string, { within }: TextPlace, word: string): string {
   if (within === 'document') return before + word.slice(1, -1);
   // A backslash would escape the quote that follows. Outside of quotes it has only escaped the placeholder's brace.

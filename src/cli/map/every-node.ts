@@ -1,3 +1,4 @@
+// `meshwork run --on all`: runs a command on every node, and prints the output of one node after the other.
 import { homedir } from 'node:os';
 import { escapeControls, MeshError, NEWLINE } from '../../util/index.ts';
 import type { ApiClient, JobSpec, NodeReport, RunReport, StatusReport, StopSignal } from '../../client/types.ts';
@@ -15,7 +16,7 @@ import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
 
 const ALL = 'all';
 
-/** The mesh, if `--on` means each of its nodes; else null. A node that is named `all` wins. */
+/** The status of the mesh if `--on all` means every node; else null, as when a node is really named `all`. */
 export async function meshIfAll(connect: Connect, { on, isShell }: JobOptions): Promise<StatusReport | null> {
   if (on?.toLowerCase() !== ALL || isShell === true) return null;
   const status = await askDaemon(connect, 'status', {});
@@ -51,7 +52,7 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   return round.exitCode;
 }
 
-/** Ports of these jobs are not opened here, since one that runs here may need to listen on the same port. */
+/** Pins the job to a node. Its ports are not forwarded here, since the job on this node may need the same port. */
 const specOn = ({ id }: NodeReport, spec: JobSpec): JobSpec => ({
   ports: 'back',
   ...spec,
@@ -70,7 +71,7 @@ async function lackingFolder(api: ApiClient, spec: JobSpec, nodes: readonly Node
   return (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
 }
 
-/** This node, then the others by name. Those that are out of reach are among them, so that they count as failed. */
+/** The nodes to run on: this one, then the others by name. Unreachable ones are included, so they count as failed. */
 function takersIn({ nodes, local_node: self }: StatusReport): { nodes: NodeReport[]; notices: string[] } {
   const whyNot = ({ id, roles, slots, draining }: NodeReport): string | null => {
     if (slots === 0 || (id !== self && !roles.includes('run'))) return 'takes no jobs';

@@ -72,6 +72,7 @@ export function parseJoblog(text: string, path: string): { jobs: Map<number, Job
   return { jobs, cut };
 }
 
+/** The file of `map --joblog`: one line for each ended job, from which `--resume-failed` learns what to run again. */
 export class Joblog {
   /** How jobs ended in earlier runs, if this run resumes them; else empty. */
   readonly earlier: ReadonlyMap<number, JoblogOutcome>;
@@ -92,7 +93,7 @@ export class Joblog {
       const text = size === 0 ? '' : readFileSync(path, 'utf8');
       const { jobs, cut } = parseJoblog(text, path);
       const kept = resume ? text.slice(0, text.length - cut.length) : '';
-      // A line that was cut short when its writer was killed would swallow the next one.
+      // Truncate an incomplete last line, left by a killed writer, or the next line would be joined to it.
       if (kept !== text) ftruncateSync(fd, Buffer.byteLength(kept));
       if (kept === '') writeSync(fd, `${HEADER}\n`);
       else if (!kept.endsWith('\n')) writeSync(fd, '\n');
@@ -105,7 +106,7 @@ export class Joblog {
     }
   }
 
-  /** If the disk is full, no part of the line stays. */
+  /** Appends a job's line. If writing fails, as on a full disk, the partial line is removed again. */
   append(entry: JoblogEntry): void {
     const stat = fstatSync(this.#fd);
     const line = Buffer.from(`${joblogLine(entry)}\n`);

@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { TextDecoder } from 'node:util';
 import { escapedText, KIB } from '../../util/index.ts';
 
-/** Linux takes no longer argument. The rest of a longer line is dropped, and its job is refused. */
+/** Linux's limit for one argument. The rest of a longer line is dropped, and its job is refused. */
 export const ARGUMENT_BYTES_MAX = 128 * KIB;
 
 /**

@@ -1,3 +1,4 @@
+// `meshwork map`: runs a command once for each argument, as GNU parallel does, with the jobs spread over the mesh.
 import { type Halt, parseHalt } from '../../client/batch/halt.ts';
 import { mapExitCode, onSignal, signalExitCode } from '../run/exit-code.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';
@@ -97,7 +98,7 @@ function checkedCommand(words: readonly string[], given: readonly string[]): Com
 
 const WIDTH_MAX = 1024;
 const PROGRESS_MS = 250;
-/** How much of its argument a job's message shows. */
+/** How many characters of a job's argument are shown in messages about that job. */
 const NAME_CHARS_MAX = 200;
 /** How many different notices are counted. Further ones are printed with each job. */
 const NOTICES_COUNTED_MAX = 100;
@@ -107,7 +108,7 @@ export interface MapPlan {
   readonly specOf: (words: readonly string[]) => JobSpec;
   readonly arguments: AsyncIterable<string> | Iterable<string>;
   readonly width: number;
-  /** Short items may go in groups. */
+  /** Whether several short items may be sent together as one job (a group). */
   readonly groups?: boolean;
   readonly halt: Halt | null;
   readonly joblog: Joblog | null;
@@ -155,7 +156,7 @@ export class MapBatch {
       outputOf: () => new HeldJob(spool, (notice) => this.#announce(notice), this.#reach),
       cwd,
       width,
-      // With groups, more items are under way than there are numbers for `{%}`.
+      // No groups if the command uses `{%}`: more items would be under way than there are slot numbers.
       groups: plan.groups === true && !command.hasSlot,
       halt,
       onHalt: (failed, finished) => {
@@ -173,7 +174,7 @@ export class MapBatch {
   async run(): Promise<number> {
     const timer = setInterval(() => {
       this.#showProgress(false);
-      // The job that is printed next may have gone back to the queue.
+      // The job to print next may be back in the queue. Then wake the blocked outputs, since it may need their slots.
       if (this.#spool.mustOverflow()) this.#spool.wake();
     }, PROGRESS_MS);
     try {
@@ -227,7 +228,7 @@ export class MapBatch {
       throw new MeshError('bad_argument', 'the arguments end with null bytes: give `-0`; nothing was run');
     const fault = this.#plan.command.faultOf(item);
     if (fault !== null) throw new MeshError('bad_argument', `${fault}; it was not run`);
-    // Ports of these jobs are not opened here, since one that runs here may need to listen on the same port.
+    // Ports of these jobs are not forwarded here, since a job that runs here may need to listen on the same port.
     return { ports: 'back', ...this.#plan.specOf(this.#plan.command.wordsFor(item)) };
   }
 
@@ -257,7 +258,7 @@ export class MapBatch {
         await job.output.stdout.drain(sink.stdout);
         await job.output.stderr.drain(sink.stderr);
         const run = await job.ended;
-        // Such an item has never become a job. It is counted among those that were not started.
+        // An item that was cancelled before it became a job is not reported here. It counts as not started.
         if (run.job_id !== null || run.reason !== 'cancelled') sink.end(run);
       }
     } catch {

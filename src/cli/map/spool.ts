@@ -13,7 +13,7 @@ interface SpoolLimits {
 }
 
 const LIMITS: SpoolLimits = { memoryBytesMax: 16 * MIB, fileBytesMax: 2 * GIB };
-/** If the disk is full and the jobs can't wait, memory takes this many times its usual bound. */
+/** If the disk is full and the jobs must not be blocked, the memory limit is multiplied by this factor. */
 const OVERFLOW_FACTOR = 32;
 const BLOCK_BYTES = 64 * KIB;
 
@@ -22,11 +22,11 @@ type Piece =
   | { readonly kind: 'block'; readonly block: number; readonly size: number };
 
 /**
- * Buffers the output of `map`'s jobs until it is printed, in memory or a temporary file. If both are full, jobs wait.
- * But the job that is printed next may need their slots, so until it has begun the spool overflows instead.
+ * Buffers the output of `map`'s jobs until it is printed, in memory or a temporary file. If both are full, the jobs are
+ * blocked. But the job to print next may need their slots, so until it has begun, the spool exceeds its limits.
  */
 export class Spool {
-  /** Whether the job that is printed next has not begun. Call `wake` when that becomes so. */
+  /** Set by the caller: whether the job to print next has not begun. Call `wake` when this becomes true. */
   mustOverflow: () => boolean = () => false;
   /** Whether an output found no space, and none has become free since. */
   full = false;
@@ -35,7 +35,7 @@ export class Spool {
   #file: { readonly folder: string; readonly fd: number } | null = null;
   #blocks = 0;
   readonly #freeBlocks: number[] = [];
-  /** How many blocks the disk takes, once it has been full. */
+  /** How many blocks fit on the disk; known once the disk has been full. */
   #blocksMax = Number.POSITIVE_INFINITY;
   #waiting: (() => void)[] = [];
   #onFull: () => void = () => undefined;
@@ -50,7 +50,7 @@ export class Spool {
     if (this.full) listener();
   }
 
-  /** Keeps at most BLOCK_BYTES. @returns null if there is no space */
+  /** Stores a piece of output of at most BLOCK_BYTES. @returns null if there is no space */
   keep(bytes: Uint8Array): Piece | null {
     const { memoryBytesMax, fileBytesMax } = this.#limits;
     const piece = this.#inMemory(bytes, memoryBytesMax) ?? this.#inFile(bytes, fileBytesMax / BLOCK_BYTES);
@@ -67,7 +67,7 @@ export class Spool {
     return { kind: 'memory', bytes };
   }
 
-  /** Also wakes outputs that wait for space. */
+  /** Releases the space of a piece, and wakes the outputs that wait for space. */
   free(piece: Piece): void {
     if (piece.kind === 'memory') this.#memoryBytes -= piece.bytes.byteLength;
     else this.#freeBlocks.push(piece.block);
@@ -122,7 +122,7 @@ function openFile(): { folder: string; fd: number } {
   return { folder, fd: openSync(join(folder, 'output'), 'wx+', 0o600) };
 }
 
-/** One output stream of a job. It is kept until `drain`, and written at once from then on. */
+/** One output stream of a job. Its bytes are buffered until `drain` is called, and passed straight on after that. */
 export class HeldOutput {
   readonly #spool: Spool;
   #pieces: Piece[] = [];

@@ -79,7 +79,7 @@ async function verifyCommand({ home, json, connect }: CliContext): Promise<numbe
   return ok ? 0 : EXIT_NOT_WHOLE;
 }
 
-/** Hash of the last line that the daemon wrote. Null if none answers: missing lines at the end are not noticed then. */
+/** The hash of the daemon's last audit line. Null if no daemon answers; a truncated log then goes unnoticed. */
 const lastHash = (connect: Connect): Promise<string | null> =>
   askDaemon(connect, 'doctor', {}).then((report) => report.audit_last, nullIfRefused);
 

@@ -30,7 +30,7 @@ export function addMemberCommands(program: CliCommand): void {
     .runs(revokeCommand);
 }
 
-/** The name goes into the settings, and into the flags of the daemon or its service, which win over the settings. */
+/** `rename`: writes the name to the settings, and to the flags of the daemon or its service, which override them. */
 async function renameCommand(context: CliContext, name: string): Promise<void> {
   const { home, cliPath } = context;
   if (!isNodeName(name))

@@ -134,7 +134,7 @@ async function downCommand(context: CliContext, { drain = false }: { readonly dr
   ]);
 }
 
-/** Jobs without a slot, such as shells, servers and `ports open`, may never end, and are easily forgotten. */
+/** Warns of jobs that `down --drain` may wait for forever: those without a slot (shells, servers, `ports open`). */
 async function nameEndlessJobs(api: ApiClient): Promise<void> {
   const [{ local_node: self }, { jobs }] = await Promise.all([
     api.call('status', {}),
@@ -233,7 +233,7 @@ async function leaveCommand(context: CliContext, options: LeaveOptions): Promise
     return printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
   }
   const isPassing = purge && !(await isDaemonRunning(context));
-  // A service would keep these flags for later starts.
+  // A daemon started only for this gets the UNHEARD flags, unless a service would keep them for later starts.
   const flags = isPassing && (await installedService(context.home)) === null ? UNHEARD : [];
   const leave = (api: ApiClient) => api.call('leave', { force, purge });
   const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch((error: unknown) =>
@@ -313,7 +313,7 @@ async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string>
   return tokenIn(text, mayGoOn).token;
 }
 
-/** The token at a text's start. A terminal may have wrapped it: it goes on in the next line while `mayGoOn` is true. */
+/** Reads the token at a text's start. A terminal may have wrapped it, so lines are joined while `mayGoOn` is true. */
 function tokenIn(text: string, mayGoOn: (token: string) => boolean): { token: string; isOver: boolean } {
   const lines = text.split('\n').map((line) => line.replaceAll(/\s/g, ''));
   const unfinished = lines.pop() ?? '';
@@ -340,7 +340,7 @@ async function restartCommand(context: CliContext, options: UpOptions): Promise<
   ]);
 }
 
-/** How the daemon that has ended was started, and how many of its jobs run on. */
+/** What a daemon reports when it exits for a restart: how it was started, and how many of its jobs keep running. */
 export type Released = ApiResults['restart'];
 
 /** Ends the daemon so that another one can take over. Its jobs run on. */

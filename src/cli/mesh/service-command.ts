@@ -38,7 +38,7 @@ export function addServiceCommand(program: CliCommand): void {
     .runs(statusCommand);
 }
 
-/** `service install`: from then on the service runs the daemon. If that has to start anew for it, its jobs run on. */
+/** `service install`: lets the service run the daemon from now on. If the daemon must restart, its jobs go on. */
 async function installCommand(context: CliContext, { system = false, force = false }: InstallOptions): Promise<void> {
   const service = new SystemService(context.home, system ? 'system' : 'user');
   await requireInstallable(context, service, system);
@@ -104,7 +104,7 @@ async function requireInstallable(context: CliContext, service: SystemService, i
   throw new MeshError('refused', `${text}. ${remedy}`);
 }
 
-/** What started the daemon: this service, a command such as `up`, or what may start it again. Null if none runs. */
+/** Who started the daemon: this service, a command such as `up`, or a terminal or supervisor. Null if none runs. */
 function runningDaemon(context: CliContext, service: SystemService): Promise<StartedBy | null> {
   return withApi(context.connect, async (api) => {
     if (service.isInstalled && (await service.host.state()).pid === api.daemon.pid) return 'its own';
@@ -144,7 +144,7 @@ const serviceFacts = (service: SystemService) => ({
   file: service.file,
 });
 
-/** `service uninstall`: if the service ran the daemon, that is started again without it. Its jobs run on. */
+/** `service uninstall`: a daemon that the service ran is restarted without the service. Its jobs keep running. */
 async function uninstallCommand(context: CliContext, { force: isForced = false }: InstallOptions): Promise<void> {
   const service = new SystemService(context.home);
   if (!isForced) service.requireOwnFile(`\`${ownCommand('service uninstall --force')}\` removes it`);

@@ -57,7 +57,7 @@ export function flagWords(options: UpOptions): string[] {
   ];
 }
 
-/** Joins flags with those of an earlier start, as words: see `mergedFlags`. */
+/** Merges the options into the flags of an earlier start, and returns command-line words. See `mergedFlags`. */
 export const withFlags = (earlier: readonly string[], options: UpOptions): string[] =>
   mergedFlags(earlier, flagWords(options));
 

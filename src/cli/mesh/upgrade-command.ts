@@ -35,7 +35,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import { checkSettings, daemonsOf, ensureDaemon, installedService, processGone } from '../../client/daemon-control.ts';
 import { release } from './mesh-commands.ts';
 
-/** Longer than a node takes to end its daemon, wait in vain for the new one, and start the old one. */
+/** Longer than a node needs to stop its daemon, time out waiting for the new one, and restart the old one. */
 const RESULT_MS_MAX = 180_000;
 const RECHECK_MS = 250;
 const GOOD: readonly string[] = ['upgraded', 'same', 'newer'] satisfies UpgradeResult['outcome'][];
@@ -53,7 +53,7 @@ export function addUpgradeCommand(program: CliCommand): void {
     );
 }
 
-/** @param typed the nodes as the user names them; none: all others @returns 1 if a node still has an older program */
+/** Upgrades the nodes that the user named in `typed`, or all others. @returns 1 if a node still has an older program */
 function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<number> {
   return withApi(context.connect, async (api) => {
     const status = await api.call('status', {});
@@ -72,7 +72,7 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
     for (const node of new Set(typed.length === 0 ? others : named)) {
       const send: Send = (step) => api.call('upgrade', { node: node.id as NodeId, step });
       const result = await upgradeNode(node, program, send).catch((error: unknown): UpgradeResult => {
-        // The other node is asked even so, because its audit log records the attempt.
+        // A node that is no admin still sends the request, so that the other node's audit log records the attempt.
         if (hasCode(error, 'not_permitted') && !isAdmin) throw error;
         return { outcome: 'failed', message: `was not changed: ${messageOf(error)}` };
       });
@@ -84,7 +84,7 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
   });
 }
 
-/** @throws MeshError only while nothing was changed there */
+/** Offers the package to one node, sends it and awaits the result. @throws MeshError only before anything changed */
 async function upgradeNode(
   { name, reachable, protocol }: NodeReport,
   { build, pack }: { readonly build: string; readonly pack: () => Buffer },
@@ -104,7 +104,7 @@ async function upgradeNode(
   for (let at = 0; result.outcome === 'pending' && at < packed.length; at += UPGRADE_PART_BYTES_MAX)
     result = await send({ step: 'part', id, bytes: packed.toString('base64', at, at + UPGRADE_PART_BYTES_MAX) });
   if (result.outcome !== 'pending') return result;
-  // From here on the node restarts, so an answer that is missing is asked for again.
+  // From here on the node restarts, so a failed request counts as pending, and the result is polled for.
   const orPending = (error: unknown): UpgradeResult => ({ outcome: 'pending', message: messageOf(error) });
   result = await send({ step: 'install', id, sha256: sha256Of(packed) }).catch(orPending);
   for (const endMs = performance.now() + RESULT_MS_MAX; result.outcome === 'pending' && performance.now() < endMs;) {
@@ -122,7 +122,7 @@ async function upgradeNode(
 
 /** Leaves time to start the old daemon again before clients and other nodes give their jobs up. */
 const START_MS_MAX = 20_000;
-/** A new daemon has come up once it has answered for this long. */
+/** A new daemon counts as started once it has stayed connected for this long. */
 const PROBATION_MS = 3000;
 
 type Report = (result: UpgradeResult) => Promise<unknown>;
@@ -143,7 +143,7 @@ async function installUpgrade(context: CliContext, ticket: string): Promise<numb
     const lock = await lockForUpgrade(root);
     try {
       clear();
-      // Those who could read the old package, such as the account of `exec.user`, can read the new one.
+      // Copy the old package's permissions, so that accounts such as `exec.user` can read the new one, too.
       const umask = process.umask(~statSync(root).mode & 0o777);
       unpackProgram(packed, fresh);
       process.umask(umask);
@@ -188,10 +188,10 @@ function exchange(root: string, next: string, aside: string): void {
   }
 }
 
-/** Puts the new package in place and restarts the daemon; if that does not come up, does the same with the old one. */
+/** Puts the new package in place and restarts the daemon. If the new daemon fails, rolls back to the old package. */
 async function switchOver({ home, cliPath, connect }: CliContext, root: string, report: Report): Promise<void> {
   const { fresh, old } = upgradePlaces(root);
-  // This comes first, so that a daemon that a client starts in the gap is a new one, too.
+  // Swap the packages before the daemon stops, so that a daemon that some client starts meanwhile is a new one, too.
   exchange(root, fresh, old);
   const released = await withApi(connect, release).catch((error: unknown) => {
     exchange(root, old, fresh);

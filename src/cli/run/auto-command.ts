@@ -29,7 +29,7 @@ import { printError } from '../output.ts';
 import { terminalSize } from './terminal.ts';
 import { inOneLine } from './run-report.ts';
 
-/** How long a busy daemon may take to answer. It is busy when the limit on heavy commands matters most. */
+/** How long to wait for the daemon. This is generous, since it is busy just when limiting heavy commands matters. */
 const ANSWER_MS_MAX = 5000;
 /** The longest explanation of why a command got no job, if stderr is not a terminal. */
 const CAUSE_CHARS_MAX = 135;
@@ -52,7 +52,7 @@ const OPTIONS_IN_PLACE: readonly string[] = [
 export const mayRunInPlace = (options: JobOptions): boolean =>
   options.auto === true && Object.keys(options).every((name) => OPTIONS_IN_PLACE.includes(name));
 
-/** `run --auto`: null if the command is to be submitted; else why it simply runs here, '' if nobody needs to know. */
+/** Decides on `run --auto`: null to submit a job; else the reason to run the command directly, or '' to say nothing. */
 export async function whyInPlace({ connect, words, options }: JobCall): Promise<string | null> {
   const spec = jobSpecOf(words, options, false);
   if (process.env['MESHWORK'] === 'off') return '';
@@ -123,7 +123,7 @@ const inheritedEnvironment = (): NodeJS.ProcessEnv =>
 /** A single word arrives as a shell line. This matches a line that is only the name or path of a program. */
 const LONE_PROGRAM = /^[\w./+-]+$/;
 
-/** The program of a shim is started without sh where that is possible, since dash drops a part of the environment. */
+/** The argv that runs the command here. A shim's program starts without sh if possible, since dash drops variables. */
 function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): readonly string[] {
   const words = command.kind === 'line' ? [command.line] : command.argv;
   // Node.js has raised the limit of open files for itself, and a child would inherit that.
@@ -140,8 +140,8 @@ function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): rea
 }
 
 /**
- * Runs a command here that needs no job, or can't get one. With MESHWORK=off, a daemon that listens is told before and
- * after: if the command has just failed on another node, its end shows whether it needs this machine.
+ * Runs a command here that needs no job, or can't get one. With MESHWORK=off, the daemon is told before and after the
+ * run: if the command has just failed on another node, its exit code here shows whether it needs this machine.
  */
 export async function runWithoutJob({ connect, words, options }: JobCall, why: string): Promise<number> {
   const spec = jobSpecOf(words, options, false);

@@ -35,7 +35,7 @@ export const NOTHING_SEEN: ChangesSeen = {
   leftCount: 0,
 };
 
-/** @param notices the job's notices. A build that they already name gets no second line and no advice to fetch it */
+/** Adds a job's changes to the totals. @param notices the job's; files that these name already are not listed again */
 export function addChanges(
   seen: ChangesSeen,
   changes: Changes,
@@ -105,7 +105,7 @@ export function leftText(left: LeftThere): string {
 function patternOf(left: LeftThere, folder: string): string {
   const { path } = left;
   const here = literalGlob(relative(join('/', folder), join('/', path)));
-  // The directory itself may have stayed there.
+  // `here` is empty if what stayed on the other node is the working directory itself.
   const pattern = here === '' ? '**' : isFolder(left) ? `${here}/**` : here;
   return quoted(escapeControls(pattern));
 }
@@ -119,7 +119,7 @@ export function folderInProject(cwd: string, syncRoot: string | null): string {
   return relative(withParents(realCwd).find(isRoot) ?? realCwd, realCwd);
 }
 
-/** Prints remarks on stderr: dim at a terminal, elsewhere after this program's name, as the command may write there, too. */
+/** Prints remarks on stderr: dim at a terminal, else after `meshwork:`, to tell them from the command's own output. */
 export function printAside(lines: readonly string[]): void {
   const paint = painter(stderrColourWanted());
   for (const line of lines) {

@@ -30,7 +30,7 @@ export function mapExitCode(failed: number): number {
   return Math.min(failed, FAILURES_SHOWN_MAX + 1);
 }
 
-/** Keeps Node.js from resetting a terminal that is gone when the process exits: Node.js would abort. */
+/** Closes stdio at exit. Otherwise Node.js would try to reset a terminal that is gone, and abort. */
 function closeStdio(): void {
   for (const fd of [0, 1, 2]) ifThere(() => closeSync(fd), ['EBADF']);
 }
@@ -58,8 +58,8 @@ export function onSignal(
 }
 
 /**
- * Has this process end by SIGINT if its command did, since a shell leaves its loops only then.
- * @param withGroup also signals the script that called it, as the terminal would have done
+ * If the command died of SIGINT, makes this process do so, too, since only then does a shell break out of its loops.
+ * @param withGroup signals the whole process group, including a calling script, as the terminal would have done
  */
 export function endAsInterrupted(code: number, withGroup: boolean): void {
   if (code !== signalExitCode('SIGINT')) return;

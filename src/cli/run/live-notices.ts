@@ -1,4 +1,4 @@
-// Prints the notices of a running job between its output, without tearing a program that draws the whole screen.
+// Prints the notices of a running job between its output, without garbling the display of a full-screen program.
 import { MS_PER_SECOND, NEWLINE, TerminalModes } from '../../util/index.ts';
 import { type OutStream, printDimError, printError, writeTo } from '../output.ts';
 import { pause } from '../../platform/pause.ts';
@@ -6,10 +6,10 @@ import { awayAfter, awayText, backText } from '../../jobs/rules/node-away-text.t
 import type { ApiClient, Away, JobEvent } from '../../client/types.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 
-/** So many notices wait for the screen, and so many are remembered. The oldest go first. */
+/** The most notices that wait to be printed, and the most that are remembered as shown. The oldest are dropped. */
 const NOTICES_MAX = 64;
 
-// A process has one terminal, so this state is the module's.
+// A process has only one terminal, so this state is global to the module.
 let modes = new TerminalModes();
 let isLineBegun = false;
 let waiting: readonly (() => void)[] = [];
@@ -41,7 +41,7 @@ export function noteModes(names: readonly string[]): void {
   modes = new TerminalModes(names);
 }
 
-/** Writes a job's output as `writeTo` does, and follows what it does to the terminal on which notices appear. */
+/** Writes a job's output as `writeTo` does, and tracks the terminal's state to know when notices can be printed. */
 export async function writeJobOutput(stream: OutStream, bytes: Uint8Array): Promise<void> {
   if (stream.isTTY && process.stderr.isTTY) {
     modes.read(Buffer.from(bytes).toString('latin1'));
@@ -51,9 +51,9 @@ export async function writeJobOutput(stream: OutStream, bytes: Uint8Array): Prom
   if (waiting.length > 0 && !modes.isFullScreen) printWaitingNotices();
 }
 
-/** If stderr is no terminal, a loss is reported only after this time, so that scripts don't see short hiccups. */
+/** If stderr is no terminal, a lost link is reported only after this time, so that scripts don't see short hiccups. */
 const PLAIN_QUIET_MS = 3 * MS_PER_SECOND;
-/** The jobs of a batch report the same loss one by one, with times that differ by less than this. */
+/** Each job of a batch reports the same lost link. Reports whose deadlines differ by less than this count as one. */
 const SAME_TIME_MS = 2 * MS_PER_SECOND;
 const ASK_AGAIN_MS = 500;
 
@@ -83,7 +83,7 @@ export class ReachLine {
     if (event.kind === 'state' && event.away !== undefined && event.node !== null) this.note(event.node, event.away);
   }
 
-  /** @param away null if the node is in reach */
+  /** Records whether a node is reachable, and prints changes. @param away null if the node is reachable */
   note(node: string, away: Away | null): void {
     const known = this.#losses.get(node);
     const sinceMs = performance.now();

@@ -1,3 +1,4 @@
+// `--notify`: rings the terminal's bell, and shows a desktop notification if possible, when a long command ends.
 import { escapeControls, formatDuration, MS_PER_SECOND } from '../../util/index.ts';
 import { askDaemon, type Connect } from '../command-context.ts';
 import { signalExitCode } from './exit-code.ts';
@@ -26,7 +27,7 @@ export async function ringing(
   { connect, words, notify }: Ringing,
   action: () => Promise<number>,
   terminal?: Pick<NodeJS.WriteStream, 'isTTY' | 'write'>,
-  // `performance` takes milliseconds to load.
+  // `process.uptime` is used because `performance` takes milliseconds to load.
   nowMs = (): number => process.uptime() * MS_PER_SECOND,
 ): Promise<number> {
   const startedMs = nowMs();
@@ -53,7 +54,7 @@ const isWantedBySettings = (connect: Connect): Promise<boolean> =>
 export function messageFor(env: Readonly<Record<string, string | undefined>>, text: string): string {
   const { TERM = '', TERM_PROGRAM: program = '', TMUX: tmux } = env;
   if (tmux !== undefined) return '';
-  // Only this protocol can say that a message is of no use while the terminal has the focus.
+  // Only kitty's protocol can ask that the notification is left out while the terminal has the focus.
   if (TERM === 'xterm-kitty') return `${ESC}]99;o=unfocused;meshwork: ${text}${ESC}\\`;
   if (/^(?:iTerm\.app|WezTerm|ghostty)$/.test(program)) return `${ESC}]9;meshwork: ${text}${ESC}\\`;
   return /^(?:foot|rxvt)/.test(TERM) ? `${ESC}]777;notify;meshwork;${text}${ESC}\\` : '';

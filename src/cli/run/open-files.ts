@@ -26,7 +26,7 @@ const NEEDING_JOB = {
 
 /**
  * Finds the caller's descriptors above 2 that the words name. Call this while no connection to the daemon is open,
- * since its socket would pass for one of them.
+ * since that socket would be mistaken for an inherited descriptor.
  */
 export function namedOpenFiles(words: readonly string[]): number[] {
   const text = words.join(' ');

@@ -1,3 +1,4 @@
+// `meshwork run`: chooses how a command runs (as a job, in the background, split or directly), and relays its I/O.
 import { fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { ownCommand } from '../../util/index.ts';
@@ -104,7 +105,7 @@ async function runJob(call: JobCall, terminal: LentTerminal | null, notices: rea
   const api = await connect();
   const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
   const waitLine = new WaitLine(process.stderr, printError);
-  // The command learns by SIGPIPE that its reader has gone, as it would here, so its changes come home.
+  // If an output's reader goes away, the command gets SIGPIPE as it would locally, so its changes still come back.
   const output = outputWriters(waitLine, terminal, (name) => {
     if (terminal?.takesSignal('SIGHUP') !== true) job.closeOutput(name);
   });
@@ -127,7 +128,7 @@ async function runJob(call: JobCall, terminal: LentTerminal | null, notices: rea
   const ownName = json || !process.stderr.isTTY ? null : ownNameOf(api);
   try {
     const refusal = mayRunInPlace(options) && !json ? await refusalOf(job.result) : null;
-    // Only a job can hold a lock.
+    // A refused command may run directly instead, unless it needs a lock, which only a job can hold.
     const begun = refusal === null || (await allLocks(api, spec)) !== undefined ? null : job.unusedInput();
     if (refusal !== null && begun !== null) {
       release();
@@ -146,7 +147,7 @@ async function runJob(call: JobCall, terminal: LentTerminal | null, notices: rea
     const trace = json && options.trace === true ? await traceOf(api, result) : {};
     if (json) printJson({ ...withOutput(result, stdout, stderr), ...trace });
     else await reportToPeople(api, result, { spec, options, isOwnEnd, ownName });
-    // A job may end well before it learns that its reader has gone. The real program would have failed at that write.
+    // A job may end before it learns that its reader has gone. Run locally, the program would have died of SIGPIPE.
     const isCutShort = result.reason === 'cancelled' || (options.shim === true && exitCodeOf(result) === 0);
     if (output.isReaderGone() && isCutShort) return signalExitCode('SIGPIPE');
     const signal = interrupted();
@@ -184,7 +185,7 @@ function hasOneOutput(): boolean {
   return out.ino !== 0n && out.ino === error.ino && out.dev === error.dev;
 }
 
-/** Chooses the stdin of a command without a terminal. Null gives it /dev/null, also in place of a terminal here. */
+/** The stdin for a job without a terminal. Null means /dev/null, which it also gets if stdin here is a terminal. */
 function stdinToPassOn({ isShell }: JobOptions): NodeJS.ReadStream | null {
   if (isStdinNull()) return null;
   // A shell without a terminal still reads its commands from the terminal here, as in `meshwork shell | tee log`.

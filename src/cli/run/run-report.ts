@@ -21,14 +21,14 @@ import type { JobOptions } from '../job-options.ts';
 import { painter, textTable } from '../text-table.ts';
 import { allLocks } from '../../client/job-spec.ts';
 
-/** @param isOwnEnd whether a cancellation is no news, as when this process has ended the job */
+/** Prints a job's last notices and errors. @param isOwnEnd true omits a cancellation, as when this process caused it */
 export function reportEnd(result: RunObject, isOwnEnd: boolean): void {
   printWaitingNotices();
   const cancellation = isOwnEnd ? [] : cancellationOf(result);
   for (const line of [...otherNotices(result), ...failureOf(result), ...cancellation]) printError(line);
 }
 
-/** If a job was cut off from this node, finds its notice with the command that helps. The error line ends with it. */
+/** If contact with a job was lost, finds the notice that names a command to recover. It is appended to the error. */
 function remedyOf({ reason, notices, job_id: job }: RunObject): string | undefined {
   return reason === 'unknown' || reason === 'lost' ? adviceOf({ job, notices }) : undefined;
 }
@@ -41,7 +41,7 @@ const isExitHidden = ({ reason, error }: RunObject): boolean => reason === 'exit
 function failureOf(result: RunObject): string[] {
   const { error, reason, executed_on: node } = result;
   const remedy = remedyOf(result)?.replace(/^./, (first) => `. ${first.toUpperCase()}`) ?? '';
-  // meshwork exits with 125 then, so nothing else tells the command's own exit code.
+  // meshwork itself exits with 125 in this case, so only this message tells the command's exit code.
   const known = isExitHidden(result) ? `the command ended with exit ${result.return_code}, but ` : '';
   if (error !== undefined) return [`${known}${error.message}${remedy} [${error.code}]`];
   return reason === 'timeout' ? [`the command reached its time limit on ${node} and was ended`] : [];
@@ -58,14 +58,14 @@ interface Telling {
   readonly options: JobOptions;
   /** Whether this process has ended the job. */
   readonly isOwnEnd: boolean;
-  /** Null if the summary of where the command ran is not shown. */
+  /** This node's name, for the summary of where the command ran; null if no summary is shown. */
   readonly ownName: Promise<string | null> | null;
 }
 
 export async function reportToPeople(api: ApiClient, result: RunObject, telling: Telling): Promise<void> {
   const { spec, options, isOwnEnd, ownName } = telling;
   const failedOn = options.auto === true && !isOwnEnd ? await otherNodeThatFailed(api, result) : null;
-  // This is said at the very end, and is never cut.
+  // The hint that the command failed on another node is printed last, and is never shortened.
   const last = failedOn === null ? null : failedThereText(failedOn, spec.command, await allLocks(api, spec));
   const root = spec.sync?.root ?? null;
   const seen = addChanges(NOTHING_SEEN, result.changes, result.executed_on, result.notices);
@@ -115,11 +115,11 @@ const SAVED_MS_MIN = 1000;
 const SAVED_SHARE_MIN = 0.1;
 const WAIT_MS_MIN = 1000;
 
-/** The name of this node; null if the daemon does not answer. The job itself shows what is wrong then. */
+/** The name of this node; null if the daemon does not answer. The job's own error then reports that problem. */
 export const ownNameOf = (api: ApiClient): Promise<string | null> =>
   api.call('settings', {}).then(({ name }) => name, nullIfRefused);
 
-/** The node on which a command has failed by itself; null if it has not, if that is this node, or after Ctrl-C. */
+/** The other node on which the command itself failed; null if it did not fail so, ran on this node or got Ctrl-C. */
 async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<string | null> {
   const { reason, return_code: code, executed_on: node } = result;
   if ((reason !== 'exited' && reason !== 'signaled') || code === 0 || code === signalExitCode('SIGINT')) return null;
@@ -167,8 +167,8 @@ const LINE_CHARS_MAX = 150;
 const COMMAND_CHARS_MAX = 200;
 
 /**
- * `run --auto` stands in for a command that was typed without it, such as `make 2>&1 | tail -5`. Each line of meshwork
- * would take the place of one of that command's, so outside of a terminal there is at most one.
+ * Whether meshwork may print at most one line. `run --auto` stands in for a command such as `make 2>&1 | tail -5`,
+ * where each line of meshwork would displace one of the command's. The limit does not apply at a terminal.
  */
 export const saysOneLine = (options: JobOptions): boolean =>
   options.auto === true && options.trace !== true && !process.stderr.isTTY;
@@ -187,11 +187,11 @@ function wholeClauses(text: string, lengthMax: number): string {
   return text.slice(0, kept?.length ?? lengthMax);
 }
 
-/** Says that a command failed on a node that nobody had asked for, since the cause may lie in that machine. */
+/** Says that a command failed on a node that the user did not choose, and how to run it here: the node may be why. */
 export function failedThereText(node: string, command: JobSpec['command'], locks?: readonly string[]): string {
   const line = command.kind === 'line' ? command.line : commandText(command.argv);
   const fits = line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
-  // MESHWORK=off would bypass the locks.
+  // MESHWORK=off would bypass locks, so for a command with locks the advice is `run --local --lock …`.
   const named = locks?.map((name) => `--lock ${quote(name)}`).join(' ');
   const start = named === undefined ? 'MESHWORK=off' : ownCommand(`run --local ${named} -- `).trimEnd();
   const words = named !== undefined && command.kind === 'line' ? quote(line) : line;

@@ -30,7 +30,7 @@ export function splitCommand({ connect, home, json, words, options }: JobCall): 
     if (bytes.byteLength === 0) return;
     bar?.clear();
     isInLine = bytes.at(-1) !== NEWLINE;
-    // Without a reader the verdict still counts. Other faults of the output are reported when this process ends.
+    // If the output's reader has gone, the suite still runs to its verdict. Other write errors are reported at exit.
     await Promise.allSettled([writeTo(process[stream], bytes)]);
   };
   const onProgress = (line: string): void => void (isInLine || bar?.show(() => line, null, false));
@@ -38,7 +38,7 @@ export function splitCommand({ connect, home, json, words, options }: JobCall): 
   return withApi(connect, async (api) => {
     let run: SplitRun;
     try {
-      // The parts are other commands, which the project's patterns may not match.
+      // Find the locks by the whole suite's command: the project's lock patterns may not match the parts' commands.
       const locks = await allLocks(api, spec);
       run = await SplitRun.prepare(api, { spec: { ...spec, locks }, home, junit, write, onProgress });
     } catch (error) {

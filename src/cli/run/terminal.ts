@@ -1,3 +1,4 @@
+// Connects the user's terminal to a job's pseudo-terminal: raw mode, keys, signals, window size and job control.
 import { spawnSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
 import { isatty } from 'node:tty';
@@ -42,7 +43,7 @@ export function withTerminal(spec: JobSpec, stty: string[] = ownSttyWords()): Jo
   return { ...spec, terminal: terminalSize(), ...(stty.length === 0 ? {} : { context: { ...spec.context, stty } }) };
 }
 
-/** How a job's terminal begins, as far as users set it otherwise and stty(1) of Linux and macOS name it alike. */
+/** Defaults of a job's terminal, for the settings that users change and that stty(1) names alike on Linux and macOS. */
 const NEW_KEYS = 'intr=^C quit=^\\ erase=^? kill=^U eof=^D start=^Q stop=^S susp=^Z werase=^W lnext=^V'.split(' ');
 const NEW_FLAGS = '-iutf8 icrnl ixon -ixoff ixany echo echoe echok echoctl echoke iexten -noflsh -tostop'.split(' ');
 
@@ -57,7 +58,7 @@ export function sttyWordsOf(settings: string): string[] {
   return [...keys, ...opposites.filter((flag) => present.includes(flag))];
 }
 
-/** The same for the terminal at stdin. There are none if stdin is no terminal, or `stty` is missing. */
+/** The `stty` arguments that copy the terminal at stdin; none if stdin is no terminal, or `stty` is missing. */
 function ownSttyWords(): string[] {
   const env = { ...process.env, LC_ALL: 'C' };
   const { status, stdout } = spawnSync('stty', ['-a'], { stdio: ['inherit', 'pipe', 'ignore'], env, encoding: 'utf8' });
@@ -80,14 +81,15 @@ interface Borrower {
  * that mode is always reset. While this process is stopped or in the background, the terminal is the shell's.
  */
 export class LentTerminal {
+  /** Whether the user has cancelled the job by three quick Ctrl-C. */
   hasEndedJob = false;
-  /** What is typed for the job. */
+  /** The keys that the user types, as the stream for the job's stdin. */
   readonly keys = new PassThrough();
   readonly stty = ownSttyWords();
   readonly #isShell: boolean;
   /** Whether keys are left unread until the command wants some. */
   readonly #sparesKeys: boolean;
-  /** Null once keys are read. */
+  /** Watches for the command's first read of its terminal; null once this process reads keys. */
   #demand: KeyDemand | null = null;
   readonly #output = new KeyedQueue();
   #isRunning = false;
@@ -104,7 +106,7 @@ export class LentTerminal {
 
   private constructor({ isShell, tty, shim }: JobOptions) {
     this.#isShell = isShell === true;
-    // Unread, Ctrl-C is a signal to the whole process group. A script that calls `run` is promised that it gets none.
+    // Until keys are read, Ctrl-C signals the whole process group. A script that calls `run` must not get that signal.
     const maySignal = shim === true || isIdInUse(-process.pid);
     const hasUsualSignals = !this.stty.includes('intr') && !this.stty.includes('quit');
     this.#sparesKeys = !this.#isShell && tty !== true && maySignal && hasUsualSignals;
@@ -151,7 +153,7 @@ export class LentTerminal {
     if (event.kind === 'state') this.#setRunning(event.state === 'running' && event.node !== null);
   }
 
-  /** Handles a signal that stands for a key or for a closed window. @returns false if it is to end the job */
+  /** Handles a signal caused by a key or a closed window. @returns false if the caller should end the job instead */
   readonly takesSignal = (signal: StopSignal): boolean => {
     if (signal !== 'SIGHUP' || !this.#isShell) return signal === 'SIGINT' && this.#typeSignalKey(CTRL_C);
     this.#onClosed();
@@ -159,13 +161,13 @@ export class LentTerminal {
   };
 
   /**
-   * Shows output of the command by `write`. An editor's first bytes may ask the terminal something, and the answer must
-   * reach the editor. They may come before the event that the command runs.
+   * Shows the command's output by calling `write`. Output counts as proof that the command runs, since it may precede
+   * the `running` event: an editor's first bytes may query the terminal, and the reply must reach the editor.
    */
   show(bytes: Uint8Array, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
     this.#setRunning(true);
-    // A piece that may be a prompt waits for an answer, and later pieces must not overtake it.
+    // Output that may be a prompt is delayed (see KeyDemand), and the queue keeps later output from overtaking it.
     return this.#output.take('', () => this.#showNext(text, write));
   }
 
@@ -210,6 +212,7 @@ export class LentTerminal {
     else this.#onResize();
   };
 
+  /** Ends `lendTo`: restores the terminal's mode, removes all listeners and ends `keys`. */
   takeBack(): void {
     const job = this.#job;
     if (job === null) return;
@@ -241,7 +244,7 @@ export class LentTerminal {
     this.#read();
   }
 
-  /** Passes on the key of which this terminal has made a signal. @returns false if the signal stands for no key */
+  /** Sends the job the key that this terminal turned into a signal. @returns false if no key was sent */
   #typeSignalKey(key: number): boolean {
     if (this.#demand === null || this.#job === null || !this.#isRunning || this.hasEndedJob) return false;
     // The job's terminal echoes the key, too. Its echo overwrites the one here.
@@ -272,8 +275,8 @@ export class LentTerminal {
     this.#isRaw = raw;
     noteRawTerminal(raw);
     process.stdin.setRawMode(raw);
-    // The command's own terminal has made CR LF of LF where that was wanted, so this one must not do it again. Node.js
-    // leaves that on in raw mode, and restores the earlier state with its end.
+    // The job's terminal has already turned LF into CR LF as needed, so this one must not do it again. Node.js leaves
+    // output processing on in raw mode, hence `stty`. Leaving raw mode restores the earlier setting.
     if (raw) spawnSync('stty', ['-opost'], { stdio: ['inherit', 'ignore', 'ignore'] });
   }
 
@@ -307,7 +310,7 @@ export class LentTerminal {
     if (this.#job !== null && this.#demand === null && !this.#isGivenBack) process.stdin.resume();
   };
 
-  /** A shell must not see the end of its input. The daemon keeps it for `attach` once this process is gone. */
+  /** Stdin has closed. EOF would end a shell, so only this process exits; the daemon keeps the shell for `attach`. */
   readonly #onClosed = (): void => {
     if (!this.#isShell) return void this.keys.end();
     process.removeAllListeners('SIGHUP');
@@ -319,7 +322,7 @@ export class LentTerminal {
   readonly #restore = (): void => this.#setRaw(false);
 }
 
-/** Limits a size of the terminal. A terminal that does not know its size says 0, and gets `unknown`. */
+/** Clamps a terminal's width or height. A terminal that does not know its size reports 0; then `unknown` is used. */
 const cells = (count: number, unknown: number): number =>
   Math.min(CELLS_MAX, Math.max(1, Math.floor(count) || unknown));
 

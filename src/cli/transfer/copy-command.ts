@@ -12,7 +12,7 @@ import SCRIPT from './copy.sh' with { type: 'text' };
 import { printError, printJson } from '../output.ts';
 import { ownJobSpec } from '../job-options.ts';
 
-/** How much of the beginning, and of the end, of what one end says is kept. */
+/** How many bytes are kept of the beginning, and of the end, of the stderr of the sender or the receiver. */
 const SAID_BYTES_MAX = MIB;
 
 /** A path on a node; null is this machine. The path has a slash, so that no program takes it for an option. */
@@ -22,7 +22,7 @@ interface Place {
   readonly typed: string;
 }
 
-/** One end of a copy while it runs. Its lines are why it failed, or else its remarks. */
+/** The running sender or receiver of a copy. `lines` has its error messages, or its remarks if it succeeded. */
 interface End {
   readonly done: Promise<{ readonly ok: boolean; readonly lines: readonly string[] }>;
   readonly stop: () => void;
@@ -95,7 +95,7 @@ async function copy(api: ApiClient, from: Place, to: Place): End['done'] {
   return hasSenderEnded && !sent.ok ? sent : received;
 }
 
-/** Each node of the mesh may read the recorded output of a job. Nodes of earlier releases record all of it. */
+/** Whether the sender can skip recording its output, which any node could read. Earlier releases always record. */
 async function canLeaveUnrecorded(api: ApiClient, { node, typed }: Place): Promise<boolean> {
   if (node === null) return false;
   const spec = { ...ownJobSpec(`cp ${typed}`, node.id, ['true'], false), unrecorded: true };
@@ -111,7 +111,7 @@ interface Part {
   readonly write: (bytes: Uint8Array) => Promise<void>;
 }
 
-/** Starts one end. Its `done` never rejects. */
+/** Starts the sender or the receiver: as a job on `node`, or else as a child process. Its `done` never rejects. */
 function start(api: ApiClient, { node }: Place, { serves, words, stdin, write, unrecorded }: Part): End {
   const argv = ['sh', '-c', SCRIPT, 'sh', ...words];
   const said = new HeadAndTail(SAID_BYTES_MAX, SAID_BYTES_MAX);

@@ -11,7 +11,7 @@ import { cutToWidth, headerOf, painter, textTable, widthOf } from '../text-table
 const COMMAND_CELLS_MIN = 12;
 const OPEN_MS_MAX = 30_000;
 const ASK_MS = 100;
-/** The job of `ports open` only waits. While it runs, its origin may reach the port, and opens it again after restarts. */
+/** The job of `ports open` only sleeps. While it runs, its origin may forward the port, also after a restart. */
 const WAITING = ['sleep', '2147483647'];
 
 export function addPortsCommand(program: CliCommand): void {

@@ -10,7 +10,7 @@ import { copyOf, fileChange } from '../../agents/setup/settings-file.ts';
 import { agentClients } from '../../agents/setup/setup.ts';
 
 export interface Trace {
-  /** For people. */
+  /** A description of the item for the user. */
   readonly what: string;
   readonly remove: () => unknown;
 }
@@ -31,7 +31,7 @@ export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
     what: `the entries of meshwork in ${path}`,
     remove: () => {
       make();
-      // The copy has nothing but these entries that the file lacks.
+      // Delete the backup, too: apart from meshwork's entries, it holds nothing that the file lacks.
       rmSync(copyOf(path), { force: true });
     },
   }));
@@ -78,7 +78,7 @@ const addedPackage = (): string => join(homedir(), '.local/lib/meshwork');
 const isPackage = (folder: string): boolean =>
   existsSync(join(folder, 'dist/cli.js')) && !existsSync(join(folder, '.git'));
 
-/** The program that `add` put here, with what an interrupted `add` or `upgrade` has left. A checkout stays. */
+/** The program that `add` installed here, and leftovers of an interrupted `add` or `upgrade`. A git checkout stays. */
 export function programTraces(packageFolder: string): Trace[] {
   const [lib, bin] = [addedPackage(), join(homedir(), '.local/bin/meshwork')];
   const upgrades = [lib, packageFolder].map((folder) => join(dirname(folder), `.${basename(folder)}.upgrade`));
@@ -92,7 +92,7 @@ export function programTraces(packageFolder: string): Trace[] {
 
 /** The line that removes this program, if npm has installed or linked it; else null. */
 export function npmLine(packageFolder: string): string | null {
-  // A link of npm leads to a checkout, so then only the path by which the program was called has the prefix.
+  // After `npm link` the package is a checkout, so only the path by which the program was called shows npm's prefix.
   const prefixes = [dirname(dirname(dirname(packageFolder))), dirname(dirname(process.argv[1] ?? '/'))];
   const isAt = (path: string): boolean => ifThere(() => realpathSync(path), UNREADABLE) === packageFolder;
   const global = prefixes.find((prefix) => isAt(join(prefix, 'lib/node_modules/meshwork')));

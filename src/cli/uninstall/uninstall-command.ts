@@ -32,15 +32,15 @@ export function addUninstallCommand(program: CliCommand): void {
     .runs(uninstallCommand);
 }
 
-/** A stopped node is started, since only its daemon can tell the other nodes. If the node stays, it is stopped again. */
+/** `uninstall`. Starts a stopped daemon, which alone can tell the other nodes, and stops it if the node is kept. */
 async function uninstallCommand(context: CliContext, typed: UninstallOptions): Promise<number> {
   const { home, cliPath } = context;
   const interrupt = new AbortController();
-  // Else Ctrl-C would leave a daemon running that was started only for this. A second one ends this process at once.
+  // Catch Ctrl-C, or it would leave a daemon running that was started only for this. A second one exits at once.
   process.on('SIGINT', () => (interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort()));
   const options = { ...typed, interrupt: interrupt.signal };
   if (!hasNode(home)) return uninstall(context, options, null, () => storedFindings(home));
-  // A service would keep these flags for later starts.
+  // The daemon gets the UNHEARD flags only if there is no service, which would keep them for later starts.
   const flags = (await installedService(home)) === null ? UNHEARD : [];
   const daemon = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
   if (typeof daemon === 'string') {
@@ -88,12 +88,12 @@ async function uninstall(
   if (!force) refuseLosses(found, context.json);
   if (!yes && removes.length > 0) {
     await requireConsent(context.json, 'Remove all this?');
-    // A job may have begun while the question was open.
+    // Check again, since a job may have started while the user was being asked.
     if (!force) refuseLosses(await find(), true);
   }
   if (interrupt.aborted) return interrupted('nothing was changed');
   const reported = api === null ? [] : await leaveMesh(api, found.jobs);
-  // The service would start a daemon that failed while it went down, and that would write its files anew.
+  // Stop the service, or it would restart a daemon that failed during shutdown, which would recreate its files.
   await stopService(context.home);
   const faults: string[] = [];
   for (const { what, remove } of traces) {
@@ -105,7 +105,7 @@ async function uninstall(
       faults.push(`! not removed: ${what}: ${messageOf(error)}`);
     }
   }
-  // This process saves its own code there when it exits, so the cache goes after that.
+  // This process writes to the code cache when it exits, so the cache is deleted after that.
   process.on('exit', () => rmSync(codeCacheFolder() ?? '', { recursive: true, force: true }));
   const summary = removes.length === 0 ? 'There was nothing to remove.' : 'Removed.';
   const after = [...reported, ...faults].map((line) => escapeControls(line));
@@ -122,7 +122,7 @@ function interrupted(state: string): number {
 const listed = (title: string, items: readonly string[]): string[] =>
   items.length === 0 ? [] : [title, ...items.map((item) => `  ${item}`)];
 
-/** @param namesThem whether the user has not seen them yet */
+/** Throws if uninstalling would lose work. @param namesThem lists the losses, if the user has not seen them yet */
 function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
   if (losses.length === 0) return;
   const remedy = `Save it first, or give it up by \`${ownCommand('uninstall --force')}\``;
@@ -130,7 +130,7 @@ function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
   throw new MeshError('refused', `work would be lost${which}; nothing was changed. ${remedy}`);
 }
 
-/** All that is removed on this machine, in order. What the account's nodes share stays while its usual one does. */
+/** What to remove on this machine, in order. The program and agents' settings stay if another node is the default. */
 async function tracesOf(context: CliContext, roots: readonly string[]) {
   const { home, cliPath } = context;
   const { npmLine, ownLineNotices, programTraces, repositoryTraces, settingsTraces } = await import('./traces.ts');
@@ -147,7 +147,7 @@ async function tracesOf(context: CliContext, roots: readonly string[]) {
   return { traces, npm: npmLine(folder), notices: ownLineNotices() };
 }
 
-/** Ends the jobs, since no tree goes while one runs in it, then leaves the mesh. @returns what the other nodes did */
+/** Ends the jobs, since a tree in use can't be deleted, then leaves the mesh. @returns notices about the other nodes */
 async function leaveMesh(api: ApiClient, jobs: readonly string[]): Promise<string[]> {
   for (const job of jobs)
     await api.call('cancel', { job }).catch(nullOn('job_finished')).catch(nullOn('job_unreachable'));
@@ -175,7 +175,7 @@ interface NodeFindings {
   readonly notices: readonly string[];
 }
 
-/** What the node's files alone tell. @param running these jobs are named elsewhere */
+/** The findings from the node's files alone, without its daemon. @param running jobs that the caller reports itself */
 async function storedFindings(home: Home, running: readonly string[] = []): Promise<NodeFindings> {
   const { projectRecords } = await import('../../client/project-records.ts');
   const { projects, pending } = projectRecords(home);

@@ -18,7 +18,7 @@ export interface JobSource<T, O extends JobOutput> {
   readonly specOf: (item: T) => JobSpec;
   /** Called for each execution of a job. */
   readonly outputOf: (item: T) => O;
-  /** Directory of the jobs. The history is asked about it, and refusals name it. */
+  /** The jobs' working directory. It is used to look up earlier durations, and in reports of refused jobs. */
   readonly cwd: string;
 }
 
@@ -40,7 +40,7 @@ export class Job<T, O extends JobOutput> {
   /** Resolves with the end of the job, after all of its output was taken. Never rejects. */
   readonly ended: Promise<RunReport>;
   output: O;
-  /** Whether its command runs or has run. Unlike `runningSinceMs`, this holds while its changes come home, too. */
+  /** Whether the command has started. Unlike `runningSinceMs`, this stays set while its changes are synced back. */
   hasBegun = false;
   readonly #api: BatchApi;
   readonly #dispatch: Dispatch;
@@ -92,7 +92,7 @@ export class Job<T, O extends JobOutput> {
     }
   }
 
-  /** Keeps one execution, by default the first. @returns the other one, which is ended */
+  /** Keeps one execution, by default the first, and cancels the other. @returns the cancelled one, if there was one */
   settle(kept = this.#copies[0]): Copy<O> | null {
     this.#secondCopy = 'no';
     const other = this.#copies.find((one) => one !== kept);
@@ -140,7 +140,7 @@ export class Job<T, O extends JobOutput> {
     void handle.result.then((run) => this.#ended(copy, run));
   }
 
-  /** The first execution whose command ended counts. One that could not run leaves the job to the other one. */
+  /** The first execution whose command ends gives the result. If one could not run, the other one goes on alone. */
   #ended(copy: Copy<O>, run: RunReport): void {
     if (!this.#copies.includes(copy)) return;
     const other = this.#copies.find((one) => one !== copy);

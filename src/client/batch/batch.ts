@@ -15,12 +15,13 @@ const CHECK_MS = 250;
 
 export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
   readonly items: AsyncIterable<T> | Iterable<T>;
-  /** The item's command as the history knows it. With it, earlier durations decide the order and the time left. */
+  /** The item's command as the job history records it. If given, earlier durations set the order and the time left. */
   readonly commandOf?: ((item: T) => string) | undefined;
+  /** How many jobs may be under way at once. */
   readonly width: number;
-  /** Each job is treated like one of `run`: a light command then needs no slot. */
+  /** Gives the jobs no batch id, so each is treated like a job of `run`: a light command then needs no slot. */
   readonly areAlone?: boolean;
-  /** Short items may go in groups. They can't be left in the background then. */
+  /** Whether several short items may be sent as one job (a group). They can't be left in the background then. */
   readonly groups?: boolean;
   readonly halt?: Halt | null;
   /** Called when `halt` is reached while jobs are running or left. */
@@ -33,7 +34,7 @@ export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
   readonly isFull?: () => boolean;
 }
 
-/** The state of a batch for a progress bar. What the end of the batch cancelled has neither finished nor failed. */
+/** A batch's state for a progress bar. Jobs cancelled by stopping the batch count as neither finished nor failed. */
 export interface Progress {
   readonly finished: number;
   readonly failed: number;
@@ -47,8 +48,8 @@ export interface Progress {
 
 /**
  * Runs a job for each item of `map` or `parallel_execute`. Items are read as they come. At most `width` jobs run at
- * once, and their results are printed in the order of the items. The longest are started first, but one place is for
- * the first item that waits, so that printing goes on however much output of the others waits.
+ * once, and their results are printed in the order of the items. The longest start first, but one of the `width` places
+ * is reserved for the earliest waiting item, so that printing goes on however much later output is buffered.
  */
 export class Batch<T, O extends JobOutput> {
   readonly #api: BatchApi;
@@ -104,7 +105,7 @@ export class Batch<T, O extends JobOutput> {
     this.#wakeWaiting();
   }
 
-  /** Lets the running jobs go on in the background; for this batch they end unfinished. */
+  /** Lets the running jobs go on in the background. The batch gets an unfinished result for each of them. */
   detach(): void {
     for (const job of this.#running) job.detach();
   }
@@ -147,7 +148,7 @@ export class Batch<T, O extends JobOutput> {
     this.#wakeWaiting();
   }
 
-  /** Lines up the items read meanwhile, with the history's estimates if the plan wants them, and starts what may run. */
+  /** Queues the newly read items, with estimated durations if the plan has `commandOf`, and starts what may run. */
   async #lineUp(): Promise<void> {
     if (this.#isAsking) return;
     this.#isAsking = true;

@@ -7,15 +7,15 @@ import type { JobHandle, JobIo } from '../job-session.ts';
 import { GroupFollower, type GroupMember } from './group-follower.ts';
 import { GroupSizes } from './group-sizes.ts';
 
-/** How many items wait here to be put into groups. */
+/** The batch stops supplying extra items for groups once this many wait here. */
 const LINE_MAX = 1024;
 /** Only a few groups wait for a slot, because later ones can be sized from more measurements. */
 const GROUPS_WAITING_MAX = 2;
-/** A job that runs or waits for so long shows that there is no use in keeping items for groups. */
+/** If a job runs or waits for this long, holding items back to form groups is of no use. */
 const LONG_MS = 1000;
 /** The commands of a group must fit into one line, also when each is quoted. */
 const GROUP_CHARS_MAX = 24_000;
-/** With these errors the daemon has not taken a job. */
+/** These errors mean that the daemon has not accepted a job. */
 const NOT_TAKEN: readonly string[] = ['protocol_mismatch', 'bad_argument', 'limit', 'queue_full'];
 
 export type ItemHandle = Pick<JobHandle, 'cancel' | 'detach'> & { readonly result: Promise<RunReport> };
@@ -23,7 +23,7 @@ export type ItemHandle = Pick<JobHandle, 'cancel' | 'detach'> & { readonly resul
 export interface DispatchPlan {
   /** How many jobs may be under way at once. A group is one job, since it runs one item at a time. */
   readonly width: number;
-  /** Whether short items may go in groups. All items then differ by their commands alone. */
+  /** Whether several short items may be sent as one job. If so, the items must differ only in their commands. */
   readonly groups: boolean;
   readonly halts: boolean;
   /** Called when further jobs may be submitted, although no item has ended. */
@@ -38,12 +38,12 @@ interface Item extends GroupMember {
   /** True if the item is submitted as a job of its own. */
   isAlone: boolean;
   isCancelled: boolean;
-  /** Null while it waits here. */
+  /** The job that runs the item; null while the item has not been sent. */
   job: Pick<JobHandle, 'cancel' | 'detach'> | null;
 }
 
 interface SentJob {
-  /** A group whose last item has proved slow counts as a single job. */
+  /** Whether the job is a group. It is reset if the group's last item proves slow. */
   isGroup: boolean;
   /** A job holds a slot while it is `starting` or `running`, and none while its changes come home. */
   stage: 'waiting' | 'starting' | 'running' | 'returning';
@@ -51,7 +51,7 @@ interface SentJob {
   sinceMs?: number;
 }
 
-/** The items of a group share one attempt and one tree, have no input, and can't go on in the background. */
+/** Whether an item may join a group, whose items share one attempt and tree, get no stdin and can't be detached. */
 function fitsGroup({ retries, idempotent, durable, terminal, stdin, sync }: JobSpec): boolean {
   const hasOwnTree = sync?.clean === true || sync?.returns === false;
   return retries === 0 && !idempotent && !durable && terminal === null && !stdin && !hasOwnTree;
@@ -75,7 +75,7 @@ export class Dispatch {
     this.#sizes = new GroupSizes(plan.halts);
   }
 
-  /** Whether more items than the width should be submitted, to fill groups. */
+  /** Whether the batch should supply more than `width` items, so that groups can be filled. */
   get wantsMore(): boolean {
     return this.#sizes.areItemsShort && this.#line.length < LINE_MAX;
   }
@@ -86,7 +86,7 @@ export class Dispatch {
     for (const item of this.#line.splice(0)) endUnsent(item);
   }
 
-  /** Takes an item. It may wait until the next `flush`. @param estimateMs what the history says of it */
+  /** Accepts an item, which may wait until the next `flush`. @param estimateMs its duration according to the history */
   submit(spec: JobSpec, io: Item['io'], estimateMs: number | null): ItemHandle {
     let end: Item['end'] = () => undefined;
     const result = new Promise<RunReport>((resolve) => (end = resolve));
@@ -101,7 +101,7 @@ export class Dispatch {
     };
   }
 
-  /** Submits the items that wait here, as far as the limits allow. One limit passes with time. */
+  /** Submits waiting items as far as the limits allow. Call it periodically, since one limit (LONG_MS) expires. */
   flush(): void {
     while (this.#jobs.size < this.#plan.width) {
       const count = this.#nextCount();
@@ -113,7 +113,7 @@ export class Dispatch {
     }
   }
 
-  /** Whether a job of so many items should wait here, where it can still become part of a better one. */
+  /** Whether the next job, of this many items, should be held back, since its items may yet form a better group. */
   #isQueueFull(items: number): boolean {
     if (items > 1) return this.#count(({ isGroup, stage }) => isGroup && stage === 'waiting') >= GROUPS_WAITING_MAX;
     const jobs = [...this.#jobs.values()];
@@ -204,7 +204,7 @@ export class Dispatch {
       this.#plan.onCapacity();
     });
     for (const item of items) {
-      // A batch that starts no more jobs cancels those that wait. That must not end the item that runs before them.
+      // A halting batch cancels its waiting items. That must not cancel the group while an earlier item of it runs.
       const cancel = (signal?: StopSignal): void => {
         const stage = this.#jobs.get(job)?.stage;
         if (stage === 'waiting' || (stage !== undefined && follower.current === item)) job.cancel(signal);
@@ -224,7 +224,7 @@ export class Dispatch {
       item.io.onEvent?.({ kind: 'state', state: 'queued', node: null, detail: 'waits for a slot' });
       if (item.isCancelled) endUnsent(item);
     }
-    // They go first: if later items filled the buffer while waiting to be printed, an earlier one would never be sent.
+    // Restore the original order: if later items filled the output buffer, an earlier one would never be sent.
     this.#line = [...items.filter(({ isCancelled }) => !isCancelled), ...this.#line].sort((a, b) => a.place - b.place);
     this.#plan.onCapacity();
   }

@@ -1,4 +1,4 @@
-/** A job that has run longer than expected is assumed to need this share of its age again. */
+/** A job that has run longer than expected is assumed to need this fraction of its run time so far to finish. */
 const OVERDUE_SHARE = 0.1;
 /** A job at the end of its batch gets a second copy elsewhere once it has run this many times as long as expected. */
 const TAIL_FACTOR = 1.5;
@@ -18,7 +18,7 @@ export interface WorkLeft {
 export class Durations {
   #count = 0;
   #sumMs = 0;
-  /** Finished jobs that the history knew: the sum of its estimates, and of the times that these jobs really took. */
+  /** For the finished jobs that had an estimate: the sum of the estimates, and the sum of their real durations. */
   #estimatedMs = 0;
   #foretoldTookMs = 0;
   readonly #latestMs: number[] = [];

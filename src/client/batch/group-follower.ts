@@ -5,7 +5,7 @@ import type { JobIo } from '../job-session.ts';
 
 type Handler = JobIo['onStdout'];
 
-/** Splits one output of a group among its items. It buffers the bytes until it learns where each item's ends. */
+/** Splits a group's stdout or stderr among its items. It buffers the bytes until it knows each item's byte count. */
 class OutputSplitter {
   readonly #handlers: readonly Handler[];
   readonly #onDealt: () => void;
@@ -23,7 +23,7 @@ class OutputSplitter {
     return this.#pending?.[index] === 0;
   }
 
-  /** Only the first call counts. The bytes are passed on without back pressure, since they are in memory anyway. */
+  /** Sets the items' byte counts; only the first call does. Buffered bytes are passed on without back pressure. */
   setSizes(sizes: readonly number[]): void {
     this.#pending ??= [...sizes];
     for (const bytes of this.#kept.splice(0)) void this.take(bytes);
@@ -57,9 +57,9 @@ export interface GroupMember {
   end(run: RunReport): void;
 }
 
-/** Follows one group for its members: each gets its own output and result, or goes back because it has not begun. */
+/** Follows the job of a group, and gives each item its output and result. Items that never began go to `giveBack`. */
 export class GroupFollower<M extends GroupMember> {
-  /** The node has said which items have begun. */
+  /** Whether the executor has reported which items have begun. */
   isKnown = false;
   readonly #members: M[];
   readonly #giveBack: (members: readonly M[]) => void;
@@ -81,7 +81,7 @@ export class GroupFollower<M extends GroupMember> {
     return this.#members;
   }
 
-  /** The member that stands for the group: it hears of the group's state. */
+  /** The member that receives the group's state events: the first, or once that is known, the last that has begun. */
   get current(): M | undefined {
     return this.isKnown ? this.#members.at(-1) : this.#members[0];
   }
@@ -98,7 +98,7 @@ export class GroupFollower<M extends GroupMember> {
     };
   }
 
-  /** Call this with the group's result. Unless a command has ended, members without a result of their own get it. */
+  /** Ends the remaining members. One without a result gets the group's, or `lost` if the group's command ended. */
   finish(whole: RunReport): void {
     for (const splitter of this.#splitters) splitter.setSizes([]);
     const lost = new MeshError('lost', "this machine's daemon has no record of how it ended");

@@ -1,21 +1,21 @@
 import { median } from '../../util/index.ts';
 import { GROUP_ITEMS_MAX, ITEM_MS_MAX } from '../../protocol/groups.ts';
 
-/** What a job costs beside its command even on the fastest link: daemons place it and scan the project's files. */
+/** The overhead of a job even on the fastest link: the daemons schedule it and scan the project's files. */
 const JOB_MS_MIN = 100;
-/** Items are short if they take at most so many times what a job costs. Longer ones gain little from a group. */
+/** An item is short if it takes at most this many times a job's overhead. Longer ones gain little from a group. */
 const SHORT_JOBS = 4;
-/** A group is planned to work so many times as long as a job costs, but no longer than its results should wait. */
+/** A group is sized to run this many times a job's overhead, but at most PLANNED_MS_MAX, since its results wait. */
 const PLANNED_JOBS = 30;
 const PLANNED_MS_MAX = 5000;
 /** The batch learns the number of slots only as its jobs get them, so at first it assumes this many. */
 const SLOTS_MIN = 2;
-/** Items have proved short or long when as many have ended as there are slots, or this many. */
+/** Items are judged short or long once one per slot has ended, or this many if that is fewer. */
 const SAMPLES_ENOUGH = 4;
 const SAMPLES_MAX = 16;
-/** After so many groups that ran nothing, the batch does without groups. */
+/** After this many groups that ran none of their items, the batch stops using groups. */
 const IN_VAIN_MAX = 3;
-/** The bounds for a batch that may halt are low, since a running group still starts the rest of its items. */
+/** Lower limits for a batch with `--halt`, since a running group still starts the rest of its items. */
 const HALTING = { itemsMax: 16, shortMs: 100 };
 
 /** Decides how many items of a batch go into the next group, by how long the latest items and their dispatch took. */
@@ -30,8 +30,8 @@ export class GroupSizes {
   }
 
   /**
-   * Whether further items should wait for a later group instead of going alone now. Until the items have proved short
-   * or long, one job is tried in each slot and one behind it. Items that are almost short get only a short queue.
+   * Whether further items should wait for a later group instead of being sent singly now. Until the items have proved
+   * short or long, two jobs per slot are sent: one runs, one waits. Items that are almost short get only a short queue.
    */
   hasEnoughJobs(underWay: number, waiting: number): boolean {
     if (this.#isOnTrial) return underWay + this.#latest.length >= 2 * this.#slots;
@@ -55,14 +55,14 @@ export class GroupSizes {
     return this.#halts ? HALTING.shortMs : Math.min(ITEM_MS_MAX, SHORT_JOBS * this.#jobMs);
   }
 
-  /** What a job costs on the links that the batch uses. Its files take about as many round trips as its dispatch. */
+  /** A job's overhead on the links that the batch uses. Syncing files takes about as many round trips as dispatch. */
   get #jobMs(): number {
     return Math.max(JOB_MS_MIN, this.#isOnTrial ? 0 : 2 * median(this.#latest.map(({ dispatchMs }) => dispatchMs)));
   }
 
   /**
-   * Groups get smaller towards the end, so that all slots finish together (factoring; Hummel, Schonberg and Flynn,
-   * 1992). But none has less work than a job costs.
+   * How many of the waiting items go into the next group. Groups shrink towards the end, so that all slots finish
+   * together (factoring; Hummel, Schonberg and Flynn, 1992), but none has less work than a job's overhead.
    */
   next(waiting: number): number {
     if (!this.areItemsShort) return 1;
@@ -71,12 +71,12 @@ export class GroupSizes {
     return Math.min(this.#halts ? HALTING.itemsMax : GROUP_ITEMS_MAX, planned, share);
   }
 
-  /** @param dispatchMs the time from asking for a slot to the start of the item's job, without its files */
+  /** Records an item's duration. @param dispatchMs the time from asking for a slot to the start, without file sync */
   noteItem(itemMs: number, dispatchMs: number): void {
     this.#latest = [...this.#latest.slice(1 - SAMPLES_MAX), { itemMs, dispatchMs }];
   }
 
-  /** An item in a group was slow. The next ones may be like it, so they go alone until they have shown otherwise. */
+  /** An item in a group was slow. The next may be, too, so items are sent singly until they prove short again. */
   noteSlow(): void {
     this.#latest = [];
   }

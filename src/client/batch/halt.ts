@@ -33,8 +33,8 @@ export async function endJob(api: Pick<BatchApi, 'call'>, job: string): Promise<
 }
 
 /**
- * Watches over a batch whose jobs were left in the background, until all have ended: once `halt` is reached, ends the
- * others (`now`), or those of them whose command has not begun (`soon`). `before` counts jobs that ended earlier.
+ * Enforces `halt` for jobs that were left in the background, until all have ended. Once it is reached, cancels the
+ * other jobs (`now`), or only those that have not begun (`soon`). `before` counts the jobs that ended earlier.
  */
 export async function keepHalt(
   api: Pick<BatchApi, 'call'>,

@@ -8,7 +8,7 @@ export interface Waiting<T> {
   readonly estimateS: number | null;
 }
 
-/** At least this many entries of jobs that were taken already may stay in `#byLength`. */
+/** `#byLength` may keep this many stale entries, of items that were already taken, before it is cleaned up. */
 const TAKEN_MAX = 1024;
 
 /**
@@ -55,7 +55,7 @@ export class WaitingItems<T> {
     return first;
   }
 
-  /** Unknown items count as the mean of the known ones; equal ones keep their order. */
+  /** Takes the item with the longest estimate. One without an estimate counts as average; ties keep their order. */
   takeLongest(): Waiting<T> | null {
     if (!this.#isSorted) {
       const meanS = this.#knownS / Math.max(1, this.#knownCount);
@@ -69,9 +69,9 @@ export class WaitingItems<T> {
   }
 }
 
-/** Size of one question to the history: half a frame of the control socket. */
+/** The size of one `estimate` request to the daemon: half a frame of the control socket. */
 const QUESTION_BYTES_MAX = 512 * KIB;
-/** The history compares no more of a command, so longer ones are not asked for. */
+/** The history compares only this many characters of a command, so no estimate is requested for longer ones. */
 const COMMAND_CHARS_MAX = 4096;
 
 /** Seconds that each command took before; null or no entry if unknown. Never fails, since estimates only save time. */
