@@ -74,7 +74,7 @@ export function environmentOf(
   return names.size === 0 ? { env: sent } : { env: sent, named_env: [...names] };
 }
 
-/** The locks that a user names. @param option the option's name, with which a refusal begins */
+/** Validates the lock names that a user gave. @param option the option's name, which begins the error message */
 export function locksAsked(names: readonly string[] = [], option: string): Pick<JobSpec, 'locks'> {
   const odd = names.find((name) => !LOCK_NAME.test(name));
   const fault = odd === undefined ? `: give at most ${LOCKS_MAX}` : ` ${JSON.stringify(odd)}: give ${LOCK_NAME_TEXT}`;
@@ -103,6 +103,6 @@ export function agentSessionOf(env: NodeJS.ProcessEnv): string | null {
 
 /** The locks of a command, with those that its project gives it; undefined if it has none. */
 export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {
-  // If the daemon is older, or the project's settings are wrong, the job itself says so.
+  // The daemon refuses this if it is too old or the project's settings are wrong. The job itself reports that later.
   return ((await api.call('classify', { spec }).catch(nullIfRefused)) ?? spec).locks?.slice();
 }

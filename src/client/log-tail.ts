@@ -25,7 +25,7 @@ export async function offsetOfTail(api: ApiClient, log: Log, lines: number): Pro
 /** Matches `sizeText` of src/protocol/job-query.ts. */
 const SIZE_TEXT = / has (\d+) bytes?;/;
 
-/** Reads past the end of a log, since the refusal names its size. The record of a running job lacks that size. */
+/** Gets a log's size from the error for a read past its end, since the record of a running job lacks the size. */
 async function sizeOf(api: ApiClient, log: Log): Promise<number> {
   try {
     const request = { ...log, offset: Number.MAX_SAFE_INTEGER, follow: false };
@@ -39,7 +39,7 @@ async function sizeOf(api: ApiClient, log: Log): Promise<number> {
   }
 }
 
-/** The offsets behind the newlines of a piece, in order: all of them, or at least the last `wanted`. */
+/** The offsets at which lines begin within a byte range, in order: all of them, or at least the last `wanted`. */
 async function lineStarts(api: ApiClient, log: Log, from: number, to: number, wanted: number): Promise<number[]> {
   const enough = new AbortController();
   let starts: number[] = [];

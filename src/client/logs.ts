@@ -70,7 +70,7 @@ function gapsIn(answer: ApiResults['logs'], offset: number, nextOffset: number):
 
 type PieceRequest = LogsRequest & { readonly attempt: number | null };
 
-/** Reads up to a gap, a new attempt, the end, or the loss of the connection: then `answer` is null. */
+/** Reads up to a gap, a new attempt or the end of the log. `answer` is null if the connection was lost first. */
 async function readPiece(link: DaemonLink, request: PieceRequest, io: LogsIo) {
   const connection = await link.connection();
   if (connection.closed) throw connectionLost('the connection is closed');

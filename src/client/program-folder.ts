@@ -7,7 +7,7 @@ import { hasCode, MeshError, MIB, namesOf } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { acquireLock, type Lock } from '../settings/daemon-lock.ts';
 
-/** Five times what the package needs as JSON. It bounds the packed and the unpacked form. */
+/** The size limit of the package, compressed or not. It is five times the size of the package as JSON. */
 export const PACKAGE_BYTES_MAX = 80 * MIB;
 /** The folder within the package that has the program from before the last upgrade. */
 export const PREVIOUS = '.previous';
@@ -63,7 +63,7 @@ export function unpackProgram(packed: Buffer, to: string): void {
   }
 }
 
-/** Why the folder must stay as it is, and what to do; null if it is this account's and holds nothing but the package. */
+/** Why an upgrade must not replace the folder, and what to do; null if it is ours and holds only the package. */
 export function whyIrreplaceable(root: string): string | null {
   const own = ['package.json', 'node_modules', '.DS_Store', PREVIOUS, ...(manifestOf(root).files ?? [])];
   const others = readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));

@@ -4,12 +4,12 @@ import { DAY_MS } from '../util/index.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import type { Home } from './home-paths.ts';
 
-/** Marks are deleted after this time, so the end of a job that is older is no news either. */
+/** Marker files are deleted after this time, so a job that ended longer ago must not be reported as new. */
 export const SEEN_KEPT_MS = 7 * DAY_MS;
 const READING = 'reading';
 const NOT_MADE = [...UNSEEN, 'EEXIST', 'ENOSPC', 'EDQUOT', 'EROFS'];
 
-/** Marks, by empty files that the MCP server and the hooks share, which ends of jobs an agent's session has seen. */
+/** Records which job endings an agent's session has seen, as empty marker files shared by MCP server and hooks. */
 export class SeenEnds {
   readonly #folder: string;
   readonly #session: string;
@@ -20,7 +20,7 @@ export class SeenEnds {
     this.#session = encodeURIComponent(session);
   }
 
-  /** @returns false if the end was marked already, or can't be: news that is not marked would come again and again */
+  /** Marks a job's end as seen. @returns false if it already was, or can't be: reporting it would then repeat */
   mark(job: string): boolean {
     ifThere(() => mkdirSync(this.#folder, { mode: 0o700 }), NOT_MADE);
     return ifThere(() => writeFileSync(this.#fileOf(job), '', { flag: 'wx' }), NOT_MADE) !== null;
@@ -30,7 +30,7 @@ export class SeenEnds {
     return existsSync(this.#fileOf(job));
   }
 
-  /** Whether a tool call is under way that may be about to show an end. */
+  /** Whether an MCP tool call is in progress that may be about to tell the agent that a job has ended. */
   get isReading(): boolean {
     return this.has(READING);
   }

@@ -15,7 +15,7 @@ export class OutputReader {
   #fault: Fault = null;
   #last: Promise<void> = Promise.resolve();
   #stream: { abort(): void } | null = null;
-  /** Resolves when the latest stream has ended, which `#end` says. */
+  /** Resolves when the latest stream has ended. `#end` is its resolve function. */
   #ended: Promise<void> = Promise.resolve();
   #end = (): void => undefined;
 

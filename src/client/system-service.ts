@@ -21,7 +21,7 @@ const RECHECK_MS = 50;
 const HASH_CHARS = 12;
 /** More than any unit or property list with a long PATH. */
 const UNIT_BYTES_MAX = 16 * KIB;
-/** Folders of PATH that belong to one shell or project, and so must not go into a service. */
+/** Temporary or relative folders of PATH: they belong to one shell or project, and must not go into a service. */
 const PASSING_FOLDER = /\/fnm_multishells\/|\/node_modules\/\.bin$|^(?!\/)/;
 const CONTROL = /\p{Cc}/u;
 
@@ -54,7 +54,7 @@ const serviceNameOf = (home: Home): string =>
 export function lastingSearchPath(path: string): string {
   const node = lastingPath(process.execPath);
   const given = path.split(delimiter).filter((folder) => !PASSING_FOLDER.test(folder) && !isShimFolder(folder));
-  // Jobs find the Node.js that runs the daemon, also where a version manager has moved it since.
+  // Jobs must find the Node.js that runs the daemon, even if a version manager has moved it since.
   const folders = given.includes(dirname(node)) ? given : [dirname(node), ...given];
   return [...new Set(folders)].join(delimiter);
 }
@@ -103,7 +103,7 @@ export class SystemService {
     return this.#record?.env ?? {};
   }
 
-  /** True if somebody changed the file after meshwork wrote it, or made it. */
+  /** True if the service file was edited after meshwork wrote it, or was not written by meshwork at all. */
   get isForeign(): boolean {
     const text = this.#fileText();
     return text !== null && sumOf(text) !== this.#record?.sum;
@@ -118,7 +118,7 @@ export class SystemService {
     throw new MeshError('refused', `${text}. ${remedy}${apart}`);
   }
 
-  /** Tries whether the file can be written, before a daemon is ended for the service. @throws MeshError `io` */
+  /** Checks that the service file can be written, before a running daemon is stopped. @throws MeshError `io` */
   requireDiskSpace(): void {
     try {
       mkdirSync(dirname(this.file), { recursive: true });

@@ -1,5 +1,5 @@
 // Finds the servers on localhost that a command may need, such as a database. The command may run elsewhere only if
-// tunnels can lead their ports back here.
+// their ports can be "led back": tunnelled from the executor's localhost to this machine.
 import { relative, resolve } from 'node:path';
 import { escapeControls, isAtOrBelow, type JobId, KIB, type NodeId } from '../util/index.ts';
 import type { NamedPort } from './rules/environment/local-ports.ts';
@@ -39,9 +39,9 @@ export interface ServerAccess {
 }
 
 interface Served {
-  /** The terms of the job's project, extended by the restrictions that the servers cause. */
+  /** The project's constraints on where the job may run, plus those that the local servers cause. */
   readonly workspace: WorkspaceTerms | null;
-  /** Why the command should stay, if a port can't lead back; else null. */
+  /** Why the command should stay on this machine, if a port that it needs can't be tunnelled; else null. */
   readonly served: StaysHere | null;
   readonly ports: JobContext['ports'];
 }
@@ -86,7 +86,7 @@ export async function withServers(leaving: Leaving, access: ServerAccess | undef
   const needed = [...inherited, ...ofLine].filter(({ port }) => listening.has(port));
   const [first] = needed;
   if (first === undefined) return { ...NOT_SERVED, workspace: terms };
-  // Automatic routing can avoid nodes of older releases only through the terms of a project.
+  // Automatic routing can avoid older nodes, which have no tunnels, only through `terms`, which need a project.
   const mayLead = access !== undefined && spec.ports !== 'none' && (terms !== null || isNamed);
   const knownThere = mayLead ? [...localPortsNamedBy(access.sent(leaving)), ...ofLine] : [];
   const usable = knownThere.filter(({ port, isUsual }) => isUsual && listening.has(port));

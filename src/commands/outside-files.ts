@@ -145,7 +145,7 @@ export function whatItSurelyChanges({ roots, cwd }: Place, files: readonly Named
   return whatItChanges({ cwd, roots: [...roots, '/tmp', '/private/tmp', tmpdir()] }, { files: known, doubt: null });
 }
 
-/** The tie of a command that needs something which other nodes lack. */
+/** The reason to stay on this machine for a command that needs something which other nodes lack. */
 export const lacking = (reason: StaysHere | null): ReasonToStay | null =>
   reason && { reason, there: (node) => `on ${node} that is something else, or missing` };
 

@@ -1,3 +1,4 @@
+// Adapters (see `Runner` in runner.ts) that let a suite of vitest, jest or `node --test` be split across nodes.
 import { basename, dirname } from 'node:path';
 import { z } from 'zod';
 import { type Call, type LeftFiles, type Report, type Runner, RunsWhole, type TestCase } from './runner.ts';
@@ -26,7 +27,7 @@ const jestReport = z.object({
   ),
 });
 
-/** @param skipped the states of tests that were not to run. `pending` is one for jest, but a crash for vitest */
+/** @param skipped the statuses that mean "skipped". `pending` means that in jest, but a crash in vitest */
 function readJestReport({ report, relative }: LeftFiles, skipped: readonly string[], isMerged: boolean): Report {
   const { testResults, coverageMap } = jestReport.parse(JSON.parse(report()));
   if (!isMerged && coverageMap != null)
@@ -57,7 +58,7 @@ const named = (option: string, name: string): string =>
 const configFiles = (...stems: readonly string[]): string[] =>
   stems.flatMap((stem) => ['js', 'mjs', 'cjs', 'ts', 'mts', 'cts', 'json'].map((end) => `${stem}.config.${end}`));
 
-/** vitest runs each file whose path holds the filter, which it first makes relative to the root of that file's project. */
+/** Whether running `asked` also runs `other`: vitest matches a filter, relative to its project, as a substring. */
 function isMatchedByVitest(asked: string, other: string): boolean {
   if (!other.toLowerCase().includes(basename(asked).toLowerCase())) return false;
   let shared = dirname(asked);
@@ -102,7 +103,7 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
       line(program, 'run', asPaths(ids), common, output, `--reporter=json --outputFile.json=${REPORT}`) +
       (covers ? ` ${coverage}` : ''),
     read: (files) => {
-      // What --bail has kept from running after a failure is pending, too.
+      // vitest also reports as `pending` the tests that --bail kept from running after a failure.
       const hasBailed = args.has('--bail') && /"numFailedTests":\s*[1-9]/.test(files.report());
       return readJestReport(files, ['skipped', 'todo', ...(hasBailed ? ['pending'] : [])], covers);
     },
@@ -144,10 +145,10 @@ export async function jest({ program, words, settings }: Call): Promise<Runner> 
   };
 }
 
-/** Before version 30, jest prints its list even if a file is named for it. */
+/** Before version 30, jest prints its list to stdout despite --outputFile. This copies it into the report file. */
 const JEST_LIST = `{ [ -f ${REPORT} ] || tail -n 1 "$mw/list" >${REPORT}; }`;
 
-/** Node.js has no option to list test files. But it queues all of them first, and with this none of them is loaded. */
+/** Node.js can't list test files, but queues them all first. This preload exits before a test file is loaded. */
 const NODE_STOPPER = 'if (process.env.NODE_TEST_CONTEXT) process.exit();';
 const NODE_LISTER = `import { writeFileSync } from 'node:fs';
 export default async function* (events) {
@@ -159,7 +160,7 @@ export default async function* (events) {
   writeFileSync(new URL('out/report', import.meta.url), JSON.stringify(files));
   process.exit(0);
 }`;
-/** A file is itself a test, whose name is its path. The event of its end comes even if tests within it are reported. */
+/** A reporter for `node --test`. Node.js treats each file as a test named by its path, and always reports its end. */
 const NODE_REPORTER = `import { resolve } from 'node:path';
 export default async function* (events) {
   const failed = new Set();

@@ -1,4 +1,4 @@
-/** The nodes of a split run: what each is doing, and how fast it has turned out to be. */
+/** Tracks the nodes of a split run: what each is doing, and how fast it has turned out to be. */
 import { MS_PER_SECOND } from '../../util/index.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
 import type { Started } from './part-jobs.ts';
@@ -10,9 +10,9 @@ import type { SuiteHistory } from './suite-history.ts';
  * this one if it takes part. A speed is relative to that node.
  */
 
-/** A node's first part is this share of what it should do in all. So a node at half its speed still ends in time. */
+/** A node's first part is this fraction of its planned work, so a node at half its speed still ends in time. */
 const FIRST_SHARE = 2 / 3;
-/** What is left of a node's share gets no part of its own unless it takes as long as so many starts of the runner. */
+/** The rest of a node's work becomes a separate part only if it takes as long as this many test runner starts. */
 const REST_STARTS_MIN = 2;
 /** The names of a part's units must fit into one line, and into one pattern of ctest. */
 const PART_CHARS_MAX = 28_000;
@@ -25,9 +25,10 @@ export interface Piece {
   readonly hasFailed: boolean;
 }
 
+/** A node as the planner sees it: its relative speed, and how long until it can begin another part. */
 interface Lane {
   readonly speed: number;
-  /** How many units the runner runs at once there. */
+  /** How many units the test runner runs at once on that node. */
   readonly width: number;
   readonly freeInMs: number;
 }
@@ -105,7 +106,7 @@ function sharesOfTime(reportedMs: readonly number[], workMs: number, width: numb
 const OVERDUE_SHARE = 0.5;
 /** However long a start was thought to take, this share of a part's time counts as work. */
 const WORK_SHARE_MIN = 0.2;
-/** With guessed costs, fewer units say more about themselves than about their node. */
+/** While costs are only guessed, a node must have run this many units before its measured speed is trusted. */
 const TELLING_UNITS_MIN = 8;
 const SLOW_SHARE = 0.7;
 
@@ -120,7 +121,7 @@ export interface Node {
   readonly name: string;
   readonly isHere: boolean;
   readonly width: number;
-  /** Its speed by earlier runs, or by its cores. */
+  /** The node's expected speed, from earlier runs or else from its cores. */
   readonly expected: number;
   /** When it should have the project's files and a free slot. */
   readonly readyMs: number;
@@ -133,7 +134,7 @@ export interface Node {
 export function nodesOf(explained: ExplainReport, status: StatusReport, runner: Runner, history: SuiteHistory): Node[] {
   const nodes = explained.candidates.flatMap(({ id, name, slowness, slowness_source, terms, sync_bytes }): Node[] => {
     const member = status.nodes.find((one) => one.id === id);
-    // Coverage names files by their absolute paths, so that of a node with other paths would not add up.
+    // Coverage names files by absolute path, so it can't be merged from a node that has the project at another path.
     if (runner.merge !== undefined && member?.other_paths === true && id !== status.local_node) return [];
     const byRouting = runner.isParallel || slowness_source === 'history' ? 1 / slowness : 1;
     const waitMs = ((terms['sync'] ?? 0) + (terms['queue_wait'] ?? 0)) * MS_PER_SECOND;
@@ -149,9 +150,9 @@ const sumOf = <T>(items: readonly T[], value: (item: T) => number): number =>
 
 export class Lanes {
   readonly all: readonly Node[];
-  /** Those that still get parts. */
+  /** The nodes that still get parts. */
   active: readonly Node[];
-  /** What a start of the runner takes. */
+  /** How long the test runner takes to start. */
   readonly startMs: number;
   /** Whether the costs come from an earlier run. */
   readonly areKnown: boolean;
@@ -160,7 +161,7 @@ export class Lanes {
     [this.all, this.active, this.startMs, this.areKnown] = [nodes, nodes, startMs, areKnown];
   }
 
-  /** The cost that a node gets through in a millisecond. One that has not shown it is judged by those that have. */
+  /** The cost that a node completes per millisecond. Without enough data, it is estimated from all finished parts. */
   #speedOf({ done, expected }: Node): number {
     const isTelling = this.areKnown || sumOf(done, ({ times }) => times.size) >= TELLING_UNITS_MIN;
     if (isTelling && done.length > 0) return sumOf(done, ({ costMs }) => costMs) / sumOf(done, ({ workMs }) => workMs);
@@ -182,7 +183,7 @@ export class Lanes {
     return { speed: costOf(part.pieces) / ranMs, width, freeInMs: -leftMs * OVERDUE_SHARE };
   }
 
-  /** How long these nodes need for their parts and these pieces. */
+  /** How long these nodes need to finish their running parts and the pending pieces. */
   endMs(nodes: readonly Node[], pending: readonly Piece[]): number {
     const lanes = nodes.map((node) => this.laneOf(node));
     const busy = lanes.filter((_, at) => nodes[at]?.part !== null).map(({ freeInMs }) => freeInMs);
@@ -206,7 +207,7 @@ export class Lanes {
     node.done.push({ costMs: costOf(pieces), workMs, times: new Map(ids.map((id, at) => [id, shares[at] ?? 0])) });
   }
 
-  /** What this run has shown, relative to the first node. */
+  /** The unit costs and node speeds that this run has measured, relative to the first node. */
   get learned(): Pick<SuiteHistory, 'costs_ms' | 'speeds'> {
     const [first] = this.all;
     const speedOf = (node: Node): number => this.#speedOf(node) / this.#speedOf(first ?? node);

@@ -27,14 +27,14 @@ export async function suiteOf({ command, cwd, sync }: JobSpec): Promise<Found> {
 /** What the daemon knows of a command. */
 interface Known {
   readonly home: Home;
-  /** What it took when it last ran whole; 0 if that is not known. */
+  /** How long the command took when it last ran unsplit; 0 if that is not known. */
   readonly lastMs: number;
   readonly explain: () => Promise<ExplainReport>;
 }
 
 /**
- * Whether a command is split without being asked. With `tookMs` it has just run whole, and may get its one hint instead.
- * Most commands are known to be short, and for them only one file is looked for.
+ * Decides whether to split a command automatically. If `tookMs` is given, the command has just run unsplit, and may get
+ * a one-time hint about `--split` instead. Most commands are known to be short, and cost only one file lookup.
  */
 export async function offerFor(spec: JobSpec, tookMs: number | null, known: Known): Promise<SplitOffer> {
   const { home, lastMs, explain } = known;
@@ -47,7 +47,7 @@ export async function offerFor(spec: JobSpec, tookMs: number | null, known: Know
     if (error instanceof RunsWhole || error instanceof MeshError) return null;
     throw error;
   });
-  // The lines of [split] stand for another command only if the user says so.
+  // The commands under [split] in .meshwork.toml replace a different command only if the user asks for a split.
   if (suite === null || suite.isReplaced || (tookMs === null && !suite.isAuto)) return none;
   if (suite.runner.watchesAtTerminal === true && spec.terminal !== null) return none;
   const { length: nodes } = (await explain()).candidates;

@@ -1,3 +1,4 @@
+// Adapters (see `Runner` in runner.ts) for pytest, `go test`, ctest, and the commands under a project's `[split]`.
 import { basename, join } from 'node:path';
 import { z } from 'zod';
 import { literalGlob, MS_PER_SECOND } from '../../util/index.ts';
@@ -6,7 +7,7 @@ import { type Call, type Report, reportOfCases, type Runner, RunsWhole, type Tes
 import { COVERAGE, jsonLines, line, linesOf, literalPattern, quoted, REPORT, writing } from './shell-lines.ts';
 import { Arguments, FILTERS } from './runner-arguments.ts';
 
-/** Lists and reports, and keeps a part to its files. So the user's arguments stay as they are, whatever plugins mean by them. */
+/** A pytest plugin: lists, reports, and limits a part to its files without changing the user's pytest arguments. */
 const PYTEST_PLUGIN = `import json, os, pytest
 here = os.path.dirname(__file__)
 part = open(here + "/part").read().split("\\n") if os.path.exists(here + "/part") else None
@@ -41,12 +42,12 @@ def pytest_sessionfinish(session):
     for item in getattr(session, "items", []) if part and session.shouldfail else []:
         if item.nodeid not in begun: note(item.nodeid, "skipped")
 `;
-/** The report that the `addopts` of pytest's settings ask for. Their value goes on in indented lines. */
+/** Finds the JUnit file that `addopts` in pytest's settings asks for. The value may continue on indented lines. */
 const PYTEST_JUNIT = /^addopts\s*=(?:.*\n(?=[ \t]))*?[^#\n]*--junit-?xml["',= ]+([^\s"',]+)/m;
 const pytestEvents = z.array(
   z.tuple([z.string(), z.string(), z.enum(['passed', 'failed', 'skipped']), z.number(), z.string()]),
 );
-/** The exit code of pytest if no test ran. A part may hold only files that skip themselves. */
+/** Treats pytest's exit code 5 (no test ran) as success, since a part may hold only files that skip themselves. */
 const UNLESS_NO_TESTS = '|| { code=$?; [ $code = 5 ] || exit $code; }';
 
 function pytestCases(report: string): TestCase[] {
@@ -79,7 +80,7 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
       standing === undefined ? '' : '--junitxml=',
     );
   const gather = 'rm -f .coverage && for f in "$parts"/*; do cp "$f" ".coverage.part${f##*/}"; done &&';
-  // Without tests, pytest-cov only combines, reports and judges, as its options and settings say.
+  // `-m 'x and not x'` selects no test, so pytest-cov only combines the data, reports and checks its threshold.
   const byPlugin = `${gather} COVERAGE_FILE=.coverage ${program} ${args.without(junit)} --cov-append -m 'x and not x'`;
   // With `parallel` in its settings, coverage.py writes a file for each process.
   const joined = `; code=$?; COVERAGE_FILE=${COVERAGE} ${coverage} combine -q "$mw"/data*; exit $code`;
@@ -204,7 +205,7 @@ export function ctest({ program, words }: Call): Runner {
     list: line(program, args.without('--output-junit -V -VV --verbose -Q --quiet'), `--show-only=json-v1 >${REPORT}`),
     units: ({ report }) => {
       const { tests } = ctestList.parse(JSON.parse(report()));
-      // A test names those that it depends on, and they do not know it. So with one such test, all are tied.
+      // DEPENDS is set only on the dependent test, not on the tests it needs. So one such test ties all tests together.
       const isOrdered = tests.some(({ properties }) => {
         const names = properties.map(({ name }) => name).join();
         return names.includes('DEPENDS') && !names.includes('FIXTURES_');
@@ -272,7 +273,7 @@ export function ownRunner({ list, run, junit }: OwnLines): Runner {
     };
   }
   const files = junit.replaceAll(/[^*]+/g, (text) => quoted([text]));
-  // Only a report that this run wrote is taken away: an older one is stale, and the pattern may fit the user's files.
+  // Only reports written by this run are collected and deleted: others are stale, or user files that match the glob.
   const isWritten = `[ -f "$f" ] && [ -n "$(find "$f" -newer "$mw/stamp")" ] && grep -qE '<test(suite|case)' "$f"`;
   const gather = `for f in ./${files}; do ${isWritten} && cat "$f" && printf '\\0' && rm "$f"; done >${REPORT}`;
   return {

@@ -24,7 +24,7 @@ export const lineOf = (command: Command): string =>
 
 export const reportFileOf = (home: Home, id: string): string => join(home.suites, `${id}.run.json`);
 
-/** The words that run this job split. The values of its variables are not among them, since they may be secret. */
+/** The command line that runs this job with `--split`. It only names variables, since their values may be secret. */
 export function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: readonly string[] = []): string[] {
   const { requires, sync, target, command } = spec;
   const valued = {
@@ -58,7 +58,7 @@ export function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: r
   return [process.execPath, cliPath, '--home', home.path, 'run', '--split', ...options, ...more, '--', ...words];
 }
 
-/** The job that runs this job split. It shares its batch with the parts. */
+/** Wraps a job in a local job that runs `meshwork run --split` for it. The wrapper and the parts share one batch. */
 export function asOwnJob(spec: JobSpec, program: OwnProgram, more: readonly string[] = []): OwnJob {
   const batch = makeJobId(Date.now(), randomBytes(16));
   const words = splitWords(spec, program, [...more, '--no-notify', `--split-id=${batch}`]).map(quoteWord);
@@ -68,8 +68,8 @@ export function asOwnJob(spec: JobSpec, program: OwnProgram, more: readonly stri
 }
 
 /**
- * Asks the daemon whether to split a command unasked, or with `tookMs` for the hint after it has run whole. Neither
- * matters enough to fail the command, and a daemon of an earlier release does not know the question.
+ * Asks the daemon whether to split a command automatically or, given `tookMs`, for a hint after it ran unsplit. Errors
+ * are ignored: neither answer is worth failing the command, and an older daemon does not know this request.
  */
 export async function askSplitOffer(api: Asking, spec: JobSpec, tookMs: number | null): Promise<SplitOffer> {
   const none = { auto: false, hint: null };
@@ -77,7 +77,7 @@ export async function askSplitOffer(api: Asking, spec: JobSpec, tookMs: number |
   return api.call('split_offer', { spec, took_ms: tookMs }).catch(() => none);
 }
 
-/** Adds to the result of a command that ran whole why it did so, or else its hint if it gets one. */
+/** Adds notices to the result of a command that ran unsplit: why it was not split, and any hint about `--split`. */
 export async function withSplitNotices<R extends RunReport>(
   api: Asking,
   spec: JobSpec,

@@ -1,4 +1,4 @@
-/** Runs the lines of a split run as jobs of one batch, and brings back the files that they leave in "$mw/out". */
+/** Runs the shell lines of a split run as one batch, and fetches the files that they leave in "$mw/out". */
 import { randomBytes } from 'node:crypto';
 import { isAbsolute, normalize, relative } from 'node:path';
 import { PassThrough } from 'node:stream';
@@ -13,10 +13,10 @@ import type { LeftFiles } from './runner.ts';
 import { lineOf } from './own-run.ts';
 import type { Step } from './suite.ts';
 
-/** Of one job. `meshwork logs` has what is beyond it. */
+/** How much output of one job is kept in memory. `meshwork logs` shows the rest. */
 const OUTPUT_BYTES_MAX = 128 * MIB;
 const FILES_BYTES_MAX = 256 * MIB;
-/** One part and one job that sends files for each node, and far more nodes than a desk has. */
+/** Allows one part and one file-sending job per node, for far more nodes than a user is likely to have. */
 const JOBS_MAX = 256;
 const RECORD_SEPARATOR = 0x1e;
 
@@ -24,8 +24,8 @@ export type Stream = 'stdout' | 'stderr';
 export type Write = (stream: Stream, bytes: Uint8Array) => void | Promise<void>;
 
 /**
- * The output of one job. The files follow on stdout after a mark, since a file in the project would count as a change
- * of the user's, and would not come home under `--no-return`.
+ * Collects the output of one job. The job prints its report files to stdout after a random delimiter (`mark`), since a
+ * file in the project would count as a change by the user, and would not come back under `--no-return`.
  */
 export class PartOutput implements JobOutput {
   readonly mark = `\u001Emeshwork-files-${randomBytes(8).toString('hex')}\n`;
@@ -36,7 +36,7 @@ export class PartOutput implements JobOutput {
   readonly #live: Write | null;
   readonly #kept: (readonly [Stream, Uint8Array])[] = [];
   #keptBytes = 0;
-  /** The end of stdout, if the mark may begin there. */
+  /** The last bytes of stdout, withheld because they may be the beginning of the delimiter. */
   #held = Buffer.alloc(0);
   #packed: Buffer[] | null = null;
   #packedBytes = 0;
@@ -102,7 +102,7 @@ export class PartOutput implements JobOutput {
   }
 }
 
-/** A line that has the folder "$mw", and prints what it leaves in "$mw/out" after the mark. */
+/** Wraps a shell line: makes the temporary folder "$mw", then prints the delimiter and the files of "$mw/out". */
 function withFiles({ setup }: Step, text: string, mark: string): string {
   return [
     `mw=$(mktemp -d) && mkdir "$mw/out" || exit 125; trap 'rm -rf "$mw"' EXIT`,
@@ -112,6 +112,7 @@ function withFiles({ setup }: Step, text: string, mark: string): string {
   ].join('\n');
 }
 
+/** A request to run one shell line (`text`) of a split run as a job. */
 export interface Order {
   /** What the job is within the run, such as `part 2, 14 files`. */
   readonly what: string;
@@ -119,7 +120,7 @@ export interface Order {
   readonly text: string;
   readonly leavesFiles: boolean;
   readonly live: Write | null;
-  /** What differs from the user's job, which otherwise runs here. */
+  /** Overrides for the user's job spec. Without them, the job runs on this node. */
   readonly spec?: Partial<JobSpec>;
 }
 
@@ -136,7 +137,7 @@ interface Item {
 }
 
 export class PartJobs {
-  /** `diff`, `undo` and `apply` accept it for all jobs together. */
+  /** The id of the batch. `diff`, `undo` and `apply` accept it for all of its jobs together. */
   readonly id: JobId;
   readonly #spec: JobSpec;
   readonly #items = new PassThrough({ objectMode: true });

@@ -4,16 +4,16 @@ import { line } from './shell-lines.ts';
 
 /** Each list holds names of options with spaces between them. A name that ends with `*` stands for all that begin so. */
 interface Syntax {
-  /** Options without a value, and with one. After any other option, a bare word might be a value or a filter. */
+  /** Options without a value (`flags`) and with one (`valued`). A word after any other may be a value or a filter. */
   readonly flags: string;
   readonly valued: string;
-  /** Options with which the suite runs whole. */
+  /** Options that prevent a split. */
   readonly whole: string;
   /** The filters stay in the line of each part, so it does not matter which words are filters. */
   readonly keepsFilters?: boolean;
 }
 
-/** The name under which `Arguments` has the words that are no options. */
+/** The pseudo option name under which `Arguments` stores positional arguments, which select the tests. */
 export const FILTERS = 'FILTERS';
 
 const isAmong = (names: string, name: string): boolean =>
@@ -51,7 +51,7 @@ export class Arguments {
     return this.values(names).some((value) => value !== 'false');
   }
 
-  /** These arguments as they were written. */
+  /** The arguments with these names, as the user wrote them. */
   only(names: string): string {
     return line(...this.#all.filter(({ name }) => isAmong(names, name)).map(({ text }) => text));
   }

@@ -1,11 +1,14 @@
-/** What a split run needs to know of a test runner. The lines of a runner may use the folder "$mw" for their own files. */
+/**
+ * The interface between a split run and a test runner, such as jest (not the daemon's runner process). Each shell line
+ * of a `Runner` gets a temporary folder "$mw" for its files.
+ */
 
 /** The smallest thing that a runner can be told to run: a file, a package or a test. */
 export interface Unit {
   readonly id: string;
   /** How many tests it has, if the listing says so. */
   readonly tests?: number;
-  /** All units with this mark depend on each other, so they go into one part. */
+  /** All units with this flag depend on each other, so they go into one part. */
   readonly isTied?: boolean;
 }
 
@@ -27,7 +30,7 @@ export interface Report {
   readonly text?: string;
 }
 
-/** What a line has left in "$mw/out". */
+/** The files that a shell line has left in "$mw/out". */
 export interface LeftFiles {
   /** The file `report`. @throws if there is none */
   readonly report: () => string;
@@ -42,7 +45,7 @@ export interface Runner {
   /** The line that lists the units into REPORT, and how to read that. */
   readonly list: string;
   readonly units: (files: LeftFiles) => Unit[];
-  /** The units that have failed the listing, if the runner loads them for it. */
+  /** The units that failed to load during the listing, for runners that load units in order to list them. */
   readonly unloaded?: (files: LeftFiles) => TestCase[];
   /** The line that runs these units and writes REPORT and COVERAGE, and how to read the report. */
   readonly run: (ids: readonly string[]) => string;
@@ -55,7 +58,7 @@ export interface Runner {
   readonly watchesAtTerminal?: boolean;
   /** The JUnit file that the command asks for. */
   readonly junit?: string | undefined;
-  /** The line that joins the parts' coverage, which is all that "$parts" holds, and judges it. Absent without coverage. */
+  /** The line that merges the parts' coverage files in "$parts" and checks thresholds. Absent without coverage. */
   readonly merge?: string | undefined;
   /** Globs of files that each part writes for itself, so that they must not travel. */
   readonly ownFiles?: readonly string[];
@@ -80,7 +83,7 @@ export interface Call {
   readonly settings: (names: readonly string[]) => Promise<string>;
 }
 
-/** The report of a runner that shows by its tests alone which units ran. */
+/** Builds the report for a runner that lists only test cases: a unit counts as run if it has a case. */
 export function reportOfCases(cases: readonly TestCase[]): Report {
   const ran = new Map<string, number>();
   for (const { unit, ms } of cases) ran.set(unit, (ran.get(unit) ?? 0) + ms);

@@ -1,6 +1,7 @@
 /**
- * One suite on all capable nodes: the steps before the runner, the listing, the parts, the merge of their coverage, and
- * the steps after it. A unit is pending, in a part, or judged. If its part is lost, it is pending again.
+ * Runs one test suite on all capable nodes: the steps before the test runner, the listing of its units, the parts, the
+ * merge of their coverage, and the steps after it. A part is a job that runs some of the units. A unit is pending, in a
+ * part, or judged (it has a result). If its part is lost, it is pending again.
  */
 import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
@@ -26,11 +27,11 @@ import { readSuiteHistory, type SuiteHistory, writeSuiteHistory } from './suite-
 
 /** What a suite that has never run is taken to need. */
 const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;
-/** The listing shows what a start of the runner costs, but some runners load all tests for it. */
+/** Caps the test runner's start-up time, which is estimated from the listing: some runners load all tests to list. */
 const START_MS_MAX = 2.5 * MS_PER_SECOND;
 /** A split must be expected to save this much. */
 const GAIN_MS_MIN = 2 * MS_PER_SECOND;
-/** A node that lacks more gets its files while the suite is built and listed. */
+/** A node that lacks more bytes of the project than this gets its files while the suite is built and listed. */
 const EARLY_SYNC_BYTES_MIN = MIB;
 /** A part that has not begun after this time goes to a node that has nothing left to do. */
 const TAKE_BACK_MS = 20 * MS_PER_SECOND;
@@ -54,7 +55,7 @@ interface PartReport {
   readonly duration_ms: number;
 }
 
-/** The run object of the whole. Its `route` is the summary, and its `job_id` that of the batch. */
+/** The result of the whole split run. Its `route` holds the summary, and its `job_id` the id of the batch. */
 export type SplitReport = RunReport & { readonly tests: Tests; readonly parts: readonly PartReport[] };
 
 const exitOf = ({ return_code: code, signal }: RunReport): number =>
@@ -101,7 +102,7 @@ export class SplitRun {
   static async prepare(api: BatchApi, asked: SplitAsked): Promise<SplitRun> {
     const { spec, home } = asked;
     const suite = await suiteOf(spec);
-    // Nodes must suit what really runs, which is not the command if the lines of [split] take its place.
+    // Nodes must suit the command that really runs, which differs from the user's if the one of [split] replaces it.
     const line = [...suite.step.setup, suite.runner.alone(failureOf('unit', '', '', ''))].join(' && ');
     const [explained, status, history] = await Promise.all([
       api.call('explain', { spec: suite.isReplaced ? { ...spec, command: { kind: 'line', line } } : spec }),
@@ -122,7 +123,7 @@ export class SplitRun {
     [this.#api, this.#asked, this.#suite, this.#here] = [api, asked, known.suite, known.here];
     [this.#explained, this.#history] = [known.explained, known.history];
     this.#lanes = new Lanes(known.nodes, 0, false);
-    // The time limit holds for the whole, and what is lost is run again by this class.
+    // Parts get no time limit and no retries: the limit is for the whole run, and this class reruns lost parts.
     this.#jobs = new PartJobs(api, { ...asked.spec, timeout_ms: null, retries: 0, idempotent: false });
   }
 
@@ -158,6 +159,7 @@ export class SplitRun {
     return this.#report();
   }
 
+  /** True while the run has not been cut short and nothing has failed. */
   get #isWell(): boolean {
     return this.#cut === null && this.#cases.every(({ status }) => status !== 'failed');
   }
@@ -172,7 +174,7 @@ export class SplitRun {
     this.#exitCode ||= exitCode;
   }
 
-  /** A part goes to its node by name, with the tools of the user's own command, so that it gets the same versions. */
+  /** Job settings that pin a part to a node. They require the original command's tools, to get the same versions. */
   #on({ id, isHere }: Node): Partial<JobSpec> {
     const { sync, requires } = this.#asked.spec;
     if (isHere && sync?.clean !== true) return {};
@@ -183,7 +185,7 @@ export class SplitRun {
     return { target: { kind: 'node', node: id }, sync: own, requires: { ...requires, capabilities } };
   }
 
-  /** Runs a job here, whatever the parts require. @returns null if it did not run to its end, which ends the run */
+  /** Runs a job on this node, ignoring the parts' requirements. @returns null if it broke off, which ends the run */
   async #runHere(order: Order): Promise<{ readonly run: RunReport; readonly output: PartOutput } | null> {
     const { output, ended } = this.#jobs.start({ ...order, spec: { requires: REQUIRES_NOTHING } });
     const run = await ended;
@@ -230,7 +232,7 @@ export class SplitRun {
     const meanMs = areKnown
       ? measured.reduce((sum, ms) => sum + ms) / measured.length
       : (lastMs ?? UNKNOWN_SUITE_MS) / units.length;
-    // Half of a guessed cost goes by the size of the file, if the unit is one.
+    // A guessed cost is half the mean cost, plus a half that is scaled by the unit's file size, if it is a file.
     const sizes = new Map(
       units.map(({ id }) => [id, (ifThere(() => statSync(resolve(step.directory, id)), UNSEEN)?.size ?? 0) + 1]),
     );

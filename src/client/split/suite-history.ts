@@ -12,12 +12,12 @@ import { lineOf } from './own-run.ts';
 const SUITES_MAX = 200;
 
 const historySchema = z.object({
-  /** By unit. See lanes.ts for costs and speeds. */
+  /** The cost of each unit, by its id. lanes.ts defines costs and speeds. */
   costs_ms: z.array(z.tuple([z.string(), z.number().nonnegative()])).default([]),
-  /** By the id of a node. */
+  /** The speed of each node, by its id. */
   speeds: z.record(z.string(), z.number().positive()).default({}),
   failed: z.array(z.string()).default([]),
-  /** The time of the longest unit, below which no split gets. */
+  /** The duration of the longest unit. No split run can be faster than that. */
   longest_ms: z.number().default(0),
   was_hinted: z.boolean().default(false),
 });

@@ -16,11 +16,11 @@ import { line, quoted } from './shell-lines.ts';
 const SCRIPT_DEPTH_MAX = 8;
 const PATH = String.raw`(?:\S*/)?`;
 const PYTHON = String.raw`${PATH}python[\d.]*(?: -[BsuO]+| -[WX] ?\S+)* -m `;
-/** Programs that only start the runner. Behind any other program, such as `c8`, the suite runs whole. */
+/** Launchers that only start the test runner. Under any other program, such as `c8`, the suite is not split. */
 const STARTERS = String.raw`(?:(?:npx|bunx|pnpm(?: exec)?|yarn|npm exec --|(?:uv|poetry|pipenv|pdm) run)(?: --(?:with|extra|group|python|package) \S+| -\S+)* )?`;
 const NODE = String.raw`(?:node(?: --\S+)* )?${PATH}`;
 
-/** Each runner, by the words up to its name. */
+/** For each test runner: a pattern for the command up to the runner's name, and the function that adapts it. */
 const RUNNERS: readonly (readonly [string, (call: Call) => Runner | Promise<Runner>])[] = [
   [String.raw`${NODE}vitest(?:\.mjs)?`, vitest],
   [String.raw`${NODE}jest(?:\.js)?`, jest],
@@ -35,10 +35,10 @@ export interface Step {
   readonly text: string;
   /** Null unless it is a plain command. Variables that it sets for itself are in `setup`. */
   readonly words: readonly Word[] | null;
-  /** What makes a shell in the job's directory ready for it: `cd`, `export` and the like. */
+  /** Shell commands, such as `cd` and `export`, that prepare a shell in the job's directory for this step. */
   readonly setup: readonly string[];
   readonly directory: string;
-  /** Of `setup`, what a user has to type, too. */
+  /** The commands of `setup` that a user must also type to repeat the step by hand. */
   readonly typed: readonly string[];
   readonly isInScript: boolean;
   /** It belongs to a script such as `pretest`. */
@@ -54,10 +54,10 @@ type OwnSuite = OwnLines & { readonly root: string };
 export interface Suite {
   readonly runner: Runner;
   readonly step: Step;
-  /** These run once, here: before the listing, and after all has passed. */
+  /** These steps run once, on this node: `before` ahead of the listing, `after` once all tests have passed. */
   readonly before: readonly Step[];
   readonly after: readonly Step[];
-  /** The lines of `[split]` are not those of the command, and run in its place. */
+  /** True if the commands under `[split]` differ from the user's command, and run in its place. */
   readonly isReplaced: boolean;
 }
 
@@ -87,7 +87,7 @@ const within = (scope: Scope, ...lines: readonly string[]): Scope => ({
 function wordsOf({ prefix, name, args }: CommandNode): { readonly words: Word[]; readonly exports: string[] } {
   const words = [...(name === undefined ? [] : [name]), ...args].map((word) => {
     const { text: value, dynamic } = readWord(word);
-    // What a glob stands for are files, so it is a filter like any other.
+    // A glob expands to file names, so it counts as an ordinary filter and not as a dynamic word.
     return { text: word.text, value, isDynamic: dynamic && /[$`]/.test(word.text) };
   });
   const sets = prefix.flatMap((one) => (one.type === 'Assignment' ? [one.text] : []));
@@ -121,7 +121,8 @@ async function stepsOf(text: string, outer: Scope, files: SmallFileReader, depth
     else {
       const inner = within(scope, ...exports);
       const script = depth < SCRIPT_DEPTH_MAX ? await scriptSteps(words, inner, files, depth) : null;
-      // A build is left to its package manager. The last script may hold the runner of `[split]`.
+      // A script is expanded only if it has a test runner, or comes last and so may hold the command of `[split]`.
+      // Others, such as a build, are left to their package manager.
       const isOpened =
         script?.some((step) => runnerIn(step, files) !== null) === true || (depth === 0 && command === commands.at(-1));
       const whole = { ...inner, text: line(...words.map((word) => word.text)), words };
@@ -156,7 +157,7 @@ async function scriptSteps(
   if (manifest === undefined || directory === undefined || main === undefined || manifest.config !== undefined)
     return null;
   const [pre, post] = [manifest.scripts[`pre${call.name}`], manifest.scripts[`post${call.name}`]];
-  // Whether yarn runs these depends on its version, and with Plug'n'Play only yarn can start a runner.
+  // Whether yarn runs pre and post scripts depends on its version; with Plug'n'Play only yarn can start a runner.
   const lockFile = tool === 'yarn' ? await files.text(join(directory, 'yarn.lock')) : null;
   if (tool === 'yarn' && ((pre ?? post) !== undefined || lockFile?.includes('__metadata') !== false)) return null;
   const depthInProject = found.findLastIndex((text) => text !== null) - at;
@@ -211,7 +212,7 @@ export async function findSuite(command: Command, cwd: string, own: OwnSuite | n
     const remedy = '[split] in .meshwork.toml can describe another';
     throw new RunsWhole(`no runner that meshwork knows is in it, alone or after \`&&\`; ${remedy}`);
   }
-  // Were `lint; test` replaced, it would pass without its lint.
+  // Replacing a line such as `lint; test` would let it pass without running `lint`.
   if (same === undefined && step.words === null)
     throw new RunsWhole('[split] stands for one plain command, not for a line with a pipe, `;` or a redirection');
   const up = relative(step.directory, own.root);

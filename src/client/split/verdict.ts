@@ -32,7 +32,7 @@ export interface EndedPart {
   readonly node: string;
   readonly units: readonly Unit[];
   readonly exitCode: number;
-  /** Or why it can't be read. */
+  /** The part's report, or the reason why it can't be read. */
   readonly report: Result<Report, string>;
 }
 
@@ -81,7 +81,7 @@ export function testsOf(cases: readonly JudgedCase[], rerunOf: (test: TestCase) 
 }
 
 export interface JunitCase extends Pick<TestCase, 'name' | 'status' | 'ms' | 'message'> {
-  /** All that may name its unit, the most exact first. */
+  /** The attributes (file, class, suite, name) that may identify the case's unit, the most exact first. */
   readonly places: readonly string[];
 }
 

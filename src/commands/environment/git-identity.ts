@@ -136,7 +136,7 @@ export class IdentityFiles {
     if (isOwn || !this.#makeFolder()) return {};
     const lines = Object.entries(identity).map(([key, value]) => `\t${key} = ${quoted(value ?? '')}\n`);
     const user = `[user]\n${lines.join('')}`;
-    // The system's file ranks lowest. That is enough if the account has no identity, and keeps its global file in use.
+    // The system config ranks lowest. That suffices if the account has no identity, and its global config stays in use.
     if (keepsGlobal || (own === undefined && !env['GIT_CONFIG_NOSYSTEM']))
       return { GIT_CONFIG_SYSTEM: this.#shared(including(systemFiles(env)) + user) };
     // Every path begins at `~`, so a test that sets its own HOME finds no identity, just as it would at the origin.

@@ -29,8 +29,8 @@ export interface ContextTarget {
   readonly exec: Pick<Config['exec'], 'mode' | 'deny' | 'env_allow'>;
   readonly reader: SmallFileReader;
   /**
-   * Opens ports that lead back to the origin (in `check` it only tries them), and returns the ports that failed. Absent
-   * if the command runs at its origin.
+   * Opens tunnels from these ports of localhost to the origin (during `check` it only tests them), and returns the
+   * ports that failed. Absent if the command runs at its origin.
    */
   readonly leadBack?: ((ports: readonly number[]) => Promise<readonly number[]>) | undefined;
 }
@@ -65,7 +65,7 @@ interface Item<T> {
   lacking?(value: T, command: Command): readonly string[];
 }
 
-/** The first version of the protocol whose nodes know the record. */
+/** The first protocol version whose nodes understand `JobContext`. */
 const CONTEXT_PROTOCOL = 3;
 const TERMINFO_FOLDERS = ['/usr/share/terminfo', '/lib/terminfo', '/etc/terminfo', '/usr/lib/terminfo'];
 const USUAL_TERMINALS = ['xterm-256color', 'xterm', 'vt100'];

@@ -21,7 +21,7 @@ const ABBREVIATED_TASKS = `bootRun bootTestRun bootBuildImage quarkusDev install
 
 const humps = (task: string): readonly string[] => task.split(/(?=[A-Z])/);
 
-/** Takes the project off `:app:installDebug`, and adds the ABBREVIATED_TASKS that a short form like `iD` may mean. */
+/** Strips the project from `:app:installDebug`, and adds the ABBREVIATED_TASKS that a short form like `iD` may mean. */
 function gradleTask(path: string): readonly string[] {
   const task = path.slice(path.lastIndexOf(':') + 1);
   const typed = humps(task);

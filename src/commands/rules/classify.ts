@@ -1,5 +1,5 @@
 // Sorts a command into a class, which decides whether it is worth running elsewhere: `bound` (must stay on this
-// machine), `heavy`, `other` or `light`.
+// machine), `heavy` (worth sending), `light` (too quick to be worth sending) or `other` (unknown).
 import { append, assert, bounded, err, ok, type Result } from '../../util/index.ts';
 import {
   baseName,
@@ -56,10 +56,10 @@ function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable,
   return ok(table);
 }
 
-/** After this many lookups, indexing the built-in patterns pays off. An agent's hook makes fewer. */
+/** After this many lookups, indexing the built-in patterns pays off. A coding agent's hook makes fewer lookups. */
 const LOOKUPS_BEFORE_INDEX = 32;
 
-/** The table of built-in patterns. `get` reads only those of its tool, but all after LOOKUPS_BEFORE_INDEX calls. */
+/** The built-in patterns. `get` parses only those of one tool, but indexes all after LOOKUPS_BEFORE_INDEX calls. */
 function builtInTable(): PatternTable {
   let lookups = 0;
   let index: PatternTable | null = null;
@@ -152,7 +152,7 @@ export interface Classification extends LineNeeds {
 }
 
 interface Containers {
-  /** As they are called on the PATH. */
+  /** The names by which the command calls these tools on the PATH. */
   readonly tools: readonly string[];
   readonly makesImages: boolean;
   /** True if the container tools are the only reason why the command is bound. */
@@ -199,7 +199,7 @@ function containersOf({ invocations, unseen }: Walk, { lists }: ClassContext): C
   };
 }
 
-/** The class alone, which takes less time. */
+/** Returns only the class, which is faster than `classify`. */
 export const classOf = (command: Command, context: ClassContext): CommandClass =>
   classifyWalk(command, context).verdict.class;
 
@@ -268,7 +268,7 @@ function testsOnceInCi({ name, args, assigned }: Invocation, env: ClassContext['
   return operands[0] === 'test' && !options.has('--watch') && !options.has('--watchAll');
 }
 
-/** At a terminal, vitest waits for changes to files here, unless it is told to run once. */
+/** At a terminal, vitest keeps watching the project's files for changes, unless it is told to run once. */
 function watchesAtTerminal(name: string, args: readonly CommandArg[]): boolean {
   if (name !== 'vitest') return false;
   const { operands, options } = operandsOf(name, args);
@@ -286,7 +286,7 @@ function shorten(text: string): string {
   return bounded(plain, CLASS_REASON_CHARS_MAX);
 }
 
-/** These run the script `test` both as `npm test` and as `npm run test`. */
+/** These package managers run the script `test` both as `npm test` and as `npm run test`. */
 const RUN_OF_SCRIPT = /^(npm|pnpm|yarn|bun) (?:run )?(?=\S)/;
 
 /** The names in a project's `[locks]` that have a pattern for one of these commands. */

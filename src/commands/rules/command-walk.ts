@@ -36,7 +36,7 @@ const TREE_LEVELS_MAX = 320;
 const INVOCATIONS_MAX = 65_536;
 const SCRIPTS_MAX = 64;
 const CALLS_MAX = 16;
-/** Functions of one shell. More count as `unseen`. */
+/** The most functions that are tracked for one shell. If a line defines more, the walk sets `unseen`. */
 const FUNCTIONS_MAX = 64;
 /** Longest text that is parsed. Commands are always shorter, package scripts may not be. */
 const LINE_CHARS_MAX = 131_072;
@@ -46,12 +46,13 @@ const VARIABLE_CHARS_MAX = 256;
 
 type Argv = readonly CommandArg[];
 
+/** One call of a program in the line. inner-commands.ts explains `transparent` and `verdict`. */
 export interface Invocation {
   readonly name: string;
   readonly argv: Argv;
   readonly args: Argv;
   readonly onPath: boolean;
-  /** It may come from node_modules, a virtualenv or the like, so PATH need not have it. */
+  /** The program may come from node_modules, a virtualenv or the like, so PATH need not have it. */
   readonly privatePath: boolean;
   readonly transparent: boolean;
   readonly verdict: Verdict | null;
@@ -65,7 +66,7 @@ export interface Invocation {
   readonly folders: Paths;
   readonly fed: Fed | null;
   readonly hereDoc: string | null;
-  /** The variables that the line has set for the command. Their values may have marks of FILLED_IN. */
+  /** The variables that the line has set for the command. Their values may hold placeholders (see FILLED_IN). */
   readonly assigned: Readonly<Record<string, string>>;
 }
 
@@ -125,7 +126,7 @@ interface Scope extends Known {
   folders: Paths;
   readonly values: Map<string, Paths>;
   readonly fed: Fed | null;
-  /** PATH was changed, or a sourced file may have changed it, so nobody knows what is on it. */
+  /** PATH was changed, or a sourced file may have changed it, so the programs on it are unknown. */
   pathUnknown: boolean;
   readonly privatePath: boolean;
   readonly variables: Map<string, string>;
@@ -340,7 +341,7 @@ class Walker implements Walk {
     for (const [name, defined] of inner.functions) scope.functions.set(name, defined);
   }
 
-  /** Sets `unseen` if a limit is reached. */
+  /** Whether the limit on nesting or on the number of commands is reached. If so, this also sets `unseen`. */
   private isTooDeep(scope: Scope): boolean {
     if (scope.depth <= UNWRAP_DEPTH_MAX && this.invocations.length < INVOCATIONS_MAX) return false;
     this.unseen = true;
@@ -384,7 +385,7 @@ class Walker implements Walk {
       privatePath: scope.privatePath || insight.privatePath,
       pathUnknown: scope.pathUnknown || insight.assignsPath,
       piped: false,
-      // A shell gets further words as its parameters.
+      // `xargs sh -c LINE` appends its input as the shell's parameters, so the commands of LINE are not fed with it.
       fed: insight.parameters !== undefined && fed?.token === null ? null : fed,
     };
     if (SHELLS.has(name)) for (const [own, { exported }] of scope.functions) if (!exported) inner.functions.delete(own);

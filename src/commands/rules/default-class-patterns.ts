@@ -50,7 +50,7 @@ const live = [
 ];
 
 const bound = [
-  // version control: everything that is not known to read only
+  // version control: every command that is not known to be read-only
   ...list('git, hg, svn, jj, gh, glab, hub, git-lfs, lazygit, tig, pre-commit install, pre-commit uninstall'),
   ...list('lefthook install, husky, husky install'),
   // containers, clusters, clouds
@@ -308,7 +308,7 @@ const light = [
   ...list('node --check, eslint --print-config, jest --showConfig'),
 ];
 
-/** Known programs of no other class: nobody can tell what they will run, or they change the project a little. */
+/** Known programs that fit no other class: what they will run is unknown, or they make small changes to the project. */
 const other = [
   ...list(`node, python, ruby, perl, php, lua, luajit, Rscript, R, julia, java, scala, kotlin, groovy, deno, bun, tsx
     ts-node, swift, elixir, erl, ghci, runghc, racket, guile, sbcl, clojure, clj, bb, osascript -e, pwsh, sh, bash, zsh, dash

@@ -11,7 +11,7 @@ export interface HeavyWords {
   readonly goals: ReadonlySet<string>;
 }
 
-/** Collects words from the built-in lists, so that a hook need not parse lines that can't be heavy by them. */
+/** Collects words from the built-in class lists, so that an agent's hook can skip parsing lines that can't be heavy. */
 export function heavyWords(): HeavyWords {
   const programs = new Set([...RUNNERS.keys(), ...scriptRunners(), ...taskRunners()]);
   const patterns = defaultClassPatterns.heavy

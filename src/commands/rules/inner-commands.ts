@@ -5,7 +5,7 @@ import { PARALLEL, plainName, unwrap, wrapperOf } from './wrappers.ts';
 import { byNames, wordSet } from './word-lists.ts';
 import { literal } from './word-paths.ts';
 
-/** A class that follows from the words of a command rather than from the lists, with its reason for people. */
+/** A class that follows from a command's arguments rather than from the class lists, with a reason to show the user. */
 export interface Verdict {
   readonly class: CommandClass;
   readonly reason: string;
@@ -21,7 +21,7 @@ export interface InnerCommands {
   readonly label: string;
   readonly privatePath: boolean;
   readonly assignsPath: boolean;
-  /** The inner commands decide the class (`env`). The outer one counts only if it restricts more (`sudo`). */
+  /** True if the inner commands decide the class (`env`). The outer one then counts only if it is stricter (`sudo`). */
   readonly transparent: boolean;
   readonly verdict: Verdict | null;
 }
@@ -188,7 +188,7 @@ function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Inp
   return installed === undefined ? NOTHING : { ...startsTool, argvs: [[literal(installed), ...args.slice(i + 1)]] };
 }
 
-/** Targets of `kill` that the line itself started: a job, the last background process, the shell. */
+/** Targets of `kill` that belong to the line itself: a shell job (`%1`), the last background process, the shell. */
 const OWN_PROCESS = /^(?:%.*|\$[!$]|\$\{[!$]\}|\$BASHPID)$/;
 
 const LOCAL_URL =

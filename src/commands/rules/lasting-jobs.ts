@@ -1,3 +1,4 @@
+// Recognises long-running jobs, such as servers and shells: they may need no slot, and sync files while they run.
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { Classification } from './classify.ts';
 import type { Invocation } from './command-walk.ts';
@@ -11,9 +12,9 @@ const LOOP = /\b(?:while|until|for|select)\b[^]*[;)\n]\s*do\s/;
 const BACKGROUND = /(?<![&|<>])&(?![&>])/;
 
 /**
- * Whether a job runs beside the slots of its node: a light command that soon ends, a shell at a terminal, a known
- * server or watcher, or a job of `cp` or `ports open`. Items of a batch take slots, and so do jobs that reserve
- * cpus or memory.
+ * Whether a job runs without taking a slot of its node: a light command that soon ends, a shell at a terminal, a known
+ * server or watcher, or a job of `meshwork cp` or `meshwork ports open`. Items of a batch take slots, and so do jobs
+ * that reserve cpus or memory.
  */
 export function isSlotless(
   spec: Pick<JobSpec, 'serves' | 'command' | 'terminal' | 'batch' | 'requires'>,
@@ -25,7 +26,7 @@ export function isSlotless(
   const { invocations } = classified;
   const text = command.kind === 'line' ? command.line : command.argv.join(' ');
   if (terminal !== null && invocations.some((one) => isInteractiveShell(one, true))) return true;
-  // A server that is started in the background serves work in the foreground, such as tests, which needs a slot.
+  // A line that starts a server in the background also does foreground work, such as tests, which needs a slot.
   if (classified.servesOrWatches) return !BACKGROUND.test(text) && !invocations.some(followsNothing);
   return classified.class === 'light' && !invocations.some(({ name }) => LASTING.has(name)) && !LOOP.test(text);
 }

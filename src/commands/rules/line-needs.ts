@@ -78,7 +78,7 @@ function doubtOf({ invocations, incomplete, unseen }: Walk): string | null {
   return unknown === undefined ? null : 'it runs a command that is known only when it runs, and may change any file';
 }
 
-/** `2>&1` copies a descriptor, and `>&-` closes one, while `>&log` writes a file. */
+/** Whether a redirection names no file: `2>&1` copies a descriptor and `>&-` closes one, but `>&log` writes a file. */
 const isCopy = ({ word, place }: OtherWord): boolean =>
   place === '<&' || (place === '>&' && (/^\d*-?$/.test(word.text) || /^\$\{?\w*fd\w*\}?$/i.test(word.text)));
 
@@ -183,7 +183,7 @@ function roleOfOption(option: string, program: Program, isUtility: boolean): Rol
 }
 
 interface Sorted {
-  /** The program's entry in the tables, changed as its `with` says for the given options. */
+  /** The program's entry in program-files.ts, with the overrides that its field `with` has for the given options. */
   readonly program: Program;
   readonly operands: readonly Omit<Use, 'folders'>[];
   readonly values: readonly Omit<Use, 'folders'>[];
@@ -284,7 +284,7 @@ function filesIn({ word, role, folders }: Use): NamedFile[] {
   });
 }
 
-/** Replaces the marks of FILLED_IN by the `~`, `*` and `…` of NamedFile. */
+/** Replaces the placeholders of FILLED_IN by the `~`, `*` and `…` that `NamedFile.path` uses. */
 function shown(place: string): string {
   const [known = '', ...rest] = place.split(/\0[?t]/, 2);
   const path = known

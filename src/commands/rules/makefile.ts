@@ -1,16 +1,16 @@
-// Finds the shell lines that a makefile runs. All conditions count as true, and make's functions as unknown.
+// Finds the shell lines that a makefile may run. Every conditional branch counts, and make's functions are unknown.
 import type { Variables } from '../../util/index.ts';
 import { CONTAINER_CLIENTS } from './environment/server-tools.ts';
 
 const EXPANSIONS_MAX = 4;
 const LINES_MAX = 256;
 const LINE_CHARS_MAX = 4096;
-/** What variables may add to a shell line, and to the heads of all rules together. Those that don't fit are unknown. */
+/** How many characters variables may expand to: per shell line, and in all rule heads. Further ones stay unknown. */
 const ADDED_CHARS_MAX = { line: 1024, rules: 256 * 1024 };
 const VARIABLE = /\$[({]([\w.-]+)[)}]/g;
 const ASSIGNMENT = /^(?:(?:export|override)\s+)*([\w.-]+)\s*([:?+]*)=\s*(.*)$/;
 const RULE = /^([^:=#\s][^:=#]*)::?(?!=)([^;#]*)(?:;(.*))?/;
-/** A variable that looks for a program stands for the first one that it asks for. */
+/** A variable such as `$(shell which gcc)` is taken to hold the first program that it looks for. */
 const SEARCH = /^\$\(shell (?:command -v|which) ([\w.-]+)/;
 const DEFINE = /^define[ \t]+([\w.-]+)[ \t:=]*\r?\n([^]{0,4096}?)^endef/gm;
 const CALL = /\$\(call ([\w.-]+)(?:,(?:[^()]|\([^()]*\))*)?\)/g;
@@ -105,7 +105,8 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
   const found = linesFor(goals.length > 0 ? goals : [variables.expand(first).trim()], byTarget);
   const taken = new Set<string>();
   if (found.mayCompile) variables.expand('$(CC) $(CXX)', undefined, taken);
-  // A system folder at the start of the PATH may bypass a view's wrapper of docker.
+  // A view intercepts docker by a wrapper script on the PATH. A makefile that puts an absolute folder first in PATH may
+  // bypass it. So its container commands get the prefix `PATH=;`, by which `viewNeedsOf` sees the changed PATH.
   const isPathSet = variables.own.get('PATH')?.startsWith('/') === true;
   const exported = [...variables.exported].filter((name) => variables.own.has(name)).slice(0, LINES_MAX);
   return {
@@ -122,8 +123,8 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
 const startOf = (target: string): string => target.replace(/[%$].*/, '');
 
 /**
- * Whether a rule for a pattern or a computed name may make a target. A computed target may be any file of the project.
- * It lies elsewhere only if it names the other folder: `all: $(OBJECTS)` does not need `/usr/local/bin/%`.
+ * Whether a rule whose target is a pattern or a computed name may build `target`. A computed `target` may be any file
+ * of the project, but one outside only if it names that folder: `all: $(OBJECTS)` does not need `/usr/local/bin/%`.
  */
 function mayMake(rule: string, target: string): boolean {
   if (ELSEWHERE.test(rule)) return target.split(/[,=]/).some((part) => part.startsWith(startOf(rule)));
@@ -149,7 +150,7 @@ function linesFor(goals: readonly string[], byTarget: Map<string, Rule[]>): { li
     const file = !loose.has(target) ? target : ELSEWHERE.test(target) ? `${startOf(target)}*` : null;
     const named = (line: string): string => (file === null ? line : line.replaceAll(/(?<!\$)\$@/g, () => file));
     for (const found of rules) {
-      // A rule with many targets is taken only once.
+      // `splice` empties the rule, so that a rule with many targets is processed only once.
       for (const need of found.needs.splice(0)) wanted.add(need);
       for (const line of found.lines.splice(0)) lines.push(named(line));
     }
@@ -163,5 +164,5 @@ const forShell = (line: string): string =>
     .replaceAll('$(shell ', () => '$( ')
     .replaceAll(/\$\$|\$(\([\w.-]+\)|\([@<^*?][DF]\)|[@<^*?+|])/g, asInShell);
 
-/** To a shell, a variable that make would fill in must not look like a command. */
+/** Turns `$$` into `$`, and an unexpanded `$(X)` into `${UNKNOWN}`, lest it be parsed as a command substitution. */
 const asInShell = (_: string, name: string | undefined): string => (name === undefined ? '$' : '${UNKNOWN}');

@@ -93,7 +93,7 @@ function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
 }
 
 const LIVE_NAMES = wordSet('dev develop start serve server watch preview storybook');
-/** These are bound, as the live ones are. */
+/** Script names that make a command `bound`, as those in LIVE_NAMES (servers and watchers) do. */
 const BOUND_NAMES = wordSet(`deploy publish release up down stop restart install migrate seed prepare postinstall
   preinstall test-storybook open studio ios android electron docker`);
 const HEAVY_NAMES = wordSet(`build test tests lint typecheck type-check types check compile bench benchmark coverage

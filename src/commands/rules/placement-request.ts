@@ -14,21 +14,21 @@ export interface PlacementRequest {
   readonly target: Target;
   readonly requires: Requirements;
   /**
-   * Why automatic routing has to find another node, whatever its platform and the command's class. Absent: it need not.
-   * A `requirement` that this machine doesn't meet counts as naming a node. For `containers`, it lacks the tool.
+   * Why automatic routing must choose another node, whatever its platform and the command's class; else absent.
+   * `requirement`: this machine fails one, which counts as naming a node. `containers`: it lacks the container tool.
    */
   readonly mustLeave?: MustLeave | undefined;
-  /** Set for a job that runs beside the slots, on nodes that know such jobs. */
+  /** Set for a job that takes no slot (see `isSlotless`), on nodes whose release supports that. */
   readonly slotless?: true;
   /** The sorted names of the locks that the job needs on its node. Absent if it needs none. */
   readonly locks?: readonly string[];
-  /** Set for container commands, which keep to one node. */
+  /** Set for container commands, which stick to one node, since their images are there. */
   readonly usesContainers?: true;
   /** The command's own executables, without shell builtins. */
   readonly tools: readonly string[];
-  /** Those of `tools` that only variables of this platform name, so that a node of another platform may lack them. */
+  /** Those of `tools` named only by platform-specific variables such as CC. Other platforms' nodes may lack them. */
   readonly platformTools?: readonly string[];
-  /** Tools of version managers that its makefile or script calls. Their versions count, but a node may lack them. */
+  /** Version-managed tools that the command's makefile or script calls. Versions must fit, but a node may lack them. */
   readonly innerTools?: readonly string[];
   /** Those of `tools`, and of the tools that `requires` names, that are on the PATH here. */
   readonly toolsHere: readonly string[];
@@ -40,7 +40,7 @@ export interface PlacementRequest {
   readonly memoryPeakBytes?: number;
   /** Nodes that automatic routing leaves out, because another copy of the job runs there. */
   readonly avoid?: readonly NodeId[];
-  /** Present if a node of an earlier release can't run the job. `lack` ends "has an earlier release, which …". */
+  /** Present if older nodes can't run the job. `lack` completes the message "has an earlier release, which …". */
   readonly needsNewer?: { readonly isOlder: (node: NodeId) => boolean; readonly lack: string };
   /** Present if the project's files are sent. If absent, another node must have the same files already. */
   readonly workspace?: WorkspaceTerms;
@@ -48,7 +48,7 @@ export interface PlacementRequest {
   readonly staysHere?: StaysHere;
 }
 
-/** Whether the user has chosen where the job runs. If so, a file or tool that may be lacking there only warns. */
+/** Whether the user has chosen where the job runs. If so, a file or tool that may be missing is only a warning. */
 export const isChosen = ({ target, mustLeave }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
   target.kind === 'node' || mustLeave === 'requirement';
 
@@ -59,6 +59,7 @@ export const whatKeepsHere = (request: Pick<PlacementRequest, 'workspace' | 'sta
 export const sparedTools = ({ platformTools = [] }: PlacementRequest, here: Facts, there: Facts): readonly string[] =>
   haveOnePlatform(here, there) ? [] : platformTools;
 
+/** A reason why automatic routing keeps a job on the machine where it was submitted. */
 export interface StaysHere {
   /** `files`: the command needs files outside the project, or a server of this machine. */
   readonly code: 'too_large' | 'secrets' | 'needs_prepare' | 'sync' | 'files' | 'products';
@@ -67,6 +68,7 @@ export interface StaysHere {
   readonly bindsNamed?: true;
 }
 
+/** The constraints and costs that a project's files put on the choice of a node. */
 export interface WorkspaceTerms {
   readonly staysHere: StaysHere | null;
   /** Why the project works only at its own path. Automatic routing avoids nodes without it. Null: it works anywhere. */
@@ -87,7 +89,7 @@ export interface WorkspaceTerms {
   readonly runsAnywhere: boolean;
   /** The project's settings let tests and checks run on any platform, whether this command is one or not. */
   readonly checksRunAnywhere: boolean;
-  /** Whether the command is run for machine code that could not come home from that node. */
+  /** True if the command's purpose is to build machine code, and what that node builds could not be brought back. */
   readonly buildsInVain: (node: NodeId) => boolean;
 }
 

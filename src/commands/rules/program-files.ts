@@ -155,7 +155,7 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
     text: '-M',
     with: { '-i': { operands: 'read write*' } },
   },
-  // Their other words are paths of another machine or of a container.
+  // These programs count as only reading, since any path that they change is on another machine or in a container.
   'ssh docker docker-compose podman kubectl adb': READS,
 });
 

@@ -6,8 +6,8 @@ import { scriptCallOf } from './package-runner.ts';
 import { wordSet } from './word-lists.ts';
 
 /**
- * What a command is run for, which decides whether it may go to a node whose products can't come home. A `check` is run
- * for its verdict, so it may. A `build` is run for its machine code, so it may not. Of `other` commands neither is known.
+ * What a command is run for, which decides whether it may run on a node whose build products can't be brought back. A
+ * `check` is run to pass or fail, so it may. A `build` is run for its machine code, so it may not. `other`: unknown.
  */
 export type Purpose = 'check' | 'build' | 'other';
 
@@ -56,7 +56,7 @@ export function purposeOf({ name, args, argv, scripts }: Invocation, pattern: st
   return BUILDERS.has(tool) || (isFile && BUILD_SCRIPT.test(name)) ? 'build' : 'other';
 }
 
-/** Their first operand says what they do: a subcommand, a task or a script. That of `tar` or `gzip` is only data. */
+/** Tools whose first operand is a subcommand, a task or a script, unlike `tar` or `gzip`, where it is only data. */
 const TASK_TAKERS = wordSet(`node python ruby perl php deno bun tsx mvn gradle ant sbt mill lein mix rake flutter dart
   hatch rye rails turbo nx rush composer manage.py`);
 const takesTasks = (tool: string): boolean => TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
@@ -74,7 +74,7 @@ export function wordsWithoutTask({ name, args, argv }: Invocation): string[] {
   return argv.flatMap(({ text }, index) => (index === at ? [] : [text]));
 }
 
-/** A line builds if any part does. It is a check if all its parts are, light ones aside. */
+/** A line is a build if any of its commands is, and a check if all are. The caller leaves out light commands. */
 export function purposeOfAll(parts: readonly Purpose[]): Purpose {
   if (parts.includes('build')) return 'build';
   return parts.length > 0 && parts.every((part) => part === 'check') ? 'check' : 'other';

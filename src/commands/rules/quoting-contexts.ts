@@ -2,7 +2,7 @@
 import { forEachChild, type SyntaxNode } from 'unbash';
 import { parseShellLine } from './shell-line.ts';
 
-/** How a shell reads the place in a line where a text is to be put. */
+/** The quoting context of one placeholder in a shell line. */
 export interface TextPlace {
   /** The quotes that are open there, or what else surrounds the place. */
   readonly within: '' | "'" | '"' | "$'" | 'document' | 'quoted document' | 'arithmetic' | 'comment';
@@ -14,7 +14,7 @@ export interface TextPlace {
   readonly document?: { readonly text: string; readonly delimiter: string };
 }
 
-/** While a line is parsed, each place holds one character of Unicode's private use area. */
+/** For parsing, each placeholder is replaced by a "mark": one character of Unicode's private use area. */
 const FIRST_MARK = 0xe000;
 export const MARKS = /[\uE000-\uF8FF]/g;
 export const markOf = (index: number): string => String.fromCharCode(FIRST_MARK + index);

@@ -7,7 +7,7 @@ const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn
 /** ssh-keygen(1)'s names; the public half ends in .pub. */
 const SSH_KEY = /^id_(?:rsa|dsa|ecdsa|ed25519)(?:_sk)?(?:[._-].*)?(?<!\.pub)$/s;
 const ENV_FILE = /^\.env(?:rc)?(?:[._-].+)?$|^[^/]+\.env$/;
-/** Templates with placeholders, which a project hands out. */
+/** Endings of templates such as `.env.example`, which hold placeholders instead of secrets. */
 const TEMPLATE = /[._-](?:examples?|sample|template|tmpl|dist|defaults?|schema)$/;
 const ACCOUNT_FILE =
   /^(?:(?:client[_-]?secrets?|service[_-]?account|credentials?|secrets?|serviceaccountkey)(?:[._-][^/]*)?|[^/]*[_-](?:credentials?|service[_-]?account)(?:[._-][^/]*)?)\.(?:json|ya?ml|toml|ini)$/;
@@ -71,7 +71,7 @@ export class DecidedSecrets {
   constructor(decisions: Readonly<Record<string, SecretDecision>>) {
     const all = Object.entries(decisions);
     this.sent = all.filter(([, decision]) => decision === 'send').map(([path]) => asBytes(path));
-    // A key may be text or bytes, and does not show which, so it is stored in both forms.
+    // A key of `decisions` may be text or bytes, and there is no telling which, so it is stored in both forms.
     this.#byPath = new Map([...all.map(([path, decision]) => [bytesOfText(path), decision] as const), ...all]);
   }
 

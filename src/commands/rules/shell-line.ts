@@ -4,8 +4,8 @@ import { forEachChild, parse } from 'unbash';
 import type { CommandArg } from '../../settings/rules/command-pattern.ts';
 
 /**
- * Limit for a line's number of substitutions times its characters. For each `$(`, `<(` or `>(` the parser reads the
- * rest again, here for some tenths of a second. Scripts that people write stay twenty times below.
+ * Limit for a line's number of substitutions times its length. The parser rereads the rest of the line at each `$(`,
+ * `<(` or `>(`, which takes some tenths of a second at this limit. Handwritten scripts stay below a twentieth of it.
  */
 const PARSE_WORK_MAX = 1_000_000;
 const SUBSTITUTION = /[$<>](?:\\\n)*\(/g;
@@ -77,7 +77,7 @@ export function isPlainCommand(text: string, { commands, errors }: ParsedScript)
   );
 }
 
-/** A part of a line, and whether what it does to the shell itself is lost at its end, as in `(cd x)`. */
+/** A syntax node of a line. In a subshell, as in `(cd x)`, its changes to the shell's state do not last. */
 export interface LineNode {
   readonly node: SyntaxNode;
   readonly isInSubshell: boolean;

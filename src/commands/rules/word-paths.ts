@@ -1,17 +1,17 @@
-// Works out what a shell may make of a word, as far as that tells where a path leads.
+// Works out what a shell may expand a word to, as far as that is needed to tell where a path leads.
 import type { Assignment, ParameterExpansionPart, SyntaxNode, Word, WordPart } from 'unbash';
 import { baseName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import { readWord } from './shell-line.ts';
 import { byNames } from './word-lists.ts';
 
-/** Marks in `CommandArg.paths` for what a shell fills in. Words never hold a NUL, so they can't contain a mark. */
+/** Placeholders ("marks") in `CommandArg.paths` for what a shell fills in. Each has a NUL, which no word holds. */
 export const FILLED_IN = {
   home: '\0~',
   /** The directory in which the line began. */
   start: '\0.',
   /** What the line has made for itself, such as the folder of `mktemp -d`. */
   temporary: '\0t',
-  /** Text that leads out of no folder: what a glob finds, a number, a date. */
+  /** Text that can't lead a path out of its folder: what a glob matches, a number, a date. */
   names: '\0*',
   unknown: '\0?',
   /** This mark follows a value that came from the caller's variables. */
@@ -159,7 +159,7 @@ type Printer = (args: readonly CommandArg[], known: Known) => Paths;
 
 const operandPaths = (args: readonly CommandArg[]): Paths =>
   args.filter(({ text }) => !text.startsWith('-')).flatMap(pathsOf);
-/** The names of files in the directory, and in those folders among the words that lie elsewhere. */
+/** What `ls` and the like print: names below the working directory, and any operands that lead out of it. */
 const listed: Printer = (args) => [...NAMES, ...operandPaths(args).filter((path) => !staysBelow(path))];
 const searched: Printer = (args, known) => {
   if (args.some(({ text }) => /^-[A-Za-z]*[lL]|^--files/.test(text))) return listed(args, known);

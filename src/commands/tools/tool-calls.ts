@@ -15,7 +15,7 @@ import { withParents } from '../../platform/with-parents.ts';
 
 /** A program that a command runs, itself or by way of a package script, a makefile or a shell script. */
 export interface ToolCall {
-  /** As it is called, and its canonical name. */
+  /** `name` is the program as the command calls it, and `program` its canonical name. */
   readonly name: string;
   readonly program: string;
   readonly words: readonly string[];
@@ -146,7 +146,7 @@ async function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source
     const goals = operands.filter((operand) => !/^\d+$/.test(operand));
     return { key: `${folder} ${named} ${goals.join(' ')}`, text, goals };
   }
-  // `mvnw` and `gradlew` stand for their tools.
+  // The wrapper scripts `mvnw` and `gradlew` count as Maven and Gradle themselves, so they are not read.
   const isTool = TAKES_FOLDER.has(program) || SHELLS.has(program);
   const isSourced = program === 'source' || program === '.';
   const path = invocation.argv[isSourced ? 1 : 0]?.text ?? '';
@@ -181,7 +181,7 @@ async function follow(source: Source, folder: string, reader: SmallFileReader, a
   return found;
 }
 
-/** No real project lies deeper. */
+/** How many parent folders are searched. No real project is nested deeper. */
 const LEVELS_UP_MAX = 32;
 
 /** The scripts of the nearest package.json at or above `folder`, by name. */

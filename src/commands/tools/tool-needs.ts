@@ -31,7 +31,7 @@ export interface Caller extends Pick<Surroundings, 'reader' | 'env' | 'machine'>
   readonly calls: readonly ToolCall[];
 }
 
-/** Finds what ties a command here: files outside of the project that its words name, and what its tools need. */
+/** Why a command must stay here: its arguments name files outside the project, or its tools need such files. */
 export async function whatIsOutside(place: Place, files: readonly NamedFile[], by: Caller): Promise<StaysHere | null> {
   const named = await filesOutside(place, files);
   const texts = named.length > 0 ? [`it names ${namesOf(named)}, outside the project`] : [];
@@ -46,7 +46,7 @@ const LOCKERS =
 const LOCKING =
   /^chpst (?:.* )?-[lL]|^parallel (?:.* )?--(?:semaphore|id)|^\S+ (?:-\S+ )*-[cer] [^]*\b(?:(?:flock|lockf|FileLock)\(|LOCK_EX)/;
 
-/** A file lock works on one machine only, so on another node it would not exclude those who hold it here. */
+/** Finds a call that takes a file lock. On another node, that lock would not exclude processes on this machine. */
 export function whatLocks({ calls }: Caller): ReasonToStay | null {
   const call = calls.find(({ program, words }) => LOCKERS.test(program) || LOCKING.test([program, ...words].join(' ')));
   if (call === undefined) return null;
@@ -54,7 +54,7 @@ export function whatLocks({ calls }: Caller): ReasonToStay | null {
   return { reason: { code: 'files', text }, there: (node) => `on ${node} it excludes no command that runs here` };
 }
 
-/** A recipe or a script may go to another folder, and run a tool there. */
+/** Finds folders outside the project in which a makefile's recipe or a script runs a tool. */
 async function foldersOutside(place: Place, { calls }: Caller): Promise<string[]> {
   const tools = calls.filter(({ program, folder }) => folder !== place.cwd && readsOf(program).length > 0);
   const folders = tools.map(({ folder }): NamedFile => ({ path: relative(place.cwd, folder), access: 'search' }));
@@ -96,7 +96,10 @@ async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }:
   return first.map((text) => escapeControls(text));
 }
 
-/** Searches as the tool does. A file counts unless the project has one just like it, as a linked work tree has. */
+/**
+ * Finds a config file above the project, as the tool would. It is ignored if the project has an identical one, as a
+ * linked git work tree does.
+ */
 async function foundAbove(search: Search, call: ToolCall, around: Surroundings): Promise<string | null> {
   const { finds, until = finds, like, unless } = search;
   const { reader, env, isInProject, readsText } = around;
@@ -174,7 +177,7 @@ function wordsOf(calls: readonly ToolCall[]): string[] {
   return [...new Set(words)].filter((word) => word.length <= SETTING_CHARS_MAX).slice(0, SETTINGS_MAX);
 }
 
-/** The user's own settings of the tools, for the executor to compare. @param root what lies below it goes along */
+/** The user's settings of the tools, for the executor to compare. @param root files below it are synced anyway */
 export function toolSettings({ calls, reader, env, machine }: Caller, root: string | null): Promise<ToolSettings[]> {
   const settingsOf = (call: ToolCall) => readsOf(call.program).flatMap(({ settings = [] }) => settings);
   const all = [...new Set(calls.flatMap(settingsOf))].filter(
@@ -188,7 +191,7 @@ export function toolSettings({ calls, reader, env, machine }: Caller, root: stri
   );
 }
 
-/** A view's wrappers are found only through PATH, so a program that is found in another way bypasses its wrapper. */
+/** Whether a call fails in a view: it needs other accounts, or may bypass the container wrappers on the PATH. */
 const isHindered = ({ name, onPath, privatePath }: Invocation): boolean =>
   NEED_ACCOUNTS.includes(name) || (CONTAINER_CLIENTS.includes(name) && !onPath && !privatePath);
 
@@ -244,7 +247,7 @@ export async function toolsAsCalled(
     if (root === null || file === null || !needed.has(name)) continue;
     if (await isSent(file)) needed.delete(name);
     else if (name === 'python' && (await isSent(dirname(file)))) {
-      // A virtual environment links it to a program that the other node must have, too, but maybe only as `python3`.
+      // A virtualenv's `python` links to an interpreter that the other node needs too, but may have only as `python3`.
       needed.delete(name);
       needed.add('python3');
       versionsHere['python3'] = version;

@@ -15,7 +15,7 @@ export interface Surroundings {
   readonly machine: Subject['machine'];
   readonly isInProject: (path: string) => boolean;
   readonly readsText: (call: ToolCall, path: string) => string;
-  /** Says that something needs the ssh agent; null if the submitter has none. */
+  /** Makes the message that `what` needs the ssh agent; null if the submitter has no agent. */
   readonly agentText: (what: string) => string | null;
 }
 
@@ -24,7 +24,7 @@ type StoreCheck = (call: ToolCall, around: Surroundings) => Promise<string | nul
 const MODULES_MAX = 128;
 const ARTEFACTS_MAX = 512;
 
-/** For each store of TOOL_READS: what a call needs of it that no other node has, for people; null if nothing. */
+/** For each store in TOOL_READS, a check that returns a message if a call needs local-only content; else null. */
 export const STORES: Readonly<Record<NonNullable<ToolReads['store']>, StoreCheck>> = {
   node_modules: packagesAbove,
   maven: mavenArtefacts,
@@ -93,7 +93,7 @@ const tagIn = (xml: string, tag: string): string => new RegExp(`<${tag}>\\s*([^<
 const PARENT = /<parent>[^]*?(?:<\/parent>|$)/;
 const ownName = (pom: string): string => tagIn(pom.replace(PARENT, ''), 'artifactId');
 
-/** Maven takes the parent from the folder above if it is there, and all that it does not build from its repository. */
+/** Maven takes the parent POM from the folder above if present, and what it doesn't build from its repository. */
 async function mavenArtefacts(call: ToolCall, around: Surroundings): Promise<string | null> {
   const { reader, isInProject, readsText } = around;
   const read = async (file: string): Promise<string> => withoutComments((await reader.text(file)) ?? '');
@@ -165,7 +165,7 @@ async function installedHere(call: ToolCall, around: Surroundings, artefacts: Ar
   const options = [...call.words, ...variables, ...texts].join(' ');
   const optionOf = (name: string): string | undefined =>
     new RegExp(`-D${name}=["']?([^\\s"']+)`).exec(options)?.[1]?.replace(/^\$\{?HOME\}?/, env['HOME'] ?? '');
-  // Java takes the home from the account, and some of its builds from HOME.
+  // Java takes the home folder from the user account, but some builds of Java take it from HOME.
   const homes = new Set([optionOf('user.home') ?? userInfo().homedir, env['HOME'] ?? '/']);
   const repositories = new Set<string>();
   for (const home of homes) {

@@ -102,8 +102,8 @@ export interface Programs {
 }
 
 /**
- * The compilers and their wrappers that these calls run because a variable or a setting of the project names them. A
- * node of any platform gets the `named` variables. No node gets another variable whose value is the same as in `login`.
+ * Finds the compilers and compiler wrappers that these calls run because a variable or a project setting names them.
+ * The `named` variables are sent to nodes of any platform. Others are not sent if their value is that in `login`.
  */
 export async function programsChosen(
   { calls, ...asked }: Calls,

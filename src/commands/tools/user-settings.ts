@@ -11,9 +11,9 @@ import { SmallFileReader } from '../../platform/small-file-reader.ts';
 
 const HASH_CHARS = 16;
 const KEYS_SHOWN_MAX = 3;
-/** Stands for all settings of a file that can't be read whole. No other file counts as the same. */
+/** A pseudo key for all settings of a file that is too large to read. It always counts as a difference. */
 const UNREAD = 'too large to be compared';
-/** Stands for the settings that don't fit into a message. */
+/** A pseudo key under which the settings that don't fit into a message are hashed together. */
 const FURTHER = 'further settings';
 
 /** Whose settings are read, and for which words of a command. */
@@ -52,7 +52,7 @@ export function settingsIn({ form, counts }: UserSettings, text: string, whose: 
     if (!counts(key, withTarget(whose), value) || looksSecret(name.slice(-SETTING_CHARS_MAX), value)) continue;
     // A key may come several times, as the properties of Maven's profiles do.
     const [kept, reported] = hashes.has(key) || hashes.size < SETTINGS_MAX - 1 ? [key, value] : [FURTHER, key + value];
-    // The login in an address is a secret, too.
+    // Credentials in a URL (`//user:password@`) are secret, too, so they are left out of the hash.
     const hash = createHash('sha256').update((hashes.get(kept) ?? '') + reported.replaceAll(/\/\/[^\s/@]*@/g, '//'));
     hashes.set(kept, hash.digest('hex').slice(0, HASH_CHARS));
   }
@@ -92,7 +92,7 @@ export function settingsForOlder(all: ToolSettings): ToolSettings {
   return { ...all, hashes: Object.fromEntries(Object.entries(all.hashes).filter(([key]) => isRead(key))) };
 }
 
-/** Says for each file in which settings this node differs from a submitter. A file that no entry names is not read. */
+/** Says, per file, which of this node's settings differ from a submitter's. Only files in TOOL_READS are read. */
 export async function otherSettings(theirs: readonly ToolSettings[], of: Omit<Subject, 'words'>): Promise<string[]> {
   const reader = new SmallFileReader();
   const texts: string[] = [];

@@ -38,7 +38,7 @@ export class ChangeFetch {
     this.#link = link;
   }
 
-  /** Ends the running fetch, if there is one, that an executor has refused. */
+  /** Handles `ws.failed`: an executor has refused a fetch, so the read in progress, if any, ends with that failure. */
   failed(from: NodeId, message: Failed): void {
     const reading = this.#readings.get(attemptName(message));
     if (reading?.node === from) reading.fail(message);
@@ -62,7 +62,7 @@ export class ChangeFetch {
         [vain, heardAtMs] = [0, performance.now()];
         continue;
       }
-      // Only empty reads that the executor ended count against it. A lost link says nothing about the pack.
+      // Only empty reads that the executor itself ended count as its fault. A lost link says nothing about the pack.
       if (end === 'ended') vain += 1;
       if (performance.now() - heardAtMs > patienceMs) return { code: 'away', message: 'it cannot be reached' };
       if (vain > VAIN_READS_MAX) return { code: 'bad', message: 'it sends less than it said' };

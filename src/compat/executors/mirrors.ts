@@ -11,7 +11,10 @@ import type { ShippedJobs } from './shipped-jobs.ts';
 import { SPARE_MIRROR } from '../thread-interface.ts';
 import type { MirrorFiles } from './thread/mirror-operations.ts';
 
-/** What the work on mirrors needs. A project has one mirror per old executor. */
+/**
+ * The services that work on mirrors needs. A mirror is a tree on this machine that stands in for an old executor's tree
+ * in rounds (see ../index.ts). A project has one mirror per old executor.
+ */
 export interface Mirrors {
   readonly turns: KeyedQueue;
   readonly files: MirrorFiles;
@@ -25,7 +28,7 @@ export interface Mirrors {
   readonly link: (node: NodeId) => TreeLink | null;
 }
 
-/** Queues work on a mirror, so that it does not change while it is sent, and takes packs in their jobs' order. */
+/** Serialises work on a mirror, so that it can't change while it is sent, and packs apply in their jobs' order. */
 export const inTurn = <T>({ turns }: Mirrors, { scan, node }: TreeTerms, work: () => Promise<T>): Promise<T> =>
   turns.take(`${scan.project.key}.${node}`, work);
 

@@ -30,7 +30,7 @@ import type { OldStarts } from './old-starts.ts';
 import type { ShippedJob, ShippedJobs } from './shipped-jobs.ts';
 import type { FetchedPack } from '../thread-interface.ts';
 
-/** Manifests are kept this much longer, since each is written before the record of the job that needs it. */
+/** Extra time for which sent manifests are kept, since each is written before the record of the job that needs it. */
 const SENT_KEPT_MS = 10 * 60_000;
 const ANY_SIZE = { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
 
@@ -41,7 +41,7 @@ export interface OldEndsOptions extends Mirrors {
   readonly isOpen: (job: JobId) => boolean;
 }
 
-/** `why` is for people. `gone`: the node has deleted the pack. */
+/** The outcome of bringing a pack home, or a failure with a message (`why`). `gone`: the node deleted the pack. */
 type Brought = RoundOutcome | { readonly code: 'away' | 'gone' | 'bad'; readonly why: string };
 
 type Bringing = Pick<FetchRequest, 'patienceMs' | 'signal'> & Pick<FetchedPack, 'isInOrder'>;
@@ -56,7 +56,7 @@ export class AllJobEnds extends JobEnds {
   readonly #options: OldEndsOptions;
   readonly #shipped: ShippedJobs;
   readonly #fetch: ChangeFetch;
-  /** Packs on their way home, so that all who wait for one share the work. */
+  /** The packs that are being fetched and applied, so that all callers who wait for one share the work. */
   readonly #bringing = new Map<JobId, { readonly brought: Promise<Brought>; readonly control: AbortController }>();
   #sweptMs = nowMs();
 
@@ -184,7 +184,7 @@ export class AllJobEnds extends JobEnds {
     return shipped?.held === null && shipped.home === undefined && shipped.returns;
   }
 
-  /** Stores that a pack waits at the executor. Null if there is none with changes that were asked for. */
+  /** Records that the job's change pack waits at the executor. Null if there is none, or it is not wanted. */
   #withPack(shipped: ShippedJob, pack: ChangePack | null, why: string | null): ShippedJob | null {
     if (pack === null || pack.pack_bytes === 0 || !shipped.returns) return null;
     // The pack of a job that was cut off may have nothing but products of earlier jobs, which can be asked for again.
@@ -229,7 +229,7 @@ export class AllJobEnds extends JobEnds {
     if (bytes > config.workspaces.quota_bytes)
       return { code: 'bad', why: `they have ${bytes} bytes, more than workspaces.quota_bytes here` };
     const path = this.#shipped.packOf(shipped);
-    // An earlier release fetched a pack only to apply what of it needed no consent.
+    // An earlier release fetched a pack early only to apply its ignored files, which needed no consent. Skip those.
     const skipsIgnored = shipped.why_cut === undefined && existsSync(path);
     const fetched = await this.#fetch.fetch({ node, job, attempt, bytes, path, patienceMs, signal });
     if (fetched !== null) {
@@ -265,15 +265,18 @@ export class AllJobEnds extends JobEnds {
   }
 
   /**
-   * The executor takes `ws.drop` to mean that later manifests hold the changes, and deletes files that these lack. So it
-   * is sent after those manifests are placed that were made before. If it is lost, the executor drops the pack later.
+   * Sends `ws.drop`. The executor takes it to mean that later manifests include the job's changes, and deletes files
+   * that they lack. So it waits until all older manifests are placed. If it is lost, the executor drops the pack later.
    */
   #letExecutorDelete({ node, job, attempt }: ShippedJob): void {
     const { link } = this.#options;
     void this.#options.starts.allPlaced(node).then(() => link(node)?.send({ t: 'ws.drop', job, attempt }));
   }
 
-  /** A job may need any manifest that was sent after its own. One of an earlier release may need older ones, too. */
+  /**
+   * Deletes old mirrors and manifests. A job may need any manifest sent after its own; a job that an earlier release
+   * sent may need older ones, too.
+   */
   #sweepFiles(mirrorsMs: number): void {
     const { files, log } = this.#options;
     const needs = this.#shipped.all.map(({ terms, scanned_ms }) => (terms === undefined ? 0 : scanned_ms));
@@ -289,7 +292,7 @@ export class AllJobEnds extends JobEnds {
     const { registry } = this.#options;
     const earlier = registry.productsOn(terms.scan.project, terms.node);
     const globs = new OutputGlobs(outputs);
-    // The odd name stands for any file in the folder.
+    // The made-up name ` / ` stands for any file below the folder, so this asks whether the globs cover all of it.
     const kept = earlier.filter((path) => !globs.matches(`${bytesOfText(path)}/ / `));
     const paths = [...new Set([...kept, ...left.filter(bindsProject).map(({ path }) => path)])];
     registry.noteProducts(terms, paths);

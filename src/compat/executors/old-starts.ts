@@ -30,7 +30,7 @@ export class OldStarts implements OldStarter {
     const name = attemptName(wish);
     this.#sessions.set(name, session);
     void session.placed.then(() => this.#sessions.get(name) === session && this.#sessions.delete(name));
-    // The scheduler gives up a start that is silent, and the executor sends nothing before `ws.open`.
+    // The scheduler abandons a start that reports no progress, and the executor sends none before `ws.open`.
     const signs = setInterval(() => start.onProgress(null), SYNC_SIGN_MS).unref();
     const sending = async (): Promise<void> => {
       if (signal.aborted) return;
@@ -45,7 +45,7 @@ export class OldStarts implements OldStarter {
       const lacks =
         stranded === null ? [] : [`what job ${stranded} changed is missing, since ${goneBackText(terms.nodeName)}`];
       start.onFilled({ ...outcome, startNotices: [...lacks, ...outcome.startNotices] });
-      // The node would overwrite the tree with that job's changes. With another key, the project gets a new tree.
+      // The node would overwrite the tree that holds the stranded job's changes. A reversed key gives it a new tree.
       const project = stranded === null ? wish.project : wish.project.split('').toReversed().join('');
       if (offer !== null) await this.#transfer(session, { ...start, wish: { ...wish, project } }, request, offer);
     };
@@ -167,7 +167,7 @@ class Session {
     if (this.#stream?.closed === false) this.#stream.end();
   }
 
-  /** @throws MeshError if the start is given up, or nothing moves any more */
+  /** Waits until `value` returns non-null. @throws MeshError if the start is aborted, or the transfer stalls */
   async until<T>(value: () => T | null): Promise<T> {
     for (let isStill = false; ;) {
       if (this.#start.signal.aborted || isStill) throw new MeshError('io', 'the transfer of its files stands still');

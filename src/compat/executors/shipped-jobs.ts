@@ -20,7 +20,7 @@ const shippedJobSchema = z.object({
   node: nodeIdSchema,
   node_name: z.string(),
   project: z.custom<Project>((value) => z.object({ root: z.string(), key: projectKeySchema }).safeParse(value).success),
-  /** Ignored files and times travel, and jobs share the tree. */
+  /** True if ignored files and modification times are synced, and jobs share the executor's tree. */
   shared: z.boolean().default(false),
   manifest: manifestHashSchema,
   /** The manifest that the job's changes are relative to, if a later job placed another one in its tree. */
@@ -42,7 +42,7 @@ const shippedJobSchema = z.object({
   bound_here: texts,
   /** Why the changes are to wait on the shelf; null if the command ended by itself. */
   why_cut: z.string().nullable().optional(),
-  /** What came home, from then until the journal has the job's end. */
+  /** The result of bringing the changes back. It is kept here until the journal has recorded the job's end. */
   home: z.custom<Returned>().optional(),
 });
 export type ShippedJob = z.infer<typeof shippedJobSchema>;

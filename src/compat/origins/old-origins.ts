@@ -10,7 +10,7 @@ import type { TreeRefusal } from '../../sync/thread/executor-interface.ts';
 import { type IncomingStream, STREAM_CREDIT_BYTES_MAX, type StreamMux } from '../../protocol/stream-mux.ts';
 import { fileFrameReader, FRAME_HEAD_BYTES } from '../packs/workspace-frame.ts';
 
-/** An origin gives up a session that shows no progress. So a session that waits for another reports a rising count. */
+/** An origin abandons a session without progress. So a waiting session reports a rising count at this interval. */
 const WAITING_SIGN_MS = 5000;
 
 interface OldOriginsOptions {
@@ -42,7 +42,7 @@ export class OldOrigins {
     files.settleOld(from).catch(warn);
   }
 
-  /** Opens the stream of a session. */
+  /** Opens the stream of a session (one job's file transfer), and returns the object that fills a tree from it. */
   filler(from: NodeId, open: WsOpen, link: TreeLink): Filler {
     const inbox = new FrameInbox(link.mux, open.up, from, this.#manifests);
     const fill: Filler['fill'] = async (id, onProgress) => {
@@ -92,8 +92,8 @@ function talkOf(open: WsOpen, link: TreeLink, inbox: FrameInbox, onProgress: (pr
 }
 
 /**
- * An origin that sends fewer bytes than SLOW_BYTES_MIN within SLOW_MS_MAX, while this node waits for it, loses its
- * slot, or one byte now and then would hold it for ever. The slowest link carries a hundred times as much.
+ * An origin loses its slot if it sends fewer than SLOW_BYTES_MIN bytes within SLOW_MS_MAX while this node waits.
+ * Otherwise one byte now and then would hold the slot for ever. The slowest link carries a hundred times as much.
  */
 const SLOW_MS_MAX = 60_000;
 const SLOW_BYTES_MIN = 16 * 1024;
@@ -102,7 +102,7 @@ const FRAMES_WAITING_MAX = 65_536;
 
 /** How many bytes of compressed manifests of one origin may be arriving at once: one of the largest size. */
 const MANIFESTS_OF_ORIGIN_BYTES_MAX = MANIFEST_BYTES_MAX + 1024 * 1024;
-/** How many of all origins together, so that one origin does not keep the others waiting. */
+/** The limit on arriving manifests for all origins together. It is larger, so that no origin blocks the others. */
 const MANIFESTS_BYTES_MAX = 3 * MANIFESTS_OF_ORIGIN_BYTES_MAX;
 
 /** The manifests that all sessions are receiving. Each stays in memory until it is complete. */
@@ -170,7 +170,7 @@ class FrameInbox {
     this.#abort({ code: 'refused', message: why });
   }
 
-  /** Returns the room in memory, once the manifest was processed or dropped. */
+  /** Releases the memory that `#reserve` set aside, once the manifest was processed or dropped. */
   free(): void {
     this.#arriving.delete(this);
   }
@@ -207,7 +207,7 @@ class FrameInbox {
     else if (this.#frames.length > FRAMES_WAITING_MAX) this.close(`more than ${FRAMES_WAITING_MAX} packs at once`);
   }
 
-  /** Takes room for the manifest. @returns why there is none, or null */
+  /** Reserves memory for an arriving manifest. @returns why there is no room, or null on success */
   #reserve(bytes: number): string | null {
     const all = [...this.#arriving.values()];
     const own = all.filter(({ origin }) => origin === this.#origin);

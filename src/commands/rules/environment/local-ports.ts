@@ -41,7 +41,7 @@ const USUAL_PORTS: readonly (readonly [RegExp, number])[] = [
 
 export const isProxy = (name: string): boolean => /^(?:https?|ftp|all)_proxy$/i.test(name);
 
-/** Such a proxy is no use to another node, which reaches the network in its own way. */
+/** Whether a variable names a proxy on localhost. That is useless to another node, which has its own network access. */
 export const isProxyOnThisMachine = (name: string, value: string): boolean =>
   isProxy(name) && localPortsIn(value).length > 0;
 
@@ -57,7 +57,7 @@ export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
 /** A word that says where a program is to listen. */
 const TO_LISTEN = /(?:^| )(?:--?(?:bind|listen)[\w-]{0,16}[ =]\S+|(?:--\w+=)?0\.0\.0\.0\b)/g;
 
-/** Finds local ports in a program's arguments. @param serves it is a server, so bare addresses are its own */
+/** Finds local ports in a program's arguments. @param serves only URLs count: a server listens on bare addresses */
 export function localPortsInWords(program: string, words: readonly string[], serves: boolean): NamedPort[] {
   const text = words
     .filter((word) => !serves || word.includes('://'))

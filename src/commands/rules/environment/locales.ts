@@ -9,7 +9,7 @@ const USUAL_UTF8 = ['C.UTF-8', 'en_US.UTF-8'];
 
 export const isLocaleVariable = (name: string): boolean => LOCALE_VARIABLE.test(name);
 
-/** glibc lists `en_US.utf8`, and takes every spelling of the character set. */
+/** Spells a locale as `locale -a` of glibc does (`en_US.utf8`). glibc accepts any spelling of the character set. */
 const asGlibcLists = (locale: string): string =>
   locale.replace(/\.[^@]*/, (set) => set.toLowerCase().replaceAll('-', ''));
 

@@ -19,7 +19,7 @@ export interface OutsidePath {
   readonly isInProject: boolean;
 }
 
-/** Finds the first path outside project and system folders, and whether one before it (else any) is in the project. */
+/** Finds the first path outside the project and system folders. `isInProject`: an earlier path lies in the project. */
 export function findOutsidePath(value: string, { roots, topNames }: PathContext): OutsidePath {
   let isInProject = false;
   for (const { 0: path, index } of value.matchAll(PATH)) {

@@ -30,7 +30,7 @@ export const PASSED_CHARS_MAX = 256 * 1024;
 
 export interface Submitter extends PathContext {
   readonly variables: ClientEnvironment;
-  /** What a login shell sets at the submitter's node. The executor has its own of these. */
+  /** What a login shell sets at the submitter's node. The executor has its own values for these variables. */
   readonly login: Readonly<Record<string, string>>;
   /** The job's `env`, such as from `--env`: sent whatever the names and values are. */
   readonly named: Readonly<Record<string, string>>;
@@ -75,7 +75,7 @@ export function passOn(submitter: Submitter): PassedOn {
     const value = variables[name] ?? '';
     if (name === 'PATH' || Object.hasOwn(named, name) || functionIn(name) !== '') continue;
     const decision = Object.hasOwn(decisions, name) ? decisions[name] : undefined;
-    // A proxy that goes along takes its exceptions with it, whoever has set those.
+    // If a proxy variable is sent, NO_PROXY is sent with it, even if the login shell set NO_PROXY.
     const isOfLogin = login[name] === value && !(hasOwnProxy && /^no_proxy$/i.test(name));
     if (decision === 'skip' || (decision === undefined && isOfLogin)) continue;
     if (decision === undefined && (describesMachine(name) || isProxyOnThisMachine(name, value))) {
@@ -133,7 +133,7 @@ function isPathList(name: string, value: string): boolean {
   return entries.length > 1 && entries.every((entry) => entry === '' || entry.startsWith('/'));
 }
 
-/** Entries to put first in the executor's PATH: the project's, and on this platform system folders beyond the login's. */
+/** Entries to prepend to the executor's PATH: the project's, and on the same platform non-login system folders. */
 function pathFirst({ variables, login, isOtherPlatform, ...ground }: Submitter): string[] {
   const usual = new Set((login['PATH'] ?? '').split(':'));
   const entries = [...new Set((variables['PATH'] ?? '').split(':'))].filter(

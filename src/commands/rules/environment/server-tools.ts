@@ -3,7 +3,7 @@
 // finds other files at that path. This table says for each tool how its commands are kept from such a server.
 /** Every command in a view has this variable. It names a folder with a short path that only this view has. */
 export const VIEW_VARIABLE = 'MW_VIEW';
-/** Placeholders in the table: the view's own folder, a lasting folder beside the tree, and a port. */
+/** Placeholders in the table: the view's private folder, a persistent folder beside the tree, and a port. */
 const [OWN, KEPT, PORT] = ['<own>', '<kept>', '<port>'];
 
 interface ServerTool {
@@ -20,8 +20,8 @@ interface ServerTool {
 
 const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
   sccache: {
-    // The socket is abstract, since each compiler of `make -j` would replace a file by that of its own server. Old
-    // versions know only the port. Two servers must not share a cache folder.
+    // The socket is abstract (it has no file), since under `make -j` each compiler would replace a socket file with
+    // that of its own server. Old versions of sccache know only the port. Two servers must not share a cache folder.
     variables: {
       SCCACHE_SERVER_UDS: String.raw`\x00${OWN}/sccache-${PORT}`,
       SCCACHE_SERVER_PORT: PORT,
@@ -111,5 +111,5 @@ export function withoutServers(variables: Readonly<Record<string, string>>): Rec
 
 /** These programs pass mount paths to a daemon, which runs outside of every view. */
 export const CONTAINER_CLIENTS = 'docker docker-compose nerdctl podman podman-compose'.split(' ');
-/** These programs need other accounts, but the view of a non-root account has only that one account. */
+/** These programs switch to other user ids, but a view that a non-root account made maps only that account's id. */
 export const NEED_ACCOUNTS = 'sudo doas su pkexec podman podman-compose buildah'.split(' ');

@@ -65,7 +65,7 @@ const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
 };
 
 export const describesMachine = matcherOf(MACHINE_OR_SESSION);
-/** The machine variables that users may set for one command. A value inside the project shows that they did. */
+/** Machine-specific variables that a user may set for one command. A value inside the project suggests that. */
 export const mayBeChosen = matcherOf('*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME');
 export const keepsTools = matcherOf(TOOL_PLACES);
 
@@ -82,7 +82,7 @@ const SWITCH = /^(?:\d?|true|false|yes|no|on|off)$/i;
 
 const isOfAgent = matcherOf(OF_AGENTS, 'i');
 
-/** Whether an agent may log in with this variable. No message names one: a model that obeys would send its own key. */
+/** Whether an agent may log in with this variable. Notices omit these, lest the agent follow one and send its key. */
 export const isAgentCredential = (name: string, env: Readonly<Record<string, string>>): boolean =>
   (isOfAgent(name) && (isNamedLikeSecret(name) || describesMachine(name))) ||
   (name.startsWith('AWS_') && isNamedLikeSecret(name) && 'CLAUDE_CODE_USE_BEDROCK' in env) ||

@@ -1,3 +1,4 @@
+// A table of the config files, output folders and compilers that each tool uses without its arguments naming them.
 import {
   CARGO_SETTINGS,
   GO_SETTINGS,
@@ -9,12 +10,12 @@ import {
 } from './tool-settings.ts';
 import { wordsIn } from '../word-lists.ts';
 
-/** What tools read, write and run besides what their words name (docs/placement.md, "What tools read besides"). */
+/** What a tool reads, writes and runs beyond its arguments (docs/placement.md, "What tools read besides"). */
 export interface ToolReads {
-  /** Programs by their canonical names. `cargo:fmt` is cargo with that first operand. */
+  /** The programs that this entry is for, by canonical name. `cargo:fmt` is cargo with that first operand. */
   readonly readBy: string;
   readonly above?: readonly Search[];
-  /** By their paths from the tool's directory, or from a folder of the project above that. */
+  /** The tool's manifest files, by path relative to its directory or to a folder of the project above that. */
   readonly manifests?: Readonly<Record<string, Manifest>>;
   readonly settings?: readonly UserSettings[];
   /** Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`. */
@@ -52,7 +53,7 @@ export interface Choice {
   readonly otherwise?: string;
 }
 
-/** Names of files, each with what its text must have to count. */
+/** File names, each with a pattern that the file's text must match for the file to count. */
 export type Files = Readonly<Record<string, RegExp>>;
 
 /** The tool looks for files in its directory, and then in each folder above. */
@@ -69,13 +70,13 @@ export interface Search {
 /** A file of the project that names what else the tool needs. */
 export interface Manifest {
   /**
-   * The first group of each is a path from the file's folder, or a list of such in quotes. They need the flag `g`. A
-   * path that stays in the project leads to the next manifest of this name.
+   * Patterns with the flag `g`, whose first group is a path relative to the file's folder, or a list of quoted paths.
+   * If a path stays within the project, the manifest of the same name at that path is read next.
    */
   readonly paths?: readonly RegExp[];
-  /** The name of the next manifest, if it is another one of this tool. */
+  /** The name of the manifest to read at such a path, if it differs from this one's (`go.work` leads to `go.mod`). */
   readonly leadsTo?: string;
-  /** Such a path may also be the next manifest itself. */
+  /** A path that is found may name the next manifest itself, rather than its folder. */
   readonly namesFiles?: true;
   /** Finds a dependency that git fetches by ssh. */
   readonly ssh?: RegExp;
@@ -102,7 +103,7 @@ const CARGO_CONFIG: Manifest = {
   ],
 };
 const MAKEFILE: Manifest = {
-  // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so these options count only with a name above the file.
+  // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so -C, -I and -L count only before `../name` or `$`.
   paths: [/(?:^[-s]?include[ \t]+|[ \t=]-[CIL][ \t]*(?=\.\.\/\w|\$))([^\s#]+)/gm],
   namesFiles: true,
 };
@@ -118,7 +119,7 @@ const PYTEST_INI: Files = {
   'tox.ini': /^\[pytest\]/m,
   'setup.cfg': /^\[tool:pytest\]/m,
 };
-/** Such a file of clang's tools may say that those above it count, too. */
+/** The search of clang's tools, which goes on to the parent folders if a file sets `InheritParentConfig`. */
 const ofClang = (names: string): Search => ({
   finds: named(names),
   until: Object.fromEntries(names.split(' ').map((name) => [name, /^(?![^]*InheritParentConfig(?!: *false))/])),

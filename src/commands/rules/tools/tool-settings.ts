@@ -1,9 +1,9 @@
 // The settings that tools have in a user's home. A setting counts unless it is known to change no result.
-/** A file in the user's home. Every node has its own, so they are compared. */
+/** A tool's config file in the user's home. Every node has its own copy, so the copies are compared. */
 export interface UserSettings {
-  /** Where it may lie. The first is its name for people and other nodes. Those with a variable that is set win. */
+  /** Its possible paths. The first names it in messages and to other nodes. A path whose variable is set wins. */
   readonly places: readonly [string, ...string[]];
-  /** `toml`, or what finds the keys and values in a text. */
+  /** `toml`, or a function that extracts the keys and values from the file's text. */
   readonly form: 'toml' | ((text: string) => (readonly [string, string])[]);
   /**
    * Whether a setting can change a result.
@@ -52,7 +52,7 @@ export const CARGO_SETTINGS: UserSettings = {
   counts: (key, words) => {
     const [section = '', name = ''] = key.split('.');
     if (section === 'alias' || section === 'target') return name.startsWith('cfg(') || words.includes(name);
-    // A mirror has the same crates. A folder that replaces a source has what its owner put there.
+    // A mirror serves the same crates, but a local folder that replaces a source may hold anything.
     if (section === 'source') return /\.(?:directory|local-registry)$/.test(key);
     if (section === 'build') return !/^(?:jobs|incremental|pipelining|rustc(?:-workspace)?-wrapper)$/.test(name);
     return !/^(?:net|http|registr\w+|credential-alias|term|cache|gc|cargo-new|install|doc|future-.*)$/.test(section);

@@ -27,8 +27,8 @@ type InTurn = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) =
 export type MirrorFiles = Pick<MirrorOperations, keyof MirrorOperations>;
 
 /**
- * The work for executors that know no rounds. A mirror, which is a tree on this machine, takes their part in rounds.
- * Calls about one mirror must not overlap.
+ * The sync thread's work for old executors, which have no rounds. A mirror, which is a tree on this machine, stands in
+ * for such an executor in rounds. Calls about one mirror must not overlap.
  */
 export class MirrorOperations {
   readonly #settings: MirrorSettings;
@@ -52,7 +52,7 @@ export class MirrorOperations {
     });
   }
 
-  /** Passes on the objects that `want` names, as packs. */
+  /** Packs the file contents that the executor has asked for in `want`, and passes each pack to `onPack`. */
   async sendMirror(key: MirrorKey, hash: ManifestHash, want: Uint8Array, onPack: OnPack): Promise<void> {
     const manifest = this.#manifests.manifest(hash);
     if (manifest === null) throw new MeshError('io', 'the list of files that was offered is not kept any more');
@@ -71,7 +71,7 @@ export class MirrorOperations {
         const first = await roundOf(parts, { jobs: [] });
         if (first.fault !== null) return first;
       }
-      // The commits on which the job built may be in no branch here any more, and then no round sends them.
+      // The job's base commits may no longer be on any branch here, and then no round copies them to the mirror.
       if (!mirror.hasObjectsOf(base)) await mirror.copyObjects(store.git, store.repositories ?? []);
       const notices = await unpack(parts, pack, base);
       const outcome = await roundOf(parts, {});
@@ -84,7 +84,7 @@ export class MirrorOperations {
     const { folder } = this.#settings;
     removeOlder(mirrorsIn(folder), (name) => (name.endsWith(`.${SPARE_MIRROR}`) ? sentMs : mirrorsMs));
     for (const store of [this.#manifests, this.#gitStates]) removeOlder(store.folder, () => sentMs);
-    // Earlier releases remembered hashes of files there.
+    // Earlier releases cached file hashes in the folder `scan`.
     if (sentMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });
   }
 
@@ -107,7 +107,7 @@ async function unpack(parts: MirrorParts, pack: FetchedPack, base: Manifest): Pr
       return new Unpacking(parts, file, pack, base).run();
     });
   } catch (error) {
-    // A power cut may have damaged it. The next try fetches it again.
+    // A power cut may have damaged the pack. Deleting it makes the next try fetch it again.
     if (error instanceof MalformedPack) rmSync(pack.path);
     throw error;
   }

@@ -34,7 +34,7 @@ export interface MirrorSettings {
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** A tree on this machine that stands for an old executor's in rounds. No command ever runs in it. */
+/** A tree on this machine that stands in for an old executor's tree in rounds. No command ever runs in it. */
 export class Mirror {
   /** The mirror's folder: `root` as text, and `top` with one character per byte. */
   readonly root: string;
@@ -52,7 +52,7 @@ export class Mirror {
     mkdirSync(tree.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
     utimesSync(folder, new Date(), new Date());
     trees.makeRoot(tree);
-    // Without the user's own settings git knows no filters, which a node could choose by `.gitattributes`.
+    // Hide the user's git config: it may define filter programs, which a node could invoke through `.gitattributes`.
     writeFileSync(join(tree.meta, '.gitconfig'), GIT_SETTINGS);
     const env = { ...settings.env, HOME: tree.meta, XDG_CONFIG_HOME: tree.meta };
     [this.root, this.top, this.meta] = [tree.root, bytesOfText(tree.root), tree.meta];
@@ -67,13 +67,13 @@ export class Mirror {
     return stat === null ? null : identityOf(stat);
   }
 
-  /** Tells whether it has all files with git's objects that a job was sent. */
+  /** Whether the mirror has every file of `.git/objects` that this manifest lists. */
   hasObjectsOf({ entries }: Manifest): boolean {
     const isObjects = (path: string): boolean => splitAtGit(path)?.inside.startsWith('objects/') === true;
     return entries.every(({ kind, path }) => kind !== 'file' || !isObjects(path) || lstatOrNull(`${this.top}/${path}`));
   }
 
-  /** Takes all objects of these repositories. If git fails, the next round says so. */
+  /** Copies all git objects of these repositories into the mirror. If git fails, the next round reports that. */
   async copyObjects({ repositories }: GitEndpoint, folders: readonly string[]): Promise<void> {
     const link = new GitLink((args, body = NO_BYTES) => this.git.serve(args, body), 'this machine', 0);
     for (const folder of folders) {
@@ -97,7 +97,7 @@ export class Mirror {
     return encodeCallFrame({ value: { fault: { ...served.error, message } }, body: NO_BYTES, isFar: false });
   }
 
-  /** A file with git's state in the form in which it travels; null if there is none. */
+  /** Reads a state file of `.git` as it is sent (index normalised, config sanitised); null if it is missing. */
   gitState(path: string): Uint8Array | null {
     const content = readBytes(`${this.top}/${path}`, GIT_INDEX_BYTES_MAX);
     const inside = splitAtGit(path)?.inside;
@@ -129,7 +129,7 @@ export class SentStore {
     this.folder = join(workspaces, name);
   }
 
-  /** @returns the hash */
+  /** Stores the content, or renews its modification time if it is stored already. @returns its hash */
   keep(content: Uint8Array): string {
     const hash = hashOf(content);
     const path = join(this.folder, hash);

@@ -78,15 +78,15 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   };
 }
 
-/** The ignored folders and files that the round did not copy to the mirror, being too large or bound to their place. */
+/** The ignored paths that the round did not copy to the mirror, as they are too large or work only at their path. */
 function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: ScanHere, there: Scan): Set<string> {
   const apart = new Set(newerThere);
   for (const side of budget === null ? [] : [here, there]) {
     for (const [path, { top }] of side.entries) {
       const [mine, theirs] = [here.entries.get(path), there.entries.get(path)];
-      // Modes of folders do not go to a mirror.
+      // Rounds do not copy the modes of folders to a mirror, so two folders always count as alike.
       if (mine?.kind === 'folder' && theirs?.kind === 'folder') continue;
-      // A file that was only written to since the round, such as a log, goes as the mirror has it.
+      // A file that has only been modified since the round, such as a log, is sent in the mirror's version.
       const isAlike =
         seemsTheSame(mine, theirs) || (mine !== undefined && isSame(theirs, agreed.get(path)) && agreed.has(path));
       if (top !== undefined && !isAlike) apart.add(top);
@@ -161,7 +161,7 @@ class Lister {
     }
   }
 
-  /** A manifest names only those folders that are empty. */
+  /** Returns the sorted entries without the folders that have content, since a manifest lists only empty folders. */
   finish(): ManifestEntry[] {
     const filled = new Set(this.entries.flatMap(({ path }) => foldersAbove(path)));
     return sortEntries(this.entries.filter(({ path }) => !filled.has(path)));

@@ -61,7 +61,7 @@ export class ChangePackFile {
     this.list = list;
   }
 
-  /** @param bytesMax for all files together: one object may be the content of many @throws MalformedPack */
+  /** Validates a pack. @param bytesMax limits the unpacked size, as files may share objects @throws MalformedPack */
   static async check(fd: number, sha256: string, bytesMax: number): Promise<ChangePackFile> {
     const turn = new TimeSlice();
     if ((await turn.runInSlices(hashing(fd))).hash !== sha256)
@@ -126,8 +126,8 @@ const STASH_REF = 'refs/stash';
 
 /**
  * Writes a job's changes into the mirror. Later rounds may have changed the mirror since the job got its files. So the
- * agreed state of each path in the pack is first set back to what the job found, and the next round sees what changed
- * here meanwhile as a change, which it merges or keeps.
+ * agreed state of each path in the pack is first reset to what the job started with. The next round then sees edits
+ * made in the project meanwhile as changes, and merges or keeps them.
  */
 export class Unpacking {
   readonly #notices: string[] = [];
@@ -169,7 +169,10 @@ export class Unpacking {
     return this.#notices;
   }
 
-  /** Outputs are never agreed, so those of earlier jobs are still in the mirror. The executor may have deleted them. */
+  /**
+   * Removes the outputs (`--out`) of earlier jobs that this job asks for, too. Outputs never enter the agreed state, so
+   * they are still in the mirror, although the executor may have deleted them.
+   */
   #removeOldOutputs(): void {
     const globs = new OutputGlobs(this.#parts.request.jobs.flatMap(({ outputs }) => outputs));
     for (const path of globs.isEmpty ? [] : this.#reported.all.keys()) {
@@ -195,7 +198,7 @@ export class Unpacking {
     agreed.flush();
     for (const path of inTheWay) if (above.has(path)) this.#remove(path);
     for (const path of deleted) this.#remove(path);
-    // Emptied folders can go: the pack lists those that the job left in place.
+    // Folders that are now empty can be removed: the pack lists the empty folders that the job left in place.
     for (const path of deleted.flatMap(foldersAbove).sort().toReversed()) this.#removeIfEmpty(path);
     const earlier = new Set(this.#pack.list.earlier);
     for (const entry of changed) {
@@ -222,8 +225,8 @@ export class Unpacking {
   }
 
   /**
-   * The agreed file if another job of the shared tree has sent it, and this job's manifest lacks it. The job may have
-   * worked on it, but need not: the executor takes it back when it places an older manifest.
+   * The agreed version of a file, if another job in the shared tree sent it and this job's manifest lacks it. This job
+   * may or may not have seen that version: the executor reverts it when it places an older manifest.
    */
   #reportedAt(path: string): AgreedFile | null {
     const [now, sent] = [fileOf(this.#pair.agreed.get(path)), this.#base.get(path)];
@@ -253,7 +256,7 @@ export class Unpacking {
     return content !== null && hashOf(content.subarray(0, entry.size)) === entry.hash;
   }
 
-  /** Only refs, objects, the index and harmless settings are taken: git runs in the mirror. */
+  /** Applies changes to `.git`. Git runs in the mirror, so only refs, objects, index and harmless settings pass. */
   async #takeGit(changed: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
     const isNews = (entry: ManifestEntry): boolean => {
       const sent = this.#base.get(entry.path);
@@ -264,7 +267,7 @@ export class Unpacking {
     const rule = 'of .git only commits, refs, the index and harmless settings come back';
     if (refused.length > 0)
       this.#notices.push(`${rule}, so this did not: ${namesOfPaths(refused.map(({ path }) => path))}`);
-    // Objects are never deleted or replaced: other jobs may still need them, and the round checks those that it takes.
+    // Git objects are never deleted or replaced: other jobs may need them, and the round verifies those it copies.
     const gone = deleted.filter((path) => isTaken(path) && isGitState(path));
     for (const file of files.filter(({ path }) => !isGitState(path) && this.#statAt(path) === undefined)) {
       if (this.#slice.isOver()) await this.#slice.pass();
@@ -289,7 +292,10 @@ export class Unpacking {
     }
   }
 
-  /** @returns the paths that can't be set back, and whose change therefore can't be distinguished from one made here */
+  /**
+   * Resets git's state files in the mirror, and their agreed state, to what the job was sent.
+   * @returns the paths that can't be reset, so that the job's change to them can't be told from one made here
+   */
   async #setGitBack(repository: string, paths: readonly string[]): Promise<ReadonlySet<string>> {
     const { mirror, gitStates } = this.#parts;
     const unknown = new Set<string>();
@@ -299,7 +305,7 @@ export class Unpacking {
       const [hash, sentHash] = [now && hashOf(now), sent?.kind === 'file' ? sent.hash : null];
       if (hash === sentHash) return [];
       const content = sentHash === null ? null : gitStates.read(sentHash);
-      // A ref of which nothing is agreed counts as made on both sides, so both keep their commits.
+      // A ref without an agreed state counts as created on both sides, so both sides keep their commits.
       const inside = insideOf(path);
       if (content !== null || !['HEAD', 'index', 'config', STASH_REF].includes(inside)) return [{ path, content }];
       if (sentHash !== null && inside !== STASH_REF) unknown.add(path);
@@ -363,7 +369,7 @@ export class Unpacking {
     return where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
   }
 
-  /** A folder stays if more is in it than the job has seen. */
+  /** Removes a path. A folder is removed only if it is empty, since it may hold files that the job never saw. */
   #remove(path: string): void {
     if (this.#statAt(path)?.isDirectory() === true) this.#removeIfEmpty(path);
     else this.#cleared(path, 'if there');
@@ -378,7 +384,7 @@ export class Unpacking {
     return this.#folders.make(path, (prefix, name) => rmSync(at(prefix, name)));
   }
 
-  /** Removes what lies at the path. No link is followed on the way there. */
+  /** Removes whatever is at the path, following no symbolic link. @returns the path to use for file system calls */
   #cleared(path: string, how: 'making folders' | 'if there' = 'making folders'): Buffer {
     const prefix = how === 'if there' ? this.#folders.enter(folderOf(path)) : this.#makeFolder(folderOf(path));
     const where = at(prefix ?? '', nameOf(path));
@@ -386,7 +392,7 @@ export class Unpacking {
     return where;
   }
 
-  /** By default it writes a file of git. @param mtimeMs null: now */
+  /** Replaces a file. The default mode is that of files in `.git`. @param mtimeMs null means now */
   #write(path: string, parts: Iterable<Uint8Array>, mode = GIT_FILE_MODE, mtimeMs: number | null = null): void {
     closing(openSync(this.#cleared(path), 'wx', 0o600), (fd) => {
       for (const part of parts) writeWhole(fd, part);

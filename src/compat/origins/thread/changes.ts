@@ -10,7 +10,7 @@ import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
 import { fitsStamp, FOLDER, GONE, type Ledger, type Row, stampOf } from './tree-state.ts';
 import { type Found, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
 
-/** Temporary files, logs except that of stashes, and the list of refs that `git gc` makes for web servers. */
+/** Files of `.git` that are not sent: temporary files, reflogs (except the stash's), and `info/refs` of `git gc`. */
 const GIT_NOISE =
   /(?:^|\/)(?:[^/]*\.lock|gc\.(?:log|pid)|tmp_obj_[^/]*|\.tmp-[^/]*)$|^info\/refs$|^logs\/(?!refs\/stash$)|^fsmonitor--daemon/;
 
@@ -19,7 +19,10 @@ const isGitObject = (path: string): boolean => isInGit(path) && path.startsWith(
 /** What stays the same when a file is moved. */
 const identityOf = ({ size, mtimeMs, ino }: Stats): string => `${size} ${mtimeMs} ${ino}`;
 
-/** Finds what a tree holds that its origin lacks, and chooses what of that goes home. */
+/**
+ * Finds what has changed in a tree compared with its old origin, and chooses which changes to send back. The ledger
+ * (tree-state.ts) says which version of each path that origin has.
+ */
 export class TreeChanges {
   changed: Found[] = [];
   deleted: string[] = [];
@@ -82,7 +85,7 @@ export class TreeChanges {
     });
   }
 
-  /** An attempt is collected again if the daemon stopped before recording its end. Its own rows don't count then. */
+  /** Whether this attempt wrote the ledger row. Such rows are ignored when it is collected again after a restart. */
   #isOwn(row: Row): boolean {
     return row.by === this.#attempt;
   }
@@ -116,12 +119,15 @@ export class TreeChanges {
     return false;
   }
 
-  /** Dependencies and caches are neither sent nor named. */
+  /** Whether a path is an ignored dependency or tool cache. These are neither sent back nor reported as left behind. */
   #staysAnyway(path: string, isFolder: boolean): boolean {
     return this.#reader.ignoredRootOf(path, isFolder) !== null && (isToolCache(path) || isWithin(path, this.#prepared));
   }
 
-  /** @param products gets ignored paths that go home only within the budget, by `ignoredRootOf` */
+  /**
+   * Puts a changed path into `changed`, or, if it is ignored and subject to the budget, into `products`, keyed by its
+   * `ignoredRootOf`.
+   */
   #sort(one: Found, isMoved: boolean, products: Map<string, Found[]>): void {
     const { path, stat, isEmpty } = one;
     const top = this.#reader.ignoredRootOf(path, isEmpty);
@@ -136,7 +142,7 @@ export class TreeChanges {
     }
   }
 
-  /** Each ignored folder goes home whole or not at all, those with few changed bytes first. */
+  /** Spends the budget for ignored files: each folder is sent whole or not at all, fewest changed bytes first. */
   #choose(products: ReadonlyMap<string, readonly Found[]>): void {
     const { bring } = this.#job;
     const budget = { files: bring?.filesMax ?? -1, bytes: bring?.bytesMax ?? -1 };
@@ -160,7 +166,7 @@ export class TreeChanges {
     }
   }
 
-  /** Deleted objects and emptied folders of git are no changes, and new objects only if something may need them. */
+  /** Drops git's housekeeping: deleted objects, emptied folders, and new objects if nothing else in `.git` changed. */
   #leaveOutTidying(): void {
     const made = new Set(this.changed.flatMap(({ path }) => (this.#ledger.rows.all.has(path) ? [] : [path])));
     // Git takes a folder for a repository only if it has `objects` and `refs`, which are empty in a new one.

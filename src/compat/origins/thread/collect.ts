@@ -29,7 +29,7 @@ import { encodeBlock } from '../../packs/object-pack.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { PRIVATE_FOLDER_MODE } from '../../../sync/trees/tree.ts';
 
-/** How many earlier versions of a file a row remembers. The origin has a later one by the time one is dropped. */
+/** How many earlier versions of a file a ledger row keeps. By the time one is dropped, the origin has a later one. */
 const EARLIER_MAX = 16;
 const PROBLEMS_SHOWN_MAX = 5;
 
@@ -42,7 +42,7 @@ interface Collecting {
   readonly pack: string;
 }
 
-/** Writes what a tree's origin lacks into a change pack, and notes that, so that no other job sends it again. */
+/** Writes a tree's changes into a change pack, and records them in the ledger so that no other job resends them. */
 export const collectTree = (collecting: Collecting): Promise<ChangePack> =>
   closingAsync(new TreeReader(collecting.ledger.tree.root, collecting.job), (reader) =>
     closingAsync(new PackWriter(collecting.pack), (writer) => new Collector(collecting, reader, writer).collect()),
@@ -103,7 +103,7 @@ class Collector {
     };
   }
 
-  /** What another job is still writing is sent when that one ends. */
+  /** Leaves out files that another job in the tree has open for writing. They are sent when that job ends. */
   #withoutOpenFiles(changed: readonly Found[]): readonly Found[] {
     if (!this.#isShared) return changed;
     const root = bytesOfText(this.#collecting.ledger.tree.root);
@@ -143,7 +143,10 @@ class Collector {
     this.#reported.set(path, isRacy ? { ...row, stamp: [stat.size, stat.mtimeMs, 0, stat.ino] } : row);
   }
 
-  /** Adds unchanged sources that are newer than a product here, but not at the origin: there it would seem current. */
+  /**
+   * Adds unchanged sources that are newer than a build product in this tree, but not at the origin. Without their
+   * modification times, the origin would take the stale product for up to date.
+   */
   async #addRaisedSources(): Promise<TreePath[]> {
     const { ledger, job } = this.#collecting;
     const madeMs = this.#entries.flatMap((entry) => (entry.kind === 'file' ? [entry.mtimeMs] : []));
@@ -162,7 +165,10 @@ class Collector {
     return touched;
   }
 
-  /** The topmost ignored paths with changes. If sources were deleted, all: the origin counts its sources by them. */
+  /**
+   * The topmost ignored paths with changes. All of them if sources were deleted: the origin needs them to count its
+   * sources.
+   */
   #ignoredTops(deleted: readonly string[]): TreePath[] {
     const { ledger, job } = this.#collecting;
     if (job.bring === null) return [];
@@ -195,7 +201,7 @@ function summaryOf({ changed, deleted, earlier }: ChangeList, changes: TreeChang
   };
 }
 
-/** The first items, as many as a message holds. */
+/** The first items, as many as fit into a message. */
 function fitting<T>(items: readonly T[], textOf: (item: T) => string): T[] {
   let chars = 0;
   return items.filter((item) => (chars += textOf(item).length) <= CHANGES_SHOWN_CHARS_MAX);
@@ -204,7 +210,7 @@ function fitting<T>(items: readonly T[], textOf: (item: T) => string): T[] {
 /** Larger files stay in the tree. A job can make a sparse file of any size in an instant. */
 const FILE_BYTES_MAX = 16 * GIB;
 
-/** Writes a change pack. Its list comes first and names all hashes, so the objects wait in a file without a name. */
+/** Writes a change pack. It begins with a list of all hashes, so contents are buffered in an unlinked file first. */
 class PackWriter {
   readonly #file: string;
   readonly #objects: number;
@@ -250,7 +256,7 @@ class PackWriter {
     }
   }
 
-  /** Writes all or nothing, and forces it to the disk, since the job's result refers to it. */
+  /** Writes the pack atomically and flushes it to the disk, since the job's result refers to it. */
   async finish(list: ChangeList): Promise<{ readonly pack_bytes: number; readonly pack_sha256: string }> {
     const head = encodeChangeList(list);
     const [sum, turn] = [createHash('sha256').update(head), new TimeSlice()];
