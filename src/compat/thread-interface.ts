@@ -23,7 +23,10 @@ export type OnProgress = (progress: RoundProgress) => Promise<void>;
 export type OnPack = (pack: Uint8Array) => Promise<void>;
 export type FilledMirror = { readonly outcome: RoundOutcome; readonly offer: Offer | null };
 
-/** Names the mirror for a node that may have a real tree by now, whose agreed state must stay as it is. */
+/**
+ * A mirror is a tree on this machine that stands in for an old executor in rounds. The spare one is used for a node
+ * that may have a real tree by now, whose agreed state must stay as it is.
+ */
 export const SPARE_MIRROR = 'spare';
 
 export type MirrorKey = Pick<RoundRequest, 'scan' | 'node' | 'tree'>;
@@ -32,14 +35,14 @@ export type MirrorKey = Pick<RoundRequest, 'scan' | 'node' | 'tree'>;
 export interface Offer extends Pick<WsOpen, 'manifest' | 'files' | 'bytes' | 'rules'> {
   /** The manifest, compressed. */
   readonly encoded: Uint8Array;
-  /** Ignored paths that do not travel, so that the executor keeps its own. */
+  /** Ignored paths that are not sent, so that the executor keeps its own versions of them. */
   readonly apart: readonly string[];
 }
 
 export interface FetchedPack {
   readonly path: string;
   readonly sha256: string;
-  /** The manifests that the changes may be relative to. The first one that is kept here counts. */
+  /** The manifests that the changes may be relative to. The first one that is still stored here is used. */
   readonly bases: readonly ManifestHash[];
   /** The job shared its tree, in which ignored files and times count. */
   readonly isShared: boolean;

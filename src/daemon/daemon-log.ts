@@ -52,7 +52,7 @@ export function openDaemonLog(options: DaemonLogOptions): { readonly log: Logger
   };
 }
 
-/** Lines of one kind about one peer within LOG_WINDOW_MS. Others are counted, and the next line tells how many. */
+/** The most lines with one message and peer per LOG_WINDOW_MS. More are dropped, and the next line has their count. */
 export const LOG_LINES_PER_WINDOW_MAX = 10;
 export const LOG_WINDOW_MS = 10_000;
 export const LOG_KINDS_MAX = 1024;

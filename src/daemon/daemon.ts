@@ -39,7 +39,7 @@ export interface DaemonFlags extends ConfigFlags {
 
 export interface DaemonOptions extends Pick<NodeSetup, 'home' | 'runnerPath' | 'mdnsWorkerUrl' | 'workspaceWorkerUrl'> {
   readonly flags: DaemonFlags;
-  /** `flags` as words, for the daemon that takes over at `restart`. */
+  /** `flags` as command-line arguments, for the daemon that takes over at `restart`. */
   readonly flagWords: readonly string[];
 }
 
@@ -56,7 +56,7 @@ export async function runDaemon(options: DaemonOptions): Promise<number> {
     isHomeUsable = true;
     const lock = await acquireLock(home.lock, { holderAnswers: () => isAnotherAnswering(home) });
     try {
-      // The start report is left from an earlier start, unless this daemon is detached: then it is its own stderr.
+      // Remove the report of an earlier start. A detached daemon must keep the file, which is its own stderr.
       if (!flags.detached) rmSync(home.startReport, { force: true });
       return await runInLockedHome(options);
     } finally {
@@ -77,7 +77,7 @@ export async function runDaemon(options: DaemonOptions): Promise<number> {
   }
 }
 
-/** Tells `up` why this daemon could not start, if a service manager started it and keeps its stderr. */
+/** Writes why the start failed to a file for `up`, which can't read stderr if a service manager ran the daemon. */
 function leaveReport(home: Home, report: string): void {
   try {
     replaceFile(home.startReport, report);
@@ -86,7 +86,7 @@ function leaveReport(home: Home, report: string): void {
   }
 }
 
-/** Tries to connect to a daemon in this home. False only if that shows that none runs. */
+/** Tries to connect to a daemon in this home. Returns false only if the error proves that no daemon runs. */
 async function isAnotherAnswering(home: Home): Promise<boolean> {
   try {
     (await connectDaemon(home.controlSocket)).close();

@@ -20,8 +20,8 @@ const namesOfNodes = ({ nameIfKnown }: ThisNode, nodes: readonly NodeId[]): stri
   namesOf(nodes.map((node) => nameIfKnown(node) || node.slice(0, 8)));
 
 /**
- * Call this while the other nodes still know this one. Never rejects, since a broken disk must keep nobody in a mesh.
- * @param purge has other nodes remove what they keep of this one @returns lines for people about what is kept
+ * Call this before leaving the mesh. Never rejects, since a broken disk must not keep a node from leaving.
+ * @param purge asks other nodes to delete their data of this node @returns lines for the user about what is kept
  */
 export async function settleDataLeftBehind(parts: DataLeftBehindOptions, purge: boolean): Promise<string[]> {
   try {

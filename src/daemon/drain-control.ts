@@ -47,7 +47,7 @@ export class DrainControl {
     const { id, name } = found.value;
     const changed = id === self ? this.#setDrained(drain, self) : await this.#changeOther(id, name, drain);
     const stranded = drain ? await this.#countStranded(id) : 0;
-    // The node as the user named it, since others may have the same name.
+    // The advice names the node as the user typed it, since other nodes may have the same name.
     const undrain = ownCommand(typed === undefined ? 'undrain' : `undrain ${quoteWord(typed)}`);
     const notices = stranded === 0 ? [] : [strandedText(stranded, name, undrain)];
     return { node: id, name, draining: drain, changed, notices };
@@ -100,7 +100,7 @@ export class DrainControl {
     throw new MeshError('node_unreachable', text);
   }
 
-  /** Counts the jobs in the mesh that wait and could run on that node alone, except at nodes that do not answer. */
+  /** Counts the queued jobs in the mesh that only node `id` could run. Origins that don't answer are left out. */
   async #countStranded(id: NodeId): Promise<number> {
     const { mesh, jobs, origin } = this.#options;
     const others = mesh().links.peers.filter((peer) => peer.id !== id && peer.protocol >= DRAIN_PROTOCOL);

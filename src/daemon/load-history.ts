@@ -27,7 +27,7 @@ export class LoadHistory {
     this.#orWarn(() => ifThere(() => readFileSync(path))?.copy(this.#ring));
   }
 
-  /** A sample has the mean of processor and memory, and the most slots that were in use. */
+  /** Adds a measurement to the current sample, which has the mean CPU and memory use and the peak of used slots. */
   note(load: Pick<Load, 'cpu_percent' | 'memory_percent' | 'jobs_running' | 'jobs_slotless'>, wallMs: number): void {
     const atS = Math.floor(wallMs / MS_PER_SECOND / LOAD_SAMPLE_S) * LOAD_SAMPLE_S;
     const offset = offsetOf(atS);

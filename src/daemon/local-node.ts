@@ -20,7 +20,7 @@ import { isOwnHost, type Mesh, targetOf } from '../mesh/index.ts';
 import { localNetworkAdvice } from '../platform/local-network-advice.ts';
 import { programHash } from '../platform/program-hash.ts';
 
-/** How long a daemon that ends waits for what its jobs changed in workspaces. */
+/** How long a stopping daemon waits for origins to fetch what their jobs changed in trees here. */
 const COLLECT_MS_MAX = 8000;
 const TIDY_MS_MAX = 3000;
 
@@ -61,7 +61,7 @@ export class LocalNode {
       thread.removeOwnLocks(),
     ]);
     this.#passOnFacts(detected);
-    // A cluster may not see the account's home.
+    // Without views, trees move to a plain path in the user's home. Not for a cluster, which may not see that home.
     if (views.trouble !== null && user === null && launcher.elsewhere === null) moveToPlainPath(home.trees, login.home);
     await executorJobs.restore();
     await control.start();
@@ -83,7 +83,7 @@ export class LocalNode {
     ports.stop();
     views.close();
     await runnerHost.stop();
-    // Origins fetch what their jobs changed here, so the links stay until they have.
+    // Keep the links open until the origins have fetched what their jobs changed here.
     await executorJobs.whenEndsTaken(COLLECT_MS_MAX);
     await control.stop(why);
     loop.stop();
@@ -97,7 +97,7 @@ export class LocalNode {
     const { views, executorJobs, originJobs, thread, runnerHost, control } = this.#parts;
     state.stop();
     probe.stop();
-    // Links and clients are lost from here on, which must not end jobs.
+    // The loop stops first, so that losing links and clients during the shutdown does not end any job.
     loop.stop();
     projects.stop();
     ports.stop();
@@ -160,7 +160,7 @@ export class LocalNode {
       attach: ({ job, stdout_offset: stdout, stderr_offset: stderr }, streams, onEvent, environment) =>
         originJobs.attach(job, streams, { stdout, stderr }, onEvent, environment),
       clientGone: (job) => {
-        // A client of a daemon that is restarted comes back to the next one.
+        // During a restart the job is not cancelled, since its client reconnects to the next daemon.
         if (!this.#restarting) originJobs.clientGone(job);
       },
       detach: async ({ job }) => ({ detached: await originJobs.detach(job) }),
@@ -174,7 +174,7 @@ export class LocalNode {
     };
   }
 
-  /** How many jobs a job is inside of. Commands that prepare a workspace get the maximum, so they can't submit any. */
+  /** A job's nesting depth. Commands that install a tree's dependencies get the maximum, so they can't submit jobs. */
   #depthOf(job: string): number | null {
     const { projects, executor, originJobs } = this.#parts;
     if (projects.preparer.running.has(job)) return NESTING_MAX;
@@ -244,7 +244,7 @@ export class LocalNode {
 /** The hash is taken when the daemon starts, because an upgrade may replace the program later. */
 const program = programHash();
 
-/** What this node knows of itself and its peers, for `doctor`. Null in `views` and `runner`: nothing is wrong. */
+/** What this node knows of itself and its peers, for `doctor`. Null in `own_paths` or `runner` means no trouble. */
 function findingsOf(parts: NodeParts): DoctorReport {
   const { name: ownName, config, login, audit, views, executorJobs } = parts;
   const [mesh, self] = [parts.mesh(), parts.self()];

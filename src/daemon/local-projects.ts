@@ -49,6 +49,7 @@ export class LocalProjects implements ProjectSync {
   readonly preparer: DependencyInstaller;
   readonly sync: JobStarts;
   readonly returns: AllJobEnds;
+  /** Projects that last only as long as their client, such as those of `doctor --try`. */
   readonly passing: TemporaryProjects;
   readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
@@ -116,7 +117,7 @@ export class LocalProjects implements ProjectSync {
     return { isOwnPath: linked?.ownPaths !== false, toolsHere: probe.facts().tools, toolsThere, programs: null };
   }
 
-  /** How a job sees its project. Null: at the path that the project has here. */
+  /** Maps between the path at which a job sees its project and the real one. Null if the two are the same. */
   placeIn(job: JobId): ProjectPlace | null {
     return this.sessions.placeOfJob(job) ?? this.placeOfParent(job);
   }
@@ -127,7 +128,7 @@ export class LocalProjects implements ProjectSync {
     return parent === null ? null : this.placeIn(parent);
   }
 
-  /** If `cwd` lies in a project that was renamed, its jobs and its shelf go on with the folder by its new name. */
+  /** If `cwd` lies in a project whose folder was renamed, moves the project's jobs and shelf to the new name. */
   async followRenamed(cwd: string): Promise<void> {
     await whenAnswering(cwd);
     for (const project of await this.#options.files.followRenamed(cwd)) {
@@ -182,7 +183,7 @@ export class LocalProjects implements ProjectSync {
     }
   }
 
-  /** A job whose end was unknown may turn out to be running. */
+  /** Resumes rounds when a peer is linked again, since a job whose end was unknown may turn out to be running. */
   linkUp(peer: NodeId): void {
     this.passing.linkUp(peer);
     this.returns.shelveHeld();
@@ -206,7 +207,7 @@ export class LocalProjects implements ProjectSync {
     return this.#registry.nodes;
   }
 
-  /** Removes an origin's trees. @returns how many projects stay, since a job still uses them */
+  /** Removes an origin's trees. @returns how many of its trees remain because a job still uses them */
   async forget(origin: NodeId): Promise<number> {
     const { files } = this.#options;
     this.#oldOrigins.packs.forget(origin);
@@ -231,7 +232,7 @@ export class LocalProjects implements ProjectSync {
   }
 
   async #tidyIfIdle(): Promise<void> {
-    // Preparation commands are not jobs, but they need these folders as well.
+    // Commands that install dependencies are not jobs, but they too need the folders that `views.tidy` removes.
     const { executorJobs, views } = this.#options;
     if (this.sessions.isIdle && executorJobs.runningJobs.length === 0) await views.tidy();
   }

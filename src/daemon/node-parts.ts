@@ -59,7 +59,7 @@ export interface NodeSetup extends Pick<ThisNode, Opened> {
   readonly runnerPath: string;
   readonly mdnsWorkerUrl: URL;
   readonly workspaceWorkerUrl: URL;
-  /** The options of `up`. A daemon that is not `detached` is started again by whatever started it. */
+  /** The options given to `up`. A daemon that is not `detached` is restarted by whatever started it. */
   readonly startedWith: { readonly flags: readonly string[]; readonly detached: boolean };
 }
 
@@ -92,8 +92,8 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
 }
 
 /**
- * Builds and connects the parts of a node. Each part gets this one record, and its options type names what it uses. A
- * constructor, or a copy of the record, sees only the parts built earlier; a stored record sees them all.
+ * Builds and connects the parts of a node. Each part gets the same `parts` object; its options type names what it uses.
+ * A constructor, or a copy of `parts`, sees only the parts built earlier. A stored reference later sees all.
  */
 export function joinParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeParts {
   const { home, config, log, login, user, launcher, random, history } = setup;
@@ -207,7 +207,7 @@ function receiveJobMessage({ executorJobs, explain, originJobs }: NodeParts, fro
   else if (!explain.receive(from, message)) originJobs.receive(from, message);
 }
 
-/** Returns a function that starts this node's `Mesh`, and ends the commands here of nodes that are not members. */
+/** Returns a function that starts this node's `Mesh`, and ends the jobs that run here for non-members. */
 function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
   let selfBefore: NodeId | null = null;
   return async (seed) => {

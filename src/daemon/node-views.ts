@@ -14,7 +14,7 @@ import { localNetworkAdvice, mayBeBarred, meansNoRoute } from '../platform/local
 
 const ALWAYS_USABLE = { state: 'alive', reachable: true, ownPaths: true, acceptsOurs: true } as const;
 
-/** What placement sees of this node, and of every other one that was heard of. */
+/** Describes this node, and every other node that it has heard from, for the scheduler. */
 export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, nowMs: number): NodeView[] {
   const { members } = mesh.trust;
   const ourRoles = members.get(self)?.roles ?? [];
@@ -115,7 +115,7 @@ export function statusReport(
   };
 }
 
-/** On a Mac, names the entry to allow if nodes without a link, or mDNS, have no route. */
+/** On a Mac, tells the user which Local Network permission to grant if peers or mDNS fail with "no route". */
 function localNetworkNotices({ watch, discovery }: Mesh, { os }: Facts, nodes: readonly NodeReport[]): string[] {
   const names = nodes
     .filter(({ id, state, reachable }) => !reachable && state !== 'left' && mayBeBarred(watch.answersOf(id)))

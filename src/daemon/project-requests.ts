@@ -56,7 +56,7 @@ export class ProjectRequests {
     },
   } satisfies Partial<ApiHandlers>;
 
-  /** Applies changes of a job that were held back to its project here, after the round that the job may still lack. */
+  /** Applies a job's held changes to its project. First runs a round if some of its changes are still on its node. */
   async apply({ job: name, paths, cwd }: ApiParams<'apply'>, signal: AbortSignal): Promise<ApiResults['apply']> {
     const { returns } = this.#options.projects;
     if (cwd !== undefined) await this.#options.projects.followRenamed(cwd);
@@ -73,10 +73,10 @@ export class ProjectRequests {
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
     const taken = await this.#take({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths, cwd);
     const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
-    // In a stored record, only this wording distinguishes lost changes from lost output.
+    // In a stored record, only the start of the error's message tells lost changes from lost output.
     if (late === null && taken === null && error?.code === 'incomplete' && error.message.startsWith('what it changed'))
       throw unchanged('nothing_to_apply', `what job ${job} changed is not kept any more`);
-    // What the late round put on the shelf has been applied since, or is among the conflicts.
+    // Changes that the round above held have just been applied, or are reported as conflicts, so they are left out.
     const changes = taken === null ? came : joinedChanges({ ...came, held_back: [] }, taken.changes);
     if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.originJobs.noteApplied(job);
     const reported =
@@ -87,7 +87,7 @@ export class ProjectRequests {
     return { job, changes, notices: [...reported, ...(taken?.notices ?? idle)] };
   }
 
-  /** Takes back what a job did to its project's sources and to git, and keeps what was changed since. */
+  /** Reverts a job's changes to its project's sources and to git, but keeps what was changed afterwards. */
   async undo({ job: name, cwd, paths }: ApiParams<'undo'>): Promise<ApiResults['undo']> {
     await this.#options.projects.followRenamed(cwd);
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)));
@@ -114,7 +114,7 @@ export class ProjectRequests {
     return { ...report, job: this.#loneJobOf(report.job), notices };
   }
 
-  /** Each call of an MCP tool is a batch. If that has a single command, its caller knows only the id of that job. */
+  /** Maps the id of a one-job batch to that job's id: an MCP call is a batch, but its caller knows only the job. */
   #loneJobOf(id: string): string {
     const [first, second] = this.#options.originJobs.records(({ batch }) => batch === id);
     return first === undefined || second !== undefined ? id : first.job;
@@ -125,8 +125,9 @@ export class ProjectRequests {
   }
 
   /**
-   * Returns null if the shelf has nothing of the job. @param named the absolute paths that the user gave
-   * @param cwd where they were typed. If they name nothing from there, they count from the project's root, as in advice
+   * Applies or undoes a job's changes from the shelf; null if the shelf has none.
+   * @param named the paths that the user gave, made absolute
+   * @param cwd where they were typed. If they match nothing, they are tried from the root, as notices print them
    */
   async #take(request: Taking, named?: readonly string[], cwd?: string): Promise<Taken | null> {
     const [shelved] = await this.#options.files.findShelved(request.job);
@@ -137,7 +138,7 @@ export class ProjectRequests {
       if (named === undefined || cwd === undefined || !namesNothing(error)) throw error;
       const from = await userFiles.realpath(cwd);
       const fromRoot = named.map((path) => join(shelved.project.root, relative(from, path)));
-      // A path that exists is meant, such as `.` or a README.md of this folder, and not its namesake at the root.
+      // If a path exists, such as `.` or this folder's README.md, the user means it and not its namesake at the root.
       for (const path of named) if (await userFiles.exists(path)) throw error;
       return this.#takeAt(shelved, request, fromRoot).catch((second: unknown) => {
         throw namesNothing(second) ? error : second;
@@ -167,7 +168,7 @@ export class ProjectRequests {
   async #lastJobAround(cwd: string): Promise<string> {
     const { files } = this.#options;
     await whenAnswering(cwd);
-    // A folder that `--sync` named is no project by itself.
+    // A folder that was sent with `--sync` is not found as a project, so the shelf is then searched for `cwd`.
     const found = await files.findProject(cwd, null);
     const last = await files.lastShelved((found.ok ? found.value?.root : null) ?? cwd);
     if (last !== null) return last;
@@ -230,7 +231,7 @@ export class ProjectRequests {
     if (decision === 'send' && prepared?.endsWith('/') === true)
       throw new MeshError('bad_argument', whyDependenciesStay(prepared));
     const isTracked = (path: string): boolean => tracked.includes(escapeControls(textOfBytes(path)));
-    // A file that was skipped before it got into the index stays skipped.
+    // A file that the user chose to skip before git tracked it stays skipped.
     const isSkipped = (path: string): boolean => secrets.of(project.root)[path] === 'skip';
     const wanted = paths
       .filter((path) => decision !== 'ask' && isTracked(path) && !isSkipped(path))
@@ -255,7 +256,7 @@ export class ProjectRequests {
     };
   }
 
-  /** Decided variables, and those of the submitter beyond a login that look like undecided secrets. */
+  /** Lists variables with a decision, and the submitter's that look secret and differ from the login environment. */
   #variablesOf({ root }: Project, environment: ClientEnvironment): NonNullable<SecretsReport['variables']> {
     const { projects, login } = this.#options;
     const decided = projects.secrets.variablesOf(root);
@@ -302,7 +303,7 @@ export class ProjectRequests {
   }
 }
 
-/** An absolute path below the project's root, as bytes. It need not exist. @throws MeshError `bad_argument` */
+/** Makes an absolute path relative to the project's root, as bytes. It need not exist. @throws `bad_argument` */
 async function pathInProject({ job, project: { root } }: ShelvedJob, path: string): Promise<string> {
   const real = async (one: string): Promise<string> =>
     (await whenThere(userFiles.realpath(one), UNREADABLE)) ?? join(await real(dirname(one)), basename(one));

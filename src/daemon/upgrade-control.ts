@@ -31,8 +31,8 @@ interface Transfer {
 }
 
 /**
- * The daemon's part of `upgrade`: passes a client's steps on to another node, and receives a package from an admin.
- * A process of its own installs that (src/cli/mesh/upgrade-command.ts), since it must outlive this daemon.
+ * The daemon's part of `upgrade`: forwards a client's requests to another node, and receives a package from an admin. A
+ * separate process (src/cli/mesh/upgrade-command.ts) installs the package, since it must outlive this daemon.
  */
 export class UpgradeControl {
   readonly #node: UpgradeControlOptions;
@@ -48,7 +48,7 @@ export class UpgradeControl {
     this.#refusals = new AuditedRefusals(node.audit, nowMs);
   }
 
-  /** @throws MeshError if the node gives no answer, or does not know this one as an admin */
+  /** Forwards one step of an upgrade to a node. @throws MeshError if it is silent, or this node is no admin there */
   async send(to: NodeId, step: UpgradeStep): Promise<UpgradeResult> {
     const { link, jobs, audit, self, mesh } = this.#node;
     if ((link(to)?.protocol ?? 0) < UPGRADE_PROTOCOL) throw new MeshError('node_unreachable', 'it is not linked');
@@ -72,7 +72,7 @@ export class UpgradeControl {
     return { kind: 'upgrade', outcome, message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX) };
   }
 
-  /** Records how an installation ended. The daemon that is told is mostly not the one that began it. */
+  /** Records how an installation ended. The installer usually reports this to the new daemon, after the restart. */
   ended(end: UpgradeEnd): Record<string, never> {
     this.#last = end;
     this.#node.audit.append({ event: 'upgrade', by: end.by, outcome: `${end.outcome}: ${end.message}` });
@@ -102,7 +102,7 @@ export class UpgradeControl {
     return refused(`takes no package of more than ${program.PACKAGE_BYTES_MAX} bytes`);
   }
 
-  /** An offer that is taken ends any earlier transfer, so one that was cut off does not block the next. */
+  /** Accepts or refuses an offered version. Accepting drops any earlier transfer, so a broken one blocks nothing. */
   #consider(by: NodeId, { id, version, build }: Extract<UpgradeStep, { step: 'offer' }>): UpgradeResult {
     if (this.#isBusy) return refused('is being upgraded already. Try again in a minute');
     // The folder may have been installed anew since this daemon started.
@@ -117,7 +117,10 @@ export class UpgradeControl {
     return PENDING;
   }
 
-  /** A new program can do all that the daemon's account can, so by default it must not get around a limit on commands. */
+  /**
+   * Why this node takes no upgrade from `by`; null if it does. An installed package can do all that the daemon's
+   * account can, so by default only a node that lets `by` run any command anyway accepts one.
+   */
   #whyUnwanted(by: NodeId): string | null {
     const { config, user, mesh, self, facts } = this.#node;
     const { mode, accept, launcher } = config.exec;

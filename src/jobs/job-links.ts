@@ -32,6 +32,7 @@ export class JobLinks {
     this.#receive = receive;
   }
 
+  /** `executor` gives an origin its link to an executor, and `origin` the reverse. Null if there is no link. */
   readonly executor = (node: NodeId): JobLink | null => this.#linkTo(node, this.#loopback.origin);
 
   readonly origin = (node: NodeId): JobLink | null => this.#linkTo(node, this.#loopback.executor);

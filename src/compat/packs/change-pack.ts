@@ -18,7 +18,7 @@ export interface ChangeList {
   /** Sorted by path, bytewise. */
   readonly changed: readonly ManifestEntry[];
   readonly deleted: readonly TreePath[];
-  /** Those of `changed` that earlier jobs made and this one left alone. They are sent because they were asked for. */
+  /** The paths in `changed` that earlier jobs made and this job left alone. They are sent only on request. */
   readonly earlier: readonly TreePath[];
   /** The highest ignored paths with changes; after other deletions, all that were sent. Not in the first release. */
   readonly ignored: readonly TreePath[];

@@ -41,7 +41,7 @@ export function sortEntries(entries: ManifestEntry[]): ManifestEntry[] {
   return entries.sort((one, other) => (one.path < other.path ? -1 : one.path > other.path ? 1 : 0));
 }
 
-/** The distinct objects of all files, in the order of `ws.want`. If one has several sizes, the first counts. */
+/** The distinct objects of all files, in the order of `ws.want`. If a hash has several sizes, the first counts. */
 export function objectsOf(entries: readonly ManifestEntry[]): Chunk[] {
   const objects = new Map<string, Chunk>();
   for (const { hash, size } of entries.flatMap((entry) => (entry.kind === 'file' ? (entry.chunks ?? [entry]) : [])))
@@ -114,7 +114,7 @@ const ITEM_BYTES_MIN = 3;
 const PATHS_BYTES_MAX = 256 * 1024 * 1024;
 const FOLDERS_MAX = 1_000_000;
 
-/** `changes` also allows what has to wait for `meshwork apply`: other files of .git, and links that lead out. */
+/** `changes` also allows entries that must wait for `meshwork apply`: more of .git, and symlinks out of the project. */
 type EntryRules = 'manifest' | 'changes';
 
 /** The entries must be sorted by path, or readers refuse them. */

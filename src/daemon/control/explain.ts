@@ -30,8 +30,8 @@ export interface ExplainBasis {
 }
 
 /**
- * Answers `explain`: decides as for a real job, and asks every candidate by a dry run, because only an executor knows
- * some reasons. Unless the user named a node, those in reach that are ruled out already are asked as well.
+ * Answers `explain`: chooses a node as for a real job, and sends each candidate a dry run of `job.reserve`, since only
+ * an executor knows some reasons to refuse. Unless the user named a node, reachable non-candidates are asked, too.
  */
 export class ExplainService {
   readonly #origin: Origin;
@@ -45,7 +45,7 @@ export class ExplainService {
     this.#send = send;
   }
 
-  /** @returns true if the message, maybe of this node itself, answers a dry run of this service */
+  /** @returns true if the message answers a dry run of this service. The sender may be this node itself */
   receive(from: NodeId, message: JobMessage): boolean {
     if (message.t !== 'job.reserved' && message.t !== 'job.refused') return false;
     const key = `${message.job} ${from}`;
@@ -78,7 +78,7 @@ export class ExplainService {
     const keep = (id: NodeId, reasons: readonly Reason[]): void => {
       if (reasons.length > 0) refusals.set(id, reasons);
     };
-    // Bound commands are sent with their project only to a named node. Their directory there does not matter then.
+    // A `bound` command takes its project along only to a named node, so a missing directory there is irrelevant.
     const isNoMatter = ({ code }: Reason): boolean =>
       request.jobClass === 'bound' && request.mustLeave === undefined && (code === 'files' || code === 'cwd_missing');
     const ordered = first.kind === 'candidates' ? first.ordered : [];
@@ -99,7 +99,7 @@ export class ExplainService {
     return isFinal(last) ? last : null;
   }
 
-  /** Nodes in reach that are no candidates. Empty if the user chose the node: that alone rules out all others. */
+  /** Reachable nodes that are not candidates. Empty if the user chose the node, which rules out all others. */
   #rejectedInReach(submission: Submission, candidates: ReadonlySet<NodeId>): NodeId[] {
     const { kind } = submission.placement.target;
     if (kind === 'node' || kind === 'local') return [];
@@ -109,7 +109,7 @@ export class ExplainService {
       .map((node) => node.id);
   }
 
-  /** Asks a node by a dry run. @returns its reasons against the job, or its silence; empty if it would run the job */
+  /** Sends a node a dry run. @returns why it refuses the job, or `unreachable`; empty if it would run the job */
   async #ask(node: NodeId, submission: Submission, ranked: Partial<RankedCandidate> = {}): Promise<readonly Reason[]> {
     const { installed, spared } = ranked;
     if (this.#asked.size >= ASKED_MAX) return [{ code: 'other', text: 'too many questions at once' }];

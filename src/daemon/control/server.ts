@@ -80,7 +80,7 @@ export interface ApiHandlers extends PlainHandlers {
 }
 
 export interface ControlServer {
-  /** Takes no more clients. Resolves once all have gone. */
+  /** Stops accepting clients. Resolves once all connected clients have disconnected. */
   stopListening(): Promise<void>;
   /** @param comesBack true if another daemon takes the jobs over at once, so that clients should wait for it */
   close(comesBack: boolean): Promise<void>;
@@ -148,7 +148,7 @@ class ControlSession {
   #lastRequest = 0;
   #hasSaidBye = false;
   #hello: ApiHello | null = null;
-  /** The client's variables, shared by all its jobs. Null if it sent none: its release is older than that request. */
+  /** The client's environment, shared by all its jobs. Null if it sent none, as clients of older releases do. */
   #environment: ClientEnvironment | null = null;
 
   constructor(socket: Socket, node: ServedNode, onGone: () => void) {
@@ -202,7 +202,7 @@ class ControlSession {
       return;
     }
     if (this.#hello === null) return this.#channel.close('a request before hello');
-    // The client was told that this request has no effect here, and may bring it to the next daemon.
+    // `bye` has told the client that later requests have no effect, so it may repeat them at the next daemon.
     if (this.#hasSaidBye) return;
     this.#lastRequest = Math.max(this.#lastRequest, message.id);
     const refusal = this.#refusal(message);
@@ -232,7 +232,7 @@ class ControlSession {
 
   get #parent(): string | null {
     const job = this.#hello?.parent_job ?? null;
-    // For an item of a group, the group holds the slot.
+    // If the client runs inside an item of a group, the group is its parent job, since the group holds the slot.
     const group = job !== null && isJobId(job) ? groupIdOf(job) : null;
     return group !== null && this.#node.handlers.nesting.depthOf(group) !== null ? group : job;
   }
@@ -313,7 +313,7 @@ class ControlSession {
 }
 
 export interface NestedJobs {
-  /** How many jobs a job is inside of. Null unless the job runs here, or was submitted here and is unfinished. */
+  /** The job's nesting depth. Null unless the job runs here, or was submitted here and is unfinished. */
   depthOf(job: string): number | null;
   /** Whether `name`, an id or the beginning of one, means a job that the job `parent` itself submitted. */
   isWithin(name: string, parent: string): boolean;

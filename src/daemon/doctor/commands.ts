@@ -1,4 +1,4 @@
-// `doctor`'s checks of how this node runs commands: own paths, control groups, login environment, git and the cluster.
+// `doctor`'s checks of how this node runs commands: views ("own paths"), cgroups, login environment, git and cluster.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { realpath } from 'node:fs/promises';
@@ -23,7 +23,7 @@ const LOGIN_MS_MAX = 3000;
 const PRINTED_CHARS_MAX = 60;
 const GIT_MS_MAX = 10_000;
 
-/** Settings of the kernel that forbid namespaces to accounts other than root, with the value that does. */
+/** Kernel settings that forbid user namespaces to all but root, each with its forbidding and its allowing value. */
 const FORBIDDING: readonly (readonly [key: string, value: string, allowed: string, by: string])[] = [
   ['kernel.apparmor_restrict_unprivileged_userns', '1', '0', 'AppArmor'],
   ['kernel.unprivileged_userns_clone', '0', '1', 'The kernel'],
@@ -31,7 +31,7 @@ const FORBIDDING: readonly (readonly [key: string, value: string, allowed: strin
 ];
 /** This file is read at each boot, after Ubuntu's own 10-apparmor.conf. */
 const SETTINGS_FILE = '/etc/sysctl.d/60-meshwork.conf';
-/** The programs are missing, or are those of BusyBox, which can't make a view for an ordinary account. */
+/** Matches errors that show that the util-linux programs are missing, or are BusyBox's, which need root for a view. */
 const LACKS_PROGRAMS = /BusyBox|unrecognized option|unknown capability|ENOENT|not (found|installed)/;
 
 const kernelSetting = (key: string): string | undefined =>
@@ -40,7 +40,7 @@ const kernelSetting = (key: string): string | undefined =>
 /** Whether commands that other nodes send here see their project at the path that it has on those nodes. */
 export async function ownPathFinding(home: Home, report: DoctorReport | null): Promise<Finding> {
   const name = 'own paths';
-  // Only a node whose facts say that it is a Mac has advice about the local network.
+  // The report has `local_network` only if the daemon's facts say that it runs on a Mac.
   const isMac = typeof report?.local_network === 'string';
   if (!system.hasNamespaces || isMac)
     return well(name, 'only Linux shows projects at their own paths: they are translated');
@@ -68,7 +68,7 @@ async function whyNoOwnPaths(home: Home): Promise<string | null> {
   return views.trouble;
 }
 
-/** Whether commands get control groups. Many systems give none to accounts without a login session: no fault. */
+/** Whether commands get cgroups. Having none is no fault: many systems give none without a login session. */
 export function controlGroupFinding(report: DoctorReport | null): Finding {
   const trouble = report === null ? groupsTrouble() : report.control_groups;
   const without = `none (${trouble}): a process that hides from its command may outlive it`;

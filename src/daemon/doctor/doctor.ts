@@ -88,7 +88,7 @@ function failedCheck(name: string, error: unknown): Finding {
   return fault(name, `could not be looked at: ${why}`, commandIn(why));
 }
 
-/** Addresses of `--peer` at which no member of the mesh answers. */
+/** Reports a fault for each address of `--peer` at which no member of the mesh answers. */
 const unansweredFindings = ({ unanswered, local_network: permission = null }: DoctorReport): readonly Finding[] =>
   unanswered.map(({ address, message }) => {
     const found = `${address}, given by --peer or \`peers\` in config.toml, leads to no node of this mesh: ${message}`;
@@ -98,7 +98,7 @@ const unansweredFindings = ({ unanswered, local_network: permission = null }: Do
 const runnerFinding = ({ runner }: DoctorReport): Finding =>
   runner === null ? well('runner', 'answers') : fault('runner', runner, commandIn(runner));
 
-/** Two nodes of one name cannot be told apart by it. */
+/** Reports nodes that share a name, since the user can't choose between them by name. */
 const nameFindings = ({ id, name, peers }: DoctorReport): readonly Finding[] =>
   sameNames([{ id, name }, ...peers.filter(({ state }) => state !== 'left')]).map((text) =>
     fault('names', text, commandIn(text)),
@@ -120,7 +120,7 @@ const DAEMON = 'daemon';
 interface DaemonReport {
   readonly finding: Finding;
   readonly api: ApiClient | null;
-  /** Null also for a daemon that is too old to tell. */
+  /** Null if no daemon answers, or if the daemon is too old to give a report. */
   readonly report: DoctorReport | null;
 }
 

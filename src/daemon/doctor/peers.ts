@@ -9,7 +9,7 @@ import type { ApiClient } from '../../client/api-client.ts';
 import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
 import { DEFAULT_PORT } from '../../settings/config-schema.ts';
 
-/** Tools such as make compare times of files, and invitations run out after minutes. */
+/** The tolerated clock difference: tools such as make compare file times, and invitations expire after minutes. */
 const CLOCK_MS_MAX = 5000;
 const ANSWERS_SHOWN_MAX = 4;
 /** Refusals that are not faults: the node's owner chose them, or they are temporary. */
@@ -71,7 +71,7 @@ function loadFinding({ overloaded_ms: overloadedMs }: PeerFindings): Finding {
   return well('load', `has been overloaded for ${formatDuration(overloadedMs)}: it gets commands last`);
 }
 
-/** Asks whether the peer would run a command of this node; nothing runs. What its owner chose is no fault. */
+/** Asks by a dry run whether the peer would run this node's commands. A refusal by its owner's choice is no fault. */
 async function jobsFinding(api: ApiClient, { id }: PeerFindings): Promise<Finding> {
   const spec: JobSpec = { ...NOTHING, target: { kind: 'node', node: id } };
   const refusal = await whyTakesNone(api, id, spec);

@@ -84,7 +84,7 @@ export async function auditFinding(home: Home, report: DoctorReport | null): Pro
 const FREE_BYTES_MIN = 64 * MIB;
 const FREE_SHARE_MIN = 1 / 8;
 const FREE_FILES_MIN = 1000;
-/** Each link takes two files, each command some ten, and a sync of a project more. */
+/** Each link needs two file descriptors, each command about ten, and a sync of a project more. */
 const OPEN_FILES_MIN = 1024;
 /** The system counts all processes and threads of the account. */
 const PROCESSES_MIN = 512;
@@ -110,7 +110,7 @@ function diskFinding(place: string): Finding {
     const found = `is nearly full: ${formatSize(free)} free at ${place}, ${formatSize(needed)} should be. Commands go to other nodes, and output is lost`;
     return fault('disk', found, remedy);
   }
-  // Some file systems have no limit, and say 0.
+  // File systems without a limit on inodes report a total of 0.
   if (files > 0 && ffree < FREE_FILES_MIN) {
     const found = `can take only ${ffree} more files at ${place} (inodes), ${FREE_FILES_MIN} should be free, though ${formatSize(free)} are`;
     return fault('disk', found, remedy);

@@ -1,3 +1,4 @@
+// `doctor --try`: runs a few small real jobs on each node, to test files, exit codes, stdin, terminals and `cancel`.
 import { chownSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,7 +20,7 @@ import type { RunObject } from '../../protocol/control-socket.ts';
 const BYTES = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
 const SIZE: TerminalSize = { columns: 97, rows: 31 };
 const CODE = 42;
-/** A command prints this when it waits for keys, or for its end. */
+/** A test command prints this when it waits for keys, or waits to be cancelled. */
 const READY = 'ready';
 
 interface StepEnd {
@@ -33,14 +34,14 @@ interface StepEnd {
 /** One feature that `doctor --try` tests, with one job. */
 interface Step {
   readonly name: string;
-  /** For any POSIX `sh`. */
+  /** The test command, which must work in any POSIX `sh`. */
   readonly script: string;
   readonly stdin?: Buffer;
   readonly terminal?: TerminalSize;
   /** What is done once the command has printed READY. */
   readonly whenReady?: 'cancel' | { readonly keys: string };
   readonly hasWorked: (end: StepEnd) => boolean;
-  /** For people: what has worked, and what has not. */
+  /** The texts that the user sees if the step has passed, and if it has failed. */
   readonly worked: string;
   readonly failed: string;
 }
@@ -105,7 +106,7 @@ const STEPS: readonly Step[] = [
 /** The name of the check that is reported for a node on which the trial was skipped or not completed. */
 export const TRIAL = 'trial';
 const STEP_MS_MAX = 45_000;
-/** How often a job that has not started is checked: its node may be busy for hours. */
+/** How often to check whether a job that has not started waits for a busy node, which could take hours. */
 const QUEUE_MS = 3000;
 const CANCEL_MS_MAX = 10_000;
 const OUTPUT_CHARS_SHOWN = 160;
@@ -113,12 +114,12 @@ const OUTPUT_CHARS_SHOWN = 160;
 interface Trial {
   readonly api: ApiClient;
   readonly node: NodeId;
-  /** Null for a node of the first release, which cannot be asked to remove a project, and so gets none. */
+  /** The test project's folder. Null for a node of the first release, which can't be asked to remove a project. */
   readonly root: string | null;
   readonly interrupted: AbortSignal;
 }
 
-/** Runs a tiny project on this node and on each peer, all at once. Nothing of it is left, even if it is `interrupted`. */
+/** Runs a tiny project on this node and all peers in parallel, and removes it afterwards, even if `interrupted`. */
 export async function trialChecks(
   api: ApiClient,
   report: DoctorReport,
@@ -143,7 +144,7 @@ async function tryInProject(trial: Trial, execUser: string): Promise<Finding[]> 
   const { api, node } = trial;
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-try-')));
   const remove = (): void => rmSync(root, { recursive: true, force: true });
-  // A second Ctrl-C ends this process at once. The daemon then does the rest.
+  // A second Ctrl-C ends this process at once. The daemon then has the nodes remove their copies.
   process.once('exit', remove);
   try {
     writeProject(root);
@@ -239,7 +240,7 @@ function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec)
   return { job, ended, hasStarted: (): boolean => hasStarted || stdout.length > 0 };
 }
 
-/** Why the node takes no job now, if its owner wants that or if it passes by itself; else null. */
+/** Why the node takes no job now, if the reason is its owner's choice or is temporary; else null. */
 async function whyBusy({ api, node }: Trial, spec: JobSpec): Promise<string | null> {
   const refusal = await whyTakesNone(api, node, spec);
   if (refusal !== null) return refusal.isFault ? null : refusal.text;

@@ -18,7 +18,7 @@ export const withoutClusterVariables = (env: Variables): Variables =>
 export const launchesIn = (home: Pick<Home, 'path'>): string => join(home.path, 'launches');
 export const folderOf = (home: Pick<Home, 'path'>, key: AttemptKey): string => join(launchesIn(home), attemptName(key));
 
-/** The names of the attempts that are with the launcher now, including those of earlier daemons. */
+/** The names of the attempts that were handed to the launcher and are still open, even by earlier daemons. */
 export const openLaunches = (home: Pick<Home, 'path'>): Promise<string[]> => readdir(launchesIn(home));
 
 /** Removes the folders that a killed runner left, since they hold the variables of commands. */

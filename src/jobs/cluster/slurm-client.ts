@@ -7,7 +7,7 @@ import { optionIn, withLoginOptions } from './srun-options.ts';
 
 const ANSWER_MS_MAX = 15_000;
 const ANSWER_BYTES_MAX = 16 * MIB;
-/** A job that may wait as long as it takes is submitted anew after a week. */
+/** A probe job that may wait without limit is given up after a week, and then submitted again. */
 const QUEUED_MS_MAX = 7 * 24 * 3600 * MS_PER_SECOND;
 const SAID_CHARS_MAX = 160;
 const PROBE_SCRIPT = 'if [ -w "$0" ]; then echo seen; fi; "$@" 2>&1 && echo passed; exit 0';
@@ -16,7 +16,7 @@ export const ONE_TASK = ['--nodes=1', '--ntasks=1', '--chdir=/'];
 
 interface MachineSurvey {
   readonly isSeen: boolean;
-  /** The first line that the trial of a view printed, if the trial failed. */
+  /** The first line that the attempt to make a view printed, if that failed; else null. */
   readonly whyNoViews: string | null;
 }
 
@@ -34,7 +34,7 @@ export class SlurmClient {
     this.options = withLoginOptions(login, options);
   }
 
-  /** Ends the questions that are under way. srun would go on trying for long if the queue is full. */
+  /** Aborts the running Slurm commands, except `scancel`. srun would keep retrying for long if the queue is full. */
   stop(): void {
     this.#stopped.abort();
   }

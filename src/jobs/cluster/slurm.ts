@@ -19,7 +19,7 @@ import type { Machine } from './slurm-answers.ts';
 import { notShared, SlurmClient } from './slurm-client.ts';
 import { srunWords, type JobNeeds } from './srun-words.ts';
 
-/** How often Slurm is asked: soon after a start or a fault, and ever less often while nothing happens. */
+/** How often Slurm is polled: often after a job has started or ended, and ever less often while nothing happens. */
 const ASK_MS_MIN = 2000;
 const ASK_MS_MAX = 30_000;
 const TICK_MS = 500;
@@ -32,7 +32,7 @@ const NAME_CHARS_MAX = 128;
 const NO_WISHES: JobNeeds = { cpus: null, memoryBytes: null, needsGpu: false, features: [] };
 /** What srun prints while Slurm's queue is full. Slurm does not list such a job. */
 const QUEUE_FULL = /sleeping and retrying\.?\s*$/;
-/** What srun says of a job that was taken, and then cancelled by somebody. */
+/** Matches what srun prints for a job that Slurm accepted and somebody then cancelled. */
 const WITHDRAWN = /revoked|cancel/i;
 
 type Reserve = JobMessageOf<'job.reserve'>;
@@ -44,7 +44,7 @@ export interface SlurmOptions {
   readonly log: Logger;
 }
 
-/** Offers a Slurm cluster as this node: its machines are the facts and the load, and `srun` starts each command. */
+/** Presents a Slurm cluster as one node: reports its machines as facts and load, and starts commands by `srun`. */
 export class Slurm implements Launcher {
   readonly elsewhere: OtherMachines = {
     whyNoViews: () => this.#whyNoViews,
@@ -77,7 +77,7 @@ export class Slurm implements Launcher {
     this.#plain = launcherOfWords([], options.home, options.login);
   }
 
-  /** A probe that tells the cluster's size. Platform and tools remain those of this machine. */
+  /** Wraps this machine's probe so that it reports the cluster's size. Platform and tools remain this machine's. */
   around(own: NodeProbe): NodeProbe {
     let timer: NodeJS.Timeout | undefined;
     const facts = (): DetectedFacts => this.#facts(own.facts());
@@ -174,7 +174,7 @@ export class Slurm implements Launcher {
     return [...new Set(this.#machines.flatMap(({ features }) => features))].filter((name) => LABEL_KEY.test(name));
   }
 
-  /** Until Slurm has answered, the node has one core, so that origins ask it and learn its reason. */
+  /** Reports one core until Slurm has answered, so that origins still ask this node and learn why it refuses. */
   #facts(own: DetectedFacts): DetectedFacts {
     const labels = [...Object.entries(own.labels), ...this.#features().map((name) => [name, 'yes'] as const)];
     const gpus = new Set(this.#machines.flatMap((machine) => machine.gpus));
@@ -220,7 +220,7 @@ export class Slurm implements Launcher {
     if (trouble !== null && trouble !== this.#trouble) this.#options.log.warn('no commands are taken', { trouble });
     this.#trouble = trouble;
     if (!answer.ok) {
-      // A job that failed for the same reason is tried again as soon as Slurm answers.
+      // The probe job may have failed for the same reason, so it is repeated as soon as Slurm answers again.
       this.#probedMs = -Infinity;
       return;
     }

@@ -1,5 +1,5 @@
 // Reads and edits lists of command-line options for Slurm's `srun`.
-/** Variables of a login that srun takes for options. They become options, so that one list says what a job asks for. */
+/** Login variables that srun reads as options. They become real options, so one list has all that a job asks for. */
 const OF_VARIABLES = {
   SLURM_PARTITION: '--partition',
   SLURM_CLUSTERS: '--clusters',
@@ -10,7 +10,7 @@ const OF_VARIABLES = {
   SLURM_WCKEY: '--wckey',
 };
 
-/** The options of the settings come last, and so win. */
+/** Puts the options from login variables before those of the settings, so that the settings override them. */
 export const withLoginOptions = (login: Readonly<Record<string, string>>, options: readonly string[]): string[] => [
   ...Object.entries(OF_VARIABLES).flatMap(([name, option]) => (login[name] ? `${option}=${login[name]}` : [])),
   ...options,

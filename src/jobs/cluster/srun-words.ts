@@ -10,7 +10,7 @@ const MS_PER_MINUTE = 60_000;
 /** The runner enforces time limits exactly. Slurm's limit is in whole minutes and must not expire first. */
 const SPARE_MINUTES = 1;
 const GPU_OPTION = /^(-G|--gpus|--tres-per-task=.*gpu)/;
-/** srun refuses these beside `--mem`. */
+/** Options that srun refuses together with `--mem`. */
 const OTHER_MEMORY = ['--mem-per-cpu', '--mem-per-gpu'];
 /** Keeps srun's own messages out of the output: they go to the file $0, and the real stderr becomes descriptor 3. */
 const KEEP_APART = 'exec "$@" 3>&2 2>"$0"';
@@ -23,13 +23,13 @@ export interface JobNeeds {
   readonly features: readonly string[];
 }
 
-/** What holds for all jobs: the options of login and settings, and the longest time that the partitions allow. */
+/** What applies to all jobs: the options from login and settings, and the longest time limit of the partitions. */
 export interface Site {
   readonly options: readonly string[];
   readonly minutesMax: number;
 }
 
-/** Asks for one GPU beside the other resources of `options`, unless those name GPUs already, and perhaps their kind. */
+/** Returns a `--gres` option that adds one GPU to the resources in `options`, unless those already ask for GPUs. */
 function gpuWords(options: readonly string[]): string[] {
   const resources = (optionIn(options, '--gres')?.split(',') ?? []).filter((one) => one !== 'none');
   const hasGpus =

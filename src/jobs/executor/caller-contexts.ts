@@ -13,7 +13,7 @@ import { tellIfBlocked } from '../../platform/user-files.ts';
 import type { Verdict } from '../rules/executor/executor-state.ts';
 import type { RunEffect } from './run-request.ts';
 
-/** Longer than a slow disk takes, since the refusal is final. The origin meanwhile asks other nodes, and asks again. */
+/** When a hanging check becomes a final refusal: later than a slow disk needs. The origin asks others meanwhile. */
 const CHECK_BLOCKED_MS = 10_000;
 
 type Variables = ContextTarget['env'];
@@ -83,7 +83,7 @@ export class CallerContexts {
   }
 }
 
-/** Refuses if a check hangs at a path. A dry run is asked only once, so it is answered before its origin gives up. */
+/** Refuses the job if the check hangs on a file. A dry run is not repeated, so it is answered before it times out. */
 function unlessBlocked(check: () => Promise<Verdict>, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
   return new Promise((resolve, reject) => {
     const refuse = (text: string): void => resolve({ ok: false, reasons: [reasonOf('full', text)] });

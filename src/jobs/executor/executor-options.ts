@@ -27,11 +27,11 @@ export interface ExecutorServiceOptions extends ThisNode {
 export interface ExecutorJobs {
   /** The jobs whose ids begin with `prefix`. Each record is built from the job's newest attempt here. */
   records(prefix: string, endedSinceMs?: number): readonly JobRecord[];
-  /** When a job with such an id was dropped, in wall-clock ms. @param only the job's mesh; null accepts every mesh */
+  /** When the record of a job with this id prefix was deleted, in wall-clock ms. @param only its mesh; null for any */
   droppedAt(prefix: string, only: MeshId | null): number | null;
   /** Ends the job's processes, whoever its origin is. @returns false if no attempt of it runs here */
   cancel(job: JobId): boolean;
-  /** The origin of an attempt that is not recorded; null for an attempt whose output every member may read. */
+  /** The only node that may read the output of a `--no-record` attempt: its origin. Null if every member may. */
   soleReaderOf?(key: AttemptKey): NodeId | null;
   readonly items?: Pick<GroupItems, 'outputOf'>;
 }

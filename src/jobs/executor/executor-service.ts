@@ -30,7 +30,7 @@ import type { AttemptTrees } from '../../sync/index.ts';
 import { type RunEffect, runRequestOf, environmentOf } from './run-request.ts';
 import { recordsOfAttempts, shownCommand } from './job-end.ts';
 
-/** How often attempts that are too old are dropped, besides at each attempt's end. */
+/** How often records of old attempts are deleted. That is also done whenever an attempt ends. */
 const RETENTION_MS = 600_000;
 /** How long the jobs of an origin that leaves may take to end, and how often that is checked. */
 const FORGET_MS_MAX = 15_000;
@@ -49,19 +49,19 @@ export class ExecutorService implements ExecutorJobs {
   readonly memory: MemoryWatch;
   readonly items: GroupItems;
   readonly #options: ExecutorServiceOptions;
-  /** By attempt, since a dishonest origin may have two attempts of one job run here at once. */
+  /** Keyed by attempt, since a dishonest origin could make two attempts of one job run here at once. */
   readonly #running = new Map<string, JobId>();
   readonly #streams: ExecutorStreams;
   readonly #heartbeat: RunnerHeartbeat;
   readonly #contexts: CallerContexts;
-  /** Attempts that are given to the runner once it answers, with the effects that must wait until then. */
+  /** Attempts that wait for the runner to answer, each with the effects that are postponed until then. */
   readonly #held = new Map<string, ExecutorEffect[]>();
   readonly #deadlines = new Map<string, Deadline>();
   /** Attempts that this daemon killed because the runner was silent. The runner will report their ends later. */
   readonly #endedAlone = new Set<string>();
   readonly #refusals: AuditedRefusals;
   #idle: (() => void)[] = [];
-  /** Gives an input to the executor's rules. */
+  /** Passes an input to the `Executor` state machine. */
   readonly post: (input: ExecutorInput) => void;
   readonly #retention = setInterval(() => this.#dropExpired(), RETENTION_MS).unref();
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
@@ -91,7 +91,7 @@ export class ExecutorService implements ExecutorJobs {
     return [...this.#running.values()];
   }
 
-  /** The attempts whose processes run, each with its origin. */
+  /** The process trees of the running attempts, each with the attempt's origin. */
   get trees(): (JobTree & { readonly from: NodeId })[] {
     return this.#options.attempts.records.running.flatMap((attempt) => {
       const tree = this.memory.treeOf(attempt);
@@ -112,7 +112,7 @@ export class ExecutorService implements ExecutorJobs {
 
   records(prefix: string, endedSinceMs = 0): readonly JobRecord[] {
     const found = [...this.#options.attempts.records.find(prefix), ...this.items.factsOf(prefix)];
-    // The origin lists the items of a group that has ended.
+    // An ended group is left out unless it is asked for by its full id, since its origin lists its items.
     const isListed = ({ job, end }: AttemptFacts): boolean =>
       end === null || (end.atMs >= endedSinceMs && (end.result.items === undefined || job === prefix));
     return recordsOfAttempts(found.filter(isListed), this.#options);
@@ -142,7 +142,7 @@ export class ExecutorService implements ExecutorJobs {
     }
   }
 
-  /** Ends the commands of an origin, waits FORGET_MS_MAX at most for that, and deletes what is kept of ended ones. */
+  /** Cancels an origin's jobs, waits up to FORGET_MS_MAX for them, and deletes the records and logs of ended ones. */
   async forget(origin: NodeId): Promise<void> {
     const { records } = this.#options.attempts;
     for (const { job, from } of records.running) if (from === origin) this.post({ kind: 'cancel', job });
@@ -315,7 +315,7 @@ export class ExecutorService implements ExecutorJobs {
         }
         for (const each of later) this.#carryOut(each);
       });
-    // Only the start tells whether a command has input.
+    // `job.reserve` does not say whether a command gets stdin, so that part of the policy is checked only here.
     const isFed = inputOf(start.spec) === 'stdin' && from !== this.#options.self();
     const denied = isFed ? whyNoInput(start.spec.command, this.#options.config.exec.deny) : null;
     if (denied !== null) {
@@ -434,7 +434,7 @@ export class ExecutorService implements ExecutorJobs {
     const isKept = this.#record(endedEntry(by, result, Date.now()));
     this.#options.workspaces?.release(attemptKey(by));
     this.post({ kind: 'ended', job: by.job, attempt: by.attempt, result });
-    // Its origin waits for the end, and the runner for nothing.
+    // The origin was told first, because it waits for the end. Acknowledging it to the runner is not urgent.
     if (isKept) this.#options.runner()?.acknowledge(attemptKey(by));
     this.#dropExpired();
     if (this.#running.size > 0) return;

@@ -11,7 +11,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long the last output of a cancelled attempt waits for its reader. The log keeps what is cut off. */
 const CANCELLED_DRAIN_MS = 1000;
-/** While the runner restarts, a reconnecting origin is retried at this interval, and finally gets no output. */
+/** While the runner restarts, an origin's `job.attach` is retried at this interval, and finally gets no output. */
 const RUNNER_WAIT_MS = 250;
 const RUNNER_WAITS_MAX = 40;
 export const STREAMS_IN_USE = 'the streams of the request are in use or too many';
@@ -22,9 +22,9 @@ type OriginStreams = NonNullable<Start['streams']>;
 export type ResolvedRun = Omit<RunRequest, 'stdin_stream' | 'stdout_stream' | 'stderr_stream' | 'window_bytes'>;
 
 /**
- * Runs an attempt and joins its streams to the origin's, if that reads now. `onEnded` waits until the last output byte
- * was handed to the link, so `job.ended` never overtakes it. An origin that stops reading blocks only its own job's
- * slot.
+ * Runs an attempt and pipes its streams to the origin, if the origin reads them now. `onEnded` waits until the last
+ * output byte was handed to the link, so `job.ended` never overtakes the output. An origin that stops reading blocks
+ * only its own job's slot.
  */
 export function runAttempt(
   origin: StreamMux,
@@ -66,7 +66,7 @@ class JoinedStreams {
   readonly #origin: StreamMux;
   readonly #runner: Runner;
   readonly #name: AttemptKey;
-  /** What aborts each open pair of streams, by the id of the runner's stream. */
+  /** For each open pair of streams, the function that aborts it, by the id of the runner's stream. */
   readonly #open = new Map<number, () => void>();
   readonly #onOutputClosed: () => void;
 
@@ -100,7 +100,7 @@ class JoinedStreams {
     this.#open.get(runnerStream)?.();
   }
 
-  /** Disconnects the attempt from its origin. Unless it is durable, unread output waits until that attaches again. */
+  /** Disconnects the attempt from its origin. A foreground job's unread output waits until the origin is back. */
   close(): void {
     if (this.#open.size === 0) return;
     this.#runner.park(this.#name);
@@ -113,14 +113,14 @@ class JoinedStreams {
       this.#open.delete(runnerStream);
       onClosed?.();
     };
-    // The entry comes first, since streams of a dead link are closed while they are joined.
+    // Register the abort function first: on a dead link, `joinStreams` calls `closed` before it returns.
     this.#open.set(runnerStream, () => {
       incoming.abort();
       outgoing.abort();
       closed();
     });
     const { incoming, outgoing } = joinStreams(from, to, closed, () => {
-      // A lost link does not mean that the reader or writer at its other end has gone.
+      // A lost link must not close the command's stdin and output, so the runner keeps them for the origin's return.
       if (this.#origin.isDead) this.#runner.park(this.#name);
     });
     return incoming;
@@ -144,7 +144,7 @@ export interface JobLink {
 interface Joined {
   readonly link: JobLink;
   streams: JoinedStreams | null;
-  /** True while earlier output is being sent again. `ended` is sent after it. */
+  /** True while output is sent over a resumed link. `ended`, the `job.ended` message, waits until that is done. */
   isDraining: boolean;
   ended: JobMessage | null;
 }
@@ -195,7 +195,7 @@ export class ExecutorStreams {
     this.#attached(key);
   }
 
-  /** Sends the output from the origin's offsets on, and lets stdin go on. */
+  /** Resumes the streams over a new link: output from the offsets that the origin names, and stdin where it stopped. */
   #resume({ attach, isRunning, isDurable }: Attach, streams: OriginStreams, link: JobLink, runner: Runner): void {
     const key = attemptKey(attach);
     const pipes = new JoinedStreams(link.mux, runner, key, () => {
@@ -203,9 +203,9 @@ export class ExecutorStreams {
     });
     const joined: Joined = { link, streams: pipes, isDraining: true, ended: null };
     this.#joined.set(attemptName(key), joined);
-    // With `holds`, the command waits for this reader.
+    // `holds` makes the command wait whenever this reader falls behind. Only a running foreground job does so.
     const how = { ...key, holds: isRunning && !isDurable, follow: true, window_bytes: STREAM_WINDOW_BYTES };
-    // Both are open before either is read: the first may end at once.
+    // Open both streams before reading either: if the first ended at once, all output would seem to be sent.
     const stdout = pipes.joinOutput(streams.stdout, attach.window_bytes);
     const stderr = pipes.joinOutput(streams.stderr, attach.window_bytes);
     const read = (stream: 'stdout' | 'stderr', offset: number, streamId: number): void =>

@@ -29,10 +29,10 @@ export function groupRefusals(exec: Pick<Config['exec'], 'output_max_bytes'>, la
   return obstacles.flat().map((why): Reason => reasonOf('not_accepted', `takes no groups of commands, since ${why}`));
 }
 
-/** An order for the runner has at most 1 MiB, and also carries the environment. */
+/** A request to the runner has at most 1 MiB, and must also carry the environment. */
 const ITEMS_BYTES_MAX = 256 * 1024;
 
-/** Builds the runner's order for a group. Items that don't fit return to their batch, like all unstarted items. */
+/** Builds a group's part of the runner's request. The client resubmits items that don't fit, as unstarted ones. */
 export function groupOrder(group: Group, entered: (item: Command) => Command): { command: Command; items: Group } {
   const commands: Command[] = [];
   let bytes = 0;
@@ -60,9 +60,9 @@ const endEntry = (by: EndedBy, { outcome, duration_ms: ms }: ItemEnd): AuditEntr
 /** Tracks the items of groups (batch commands that share one job). The journal records only the groups. */
 export class GroupItems {
   readonly #records: AttemptRecords;
-  /** For each group that runs, how its items start. That is not known for the groups of an earlier daemon. */
+  /** For each running group, the audit fields of its items' starts. Unknown for groups of an earlier daemon. */
   readonly #starts = new Map<string, readonly Start[]>();
-  /** For each group whose last item runs, the items before it. */
+  /** For each group whose last item is running, the results of the items before that one. */
   readonly #ended = new Map<string, readonly ItemEnd[]>();
 
   constructor(records: AttemptRecords) {
@@ -90,7 +90,7 @@ export class GroupItems {
     return [...items, endEntry(by, result)];
   }
 
-  /** The facts of the item with this whole id, which has the command of its group; none if there is no such item. */
+  /** Describes the item with this full id like an attempt, showing its group's command. Empty if it is unknown. */
   factsOf(job: string): AttemptFacts[] {
     const { group, items } = (isJobId(job) ? this.#find(job) : null) ?? {};
     if (group === undefined || !isJobId(job)) return [];
@@ -100,7 +100,7 @@ export class GroupItems {
     return [{ ...group, job, end: { atMs: group.startedAtMs, acked: true, ...group.end, result } }];
   }
 
-  /** Null if the job is no item that has begun here. */
+  /** Where an item's output lies in its group's log. Null if the job is not an item that has started here. */
   outputOf(job: JobId, stream: LogStream): ItemOutput | null {
     const found = this.#find(job);
     if (found === null) return null;

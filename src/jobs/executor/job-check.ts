@@ -38,7 +38,7 @@ export async function checkJob(
     if (context.daemon.isGoingDown) {
       return { ok: false, reasons: [{ code: 'draining', text: 'is going down and takes no new jobs' }] };
     }
-    // An origin that may not submit here learns no more of this machine.
+    // Return at once, so that an origin that may not submit here learns nothing else about this machine.
     const refusal = whyNotAccepted(context, from);
     if (refusal !== null) return { ok: false, reasons: [refusal] };
     if (context.drain.isDrained) return { ok: false, reasons: [drainedReason(null)] };
@@ -100,7 +100,7 @@ function whyNotAccepted(context: ThisNode, from: NodeId): Reason | null {
   const roles = trust.members.get(from)?.roles ?? [];
   if (!roles.includes('submit'))
     return { code: 'not_accepted', text: 'does not let this origin submit (no role submit)' };
-  // The user's decision here comes first: a later grant must not overrule it.
+  // The user's `--submit-only` on this node wins: a role that an admin grants later must not overrule it.
   if (submitOnly || trust.members.get(context.self())?.roles.includes('run') !== true) {
     return { code: 'not_accepted', text: 'takes no jobs from others (it joined with --submit-only)' };
   }

@@ -50,7 +50,7 @@ function exitCodeOfSignal(signal: string): number | null {
   return number === undefined ? null : 128 + number;
 }
 
-/** The records of jobs as their executor knows them; those of their origins are better. */
+/** Builds job records from what the executor knows. The origin's records are more complete, and are preferred. */
 export function recordsOfAttempts(attempts: readonly AttemptFacts[], node: ThisNode): JobRecord[] {
   // A later attempt of a job replaces the earlier one.
   const newest = new Map(attempts.map((attempt) => [attempt.job, attempt]));

@@ -30,25 +30,25 @@ export class MemoryWatch {
     this.#log = log;
   }
 
-  /** @param leaderPid of its first process; null if an earlier daemon has started it */
+  /** Starts measuring. @param leaderPid the pid of the attempt's first process; null if an earlier daemon started it */
   started(attempt: AttemptKey, leaderPid: number | null): void {
     const fresh = { startedMs: performance.now(), isWhole: leaderPid !== null, nowBytes: 0, peakBytes: null };
     this.#watched.set(attemptName(attempt), { ...attemptKey(attempt), leaderPid, ...fresh });
     if (!this.#isScanning) this.#scanIn(SCAN_MS_MIN);
   }
 
-  /** Each item of a group leads a session of its own. */
+  /** Follows a group to its next item, since each item is the leader of a process session of its own. */
   leaderChanged(attempt: AttemptKey, leaderPid: number): void {
     const watched = this.#watched.get(attemptName(attempt));
     if (watched !== undefined) watched.leaderPid = leaderPid;
   }
 
-  /** In bytes; 0 if it is not known. */
+  /** The attempt's memory use at the last scan, in bytes; 0 if it is not known. */
   now(attempt: AttemptKey): number {
     return this.#watched.get(attemptName(attempt))?.nowBytes ?? 0;
   }
 
-  /** Undefined unless the attempt's processes run. */
+  /** Identifies the attempt's process tree. Undefined unless its processes are running. */
   treeOf(attempt: AttemptKey): JobTree | undefined {
     return this.#watched.get(attemptName(attempt));
   }
@@ -67,7 +67,7 @@ export class MemoryWatch {
       const isWorthIt = [...this.#watched.values()].some(({ startedMs: atMs }) => startMs - atMs >= AGE_MS_MIN);
       if (isWorthIt) this.#updateMemory(await system.processes());
     } catch (error) {
-      // Commands then wait for less memory than they need, until a scan succeeds.
+      // Until a scan succeeds, new commands are admitted on outdated figures of memory use.
       this.#log.warn('how much memory commands take cannot be found out', { error: messageOf(error) });
     }
     this.#isScanning = false;

@@ -1,4 +1,4 @@
-// Builds the order by which the runner starts an attempt. If the job runs in a tree (`isShipped`), or is submitted by
+// Builds the request by which the runner starts an attempt. If the job runs in a tree (`isShipped`), or is submitted by
 // one that does, its `place` wraps the command so that it enters the view and sees the project at the origin's path.
 import { droppedByShell, isOfMacLoader, MS_PER_SECOND, shellStart, type Variables } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
@@ -42,7 +42,7 @@ export function runRequestOf(node: ExecutorServiceOptions, effect: RunEffect, ap
   };
 }
 
-/** The submitter's environment for a job of this account on this node, else one that is built on the login's. */
+/** A job's environment: the submitter's for a local job of the same account, else one based on a login shell's. */
 export function environmentOf(node: ExecutorServiceOptions, { from, start }: RunEffect, cwd: string): Variables {
   const { job, spec } = start;
   const { login, user, config, probe } = node;
@@ -55,7 +55,7 @@ export function environmentOf(node: ExecutorServiceOptions, { from, start }: Run
 
 /**
  * Wraps a command in a shell that sets its limits, so that they apply to nothing but the command.
- * @param passesShell it is started through the shell of a view, after which its functions must be set again
+ * @param passesShell the command starts through a view's shell, which may drop exported functions: they are set again
  */
 function withContext(command: Command, lines: readonly string[], env: Variables, passesShell: boolean): Command {
   const losesLoader = command.kind === 'line' && Object.keys(env).some(isOfMacLoader);

@@ -11,7 +11,7 @@ const FRESH_MS = 50;
 const NOBODY: AttemptKey = { job: makeJobId(0, new Uint8Array(16)), attempt: 1 };
 
 /**
- * Finds out whether the runner answers: one that is stopped, or waits for a disk that hangs, keeps its connection.
+ * Pings the runner, since its connection stays open even if it is stopped or blocked on a hanging disk.
  * Counts beats, not time, so that a pause of this daemon itself does not look like a silent runner.
  */
 export class RunnerHeartbeat {
@@ -35,11 +35,11 @@ export class RunnerHeartbeat {
     return this.#beats < SILENT_BEATS;
   }
 
-  /** Call this when a job may follow at once, so that `whenAnswered` need not wait then. */
+  /** Pings the runner in advance when a job is about to start, so that `whenAnswered` need not wait then. */
   askAhead(): void {
     const heardAtMs = this.#runner()?.heardAtMs ?? Number.NEGATIVE_INFINITY;
     if (this.#asked === null && nowMs() - heardAtMs < FRESH_MS / 2) {
-      // Whatever the runner says counts as an answer: in a batch, that saves two messages a job.
+      // Any recent message of the runner counts as an answer. In a batch, that saves two messages per job.
       this.#freshUntilMs = heardAtMs + FRESH_MS;
       return;
     }
@@ -69,7 +69,7 @@ export class RunnerHeartbeat {
     if (runner === null) return this.#settle();
     if (this.#asked === runner) return;
     this.#asked = runner;
-    // Runners of all versions answer this, and do nothing.
+    // The ping is a request about an attempt that does not exist: runners of all versions answer it, and do nothing.
     runner.resumeStdin(NOBODY, runner.mux.nextId(), () => {
       const wasSilent = !this.answers;
       this.#asked = null;

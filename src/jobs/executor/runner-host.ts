@@ -4,7 +4,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 
 const RESTART_MIN_MS = 200;
 const RESTART_MAX_MS = 10_000;
-/** If a runner lived this long, the wait before the next one is short again. */
+/** If a runner lived this long before it died, the backoff for restarts is reset. */
 const SOUND_MS = 60_000;
 
 export interface RunnerHostOptions extends ThisNode {
@@ -29,7 +29,10 @@ export class RunnerHost {
     return this.#runner;
   }
 
-  /** Connects to an earlier daemon's runner, or starts one. Adopt or cancel its `kept` then. @throws MeshError */
+  /**
+   * Connects to an earlier daemon's runner, or starts one. The caller must then adopt or cancel the attempts that the
+   * runner still has (`runner.kept`). @throws MeshError
+   */
   async start(): Promise<void> {
     await this.#connect();
   }

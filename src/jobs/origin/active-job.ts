@@ -44,16 +44,16 @@ export interface OriginServiceOptions extends ThisNode {
   readonly ports?: { readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'leadsTo'> };
 }
 
-/** What the service shares with the parts that it is made of. */
+/** What `OriginService` shares with its helper classes. */
 export interface OriginParts extends OriginServiceOptions {
   readonly jobs: Map<JobId, ActiveJob>;
   readonly post: (input: OriginInput) => void;
-  /** Another daemon takes the jobs over: everything that is not in the journal by then is left to that daemon. */
+  /** True once this daemon is ending: whatever is not in the journal by then is left to the next daemon. */
   readonly isReleased: () => boolean;
   readonly answerWaits: (job: JobId) => void;
 }
 
-/** What every record of a job begins with. */
+/** The fields that all records of a job have in common. */
 export function factsOfJob(node: OriginServiceOptions, entry: OpenEntry, spec: JobSpec) {
   const { job, mesh, submitted_ms: submittedMs } = entry;
   const origin = { id: node.self(), name: node.name };
@@ -77,7 +77,7 @@ export interface Sent {
 
 /** How far an unfinished job has come, with the facts that exist only in that stage. */
 export type JobStage =
-  /** The job is in the journal. If it is cancelled now, the next stage ends it. */
+  /** The job is in the journal. If it is cancelled now, it is ended just before it would be examined. */
   | { readonly at: 'accepted' }
   /** The command and the project are being examined. If the job is cancelled now, it ends at once. */
   | { readonly at: 'reading'; readonly waitsFor?: string }
@@ -89,7 +89,7 @@ export type JobStage =
       /** The attempt that the streams belong to; null if there is none, or if the link to its node is down. */
       sent: Sent | null;
       syncNotices: readonly string[];
-      /** What the command got of its submitter's environment; null if it got all, or has not been sent yet. */
+      /** Which of the submitter's variables the command got; null if it got all, or has not been sent yet. */
       passed: PassedEnvironment | null;
     }
   /** The command has ended, and its changes are being brought back. `reported` is the record that people see until then. */
@@ -128,7 +128,7 @@ export interface ActiveJob {
   stopSignal: StopSignal | null;
   /** For a group whose last item is still running: that item's index in the group. */
   lastItem?: number;
-  /** How long its executor was asked to wait for this node; absent if `jobs.reconnect_s` holds. */
+  /** How long the executor was asked to wait if the link is lost; absent if its own `jobs.reconnect_s` applies. */
   longWaitMs?: number | undefined;
   notices: readonly string[];
   /** The latest notices of `tellRunning`. They are shown while the job is unfinished, and are not in its result. */
@@ -182,7 +182,7 @@ export function placeEntryOf(place: AttemptPlace): PlaceEntry {
   return { node, name, lease, instance, cwd, route: route.slice(0, 8192), tools, sync_ms: syncMs };
 }
 
-/** `reservedAtMs` is 0: the clock of the daemon that wrote the entry is gone. */
+/** Restores a place from the journal. `reservedAtMs` is 0, since it was a time on an earlier daemon's clock. */
 export const placeOf = ({ sync_ms: syncMs, ...entry }: PlaceEntry): AttemptPlace => ({
   ...entry,
   reservedAtMs: 0,

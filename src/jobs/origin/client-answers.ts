@@ -25,7 +25,7 @@ export function recordOfActive(node: OriginServiceOptions, active: ActiveJob, at
 
 function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: number): JobRecord {
   const { job, entry, stage, streams, lastItem } = active;
-  // A group that goes on is shown with the one command that still runs.
+  // A group whose last item is still running is shown with only that item's command.
   const { spec } = lastItem === undefined ? active : itemOf(active, lastItem);
   if (stage.at === 'returning') return stage.reported;
   const { ports = [], notices: ofPorts = [] } = node.ports?.origin.of(job) ?? {};
@@ -38,8 +38,8 @@ function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: numb
 }
 
 /**
- * Tells all who follow an unfinished job of something that has just happened: its client by an event, and `logs -f`,
- * `attach`, `job_output` and the page by its record. Those tell notices apart by their text, so a repeated one gets the
+ * Sends a notice to all who follow an unfinished job: to its client as an event, and to `logs -f`, `attach`,
+ * `job_output` and the page through its record. Those readers tell notices apart by text, so a repeated one gets the
  * time of day. A notice that also belongs in the result must be added to `active.notices` as well.
  */
 export function tellRunning(node: OriginServiceOptions, active: ActiveJob, text: string): void {
@@ -61,7 +61,7 @@ export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob):
   active.client = null;
 }
 
-/** For a background job: waits while nodes are asked for a slot, so that the one answer can say whether it got one. */
+/** For a background job: waits while nodes are asked for a slot, so that the client learns whether it got one. */
 export async function waitForFirstAnswer(origin: Origin, active: ActiveJob, result: Promise<RunObject>): Promise<void> {
   const { client } = active;
   const isAsked = (): boolean => origin.view(active.job, nowMs())?.state === 'reserving';

@@ -1,5 +1,5 @@
-// No table knows all that a command needs of this machine. So a command is marked to stay here once it has failed on
-// another node and then passed here on the same files, or once it has left processes running there.
+// No built-in list knows all commands that need this machine. So a command gets a "mark", which keeps it here, once it
+// has failed on another node and then passed here on the same files, or once it has left processes running there.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
@@ -27,9 +27,9 @@ interface Failure {
   readonly node: string;
   /** The folder and the words of the command, by which a shim recognises it. */
   readonly line: string;
-  /** Of the project's sources after the failure. */
+  /** A fingerprint of the project's sources after the failure. */
   readonly stamp: string | null;
-  /** The command runs here now, and began on those sources. */
+  /** The command has been started here since, and the sources still had that fingerprint. */
   isTried: boolean;
 }
 
@@ -63,7 +63,7 @@ export class CommandMarks {
     this.#tellShims();
   }
 
-  /** Call this before a command that its user keeps here begins, since it may change sources itself. */
+  /** Notes whether the sources are as at the failure. Call it before a local run, which may change them itself. */
   async onBeginsHere(spec: JobSpec): Promise<void> {
     const failure = this.#failures.get(this.#options.history.idOf(spec));
     if (failure?.stamp != null) failure.isTried = failure.stamp === (await this.#options.projects.stampOf(spec));
@@ -80,7 +80,7 @@ export class CommandMarks {
     return this.#mark(id, `it failed on ${failure.node} and passed here on the same files`);
   }
 
-  /** @returns the notice of the mark */
+  /** Marks a command that left processes running on another node. @returns the notice for the user */
   onLeftRunning(spec: JobSpec, node: string): string[] {
     return this.#mark(this.#options.history.idOf(spec), `it leaves processes running, which end on ${node}`);
   }
@@ -101,7 +101,7 @@ export class CommandMarks {
     return [`${why}, so it stays here from now on`];
   }
 
-  /** With MESHWORK=off, shims and hooks hand only the commands in this file to meshwork. */
+  /** Lists the failed commands in a file. With MESHWORK=off, shims and hooks hand only those to meshwork. */
   #tellShims(): void {
     const path = join(this.#options.home.shims, 'failed');
     this.#writeOrWarn(() => {
@@ -111,7 +111,7 @@ export class CommandMarks {
     });
   }
 
-  /** A job's result must not depend on these files. */
+  /** A failed write is only logged, since a job's result must not depend on these files. */
   #writeOrWarn(write: () => void): void {
     tryOrWarn(this.#options.log, 'what was learnt about a command cannot be written', {}, write);
   }

@@ -14,7 +14,7 @@ import type { ActiveJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
 
-/** Gives a group its id and the command that stands for it in placement. Other jobs pass. @throws MeshError */
+/** Gives a group its id and one command line for placement. Other jobs are returned unchanged. @throws MeshError */
 export function asSubmitted(job: JobId, spec: JobSpec): { readonly job: JobId; readonly spec: JobSpec } {
   const { group, stdin, terminal, durable, retries, sync } = spec;
   if (group === undefined) return { job, spec };

@@ -46,7 +46,7 @@ export class HistoryStore {
   #writing: Promise<void> = Promise.resolve();
   #isFailing = false;
 
-  /** Begins anew if the file is unusable. @param self returns this node's id; not called before this returns */
+  /** Starts empty if the file is unusable. @param self returns this node's id; the constructor does not call it */
   constructor(path: string, self: () => NodeId, log: Logger) {
     this.#path = path;
     this.#self = self;
@@ -56,7 +56,7 @@ export class HistoryStore {
     this.#memory = new MemoryHistory(memory);
   }
 
-  /** Failed jobs, and those with input at a terminal, don't count for durations: they say little about the command. */
+  /** Records a job's memory peak and duration. Durations of failed or interactive jobs say little, and are skipped. */
   onFinished(record: JobRecord, spec: JobSpec, hadInput: boolean): void {
     const { reason, return_code: code, executed_on_id: node, duration_ms: durationMs } = record;
     const { memory_peak_bytes: peakBytes } = record;
@@ -82,7 +82,7 @@ export class HistoryStore {
   /** The top of the work tree in which a directory lies; the directory itself outside of any project. */
   readonly projectOf = (cwd: string): string => this.#places.at(cwd).root;
 
-  /** Names a command in its project, alike in all work trees. */
+  /** The id of a command within its project, which is the same in all work trees of a repository. */
   idOf({ cwd, command }: Pick<JobSpec, 'cwd' | 'command'>): string {
     return this.#keyOf(cwd, command).exact;
   }
@@ -234,7 +234,7 @@ const MARKS = ['.meshwork.toml', '.meshworkignore'];
 export class ProjectPlaces {
   readonly #known = new RecentMap<string, { place: ProjectPlace; readonly learnt: Promise<ProjectPlace> }>(PLACES_MAX);
 
-  /** Does not wait: until its project is found, a directory counts as a project of its own. */
+  /** Returns a directory's project without waiting. Until that is found, the directory counts as its own project. */
   at(cwd: string): ProjectPlace {
     return this.#entryOf(cwd).place;
   }

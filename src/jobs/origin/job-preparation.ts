@@ -88,11 +88,11 @@ export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>> {
   readonly projects: Pick<ProjectService, 'terms' | 'mayLeave' | 'missedHere' | 'placeOf' | 'noteVersions'> | null;
   readonly history?: Pick<HistoryStore, 'learn' | 'memoryOf'>;
   readonly marks?: Pick<CommandMarks, 'whyHere'>;
-  /** Without it, no port leads back here. */
+  /** Without this, the command gets no tunnels back to servers on this machine. */
   readonly servers?: ServerAccess;
 }
 
-/** A job that is ready for placement, with notices for people that hold wherever it runs. */
+/** A job that is ready for placement, with notices for the user that apply wherever it runs. */
 export type PreparedJob = Submission & { readonly notices?: readonly string[] };
 
 const SCRIPT_FOLDERS_MAX = 16;
@@ -183,7 +183,7 @@ const classifierOf =
 
 const nameOf = (target: JobSpec['target']): string => (target.kind === 'node' ? target.node : 'another node');
 
-/** What only newer releases can give a job. A node that knows locks has all the rest. */
+/** The feature that the job needs and older releases lack. One is enough: a node that knows locks has the others. */
 function newerNeeded(
   { durable, terminal, group, unrecorded, locks = [] }: JobSpec,
   { servers, link }: PreparationContext,
@@ -199,7 +199,7 @@ function newerNeeded(
 const notAlike = (): MeshError =>
   new MeshError('refused', 'these commands are not judged alike, so they cannot run as a group');
 
-/** What was found of all items of a group together. */
+/** What the analysis found for all items of a group together. */
 interface GroupFindings {
   readonly classified: Classification;
   readonly caller: Caller & { readonly cwd: string };
@@ -227,7 +227,7 @@ async function checkAlike(
   const isAlike = async (command: JobSpec['command']): Promise<boolean> => {
     const own = await classifyInProject({ ...spec, command }, lists, environment, around.reader);
     if (own.class !== whole.class || !own.tools.every((tool) => whole.tools.includes(tool))) return false;
-    // The group stays here whatever its programs need.
+    // No calls were examined, because the group stays on this machine whatever its programs need.
     if (calls.length === 0) return true;
     const caller = { ...around, calls: await callsOf(own.invocations, around.cwd, around.reader, around.env) };
     if (!caller.calls.every(({ name }) => programs.has(name))) return false;
@@ -307,7 +307,7 @@ async function whyStayUnsent(
 interface ToolsAsked extends Pick<PreparationContext, 'probe' | 'login'> {
   readonly root: string | null;
   readonly mustLeave: MustLeave | undefined;
-  /** The submitter has sent its variables, so that its PATH counts. */
+  /** The submitter has sent its environment, so tools are searched in its PATH. */
   readonly isOfCaller: boolean;
 }
 
@@ -318,7 +318,7 @@ async function toolTerms(
   caller: Caller | null,
   { probe, login, root, mustLeave, isOfCaller }: ToolsAsked,
 ): Promise<Pick<PlacementRequest, 'tools' | 'toolsHere' | 'versionsHere' | 'innerTools' | 'platformTools' | 'pins'>> {
-  // Package scripts find their programs in node_modules, too, but no container tool is there.
+  // Container tools are added: package scripts may find their programs in node_modules, but never these.
   const containers = mustLeave === undefined ? [] : (classified.containers?.tools ?? []);
   const own = [...classified.tools, ...containers];
   const chosen = caller === null ? null : await programsChosen(caller, root ?? cwd, { named, login: login?.env ?? {} });
@@ -349,7 +349,7 @@ function readerFor({ batch }: JobSpec): SmallFileReader {
   return lastScan.reader;
 }
 
-/** The programs that a job runs, with the real path of its directory: that is where they search from. */
+/** Describes the programs that a job runs, with the real path of its directory, from which they look for files. */
 async function callerOf(
   spec: JobSpec,
   invocations: Classification['invocations'],

@@ -28,7 +28,7 @@ import type { OutputBytes } from './origin-streams.ts';
 import { isAboutWayBack } from '../../commands/index.ts';
 import { MEASURED_FIELDS, pickFields } from '../../protocol/result-fields.ts';
 
-/** What the daemon knows of a job besides its scheduler. */
+/** What the daemon knows of a job apart from the scheduler's state. */
 export interface JobFacts {
   readonly job: JobId;
   readonly origin: { readonly id: NodeId; readonly name: string };
@@ -210,7 +210,7 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
   };
 }
 
-/** What is needed besides the command to run a job again; undefined if the job had variables or options of its own. */
+/** What is needed besides the command to run a job again; undefined if the job had special variables or options. */
 function againOf({ spec, origin, environment }: JobFacts): JobRecord['again'] {
   const { cwd, target, env = {}, named_env: named, requires, sync, timeout_ms: timeoutMs = null } = spec;
   if (cwd === undefined || target === undefined || requires === undefined || sync == null) return undefined;
@@ -229,7 +229,7 @@ function againOf({ spec, origin, environment }: JobFacts): JobRecord['again'] {
   };
 }
 
-/** Names the node, its system, the directory and the tools; no fields if there is no place yet. */
+/** The record's fields for the node, its system, the directory and the tools; none if no node is chosen yet. */
 function placeFacts(place: AttemptPlace | null, { factsOf }: Pick<JobFacts, 'factsOf'>) {
   if (place === null) return {};
   const facts = factsOf(place.node);
@@ -266,7 +266,7 @@ function boundedNotices(notices: readonly string[]): string[] {
   return shown;
 }
 
-/** A command that was cancelled without a request of this node counts as lost. */
+/** Derives reason, exit code and error. A command that was cancelled without this node's request counts as lost. */
 function endOf(result: JobResult, { cancelAsked, lostBecause, origin, spec }: RecordContext): JobEnd {
   if (result.kind === 'refused') return failed('refused', result.code, result.message);
   if (result.kind === 'unknown') return failed('unknown', 'unknown_outcome', result.message);

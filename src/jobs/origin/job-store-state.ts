@@ -11,7 +11,7 @@ export interface UnresolvedEntry extends AttemptKey {
   readonly unwanted: boolean;
 }
 
-/** What the entries of an origin's journal add up to. Loading and appending share this code, so they can't disagree. */
+/** The state that results from an origin's journal. Loading and appending share this code, so they can't disagree. */
 export class JobStoreState {
   readonly open = new Map<JobId, OpenEntry>();
   /** In the order in which they finished. */
@@ -66,7 +66,7 @@ export class JobStoreState {
     }
   }
 
-  /** Assigns this mesh to the jobs that name none, because the first release wrote them. */
+  /** Assigns this mesh to jobs without one. The first release did not record a job's mesh. */
   assignMissingMesh(mesh: MeshId): void {
     for (const [job, entry] of this.open) this.open.set(job, { ...entry, mesh: entry.mesh ?? mesh });
     for (const [job, record] of this.finished) this.finished.set(job, { ...record, mesh: record.mesh ?? mesh });

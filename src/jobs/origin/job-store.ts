@@ -61,7 +61,7 @@ export class JobStore {
       if (loaded === null) this.#valueless.add(job);
       else this.#state.open.set(job, withValues(entry, loaded));
     }
-    // Jobs with retries need no protection, because their submitters allowed a second run.
+    // Jobs with retries left are never `#uncertain`, because their submitters allowed a second run.
     const onceOnly = [...this.#state.open.values()].filter(({ reruns, spec }) => reruns.length >= spec.retries);
     this.#uncertain = new Set(this.#journal.lacksEntries ? onceOnly.map(({ job }) => job) : []);
     this.dropOld();
@@ -173,7 +173,7 @@ export class JobStore {
     }
   }
 
-  /** Each entry must be applied before the next one is asked for. */
+  /** Yields a `dropped` entry for each expired or surplus record. Apply each entry before taking the next. */
   *#recordsToDrop(): Iterable<DroppedEntry> {
     const { keepMax, keepDays } = this.#options;
     const nowMs = this.#options.wallMs();

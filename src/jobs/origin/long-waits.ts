@@ -1,4 +1,5 @@
-// Shells and typed commands outlast a sleeping origin, and shells also a closed terminal.
+// The executor of a shell, or of a command typed at a terminal, waits longer for a lost origin, such as a sleeping
+// laptop. A shell also survives the closing of its terminal.
 import { MS_PER_SECOND, ownCommand } from '../../util/index.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
@@ -10,7 +11,7 @@ import type { ActiveJob, OriginParts } from './active-job.ts';
 /** Whether the job goes to the background when its client is gone, instead of being ended. */
 export const outlastsClient = ({ shell, terminal }: JobSpec): boolean => shell === true && terminal !== null;
 
-/** How long the executor at this link is asked to wait for its origin; undefined if its own `jobs.reconnect_s` holds. */
+/** How long to ask the executor at this link to wait for a lost origin; undefined if its `jobs.reconnect_s` applies. */
 export function longWaitMsAt(
   link: { readonly protocol?: number },
   spec: JobSpec,
@@ -22,7 +23,7 @@ export function longWaitMsAt(
 export const olderLimitNotice = (node: string, origin: string): string =>
   `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(false)}`;
 
-/** What a user who opens a shell should know: the shells that were left earlier, and a node that will not wait. */
+/** Notices for a new shell: earlier shells that still run, and a warning if the node is too old to wait long. */
 export function noticesAtStart(active: ActiveJob, place: AttemptPlace, { jobs, origin, name }: OriginParts): string[] {
   if (!outlastsClient(active.spec)) return [];
   const notices = [...jobs.values()]

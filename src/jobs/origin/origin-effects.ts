@@ -39,7 +39,7 @@ export class OriginEffects {
         const { job, attempt, place } = effect;
         const active = jobs.get(job);
         if (active === undefined) return;
-        // Without the variables that name a path in the project: the executor has no folder for it yet.
+        // Variables with a path in the project are left out, since the tree's path on the executor is not known yet.
         const env = environments?.to(place.node, active)?.everywhere ?? active.spec.env;
         return projects?.sync.begin(job, attempt, place, { ...active.spec, env }, active.environment ?? {});
       }
@@ -101,7 +101,7 @@ export class OriginEffects {
           return this.#options.ends.ack(from, job, attempt);
         if (active === undefined || active.streams === null) return post({ kind: 'message', from, message });
         const sent = sentOf(active);
-        // Such a node does not say why it has ended a command.
+        // A node before protocol 4 does not say why it ended a command, so a notice names its limit on lost links.
         const mayBeLimit = sent?.by === 'attach' && message.outcome.kind === 'cancelled' && active.end === null;
         if (mayBeLimit && isBeforeProtocol4(this.#options.jobLinks.executor(from)))
           active.notices = [...active.notices, olderLimitNotice(this.#options.nameIfKnown(from), this.#options.name)];
@@ -128,7 +128,7 @@ export class OriginEffects {
 
   /** Called when an attempt that had been given up has ended after all, or its node is lost again. */
   #onUnresolvedSettled(job: JobId): void {
-    // Where another attempt of the job runs, its end is waited for.
+    // If another attempt of the job is under way, callers of `wait` keep waiting for that one.
     if (!this.#options.jobs.has(job)) this.#options.answerWaits(job);
   }
 
@@ -249,7 +249,7 @@ export class OriginEffects {
       this.#endAsLost(active, 'part of its stdin was lost with the link to its executor: it ran in part and was ended');
   }
 
-  /** Another attempt follows this one. Notes why, and how much output this one left. */
+  /** Prepares a retry: writes to the journal why this attempt was given up, and how much output it produced. */
   #rerun({ unresolved, over, text }: EffectOf<'rerun'>): void {
     const { job, attempt, place } = unresolved;
     const { jobs, store } = this.#options;
@@ -300,14 +300,14 @@ export class OriginEffects {
     return this.#options.jobs.get(active.job) === active && sentOf(active) === sent && sent?.mux.isDead === false;
   }
 
-  /** A local port that is forwarded to a job on the same node needs no tunnel back: the server is there already. */
+  /** Removes the tunnels back for local ports that are forwarded to `node`: their servers run on that node already. */
   #contextAt(node: NodeId, context: JobContext | undefined): JobContext | undefined {
     if (context?.ports === undefined) return context;
     const back = context.ports.back.filter((port) => this.#options.ports?.origin.leadsTo(node, port) !== true);
     return { ...context, ports: { ...context.ports, back } };
   }
 
-  /** A lost message needs no repetition: the scheduler learns that the link is down, and reservations have a deadline. */
+  /** Sends a message once. No resend is needed: the scheduler learns of a lost link, and reservations time out. */
   send(to: NodeId, message: JobMessage): boolean {
     const signal = message.t === 'job.cancel' ? this.#options.jobs.get(message.job)?.stopSignal : null;
     const link = this.#options.jobLinks.executor(to);
@@ -320,7 +320,7 @@ export class OriginEffects {
     return sent;
   }
 
-  /** Undefined if the message comes from another node, or is about an earlier attempt. */
+  /** The job that a message is about. Undefined if it is from another node, or about an earlier attempt. */
   #ownerOf(from: NodeId, { job, attempt }: AttemptKey): ActiveJob | undefined {
     const active = this.#options.jobs.get(job);
     const sent = active === undefined ? null : sentOf(active);

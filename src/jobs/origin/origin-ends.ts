@@ -19,14 +19,14 @@ import type { PassedEnvironment } from './sent-environment.ts';
 import { timeHereMs, type Work } from '../rules/history/same-work.ts';
 import type { JobStore } from './job-store.ts';
 
-/** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
+/** How many acknowledgements per node are kept for resending. A broken link loses fewer than this. */
 const ACKS_MAX = 64;
 const ACKED_NODES_MAX = 256;
 
 /** The record of a job, and those of its items if it is a group. */
 type JobRecords = readonly [JobRecord, ...JobRecord[]];
 
-/** Writes the notices about variables anew, once it is known which of these the project mentions. */
+/** Rewrites the notices about withheld variables, after searching the project for the names of those variables. */
 async function withVariablesNamed([job, ...items]: JobRecords, passed: PassedEnvironment | null): Promise<JobRecords> {
   if (passed?.searchProject === undefined) return [job, ...items];
   const hasFailed = ({ reason, return_code: code }: JobRecord): boolean => reason !== 'cancelled' && code !== 0;
@@ -49,7 +49,7 @@ export class OriginEnds {
     this.#options = options;
   }
 
-  /** Finishes a job. If it ended where its files had been sent, its changes are brought back before it is finished. */
+  /** Finishes a job. If it ran in a tree, its changes are first brought back from there. */
   finish(job: JobId, result: JobResult): void {
     const active = this.#options.jobs.get(job);
     // Work that fails because this daemon stops is not the job's end: the next daemon finds the job in the journal.
@@ -133,7 +133,7 @@ export class OriginEnds {
       await this.#options.marks?.onFailedThere(active.spec, record.executed_on ?? '');
     if (this.#options.isReleased()) return;
     this.#closeItems(active, items, returned);
-    // The record has an error of its own, which does not say where the changes are.
+    // If the node went down, the record's error does not say where the changes are, so a notice is added.
     const isLeft = returned.missing !== null && endedByDown(record) && result.kind === 'ended';
     const left = isLeft ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? []) : [];
     this.#closeJob(active, left.reduce(withNotice, withReturned(record, returned)), result);
@@ -189,7 +189,7 @@ export class OriginEnds {
     this.#onRecorded(record, active);
   }
 
-  /** Tells the marks how a command has ended, unless it has failed on another node. */
+  /** Reports a command's end to `CommandMarks`. A failure on another node is reported in `#finishWithChanges`. */
   #markNotices(spec: JobSpec, record: JobRecord, result: JobResult): string[] {
     const { marks, self } = this.#options;
     if (marks === undefined || result.kind !== 'ended') return [];

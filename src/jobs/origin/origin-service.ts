@@ -72,7 +72,7 @@ export class OriginService {
     return this.#parts.store.notices;
   }
 
-  /** Includes restored jobs that wait for their clients, and jobs reported as unknown that turned out to run on. */
+  /** The unfinished jobs, including restored ones that wait for their clients, and "unknown" ones that still run. */
   get openJobs(): readonly JobId[] {
     return [...this.#jobs.keys(), ...this.#restore.waiting, ...this.#parts.origin.resumedJobs];
   }
@@ -97,14 +97,14 @@ export class OriginService {
     });
   }
 
-  /** Says that a job can't be run again if its variables or part of its stdin are gone; null if it can. */
+  /** Why a job can't be run again: its variables or part of its stdin are gone. Null if it can. */
   rerunObstacle(job: JobId): string | null {
     const streams = this.#jobs.get(job)?.streams ?? null;
     if (this.#parts.store.lacksVariables(job)) return 'the variables that it was submitted with are lost';
     return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
   }
 
-  /** Call once, when this node's own executor knows what runs here. Links may come up before or after. */
+  /** Takes over an earlier daemon's jobs. Call it once, after the local executor's restore; links may be up or not. */
   restore(): void {
     this.#restore.begin();
   }
@@ -131,7 +131,7 @@ export class OriginService {
       throw new MeshError('bad_argument', 'a job in the background has no stdin; nothing was run');
     }
     const open = { ...openEntryOf(job, spec, parent, Date.now()), mesh: this.#parts.mesh().id };
-    // The client of a foreground job brings the environment again after a restart, so its secrets stay off the disk.
+    // A foreground job's client resends the environment after a restart, so its secrets need not go to the disk.
     const entry = spec.durable && environment !== null ? { ...open, environment } : open;
     const { active, result } = this.#addJob(entry, onEvent, environment, new StepTimes(nowMs()));
     this.#openStreams(active, client);
@@ -224,7 +224,7 @@ export class OriginService {
     return group?.lastItem === itemIndexOf(item) ? group : undefined;
   }
 
-  /** Sets the first signal for ending a job, which runs on until `cancel`. @returns false if it has ended */
+  /** Sets the signal that a later `cancel` sends first. The job keeps running. @returns false if it has ended */
   setStopSignal(job: JobId, signal: StopSignal): boolean {
     const active = this.#jobs.get(job);
     if (active !== undefined) active.stopSignal = signal;
@@ -283,7 +283,7 @@ export class OriginService {
   }
 
   /**
-   * When a job with such an id was dropped, in wall-clock ms; null if that is not known.
+   * When the record of a job with this id prefix was deleted, in wall-clock ms; null if that is not known.
    * @param only the job's mesh; null accepts every mesh
    */
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
@@ -302,7 +302,7 @@ export class OriginService {
     return this.#jobs.get(job)?.spec.keeps_leftovers === true;
   }
 
-  /** How many jobs an unfinished job is inside of; null if the job is unknown or has finished. */
+  /** The nesting depth of an unfinished job; null if the job is unknown or has finished. */
   nestingOf(job: JobId): number | null {
     return this.#parts.store.open.get(job)?.nesting ?? null;
   }
@@ -387,7 +387,7 @@ export class OriginService {
     this.#effects.receive(from, message);
   }
 
-  /** For dry runs, which must ask a node what a real job would ask. */
+  /** Sends a message as the scheduler does. `explain` uses it, so that a dry run asks what a real job would ask. */
   readonly send = (to: NodeId, message: JobMessage): boolean => this.#effects.send(to, message);
 
   /** Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier link. */

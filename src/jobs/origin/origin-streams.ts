@@ -41,7 +41,7 @@ interface Output {
   /** Bytes of the present attempt; a stream over the next link goes on from here. */
   bytes: number;
   before: number;
-  /** Bytes of earlier sources that still wait for the client. `source` gets no credit for them. */
+  /** Bytes from earlier `source` streams that are still queued for the client. `source` gets no credit for them. */
   staleBytes: number;
   isUnread: boolean;
 }
@@ -148,7 +148,7 @@ export class OriginStreams {
     return { stdin: this.#stdin?.open(peer) ?? null, stdout, stderr };
   }
 
-  /** Lets the client send stdin from that offset on. @returns false if bytes that the process lacks are gone */
+  /** Starts the flow of stdin at that offset. @returns false if bytes that the process lacks are no longer buffered */
   started(stdinOffset = 0): boolean {
     return this.#stdin?.flow(stdinOffset) ?? true;
   }

@@ -22,7 +22,7 @@ import { outlastsClient } from './long-waits.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { type IntakeParts, refusedResult } from './job-intake.ts';
 
-/** Takes over the jobs of an earlier daemon. It ends foreground jobs, except shells, whose clients don't come back in time. */
+/** Takes over an earlier daemon's jobs. A foreground job, except a shell, ends if its client is not back in time. */
 export class OriginRestore {
   readonly #options: IntakeParts;
   readonly #waiting = new Map<JobId, OpenEntry>();
@@ -41,7 +41,7 @@ export class OriginRestore {
     for (const unresolved of store.unresolved) post({ kind: 'restore_loose', unresolved: unresolvedOf(unresolved) });
     const open = [...store.open.values()];
     for (const entry of open) {
-      // Decided now, because the next daemon would find a journal without damage.
+      // An uncertain job is ended now, since the journal has been rewritten and the next daemon would see no damage.
       if (entry.place === null && store.isUncertain(entry.job)) this.#endJob(entry, JOURNAL_DAMAGED);
       else if (entry.place === null && store.lacksVariables(entry.job)) this.#endJob(entry, VALUES_LOST);
       else if (entry.spec.durable) this.resume(activeJobOf(entry));

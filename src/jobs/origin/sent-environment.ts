@@ -12,9 +12,9 @@ import type { ThisNode } from '../../mesh/index.ts';
 import { namesInProject, VariableMentions } from './variable-mentions.ts';
 
 const TOP_NAMES_MS = 1000;
-/** For this long, commands that succeed and the items of a batch share one search of their project. */
+/** For this long, successful commands and the items of a batch reuse one search of their project for variable names. */
 const SEARCH_SHARED_MS = 60_000;
-/** A search reads every source. So that of a large project is shared for this many times its duration. */
+/** A search reads every source file, so a slow one is reused for this many times its duration. */
 const SEARCH_SHARED_DURATIONS = 1000;
 const SEARCH_SHARED_MS_MAX = 30 * SEARCH_SHARED_MS;
 const SEARCHES_MAX = 64;
@@ -33,7 +33,7 @@ interface SubmittedJob {
 }
 
 export interface PassedEnvironment {
-  /** The notices name those of the withheld variables that are known to be mentioned by now. */
+  /** Notices about withheld variables. They name those that the command, its output or its project mention so far. */
   readonly notices: (hasFailed: boolean) => readonly string[];
   readonly onOutput?: (bytes: Uint8Array) => void;
   readonly searchProject?: (hasFailed: boolean) => Promise<void>;
@@ -105,7 +105,7 @@ export class EnvironmentPassing {
     };
   }
 
-  /** The variables that a node of this platform would get, except those with a path in the project. */
+  /** The variables that a node of this platform would get, except those whose values have a path in the project. */
   sent({ job, spec, environment }: SubmittedJob): ClientEnvironment {
     const root = this.#options.projects.placeOf(job)?.root ?? spec.cwd;
     const decisions = this.#decisionsOf(root);
@@ -114,7 +114,7 @@ export class EnvironmentPassing {
       .everywhere;
   }
 
-  /** @param asker searches for the same names are shared only if this is the same */
+  /** Searches a project for variable names. @param asker a result is reused only for the same asker and names */
   async #search(root: string, names: readonly string[], asker: string): Promise<string> {
     const key = [asker, root, ...names].join('\0');
     const known = this.#searches.get(key);

@@ -2,11 +2,11 @@ import { assert } from '../../util/index.ts';
 import type { IncomingStream, OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 
-/** Sent stdin that is kept to be sent again: each of two hops to the process may lose one window. */
+/** How much sent stdin is kept for resending: each of the two hops to the process may lose one flow-control window. */
 const KEPT_BYTES_MAX = 2 * STREAM_WINDOW_BYTES;
 
 /**
- * Carries stdin from the client to the attempt over whichever link is up, going on at the offset that had arrived. The
+ * Carries stdin from the client to the attempt, and resumes it over a new link at the offset that had arrived. The
  * client sends only once a process exists, and at most one window more than the executor has taken.
  */
 export class StdinBuffer {
@@ -22,7 +22,7 @@ export class StdinBuffer {
   /** How many bytes were written to the sink, which queues them until it has credit. */
   #written = 0;
   #sent = 0;
-  /** How many bytes the client got its credit back for. */
+  /** For how many bytes the client has been granted new flow-control credit. */
   #consumed = 0;
   #asked = false;
   #ended = false;
@@ -91,7 +91,7 @@ export class StdinBuffer {
     if (sink === null || this.#flowing) return true;
     this.#flowing = true;
     if (this.#received === 0) this.#received = this.#keptFrom = this.#consumed = from;
-    // The executor also says 0 if the command reads no more or has everything.
+    // The executor also reports offset 0 if the command has closed its stdin or has received all of it.
     if (sink.closed || (from === 0 && this.#keptFrom > 0)) {
       this.#readNoMore();
       return true;

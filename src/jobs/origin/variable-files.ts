@@ -15,7 +15,7 @@ const valuesSchema = z.strictObject({
   job: jobIdSchema,
   /** The variables of `--env`. */
   env: clientEnvironmentSchema,
-  /** The submitter's variables, of jobs that can start without their client. */
+  /** The submitter's environment. It is stored only for jobs that can start without their client. */
   environment: clientEnvironmentSchema.optional(),
 });
 /** Values that may be secrets. A job needs them to start, and nobody needs them after its end. */
@@ -90,7 +90,7 @@ export class VariableFiles {
 
   remove(job: JobId): void {
     const path = this.#pathOf(job);
-    // A crash may have left the temporary one.
+    // A crash during a write may have left the temporary file behind.
     for (const file of [path, temporaryOf(path)]) rmSync(file, { force: true });
   }
 

@@ -1,4 +1,5 @@
-// A shell has many variables that stay here, and few matter to a command. Notices name only those that are mentioned.
+// Many of a shell's variables are not sent to other nodes, and few of those matter to a command. So notices name only
+// the withheld variables that the command, its output or its project mention.
 import { MIB } from '../../util/index.ts';
 import { outputOf } from '../../platform/run-program.ts';
 
@@ -6,7 +7,7 @@ const SEARCH_MS_MAX = 10_000;
 const FOUND_BYTES_MAX = 4 * MIB;
 /** So much of a chunk of output is searched again with the next one, since a name may lie across both. */
 const OVERLAP_BYTES = 256;
-/** Each name costs a pass over the bytes, so of more output than this only the beginning and the last chunks count. */
+/** Each name costs a pass over the bytes, so beyond this much output only the last few chunks are searched. */
 const HEAD_BYTES_MAX = 16 * MIB;
 const TAIL_CHUNKS_MAX = 16;
 const DEPENDENCIES = ['node_modules', '.venv', 'venv'].map((folder) => `:(exclude,glob)**/${folder}/**`);
@@ -45,7 +46,7 @@ export class VariableMentions {
   }
 }
 
-/** Those of the names that stand in a project's sources, a line for each. Empty also if git is missing or too slow. */
+/** Returns the names that occur in a project's sources, one per line. Empty also if git is missing or too slow. */
 export async function namesInProject(root: string, names: readonly string[], path = ''): Promise<string> {
   const grep = ['grep', '--no-index', '--exclude-standard', '-IhowF', ...names.flatMap((name) => ['-e', name])];
   const bounds = { timeoutMs: SEARCH_MS_MAX, outputBytesMax: FOUND_BYTES_MAX, isUrgent: true };

@@ -26,7 +26,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 const ANSWER_MS_MAX = 2000;
 /** How long to wait for a member whose silence would mean "no such job". Longer than a busy machine stalls. */
 const SURE_ANSWER_MS_MAX = 10_000;
-/** A `wait` is asked in slices of this length, so that a link that hangs is noticed. */
+/** A long `wait` is split into requests of this length, so that a link that hangs is noticed. */
 const WAIT_SLICE_MS = 20_000;
 /** How often to look for a job whose nodes are all out of reach, and for how long. */
 const RECHECK_MS = 500;
@@ -132,7 +132,7 @@ export class JobDirectory {
     return record;
   }
 
-  /** Cancels a job at its origin, or executor if that is away. @throws as `wait`, and `job_finished` */
+  /** Cancels a job at its origin or, if that is unreachable, at its executor. @throws as `wait`, and `job_finished` */
   async cancel(name: string, signal: AbortSignal): Promise<ApiResults['cancel']> {
     const { record, by } = await this.locate(name, signal);
     const { job } = record;
@@ -181,7 +181,7 @@ export class JobDirectory {
       }
     }
     await pause(Math.min(RECHECK_MS, waitMs), signal);
-    // If no node in reach knows the job, its own nodes may still come back.
+    // `job_unknown` is not final here: the job's origin or executor may become reachable again.
     return this.locate(job, signal).catch(nullOn('job_unknown'));
   }
 

@@ -8,10 +8,10 @@ import { ignoreRulesSchema } from '../../../protocol/sync/tree-session.ts';
 import { readRecord, type Tree } from '../../../sync/trees/tree.ts';
 import { contentOf, GONE, type HashedManifest, type Ledger, readManifest, type Stamp } from './tree-state.ts';
 
-/** Reads what an executor of the first or second release has noted beside a tree, before it was upgraded. */
+/** Reads the record files that an executor of the first or second release left beside a tree before its upgrade. */
 
 const RECORD_FILE = /^(?:manifest-[0-9a-f]{64}|state|told|clock|scratch)(?:\.tmp)?$/;
-/** `state` has a head, then for each entry its size, mtime, ctime, inode and mode as doubles. */
+/** The file `state` has a header, then a row for each manifest entry: size, mtime, ctime, inode, mode, as doubles. */
 const STATE = { headBytes: 64, hashAt: 8, hashEnd: 40, timeAt: 48, rowBytes: 40, fieldBytes: 8 } as const;
 
 const slotSchema = z.object({ manifest: manifestHashSchema, rules: ignoreRulesSchema, isGit: z.boolean() });
@@ -37,7 +37,7 @@ const sessionSchema = z.object({
 
 export const hasEarlierRecords = (tree: Tree): boolean => slotSchema.safeParse(tree.record).success;
 
-/** The note that today's executor would have written for the tree's last job; null if that is not known. */
+/** Builds the note that this release would have stored for the tree's last job; null if the old records lack it. */
 export function earlierNoteOf(tree: Tree): { readonly asked: unknown; readonly old: OldJob } | null {
   const slot = slotSchema.safeParse(tree.record).data;
   const session = sessionSchema.safeParse(JSON.parse(tree.readNote('session') ?? 'null')).data;
@@ -46,7 +46,7 @@ export function earlierNoteOf(tree: Tree): { readonly asked: unknown; readonly o
   return { asked, old: { ...job, rules: slot.rules, isGit: slot.isGit } };
 }
 
-/** Fills a new ledger from the records, if there are any. */
+/** Imports the record files of an earlier release, if the tree has any, into a new `Ledger`. */
 export function takeOverEarlierRecords(ledger: Ledger): void {
   const { tree, rows } = ledger;
   const hash = slotSchema.safeParse(tree.record).data?.manifest ?? null;
@@ -81,7 +81,7 @@ function stateOf({ meta }: Tree, { hash, entries }: HashedManifest): Buffer | nu
   return isWhole && state.toString('hex', STATE.hashAt, STATE.hashEnd) === hash ? state : null;
 }
 
-/** A row that was never noted has zeros. */
+/** Reads the stamp in one row of `state`. A row that was never written has zeros, and gives undefined. */
 function stampIn(state: Buffer | null, row: number): Stamp | undefined {
   const field = (at: number): number =>
     state?.readDoubleLE(STATE.headBytes + row * STATE.rowBytes + at * STATE.fieldBytes) ?? 0;

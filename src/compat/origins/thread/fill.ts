@@ -1,3 +1,4 @@
+// Fills a tree for an old origin (protocol 1 or 2): gets its manifest, asks for missing contents, and places the files.
 import { join } from 'node:path';
 import { attemptName, err, KIB, ok, type Result } from '../../../util/index.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
@@ -33,7 +34,7 @@ const refused = (why: string): Refused<never> => err({ code: 'refused', message:
 const writtenBy = ({ steps }: Plan): FileEntry[] =>
   steps.flatMap(({ entry, isWritten }) => (isWritten && entry.kind === 'file' ? [entry] : []));
 
-/** Gives a tree the manifest that `ws.open` names. Fills of one tree must not overlap. */
+/** Updates a tree to the files of the manifest that `ws.open` names. Two calls for one tree must not overlap. */
 export async function fillTree(filling: Filling): Promise<Refused<null>> {
   const { open, talk, inTurn, room } = filling;
   const { tree, base } = await inTurn((ledger) => ({ tree: ledger.tree, base: ledger.placed() }));
@@ -89,7 +90,7 @@ async function place(filling: Filling, plan: Plan, planning: Planning, spool: Sp
     if (!(entry.chunks ?? [entry]).every((object) => spool.has(object)))
       return err({ code: 'busy', message: `${path} has changed there while files were sent; nothing has run` });
     if (!isGitFile(entry.path, 'config')) continue;
-    // The file is written only if sanitising changes nothing, so that it runs no program.
+    // A git config can run programs, so it is written only if sanitising it would change nothing.
     const text = entry.size > GIT_CONFIG_BYTES_MAX ? null : Buffer.from(spool.read(entry)).toString('latin1');
     if (text === null || sanitiseGitConfig(text) !== text) return refused(`${path} has settings that do not travel`);
   }

@@ -11,7 +11,7 @@ import { readAt, writeWhole } from '../../../platform/descriptors.ts';
 import type { HashedManifest } from './tree-state.ts';
 import { refusing } from '../../packs/byte-codec.ts';
 
-/** Checks what an old origin sends: a manifest, and packs with the contents that were asked for. */
+/** Checks what an old origin (protocol 1 or 2) sends: a manifest, and packs with the requested file contents. */
 
 /** @param frame the whole manifest, compressed */
 export function receivedManifest(frame: Uint8Array, hash: ManifestHash): Result<HashedManifest, string> {
@@ -28,7 +28,7 @@ const SPELLINGS = [
   ['.probe-\u00e9', '.probe-e\u0301'],
 ] as const;
 
-/** Whether names like `a` and `A` are one file there. @param folder used by this process alone */
+/** Whether the file system takes names like `a` and `A` for one file. @param folder used by this process alone */
 export function foldsNames(folder: string): boolean {
   return SPELLINGS.some(([made, asked]) => {
     writeFileSync(join(folder, made), '');
@@ -38,7 +38,7 @@ export function foldsNames(folder: string): boolean {
   });
 }
 
-/** Two paths, for people, that would be one where names fold. Null if there are none. */
+/** Names, for a message, two paths that differ only in case or Unicode normalisation. Null if there are none. */
 export function collisionIn(entries: readonly ManifestEntry[]): string | null {
   const names = new Map<string, string>();
   for (const entry of entries) {
@@ -52,7 +52,7 @@ export function collisionIn(entries: readonly ManifestEntry[]): string | null {
   return null;
 }
 
-/** Holds the objects of one session until they are placed, in a file without a name. */
+/** Buffers the file contents (objects) of one transfer until they are placed, in an unlinked temporary file. */
 export class Spool {
   readonly #fd: number;
   /** The sizes of the objects that have not come yet, by their hashes. */
@@ -88,7 +88,7 @@ export class Spool {
     return this.#places.get(hash)?.size === size;
   }
 
-  /** @param object one that it `has` */
+  /** Reads an object back. Call this only if `has` is true for the object. */
   read({ hash, size }: Chunk): Uint8Array {
     return readAt(this.#fd, this.#places.get(hash)?.offset ?? this.bytes, size);
   }

@@ -23,10 +23,13 @@ import { closingAsync } from '../../../platform/descriptors.ts';
 
 export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'>;
 
-/** Adds to an executor's operations those for old origins, and for trees that an earlier release has left here. */
+/**
+ * Adds to an executor's operations those for old origins (protocols 1 and 2), and for trees that an earlier release
+ * left here. An old origin runs no rounds: it sends a manifest, and later fetches a pack of the job's changes.
+ */
 export class AllExecutorOperations extends ExecutorOperations implements ExecutorFiles {
   protected override readonly earlier: EarlierUse = { newerIn: (tree, all) => this.#newerIn(tree, all), forget };
-  /** A session waits for those before it, which mostly bring the same files. */
+  /** Fills of one tree run one after the other: they mostly bring the same files, which are then sent only once. */
   readonly #fills = new KeyedQueue();
 
   /** Gives the tree the files of an old origin's manifest. */
@@ -65,7 +68,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     await this.#settleFetched(this.trees.all([origin]));
   }
 
-  /** Marks the tree as busy first: if its origin runs rounds by now, no pack will hold the changes of this job. */
+  /** Marks the tree as busy first: if its origin has been upgraded to rounds, no pack will hold this job's changes. */
   override async begin(id: string, note: string, returns: boolean): Promise<void> {
     await this.queue.take(this.treeOf(id).id, async () => {
       const tree = this.treeOf(id);
@@ -103,11 +106,11 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   override async sweep(keepDays: number): Promise<void> {
     await this.#settleFetched(this.trees.all());
     await super.sweep(keepDays);
-    // Earlier releases kept a second copy of all contents there.
+    // Earlier releases kept a second copy of all file contents in `store`, which is no longer used.
     rmSync(join(this.settings.folder, 'store'), { recursive: true, force: true });
   }
 
-  /** Allows trees to be removed again whose origin has fetched the last pack that it was waiting for. */
+  /** Lets trees be removed again once their origin has fetched all the change packs that waited for it. */
   async #settleFetched(trees: readonly Tree[]): Promise<void> {
     for (const tree of trees.filter(({ isUnsettled }) => isUnsettled)) {
       await this.queue.take(tree.id, async () => {
@@ -117,7 +120,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   }
 
   async #newerIn(tree: Tree, entries: Entries): Promise<string[] | null> {
-    // An earlier executor has collected all that ended jobs changed, so only what a pack holds can be missing.
+    // An executor of an earlier release packed all changes of ended jobs, so the origin can lack only those packs.
     const hasPacks = (): boolean => (ifThere(() => readdirSync(this.#packsOf(tree))) ?? []).length > 0;
     if (readFacts(tree) === null && !(hasEarlierRecords(tree) && (tree.isUnsettled || hasPacks()))) return null;
     const ledger = this.#ledgerOf(tree);
@@ -137,7 +140,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     });
   }
 
-  /** @param ending an attempt that has ended */
+  /** Marks an idle tree as settled if its origin has all awaited packs. @param ending counts as no longer running */
   #settle(tree: Tree, ending: string | null): void {
     const facts = readFacts(tree);
     if (facts === null || facts.isBusy || tree.running.some((attempt) => attempt !== ending)) return;

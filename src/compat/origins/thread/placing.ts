@@ -22,10 +22,10 @@ import { batchesOf } from '../../../sync/round/pipeline.ts';
 
 const US_PER_MS = 1000;
 const COMPILED = /\.(?:o|obj|a|so|d|class|pyc)$/;
-/** An origin of protocols 1 and 2 says what the tree is to hold. What a running job made is moved aside first. */
+/** The reason for removing a file: an old origin dictates the tree's content. Jobs' changes are moved aside first. */
 const byOrigin: WhyExpendable = () => 'unwanted';
 
-/** Carries out a plan through `FolderEndpoint`, as a round does. */
+/** Writes and deletes the files of a `Plan` (see plan.ts) in a tree, through `FolderEndpoint`, as a round does. */
 export class PlanPlacer {
   readonly #planning: Planning;
   readonly #spool: Spool;
@@ -73,7 +73,7 @@ export class PlanPlacer {
     }
     if (!isBusy) await this.#removeExtras(folders);
     await this.#endpoint.finish();
-    // From now on a change shows in a file's stamp.
+    // Wait until the file system's clock has advanced, so that any later write changes a file's timestamps.
     await waitForDiskClock(Date.now(), join(ledgerFolderOf(ledger.tree), 'clock'));
   }
 
@@ -158,7 +158,7 @@ export class PlanPlacer {
     return name;
   }
 
-  /** Products of earlier jobs stay. In a private tree only dependencies do, and with `--clean` nothing. */
+  /** Deletes what the manifest lacks. Products stay; in a private tree only dependencies, with `--clean` nothing. */
   async #removeExtras(folders: ReadonlySet<string>): Promise<void> {
     const { open, manifest, ledger } = this.#planning;
     // A new reader is needed, since placing may have changed the .gitignore files.
@@ -176,7 +176,7 @@ export class PlanPlacer {
       const spelled = new Set([...wanted].map(foldedPath));
       const isWanted = (path: string, { ino }: Stats): boolean => {
         if (wanted.has(path) || folders.has(path)) return true;
-        // Where names fold, a folder that stayed may have another spelling than the manifest gives it.
+        // If the file system ignores case, an existing folder may be spelled differently than in the manifest.
         const isSpelling = (one: string): boolean =>
           folderOf(one) !== folderOf(path) && foldedPath(one) === foldedPath(path);
         const other = spelled.has(foldedPath(path)) ? [...wanted].find(isSpelling) : undefined;

@@ -7,29 +7,29 @@ import { isInGit, type TreeReader } from './tree-reader.ts';
 import { type FileEntry, isSameContent, type ManifestEntry } from '../../packs/manifest-codec.ts';
 
 /**
- * Decides how a tree gets a manifest. An idle tree is made like it. In a busy one, only what the origin has changed is
- * placed, and nothing that jobs have changed is lost.
+ * Plans what to write and delete so that a tree matches an old origin's manifest. An idle tree is made equal to it. In
+ * a tree that jobs use, only what the origin has changed is placed, and nothing that jobs have changed is lost.
  */
 
-/** Raised files get times 1 ms apart, or less if there are many: the command waits for the last of these times. */
+/** New mtimes (see `timesOf`) lie 1 ms apart, or less to fit in this span, since the command waits for the last one. */
 const SPREAD_MS_MAX = 200;
 
 export interface Step {
   readonly entry: ManifestEntry;
-  /** What lies at the path. */
+  /** What is at the path in the tree now; undefined if nothing is. */
   readonly stat: Stats | undefined;
-  /** False: the file has the content, and lacks only the mode or the time. */
+  /** Whether the content must be written. If false, only the file's mode or mtime must be set. */
   readonly isWritten: boolean;
   /** The file keeps the time that it has here. */
   readonly keepsTime: boolean;
-  /** What lies at the path is a change of a job, which no pack holds. */
+  /** A job has changed what is at the path, and no change pack has that change yet. */
   readonly isDisputed: boolean;
 }
 
 export interface Plan {
   readonly steps: readonly Step[];
   readonly deletions: readonly string[];
-  /** Rows that hold without any work on the tree. Null forgets a path. */
+  /** Updates of the ledger that need no change in the tree. Null removes a path's row. */
   readonly rows: ReadonlyMap<string, Row | null>;
 }
 
@@ -54,7 +54,7 @@ export async function planOf(planning: Planning): Promise<Plan> {
   const { manifest, before, ledger, reader, isBusy } = planning;
   const rows = new Map<string, Row | null>();
   const deletions = await deletionsOf(planning, rows);
-  // Where names fold, a file that only gets another spelling is deleted first.
+  // A file whose name changes only in case is deleted first, since the file system may ignore case.
   const respelled = new Set(deletions.map(foldedPath));
   const steps: Step[] = [];
   for (const entry of manifest.entries) {
@@ -85,7 +85,7 @@ function hasItsTime({ path, hash, mtimeMs }: FileEntry, stat: Stats | undefined,
   return was?.kind === 'file' && was.hash === hash && was.mtimeMs === mtimeMs;
 }
 
-/** Finds the files and links that the origin had and has no more. @param rows gets the paths that are forgotten */
+/** Finds the paths that the origin has deleted. @param rows gets a null for each path that leaves the ledger */
 async function deletionsOf(planning: Planning, rows: Map<string, Row | null>): Promise<string[]> {
   const { open, manifest, before, ledger, reader, isBusy } = planning;
   const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
@@ -93,7 +93,7 @@ async function deletionsOf(planning: Planning, rows: Map<string, Row | null>): P
   const deletions: string[] = [];
   for (const [path, row] of ledger.rows.all) {
     if (wanted.has(path)) continue;
-    // The origin lacks these because they are on their way, or wait there for `apply`.
+    // The origin lacks such a path only because its change pack is not fetched yet, or waits there for `apply`.
     const isAhead = ledger.isPending(row.by) || (row.by !== undefined && !before.has(path) && isProtected(path));
     if (isBusy && isAhead) continue;
     rows.set(path, null);
@@ -108,9 +108,9 @@ async function deletionsOf(planning: Planning, rows: Map<string, Row | null>): P
 }
 
 /**
- * The times that files get. They keep their own, so that build tools on both nodes agree. But a source must be newer
- * than every product that was made here without it, so it is raised then, and newer sources move along in order.
- * @param reader of the tree with the manifest's .gitignore files or those before
+ * Chooses the mtimes of placed files. Files keep the origin's, so that build tools on both nodes agree. But a source
+ * must be newer than every product that was built here without it. Such a source is "raised" to the present time, and
+ * so are all newer sources, in order. `reader` may know the manifest's .gitignore files or the earlier ones.
  */
 export function timesOf(steps: readonly Step[], { open, before, ledger, reader, isBusy }: Planning) {
   const nowMs = Date.now() + 1;

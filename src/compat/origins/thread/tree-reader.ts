@@ -17,7 +17,7 @@ import { patternLines, Patterns } from '../../../sync/patterns/ignore-matcher.ts
 import { fitsStamp, FOLDER, GONE, type Row } from './tree-state.ts';
 import type { IgnoreRules } from '../../../protocol/sync/tree-session.ts';
 
-/** All .gitignore files are read into memory. Those beyond this size in all don't count. */
+/** All .gitignore files are read into memory. Once their total size exceeds this, further ones are not applied. */
 const IGNORE_FILES_BYTES_MAX = 4 * MIB;
 /** Stands for the content of a file that was not read, because its size shows that it differs. */
 const OTHER = 'other';
@@ -43,7 +43,7 @@ export class TreeReader {
   readonly folders: TreeFolders;
   readonly turn = new TimeSlice();
   readonly matcher: IgnoreMatcher;
-  /** By folder: its topmost ignored folder, or null. */
+  /** A cache: for each folder, the topmost ignored folder at or above it, or null. */
   readonly #tops = new Map<string, string | null>();
   #ignoreBytesLeft = IGNORE_FILES_BYTES_MAX;
 
@@ -73,7 +73,7 @@ export class TreeReader {
     return stat.isFile() && mayBeKnown ? ((await hashFileInSlices(where, stat.mode, this.turn)) ?? OTHER) : OTHER;
   }
 
-  /** An index of git as it travels, without inode numbers and times. Null for other files. */
+  /** Reads a git index in the form in which it is sent, without inode numbers and times. Null for other files. */
   indexAt(path: string, { mode }: Stats): Uint8Array | null {
     const where = isGitFile(path, 'index') ? this.folders.find(path) : null;
     const bytes = where === null ? null : withReadable(where, mode, () => readRegular(where, GIT_INDEX_BYTES_MAX));
@@ -123,9 +123,9 @@ export class TreeReader {
     return found;
   }
 
-  /** Old origins know no modes of folders, so a folder that a job has locked would stay so for all later jobs. */
+  /** Gives the owner full access to folders. Old origins send no folder modes, so a job's `chmod` would last. */
   async unlockForGood(folders: Iterable<string>): Promise<void> {
-    // Leaving the open folders gives them their own modes back.
+    // Going back to the root restores the modes of the folders that were unlocked only to be entered.
     this.folders.enter('');
     for (const path of [...folders].toSorted()) {
       const stat = this.statAt(path);

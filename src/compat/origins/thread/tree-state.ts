@@ -8,7 +8,7 @@ import { hashOf } from '../../../sync/files/file-content.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, type Tree } from '../../../sync/trees/tree.ts';
 
-/** If all four are the same, nobody has written to the file since. */
+/** A file's metadata. If all four values are unchanged, nobody has written to the file since they were read. */
 export type Stamp = readonly [size: number, mtimeMs: number, ctimeMs: number, inode: number];
 export const stampOf = ({ size, mtimeMs, ctimeMs, ino }: Stats): Stamp => [size, mtimeMs, ctimeMs, ino];
 export const fitsStamp = (stamp: Stamp | undefined, stat: Stats): boolean =>
@@ -26,9 +26,9 @@ export const contentOf = (entry: ManifestEntry): string =>
 export interface Row {
   readonly content: string;
   readonly mode?: number | undefined;
-  /** The file in the tree when it had this content. */
+  /** The metadata of the file in the tree at the time when it had this content. */
   readonly stamp?: Stamp | undefined;
-  /** The attempt whose pack holds it; absent if the origin sent it. */
+  /** The attempt whose change pack has this version; absent if the origin sent this version. */
   readonly by?: string | undefined;
   /** What the path held before packs changed it, the latest first. */
   readonly earlier?: readonly string[] | undefined;
@@ -37,13 +37,13 @@ export interface Row {
 const factsSchema = z.object({
   /** The manifest that was last placed completely. */
   manifest: manifestHashSchema.nullable(),
-  /** Jobs may have changed more than packs hold, so only what the origin has changed may be placed. */
+  /** Jobs may have made changes that no pack has yet, so only what the origin has changed may be placed. */
   isBusy: z.boolean(),
   /** The attempt for which the idle tree was filled, as long as it was filled for no other. */
   soleUser: z.string().optional(),
-  /** When the first of the jobs began that have shared the tree since. */
+  /** When the tree was last filled while idle, which is before any of the jobs that have shared it since began. */
   sinceMs: z.number(),
-  /** The latest time of a product that stayed here. */
+  /** The newest mtime among the products that were not sent to the origin. */
   leftMs: z.number(),
   /** Attempts that ended by themselves, and whose packs the origin may still lack. */
   awaited: z.array(z.string()),
@@ -89,7 +89,7 @@ export class Ledger {
     this.facts = readFacts(tree) ?? { manifest: null, isBusy, sinceMs: 0, leftMs: 0, awaited: [] };
   }
 
-  /** Whether the pack of that attempt is still here: the origin has it deleted once it has a copy. */
+  /** Whether that attempt's change pack is still here. The origin asks for its deletion once it has a copy. */
   isPending(attempt: string | undefined): boolean {
     if (attempt === undefined) return false;
     const isPending = this.#isPending.get(attempt) ?? existsSync(packFileOf(this.#packs, attempt));
