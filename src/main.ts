@@ -45,7 +45,7 @@ function partsOf(cliPath: string): CliParts {
 /** Runs the command that the words name. @param cliPath the path of dist/cli.js @returns the exit code */
 export async function main(words: readonly string[], cliPath: string): Promise<number> {
   keepFlagsOfSharedStreams(!runsDaemon(words));
-  // An agent waits for its hook at every call, so the usual forms are answered without loading the parser.
+  // A coding agent waits for its hook at every tool call, so the usual hook commands skip loading the argument parser.
   const [command = '', agent = '', ...others] = words;
   if (command === 'hook' && others.length === 0 && (agent === 'claude' || agent === 'codex')) return answerHook(agent);
   // Only the plugin for Claude Code calls this.

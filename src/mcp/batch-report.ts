@@ -1,3 +1,4 @@
+// Builds the MCP result of a batch (`parallel_execute`) within the size that clients accept.
 import { messageOf } from '../util/index.ts';
 import { type BatchEntry, boundedRun, brief, briefChanges, briefError, RESULT_CHARS_MAX } from './run-report.ts';
 import type { OutputFile } from './output-capture.ts';
@@ -14,7 +15,7 @@ type BatchForm = (typeof BATCH_FORMS)[number];
 
 /** Share of the result that entries may take without outputs. If they need more, the next shorter form is used. */
 const BARE_SHARE_MAX: Readonly<Record<BatchForm, number>> = { full: 0.5, compact: 0.7, minimal: 0.95 };
-/** An output is shown whole, with at least this many characters, or not at all. */
+/** An output that has to be cut gets at least this many characters, or is left out. */
 const SHARE_CHARS_MIN = 120;
 const NODES_COUNTED_MAX = 32;
 const FITTING_TRIES_MAX = 12;
@@ -75,6 +76,7 @@ const isUnfinished = (entry: BatchEntry): boolean => entry.outcome.run.state !==
 const nextStep = (unfinished: number, waitS: number): string =>
   `${unfinished === 1 ? '1 command goes' : `${unfinished} commands go`} on in the background; do not start them again. Call job_output with the job_id of an entry, until "end" and wait_s ${waitS} for its output and its end, job_list for all of them; job_cancel ends one.`;
 
+/** An entry while its outputs are fitted in; not a job's slot. `bare` is its JSON without output. */
 interface Slot {
   readonly entry: BatchEntry;
   readonly bare: JsonDocument;

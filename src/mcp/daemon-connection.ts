@@ -4,7 +4,7 @@ import type { ApiClient, SettingsReport } from '../client/types.ts';
 
 export type DaemonApi = Pick<ApiClient, 'call' | 'submit' | 'logs' | 'closed' | 'whenClosed' | 'close'>;
 
-/** The section `[mcp]` of the daemon's settings. If `wait_s` is 0, the default for the client counts. */
+/** The section `[mcp]` of the daemon's settings. A `wait_s` of 0 selects a default that depends on the MCP client. */
 export type DaemonSettings = SettingsReport['mcp'];
 
 export interface Daemon {
@@ -48,7 +48,7 @@ export class DaemonConnection {
     return (this.#connecting ??= this.#connect().finally(() => (this.#connecting = null)));
   }
 
-  /** Asks the daemon, and once more (`isRepeat`) if the connection was lost. So it must do no harm to ask twice. */
+  /** Runs a request, and repeats it once (`isRepeat`) if the connection was lost. So it must be safe to repeat. */
   async ask<T>(question: (daemon: Daemon, isRepeat: boolean) => Promise<T>): Promise<T> {
     const daemon = await this.daemon();
     try {
@@ -83,7 +83,7 @@ export class DaemonConnection {
     }
   }
 
-  /** Starts the daemon again if it went away while jobs or logs of ApiClient wait: they don't start it themselves. */
+  /** Restarts a daemon that went away while ApiClient waits for jobs or logs, since ApiClient does not start it. */
   async #watch(api: DaemonApi): Promise<void> {
     for (;;) {
       const lost = api.whenClosed;

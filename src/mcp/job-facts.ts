@@ -11,7 +11,7 @@ const LISTED_COMMAND_CHARS_MAX = 200;
 const LINE_CHARS_MAX = 1000;
 const ERROR_CHARS_MAX = 4000;
 
-/** Addresses of jobs as MCP resources begin with this. Clients show it. */
+/** The URI of a job as an MCP resource begins with this. MCP clients show that URI. */
 export const JOB_URI_PREFIX = 'meshwork://jobs/';
 
 /** The job id in an argument, which may also be a resource's address. */
@@ -43,7 +43,7 @@ export function jobFacts(record: JobRecord): JsonDocument {
 }
 
 export function jobNotices(record: JobRecord, own: readonly string[] = []): string[] {
-  // A server may run for days. Its latest notices matter most, and earlier calls have shown the others.
+  // A job such as a server may run for days. Its latest notices matter most, and earlier calls have shown the others.
   const ofJob = record.state === 'finished' ? record.notices : record.notices.slice(own.length - NOTICES_MAX);
   return briefNotices([...own, ...ofJob]);
 }

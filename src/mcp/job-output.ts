@@ -113,7 +113,7 @@ interface ReadWish {
   readonly signal: AbortSignal;
 }
 
-/** The bytes from `from` up to `to` are not kept. */
+/** A range of the output that the log no longer has: the bytes from `from` up to `to`. */
 interface Gap {
   readonly from: number;
   readonly to: number;
@@ -152,7 +152,7 @@ async function readOnce(
     onBytes: (bytes) => {
       if (followMs !== null && reading.takenBytes === 0) stopIn(Math.min(GATHER_MS, followMs));
       reading.take(bytes);
-      // The bytes of one more character show where the last one that is shown ends.
+      // Reads up to one character beyond the limit, to see where the last character that is shown ends.
       if (reading.takenBytes >= wish.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
     },
     onGap: (from, to) => reading.noteGap(from, to),
@@ -240,7 +240,7 @@ const FAILURES_MAX = 15;
 const MESSAGE_CHARS_MAX = 700;
 const NAME_CHARS_MAX = 200;
 
-/** What a split run has left, with its failures cut to size; null if this batch is none, or has not ended. */
+/** Reads a split test suite's report, with shortened failures; null if the batch is no such suite, or has not ended. */
 export async function splitReportOf({ home }: OwnProgram, batch: string): Promise<SplitReport | null> {
   const text = await whenThere(readFile(reportFileOf(home, batch), 'utf8'));
   if (text === null) return null;

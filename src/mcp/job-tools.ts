@@ -12,10 +12,10 @@ import { cwdArgument, seconds, toolOf, type ToolParts, waitOf } from './tool.ts'
 import type { WorkingDirectory } from './working-directory.ts';
 import { JOB_URI_PREFIX, jobFacts, jobNameOf, jobNotices, listedJob } from './job-facts.ts';
 
-/** SIGTERM, 5 s, SIGKILL, and the way there and back. */
+/** How long `job_cancel` waits for the end: time for SIGTERM, 5 s of grace, SIGKILL, and the network round trip. */
 const CANCEL_WAIT_MS_MAX = 8000;
 const JOB_ID_CHARS_MAX = 200;
-/** More than a result can show. Clients may ask for more than they get. */
+/** Upper limit of `max_bytes`. It is more than a result can show, so clients may ask for more than they get. */
 const READ_BYTES_MAX = MIB;
 const DEFAULT_LISTED_JOBS = 10;
 const DEFAULT_READ_BYTES = 32 * KIB;
@@ -69,7 +69,7 @@ export const jobOutput = toolOf({
   },
 });
 
-/** `job_diff` and `job_undo` may name a whole batch, whose output is that of its jobs. @returns null if it is none */
+/** Lists a batch's jobs for `job_output`, as `job_diff` and `job_undo` may name a batch. Null if `name` is no batch. */
 async function batchDocument(api: DaemonApi, name: string): Promise<JsonDocument | null> {
   const { jobs } = await api.call('jobs', { all: true });
   const items = jobs.filter(({ batch }) => name !== '' && batch?.startsWith(name.toUpperCase()) === true);
@@ -91,7 +91,7 @@ export const jobCancel = toolOf({
   answer: ({ job_id }, { connection }) =>
     connection.ask(async ({ api }, isRepeat) => {
       let job = jobNameOf(job_id);
-      // A job that has finished is an error, unless the first request may have ended it.
+      // Cancelling a finished job is an error, except in a repeated request: the first one may have ended the job.
       if (isRepeat) await endJob(api, job);
       else ({ job } = await api.call('cancel', { job }));
       const record = await api.call('wait', { job, wait_ms: CANCEL_WAIT_MS_MAX });
@@ -248,7 +248,7 @@ export const jobUndo = toolOf({
   },
 });
 
-/** @throws MeshError if no command could run in that directory either */
+/** Resolves the job and directory of `job_diff` or `job_undo`. @throws MeshError if commands may not run there */
 async function jobInProject(
   args: z.output<typeof jobUndoArguments>,
   { settings }: Daemon,

@@ -75,7 +75,7 @@ export function statusDocument(report: StatusReport): JsonDocument {
   return asManyAsFit(short, document);
 }
 
-/** Lists capabilities that all nodes share once; each node has only the others. */
+/** Shortens a status: capabilities that all nodes share go to `all_have`, and each node's others to `also_has`. */
 function withoutRepeats(document: JsonDocument): JsonDocument {
   const nodes = document['nodes'] as readonly Partial<NodeReport>[];
   const lists = nodes.flatMap(({ capabilities = [] }) => (capabilities.length === 0 ? [] : [new Set(capabilities)]));

@@ -5,13 +5,13 @@ import { bytesOfText, shown, textCharsUpTo, decode } from './shown-text.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { writeWhole } from '../platform/descriptors.ts';
 
-/** A little more than one result can show. */
+/** How much of one output stream stays in memory: a little more than one result can show. */
 export const KEPT_BYTES_MAX = 64 * KIB;
 const LAST_LINE_BYTES_MAX = 512;
 
 /** Captures one output stream: its beginning and end stay in memory, and a long one may also go to a file. */
 export class OutputCapture {
-  /** The system's error because of which the file is missing or incomplete. */
+  /** The message of the system error that left the output file missing or incomplete; null if there was none. */
   fileError: string | null = null;
   readonly #kept: HeadAndTail;
   readonly #keptBytesMax: number;

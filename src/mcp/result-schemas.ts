@@ -28,7 +28,7 @@ const changes = z
   })
   .describe("What changed in the project's files here, paths relative to its root.");
 
-/** The schemas that the rows of RESULT_FIELDS name. Unlike the record's they have no bounds: escapes lengthen texts. */
+/** The schema for each type in RESULT_FIELDS. Unlike a job record's, they limit no lengths: escaping lengthens text. */
 const TYPES: Partial<Record<ResultType, z.ZodType>> = {
   flag: z.boolean(),
   integer: count,

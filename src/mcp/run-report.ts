@@ -16,7 +16,7 @@ const PATH_CHARS_MAX = 5000;
 export const ERROR_CHARS_MAX = 8000;
 const TOOLS_MAX = 32;
 const FITTING_TRIES_MAX = 4;
-/** This many characters may stay unused because escapes are not cut; one more try could gain or lose this much. */
+/** Safety margin for the next try: an escape sequence is never split, so a cut may be off by this many characters. */
 const UNUSED_CHARS_MAX = 32;
 const CUT_MARK = '\n[... cut here, see notices ...]\n';
 
@@ -35,7 +35,7 @@ export interface BatchEntry {
   readonly outcome: JobOutcome;
 }
 
-/** A command that fails by itself or reaches its time limit does not count. */
+/** Whether meshwork refused, lost or cancelled the job, or had an error. A command's own failure or timeout is none. */
 export function meshworkFailed({ error, reason }: RunReport): boolean {
   return error !== undefined || ['refused', 'lost', 'unknown', 'cancelled'].includes(reason ?? '');
 }
@@ -169,7 +169,7 @@ function leftNotice(changes: Changes, node: string | null): string[] {
   return [`git-ignored products stayed on ${node ?? 'that machine'}: ${named.join(', ')}${more}; outputs brings them`];
 }
 
-/** Makes the document of as many items as fit, from the first on. Halving finds their number. */
+/** Builds the document from as many leading items as fit into RESULT_CHARS_MAX, found by binary search. */
 export function asManyAsFit<T>(items: readonly T[], document: (some: readonly T[]) => JsonDocument): JsonDocument {
   const whole = document(items);
   if (jsonChars(whole) <= RESULT_CHARS_MAX) return whole;

@@ -95,7 +95,7 @@ let batches = 0;
 /** How many commands a batch submits at once. That is more than a small mesh has slots; the rest are queued. */
 const SUBMITTED_MAX = 64;
 const BATCH_KEPT_BYTES_MAX = 64 * MIB;
-/** Time to submit one command. A batch submits the rest before its wait is over, so that each has an id. */
+/** Estimated time to submit one command. A batch submits all remaining ones before its wait ends, so each has an id. */
 const SUBMIT_EACH_MS = 5;
 /** How many streams of one batch get their own file. Other long streams keep only their beginning and end. */
 const STREAM_FILES_MAX = 16;
@@ -145,7 +145,7 @@ class CommandOutput implements JobOutput {
 }
 
 interface CommandsAsked {
-  /** Should be shell lines. Anything else makes only its own entry fail. */
+  /** The commands, unchecked. One that is no valid shell line makes only its own entry fail. */
   readonly commands: readonly unknown[];
   readonly target: Target;
   readonly placement: PlacementArguments & WaitArguments;
@@ -203,7 +203,7 @@ async function runCommands(
   }
 }
 
-/** Says that a command failed on a node that nobody had asked for, since the cause may lie in that machine. */
+/** Adds a notice if a command failed on an automatically chosen other node, since that machine may be the cause. */
 function withPlaceOfFailure(run: RunReport, ownName: string): RunReport {
   const { auto_routed: isRouted, executed_on: node, reason, return_code: code } = run;
   const hasFailed = (reason === 'exited' || reason === 'signaled') && code !== 0;
@@ -310,13 +310,13 @@ function progressText(latest: string, all: number, { finished, failed }: Progres
   return [`${finished} of ${all} done${failed === 0 ? '' : `, ${failed} failed`}`, latest].filter(Boolean).join('; ');
 }
 
-/** The job for one command, and what completes its result. */
+/** The job to submit for a single command, and a function that adds a split suite's report or notices to its result. */
 interface Planned {
   readonly spec: JobSpec;
   readonly finish: (run: RunReport) => Promise<RunReport & { readonly tests?: Tests }>;
 }
 
-/** @param split undefined leaves it to the project's settings */
+/** Decides whether a command runs as a split test suite. @param split if undefined, the project's settings decide */
 async function planJob(api: DaemonApi, program: OwnProgram, spec: JobSpec, split?: boolean): Promise<Planned> {
   const whole = (...why: string[]): Planned => ({ spec, finish: (run) => withSplitNotices(api, spec, run, why) });
   if (!(split ?? (await askSplitOffer(api, spec, null)).auto)) return whole();

@@ -37,7 +37,7 @@ const PROGRESS_CHARS_MAX = 200;
 /** The client library loses a progress message that it reads together with the result. This pause keeps them apart. */
 const AFTER_PROGRESS_MS = 50;
 
-/** How long the first calls wait for the client's roots. A client that names roots does so at once. */
+/** How long the first calls wait for the client's roots (workspace folders). A client that has any answers at once. */
 const ROOTS_MS_MAX = 3000;
 
 interface ServeOptions {
@@ -51,8 +51,8 @@ interface ServeOptions {
 }
 
 /**
- * Begins to serve tools over stdio; the result ends that. The low-level `Server` is used because arguments are checked
- * in this product: a refusal is then a result that says what to do, and no protocol error.
+ * Serves tools over stdio until `end` is called. The library's low-level `Server` is used so that meshwork checks the
+ * arguments itself: a refusal is then a tool result that says what to do, and not a protocol error.
  */
 export async function serveTools(tools: readonly Tool[], options: ServeOptions) {
   const server = new Server(
@@ -124,7 +124,7 @@ function askForRoots(server: Server, onRoots: (uris: Promise<readonly string[]>)
   const ask = (): void => {
     if (server.getClientCapabilities()?.roots === undefined) return;
     const before = known;
-    // The library's own `listRoots` refuses the whole list if one root is no file.
+    // The library's `listRoots` is not used: it rejects the whole list if one root is not a `file://` URI.
     known = server.request({ method: 'roots/list' }, ResultSchema, { timeout: ROOTS_MS_MAX }).then(
       ({ roots }) => (Array.isArray(roots) ? roots.map((root: { uri?: unknown } | null) => String(root?.uri)) : before),
       () => before,
@@ -202,7 +202,10 @@ async function callTool(tool: Tool, args: unknown, options: CallOptions): Promis
   return answered(result, options.readsStructure);
 }
 
-/** Text is short if structured content goes with it. The link comes last, for clients that read only the first part. */
+/**
+ * Builds the MCP result. Its text is shortened if the client reads structured content, which has the whole document.
+ * The link to the job comes last, for clients that read only the first part of the content.
+ */
 function answered({ document, summary, isError, job }: ToolResult, readsStructure: boolean): CallToolResult {
   const text = readsStructure ? resultText(summary ?? document) : JSON.stringify(document);
   const links =

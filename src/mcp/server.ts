@@ -38,9 +38,9 @@ const TOOLS = [
   explainRoute,
 ];
 
-/** Jobs end within this time (SIGTERM, 5 s, SIGKILL). The daemon ends others when this connection closes. */
+/** How long shutdown waits for jobs to end (SIGTERM, 5 s, SIGKILL). The daemon ends the rest as the socket closes. */
 const END_WAIT_MS_MAX = 6500;
-/** A daemon that is just being started would keep this process alive for longer. */
+/** The process exits this long after shutdown at the latest. A pending start of the daemon would keep it alive. */
 const LINGER_MS_MAX = 300;
 
 /** `meshwork mcp`: serves the tools until stdin closes or a signal comes, then ends the foreground jobs. */
@@ -75,7 +75,10 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
   return 0;
 }
 
-/** Some clients drop MESHWORK_HOME. @throws MeshError `already_running` if the user's node has another home */
+/**
+ * Connects to the daemon, and starts it if needed. Some MCP clients drop MESHWORK_HOME from the environment, which
+ * must not start a second node. @throws MeshError `already_running` if the user's node runs in another home
+ */
 async function connectOrStart({ home, cliPath }: OwnProgram): Promise<DaemonApi> {
   const other = nodeElsewhere(home);
   if (other === null) return (await ensureDaemon(home, 'mcp', { cliPath, flags: [] })).api;

@@ -15,7 +15,7 @@ const TOOL_WORDS: Readonly<Record<string, string>> = {
   '--out': 'the argument outputs',
 };
 
-/** Puts the tools' arguments in place of the options that the daemon's advice names. Quoted commands stay as they are. */
+/** Replaces CLI options in the daemon's advice by the matching tool arguments. Commands in backticks stay unchanged. */
 export const inToolWords = (text: string): string =>
   text.replaceAll(/`[^`]*`|--os any\b|--out(?![\w-])/g, (found) => TOOL_WORDS[found] ?? found);
 
@@ -82,7 +82,7 @@ function takeFrom(characters: readonly string[], charsMax: number): string[] {
 /** Matches characters that take one character in JSON: printable ASCII except quote and backslash. */
 const PLAIN = /^[ !#-[\]-~]$/;
 
-/** If more bytes may follow, the beginning of a character at the end is left out. A byte order mark is kept. */
+/** Decodes UTF-8. Unless `isWhole`, an incomplete character at the end is left out. A byte order mark is kept. */
 export const decode = (bytes: Uint8Array, isWhole: boolean): string =>
   new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes, { stream: !isWhole });
 
@@ -118,7 +118,7 @@ const NOTED_MS_MIN = 1000;
 const always = (): boolean => true;
 const isShort = (value: unknown): boolean => Number(value) < NOTED_MS_MIN;
 
-/** Fields that the text leaves out, and when: other fields say it better, or the value is the expected one. */
+/** Fields that `resultText` leaves out, and when: other fields say it better, or the value is the expected one. */
 const SILENT: Readonly<Record<string, (value: unknown) => boolean>> = {
   mesh_id: always,
   daemon_pid: always,

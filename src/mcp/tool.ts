@@ -42,11 +42,11 @@ export const isOutOfTime = ({ aborted, reason }: AbortSignal): boolean => aborte
 
 export interface ToolResult {
   readonly document: JsonDocument;
-  /** Replaces the document in the text of the result, where the document repeats itself. */
+  /** A shorter form of a repetitive document, used in its place for the text of the result. */
   readonly summary?: JsonDocument;
   /** True if meshwork failed or refused. A command's own non-zero exit code does not count. */
   readonly isError: boolean;
-  /** The id of a job that goes on. Clients that understand links get one to it. */
+  /** The id of a job that is still unfinished. Clients that understand MCP resource links get a link to it. */
   readonly job?: string;
 }
 
@@ -103,7 +103,7 @@ export function toolOf<S extends z.ZodType>({ arguments: schema, answer, none, .
   });
 }
 
-/** Makes a tool note the ends of jobs that it shows to the model, so that no hook reports them as news. */
+/** Wraps a tool to record which finished jobs the model has seen, so that no agent hook reports their end again. */
 export function notingEnds(tool: Tool, seen: SeenEnds): Tool {
   const noted = (result: ToolResult): ToolResult => {
     const jobs = result.document['jobs'] ?? result.document['results'];
@@ -164,7 +164,7 @@ const waitShape = {
 };
 export type WaitArguments = Partial<z.infer<z.ZodObject<typeof waitShape>>>;
 
-/** Claude Code puts a call aside after 120 s, and others, such as Claude Desktop, give up after 60 s. */
+/** Default waits stay below the clients' limits: 120 s for Claude Code, 60 s for others such as Claude Desktop. */
 const CLAUDE_CODE = /^claude[- ]code/i;
 const CLAUDE_CODE_WAIT_S = 110;
 const OTHER_WAIT_S = 45;

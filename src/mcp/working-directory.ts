@@ -26,7 +26,7 @@ export class WorkingDirectory {
     this.#userHome = userHome;
   }
 
-  /** Also lets commands run in the client's roots from now on. @param uris the roots, once the client has named them; never rejects */
+  /** Also allows commands in the MCP client's roots (its workspace folders). @param uris must never reject */
   follow(uris: Promise<readonly string[]>): void {
     this.#clientRoots = uris.then(async (all) => {
       const paths = all.slice(0, CLIENT_ROOTS_MAX).flatMap(pathOf);

@@ -105,7 +105,10 @@ export class JoinAndLeave {
     return { token, expires_in_s: Math.round(expiresInMs / 1000), ...term, notices };
   }
 
-  /** Refused in a mesh with others, and while jobs are unfinished here (`jobsOpen`), which would be cut off. */
+  /**
+   * Joins the token's mesh. Refused while this node is in another mesh with other members, or has unfinished jobs
+   * (`jobsOpen`), which would be cut off.
+   */
   join(params: ApiParams<'join'>, jobsOpen: number): Promise<JoinReport> {
     return this.#oneAtATime(async () => {
       const token = readToken(params.token);
@@ -154,7 +157,11 @@ export class JoinAndLeave {
     });
   }
 
-  /** @param force also if others are left without an admin @param purge this node ends next: it gets no new mesh */
+  /**
+   * Leaves the mesh, and starts a new mesh of this node alone with a new key.
+   * @param force leave even if the other members then have no admin
+   * @param purge the daemon is about to end, so it gets no new key or mesh; data left behind is removed
+   */
   leave({ force, purge }: { readonly force: boolean; readonly purge: boolean }): Promise<LeaveReport> {
     return this.#oneAtATime(async () => {
       const old = this.mesh;
@@ -164,7 +171,7 @@ export class JoinAndLeave {
         throw refused(text);
       }
       if (!purge) requireDiskSpace(this.#options.home);
-      // The others learn only over a link that this node leaves.
+      // Waits a moment for a link, because the other members can only be told over one that this node leaves.
       await holdsWithin(() => old.trust.members.size <= 1 || old.links.peers.length > 0, FIRST_LINK_MS_MAX);
       const notices = this.#leaveNotices(old);
       const already = old.trust.members.size === 1 ? ({ already: true } as const) : {};
@@ -187,8 +194,8 @@ export class JoinAndLeave {
   }
 
   /**
-   * Takes all rights of another member, for good. What it runs here ends at once; other nodes learn of it once linked.
-   * @param typed its name, or the beginning of its id @throws MeshError if that names no other node
+   * Revokes another member for good. Its jobs here end at once; other nodes learn of the revocation once linked.
+   * @param typed the member's name, or the beginning of its id @throws MeshError if that names no other node
    */
   revoke(typed: string, nodes: Nodes): RevokeReport {
     const { mesh } = this;
@@ -205,7 +212,7 @@ export class JoinAndLeave {
     return { node, name, notices: kept.length === 0 ? [] : [`${letIn}: revoke what is not yours, too`] };
   }
 
-  /** Makes a member an admin by a further grant, which has no end. @param typed as for `revoke` */
+  /** Makes a member an admin by signing a further grant, which never expires. @param typed as for `revoke` */
   promote(typed: string, nodes: Nodes): PromoteReport {
     const { mesh } = this;
     const { id: node, name } = nodeNamed(typed, nodes);
@@ -224,7 +231,7 @@ export class JoinAndLeave {
     return { node, name, changed: true, notices };
   }
 
-  /** Links a member anew by these addresses. @throws MeshError `unknown_node`, `bad_argument`, `node_unreachable` */
+  /** Reconnects to a member at these addresses. @throws MeshError `unknown_node`, `bad_argument`, `node_unreachable` */
   async reach(node: NodeId, peers: readonly string[]): Promise<{ readonly address: string }> {
     if (!this.mesh.trust.members.has(node)) throw new MeshError('unknown_node', `${node} is no member of this mesh`);
     const addresses = peers.map(readPeerOption);

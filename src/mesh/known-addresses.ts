@@ -4,10 +4,10 @@ import { isSameAddress, orderAddresses, type AddressCandidate, type LocalSubnet 
 import type { Address } from './transport/link-interface.ts';
 import { parseHostPort } from '../settings/config-schema.ts';
 
-/** As many as a member record carries. */
+/** Limit of addresses for one node: as many as its membership record can carry. */
 export const ADDRESSES_MAX = 16;
 const NODES_MAX = 1024;
-/** How many addresses are kept at which a node was reached. The others are those that the node announces. */
+/** Limit of kept addresses at which a dial has succeeded. The rest of the room is for those that the node announces. */
 const KNOWN_GOOD_MAX = ADDRESSES_MAX / 2;
 
 interface Known {
@@ -77,8 +77,8 @@ export class KnownAddresses {
   }
 
   /**
-   * Picks the addresses whose host may be that of the node's last link. If these refuse connections, the node is down;
-   * at the others, another machine may refuse. None if this machine has changed networks, all before the first link.
+   * Picks the addresses whose host may be that of the node's last link: only a refused connection there shows that the
+   * node is down, as elsewhere another machine may refuse. Returns none after a network change, all before any link.
    */
   whereLinked(id: NodeId, addresses: readonly Address[]): readonly Address[] {
     const { lastHost, lastGood, linkedFrom } = this.#known.get(id) ?? NOTHING;
@@ -123,7 +123,10 @@ const localIpv4Subnets = (): LocalSubnet[] =>
     family === 'IPv4' && cidr !== null ? { address, prefixBits: Number(cidr.split('/')[1] ?? 32) } : [],
   );
 
-/** Containers and tunnels come and go without a change of network, and so do temporary IPv6 addresses. */
+/**
+ * Identifies the network that this machine is on by its physical IPv4 addresses. Those of containers and tunnels, and
+ * temporary IPv6 addresses, come and go without a change of network.
+ */
 function physicalAddresses(): string {
   const physical = localAddresses().filter(({ isVirtual, family }) => !isVirtual && family === 'IPv4');
   return physical.map(({ address }) => address).join();
@@ -138,7 +141,7 @@ export const isAnyHost = (host: string): boolean => ANY_HOSTS.has(host);
 export const isOwnHost = (host: string): boolean =>
   host.startsWith('127.') || host === '::1' || localAddresses().some(({ address }) => address === host);
 
-/** Lists the likeliest first. `0.0.0.0` and `::` stand for all interfaces or, without a network, for loopback. */
+/** The addresses to announce, best first. `0.0.0.0` and `::` mean all interfaces or, without a network, loopback. */
 export function advertisedAddresses(listenHost: string, port: number): Address[] {
   if (!isAnyHost(listenHost)) return [{ host: listenHost, port }];
   const hosts = localAddresses()

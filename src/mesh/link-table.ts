@@ -10,7 +10,7 @@ import { KnownAddresses, isOwnHost } from './known-addresses.ts';
 import { formatHostPort, parseHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 
-/** A peer that is linked, with the streams on its bulk socket. */
+/** A linked peer. `mux` has the byte streams of the link's bulk socket; `send` uses its control socket. */
 export interface Peer {
   readonly id: NodeId;
   /** Identifies this link; each link of this daemon has another number. */
@@ -25,7 +25,7 @@ export interface Peer {
   readonly remoteAddress: string;
   /** When the last message, ping or pong came, on the monotonic clock. */
   heardAtMs(): number;
-  /** Leaves out fields that are new for the peer's version. False if nothing was sent: the link is gone or too slow. */
+  /** Sends a message, without fields too new for the peer. False if nothing was sent: the link is gone or too slow. */
   send(message: object): boolean;
 }
 
@@ -96,7 +96,7 @@ export class LinkTable {
     this.#setDialTimer();
   }
 
-  /** Adds addresses without dialling. After a restart they are the way back to a node that always dialled here. */
+  /** Adds addresses without dialling. After a restart, they let this node reach a peer that always dialled first. */
   learn(id: NodeId, addresses: readonly Address[]): readonly Address[] {
     if (id === this.#options.self) return [];
     const before = textOf(this.#knownAddresses.addressesOf(id));
@@ -315,7 +315,7 @@ export class LinkTable {
 /** Identifies an address from `--peer` where ids of peers identify other targets. */
 export const targetOf = (address: Address): string => `address ${formatHostPort(address)}`;
 
-/** An outdated port refuses, too, so the node is down only if none of its addresses is silent or still being tried. */
+/** Whether failed dials show that a node is down. A stale port refuses too, so no address may be silent or pending. */
 const isRefusal = (kinds: readonly (DialFailure['kind'] | undefined)[]): boolean =>
   kinds.includes('refused') && kinds.every((kind) => kind === 'refused' || kind === 'wrong_key');
 

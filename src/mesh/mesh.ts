@@ -30,7 +30,7 @@ import type { VerifiedStatement } from './rules/trust/authority.ts';
 const REFUSALS_SHOWN_MAX = 8;
 /** After a start, both ends dial at once: the first links mostly take less than a second. */
 const FIRST_LINKS_MS = 5000;
-/** How long a peer that restarts may refuse connections. That covers an upgrade that has to go back. */
+/** How long a restarting peer may refuse connections. That is long enough for an upgrade that is rolled back. */
 const RESTART_MS_MAX = 40_000;
 const LEAVE_MS_MAX = 2000;
 
@@ -45,9 +45,9 @@ const REFUSED_FOR = {
 
 /** Why this node and a member have no common version of the protocol. */
 export interface Mismatch {
-  /** Follows the member's name. */
+  /** The reason, as a phrase to follow the member's name in a message. */
   readonly text: string;
-  /** The peer's run in which this was found. Null: it counts until the next link. */
+  /** The run of the peer's daemon (`Peer.instance`) that had the mismatch. If null, the next link clears it. */
   readonly instance: number | null;
 }
 
@@ -91,7 +91,7 @@ export class Mesh {
   readonly transport: WebSocketTransport;
   readonly nearby = new NearbyMachines();
   readonly watch = new PeerDiagnostics();
-  /** Members that were up when this node started, or joined, should be linked by then. */
+  /** By this time, links should exist to all members that were up when this node started or joined. */
   readonly settledAtMs = nowMs() + FIRST_LINKS_MS;
   readonly #options: MeshOptions;
   readonly #membership: Membership;
@@ -198,7 +198,7 @@ export class Mesh {
     return this.#membership.members();
   }
 
-  /** Since when connections to the member are refused, on the monotonic clock; null if they are not. Lies ahead during its restart. */
+  /** Since when the member refuses connections (monotonic clock), or null. In the future while the member restarts. */
   refusedSinceMs(id: NodeId): number | null {
     return this.#refusedSinceMs.get(id) ?? null;
   }

@@ -24,8 +24,9 @@ export class JobOutput {
   }
 
   /**
-   * Sends output into `sink` up to the first gap, and leaves it open. After a lost link the read goes on over the next
-   * one; without `follow`, only if that comes at once. If the job is run again, the answer names the new attempt.
+   * Sends output into `sink`, up to the first range that the log no longer has, and leaves the sink open. A read
+   * that loses its link goes on over the next link; without `follow`, only if that link comes at once.
+   * If the job is run again, the answer names the new attempt.
    * @throws MeshError as JobDirectory.find, and `offset_out_of_range`, `job_unreachable`, `io`
    */
   async read(params: LogsParams, sink: OutputSink, signal: AbortSignal): Promise<ApiResults['logs']> {
@@ -70,7 +71,7 @@ export class JobOutput {
         if (!isAway || !(isWorthWaiting || wasLinked || isLinkAwaited)) throw errorOf(answer);
       }
       silentSinceMs = read === null ? (silentSinceMs ?? performance.now()) : null;
-      // A shell is waited for as long as its origin waits for it.
+      // While the origin still waits for the job's node, which may be long for a shell, this read waits too.
       const isAwaited = (record.away?.in_ms ?? 0) > 0;
       if (silentSinceMs !== null && !isAwaited && performance.now() - silentSinceMs > UNREACHABLE_MS_MAX) {
         const text = `${record.executed_on ?? 'its node'}, where job ${record.job} runs, has been unreachable for ${UNREACHABLE_MS_MAX / 1000} s`;
@@ -91,7 +92,7 @@ export class JobOutput {
     return current;
   }
 
-  /** Reads what one link, or this node's runner, gives from an offset on. */
+  /** Reads from an offset on: from this node's runner, or from the job's node for as long as one link lasts. */
   async #readAt(record: JobRecord, what: OutputRequest, sink: OutputSink, signal: AbortSignal): Promise<JobAnswer> {
     const { self, own, questions, link } = this.#options;
     const { executed_on_id: node } = record;

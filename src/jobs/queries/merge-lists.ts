@@ -54,7 +54,7 @@ export function contested(reported: readonly ReportedRecord[], self: NodeId): Ma
   return claims;
 }
 
-/** Drops records that the node was not asked for, and those of jobs that neither were submitted at it nor ran on it. */
+/** Checks an answer of node `by`: keeps only requested records, of jobs that were submitted or run at that node. */
 export function fittingRecords(by: NodeId, question: PlainQuestion, records: readonly JobRecord[]): JobRecord[] {
   const wanted = (job: JobId): boolean => {
     if (question.kind === 'list' || question.kind === 'watch') return true;
@@ -143,7 +143,7 @@ export function withWaits(records: readonly JobRecord[]): ListedJob[] {
   });
 }
 
-/** Leaves room in the answer for the load of a day. */
+/** Size limit of a page of records. It leaves room in the same answer for a day's load samples. */
 const PAGE_BYTES_MAX = 512 * 1024;
 
 /** One page of the jobs that have changed, newest first, for `meshwork ui`. */

@@ -10,7 +10,7 @@ import { errorOf, PeerQuestions } from './peer-questions.ts';
 import { OwnSteering } from './own-steering.ts';
 import { JobSteering } from './steering.ts';
 
-/** How long a member may take to end jobs, and to remove files. */
+/** How long a member may take to answer `forget`, for which it ends this node's jobs and removes their files. */
 const FORGET_MS_MAX = 20_000;
 const WATCH_MS_MAX = 10_000;
 /** The first protocol version that has the `watch` question. */
@@ -46,7 +46,7 @@ export class MeshJobs {
     return this.directory.cancel(job, signal);
   }
 
-  /** Asks a node for the jobs that have changed there. An earlier release tells only its newest. @throws MeshError */
+  /** Asks a node for its jobs that have changed. An earlier release lists only its newest jobs. @throws MeshError */
   async watch({ node, ...asked }: ApiParams<'watch'>, signal: AbortSignal): Promise<ApiResults['watch']> {
     const { link, self } = this.#options;
     // Without a link the node's release is unknown, and an older node would close its next link over `watch`.
@@ -90,14 +90,14 @@ export class MeshJobs {
     else this.#answers.receive(from, message);
   }
 
-  /** Called once after the start. For a second, questions to members without a link wait for the first one. */
+  /** Called once at the daemon's start. For a second, queries to a member without a link wait for its first link. */
   begin(): void {
     const { link } = this.#options;
     for (const node of this.directory.otherMembers) if (link(node) === null) this.questions.linkExpected(node);
     void this.#ownSteering.restore();
   }
 
-  /** Drops the peer's questions. This node's questions to the peer, except reads, wait a second for the next link. */
+  /** Aborts the peer's open queries. This node's queries that can be repeated wait a second for the next link. */
   linkDown(peer: NodeId): void {
     this.questions.linkDown(peer);
     this.#answers.linkDown(peer);

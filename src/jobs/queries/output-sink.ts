@@ -4,12 +4,13 @@ import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 /** `ended`: the source is complete. `lost`: its stream broke off or was stopped. `gone`: the sink's reader left. */
 type SourceEnd = 'ended' | 'lost' | 'gone';
 
+/** The transfer from one source stream into the sink. `done` says how it ended, and `stop` aborts it. */
 export interface Taking {
   readonly done: Promise<SourceEnd>;
   stop(): void;
 }
 
-/** The stream of a client that reads a log, and the credit that it gave. */
+/** The stream to a client that reads a log, and how many bytes that client allows to be sent at first. */
 export interface LogsTarget {
   readonly mux: StreamMux;
   readonly id: number;
@@ -21,7 +22,7 @@ export class OutputSink {
   readonly #outgoing: OutgoingStream;
   #source: IncomingStream | null = null;
   #settle: (end: SourceEnd) => void = () => undefined;
-  /** Bytes of earlier sources that wait for the reader. Sending them gives the present source no credit. */
+  /** Bytes of earlier sources that are still queued for the reader. Sending them earns the current source no credit. */
   #staleBytes = 0;
   #bytes = 0;
 
@@ -44,7 +45,7 @@ export class OutputSink {
     return this.#bytes;
   }
 
-  /** Makes the stream `id` of `mux` the present source, and grants it one window. */
+  /** Makes the stream `id` of `mux` the current source, and lets it send STREAM_WINDOW_BYTES ahead. */
   switchTo(mux: StreamMux, id: number): Taking {
     this.#staleBytes = this.#outgoing.queuedBytes;
     const done = new Promise<SourceEnd>((resolve) => {

@@ -38,7 +38,7 @@ export class OwnJobs {
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
         const load = seconds === undefined ? undefined : await this.#options.state?.loadOfDay(seconds);
-        // A watcher must hear of the end of a group, too.
+        // Unlike `list`, this does not filter by `isListed`: a watcher must also learn that a group has ended.
         const changed = origin.records(({ finished_ms: atMs }) => (atMs ?? sinceMs) >= sinceMs);
         const page = watchedPage(this.#merged(changed, '', sinceMs), question);
         return { kind: 'records', ...page, dropped_ms: null, now_ms: Date.now(), load };
@@ -64,12 +64,12 @@ export class OwnJobs {
     const { job, attempt, stream, offset, follow } = question;
     if (!this.#mayTell(job)) return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
     const soleReader = this.#options.executorJobs.soleReaderOf?.({ job, attempt }) ?? null;
-    // `attach` follows the output from its present end.
+    // Of an unrecorded job, only the read of `attach` is allowed: the origin follows the output from its current end.
     if (soleReader !== null && (reader !== soleReader || !follow || offset === 0)) {
       const text = `job ${job} was opened with --no-record: no output is kept, and only its origin can attach to it`;
       return errorAnswer('not_permitted', text);
     }
-    // The output of an item is a part of that of its group.
+    // An item of a group has no log of its own: its output is a byte range of the group's log.
     const whole = { job, from: 0, until: undefined };
     const { from, ...part } = this.#options.executorJobs.items?.outputOf(job, stream) ?? whole;
     const until = part.until ?? Number.POSITIVE_INFINITY;
@@ -110,7 +110,7 @@ export class OwnJobs {
     }
   }
 
-  /** Joins `asOrigin` and records of jobs run here whose ids begin with `prefix`, except those that `only` excludes. */
+  /** Merges `asOrigin` with the jobs run here whose ids begin with `prefix`. Leaves out meshes that `only` excludes. */
   #merged(asOrigin: readonly JobRecord[], prefix: string, sinceMs = 0): JobRecord[] {
     const { executorJobs, ownSteering } = this.#options;
     const withStop = (one: JobRecord): JobRecord =>

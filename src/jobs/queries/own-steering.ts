@@ -5,14 +5,14 @@ import type { ExecutorJobs } from '../executor/executor-options.ts';
 import { errorAnswer } from './own-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
-/** The audit log gets one line for each job and node that types into it. So many of these pairs are remembered. */
+/** Limit of remembered pairs of a job and a node that types into it. Each pair gets one line in the audit log. */
 const AUDITED_MAX = 1024;
-/** An attempt that ends while it is stopped is forgotten only when newer ones push it out. */
+/** Limit of remembered stopped attempts. One that ends while stopped stays until newer entries evict it. */
 const STOPPED_MAX = 1024;
 
 export type OwnSteeringOptions = ThisNode & { readonly executorJobs: ExecutorJobs };
 
-/** Applies keys, stop and continue ("steering") to the commands that run here, if the asking node is allowed to. */
+/** Applies keystrokes, stop and continue ("steering") to the commands that run here, if the asking node may do so. */
 export class OwnSteering {
   readonly #options: OwnSteeringOptions;
   readonly #audited = new RecentMap<string, true>(AUDITED_MAX);
@@ -27,7 +27,7 @@ export class OwnSteering {
     return this.#stopped.has(attemptName(attempt));
   }
 
-  /** Asks the runner which of the commands of earlier daemons are stopped. Never rejects. */
+  /** After a restart of the daemon, asks the runner which of the surviving commands are stopped. Never rejects. */
   async restore(): Promise<void> {
     const runner = this.#options.runner();
     const checks = runner?.kept.map(async (attempt) => {

@@ -7,11 +7,11 @@ import { errorAnswer, type OwnJobs } from './own-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import type { OwnSteering } from './own-steering.ts';
 
-/** Questions of one member that may be unanswered at once, `wait` and followed reads included. */
+/** How many queries of one member may be unanswered at once, including `wait` and reads that follow a log. */
 const OPEN_PER_PEER_MAX = 128;
-/** How many of those may be reads: each may hold a full window of output here for a member that does not read. */
+/** Limit of one member's open reads: each may buffer a full stream window here if the member does not read. */
 const READS_PER_PEER_MAX = 32;
-/** Lists and counts are limited because each one looks at every job that is kept. */
+/** Rate limit for a member's queries that list or count jobs, because each one scans all stored jobs. */
 const LISTS_PER_S = 10;
 const LISTS_BURST = 40;
 /** Members with one of these roles in this node's own trust set may list, read and cancel the jobs here. */
@@ -21,7 +21,7 @@ export interface JobAnswersOptions extends ThisNode {
   readonly own: OwnJobs;
   readonly ownSteering: Pick<OwnSteering, 'answer'>;
   readonly executorJobs: { forget(node: NodeId): Promise<void> };
-  /** `forget` removes a member's projects, and tells how many stay, being in use. */
+  /** `forget` removes a member's projects, and returns how many of them remain because they are in use. */
   readonly projects: { forget(node: NodeId): Promise<number> };
   readonly drain: { answer(from: NodeId, question: DrainQuestion): JobAnswer };
   readonly upgrades: { answer(from: NodeId, step: UpgradeStep): JobAnswer };
@@ -34,7 +34,7 @@ export class PeerAnswers {
   readonly #options: JobAnswersOptions;
   readonly #open = new Map<NodeId, Map<number, AbortController>>();
   readonly #reads = new Map<NodeId, number>();
-  /** These limits outlive links, so that a member gains nothing by dialling again. Only members ever get an entry. */
+  /** Rate limits for lists, by member. They outlive links, so reconnecting resets none. Only members get an entry. */
   readonly #lists = new Map<NodeId, TokenBucket>();
 
   constructor(options: JobAnswersOptions) {
@@ -57,7 +57,7 @@ export class PeerAnswers {
     this.#open.delete(node);
   }
 
-  /** Why the question is not answered; null if it is. Counts questions for lists against their limit. */
+  /** The error that refuses a query, or null if it may be answered. Charges a query for a list to the rate limit. */
   #refusal(from: NodeId, open: ReadonlyMap<number, unknown>, { id, question }: Ask): JobAnswer | null {
     const member = this.#options.mesh().trust.members.get(from);
     if (!MAY_ASK.some((role) => member?.roles.includes(role))) {
@@ -86,7 +86,7 @@ export class PeerAnswers {
       return errorAnswer('internal', 'it could not be answered (see the daemon.log there)');
     });
     const open = this.#open.get(from);
-    // The member may have lost its link and used the same number again over the next one.
+    // The member may have reconnected and reused this id, so the entry is deleted only if it is still this query's.
     if (open?.get(id)?.signal === dropped) open.delete(id);
     if (open?.size === 0) this.#open.delete(from);
     if (!dropped.aborted) this.#send(from, id, answer);

@@ -3,7 +3,7 @@ import { Pending } from '../../platform/pending-requests.ts';
 import type { JobAnswer, JobQuestion } from '../../protocol/job-query.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
-/** Unanswered questions of this node to all members together. */
+/** Limit of this node's unanswered queries, to all members together. */
 const OPEN_MAX = 1024;
 /** How long questions wait for the next link. When both ends dial, one of the two links is closed at once. */
 const RELINK_MS_MAX = 1000;
@@ -16,9 +16,9 @@ interface Asked {
 const unreachable = (message: string): JobAnswer => ({ kind: 'error', code: 'job_unreachable', message });
 
 /**
- * Sends questions to other members. Each gets an answer, maybe an error such as `job_unreachable`. After a lost link it
- * is asked again if the next one comes within a second, as that does no harm; but not `read`, whose stream is gone,
- * nor `steer` and `upgrade`.
+ * Sends queries ("questions") to other members. Each gets an answer, maybe an error such as `job_unreachable`. If a
+ * link is lost and the next one comes within a second, open queries are sent again, as that does no harm. The
+ * exceptions are `read` (its stream is gone), `steer` and `upgrade`.
  */
 export class PeerQuestions {
   readonly #node: ThisNode;
@@ -33,7 +33,7 @@ export class PeerQuestions {
     this.#relinkMs = relinkMs;
   }
 
-  /** @param waitMs null: no limit while the link lasts @param signal gives the question up */
+  /** @param waitMs the timeout; null waits for as long as the link lasts @param signal aborts the query */
   ask(node: NodeId, question: JobQuestion, waitMs: number | null, signal?: AbortSignal): Promise<JobAnswer> {
     const { link, mesh } = this.#node;
     if (signal?.aborted === true) return Promise.resolve(unreachable('nobody waits for the answer'));
@@ -82,7 +82,7 @@ export class PeerQuestions {
     }
   }
 
-  /** Lets questions to the node wait for its next link. @param text their answer if none comes in time */
+  /** Lets queries to the node wait for its next link. @param text the error that they get if no link comes in time */
   #awaitLink(node: NodeId, text: string): void {
     this.#stopAwaitingLink(node);
     const giveUp = (): void => {

@@ -21,12 +21,12 @@ interface Place {
   readonly name: string;
 }
 
-/** Forwards a client's keys, stop and continue ("steering") to the executor of any running job of the mesh. */
+/** Forwards a client's keystrokes, stop and continue ("steering") to the executor of any running job of the mesh. */
 export class JobSteering {
   readonly #options: JobSteeringOptions;
-  /** Where jobs run is remembered, so that typed keys neither wait for a search of the mesh nor need the origin. */
+  /** Caches where jobs run, so that keystrokes neither wait for a search of the mesh nor need the origin. */
   readonly #places = new RecentMap<string, Place>(PLACES_MAX);
-  /** By job, the last `stop` or `continue` that has not arrived. */
+  /** For each job, the latest `stop` or `continue` request that has not reached its executor yet. */
   readonly #wishes = new Map<string, Steering>();
 
   constructor(options: JobSteeringOptions) {

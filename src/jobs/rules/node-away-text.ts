@@ -8,7 +8,7 @@ export const DAEMON_DOWN = 'the daemon of this node went down: what had been sta
 export const executorDown = (node: string): string =>
   `${node} ended the command before it was done, as it went down: it ran in part`;
 
-/** Whether `jobs.terminal_reconnect_s` holds for a job. One that may run again elsewhere is not waited for so long. */
+/** Whether the longer wait `jobs.terminal_reconnect_s` applies to a job. It does not if the job may be retried. */
 export const waitsLong = ({ shell, typed, retries = 0 }: Partial<JobSpec>): boolean =>
   (shell === true || typed === true) && retries === 0;
 
@@ -23,7 +23,7 @@ const waitText = (ms: number): string =>
 export const originAway = (node: string, origin: string, awayMs: number, isLong: boolean): string =>
   `${origin} was away for more than ${waitText(awayMs)}, so ${node} ended the command: it ran in part. ${limitAdvice(isLong)}`;
 
-/** Whether a job is `lost` because a node was shut down. Records tell that only by their errors. */
+/** Whether a job is `lost` because a node was shut down. A record shows that only by the text of its error. */
 export const endedByDown = ({ error, executed_on: node }: Pick<JobRecord, 'error' | 'executed_on'>): boolean =>
   error !== null && [DAEMON_DOWN, executorDown(node ?? '')].includes(error.message);
 
@@ -61,7 +61,7 @@ const LATE_COMMAND_CHARS_MAX = 40;
 export const hasLeftChanges = ({ job, error }: JobRecord): boolean =>
   error?.code === 'incomplete' && isAdviceOn(job, error.message);
 
-/** Says how a job has ended whose outcome or changes did not come in time, and where its changes are if they wait. */
+/** The message for a job whose outcome or changes were late: how it ended, and how to get changes that still wait. */
 export function lateText(record: JobRecord): string {
   const { job, command, executed_on: node, reason, return_code: code, signal } = record;
   const short = shortened(command, LATE_COMMAND_CHARS_MAX);

@@ -1,13 +1,13 @@
-/** The line of each job of a split run begins with a comment that says what it is. Lists of jobs show that. */
+/** The shell line of each job of a split test suite begins with a comment, its title. Lists of jobs show the title. */
 const START = '# split: ';
 const COMMAND_CHARS_MAX = 120;
-/** What the job is that runs the others, if there is one. */
+/** The `what` in the title of the job that submits the parts, if a split suite has such a job. */
 export const WHOLE_RUN = 'all parts';
 
 export const partTitle = (command: string, what: string): string =>
   `${START}${command.replaceAll(/\s+/g, ' ').slice(0, COMMAND_CHARS_MAX)} (${what})`;
 
-/** The command that was split, and what this job of it is; null for any other job. */
+/** Parses a title into the command that was split and the part that this job runs; null for any other job. */
 export function readPartTitle(line: string): { readonly command: string; readonly what: string } | null {
   const [, command, what = ''] = new RegExp(String.raw`^${START}(.*) \((.*)\)\n`).exec(line) ?? [];
   return command === undefined ? null : { command, what };

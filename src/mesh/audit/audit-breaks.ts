@@ -1,5 +1,5 @@
 // Explains where the hash chain of the audit log is broken: which lines are missing, inserted or moved.
-/** A line of the audit log. */
+/** The position of a line in the audit log. A segment is one of the log's files. */
 export interface Place {
   readonly segment: string;
   readonly line: number;
@@ -7,7 +7,7 @@ export interface Place {
   readonly index: number;
 }
 
-/** A line that does not continue the one before it. */
+/** A line whose `prev` is not the hash of the line that stands before it. */
 export interface Break {
   readonly at: Place;
   /** Hash of the line that was written before it. */
@@ -19,7 +19,7 @@ export interface Break {
 export interface Fault {
   readonly at: Place;
   readonly kind: 'changed' | 'missing' | 'inserted' | 'moved';
-  /** Completes a sentence that begins with the line. */
+  /** What is wrong, as a phrase to follow the line's position: "audit.log, line 7 …". */
   readonly what: string;
 }
 

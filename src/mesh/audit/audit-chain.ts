@@ -38,7 +38,7 @@ export interface Gap {
   readonly since: string;
 }
 
-/** The entry that stands where others are missing, with its keys in the order that GAP reads. */
+/** The entry that reports a gap. Its keys must stay in this order, because the pattern GAP matches them. */
 export const gapEntry = (at: string, { entries, since }: Gap) => ({ at, event: 'gap', entries, since });
 
 export interface AuditFault {
@@ -55,7 +55,7 @@ export interface AuditGap extends Gap {
   readonly until: string;
 }
 
-/** Each list has the first NAMED_MAX of its kind. */
+/** The result of verifying the log. Each list has at most NAMED_MAX entries, and `more` counts the rest. */
 export interface AuditCheck {
   readonly segments: number;
   readonly lines: number;
@@ -93,7 +93,7 @@ interface Line {
   readonly hash: string;
   readonly prev: string | null;
   readonly text: string;
-  /** `unproven`: without a `sum`. `unread`: without an end. */
+  /** `sound`: its `sum` is right. `unproven`: it has no `sum`. `unread`: it does not end as LINE_END expects. */
   readonly state: 'sound' | 'unproven' | 'changed' | 'unread';
   readonly gap?: AuditGap | undefined;
 }
@@ -109,7 +109,7 @@ function* parsedLines(segments: readonly Segment[]): Generator<Line> {
 
 /**
  * Goes through the lines from the oldest to the newest, and collects what does not fit.
- * @param beginsHere no segment has fallen away, so the first line must be the first ever
+ * @param beginsHere no older segment was rotated away, so the first line must be the first that was ever written
  */
 function checkChain(segments: readonly Segment[], beginsHere: boolean, written: string | null) {
   const faults: Fault[] = [];
@@ -164,7 +164,7 @@ function auditFaultOf({ at, kind, what }: Fault): AuditFault {
 
 function parseLine(at: Place, bytes: Buffer): Line {
   const text = bytes.toString('latin1');
-  // The newline that a crash cut off comes with the next start.
+  // A line is hashed with its newline even if a crash cut that off, because the daemon's next start adds it.
   const whole = text.endsWith('\n') ? bytes : Buffer.concat([bytes, Buffer.from('\n')]);
   const hash = hashOf(whole);
   const [end, sumPart = '', sum, prev] = LINE_END.exec(text.slice(-LINE_END_BYTES)) ?? [];
@@ -179,7 +179,7 @@ function parseLine(at: Place, bytes: Buffer): Line {
   return { at, hash, prev, text: '', state: 'sound', gap };
 }
 
-/** Half a line, as a crash, a full disk or a power failure leaves it. */
+/** Whether the text is an incomplete line, as a crash, a full disk or a power failure leaves it. */
 const isCutOff = (text: string): boolean =>
   text.length <= LINE_BYTES_MAX && !text.trimEnd().endsWith('}') && !PREV.test(text);
 

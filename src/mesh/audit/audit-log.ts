@@ -32,7 +32,10 @@ export function openAuditLog(path: string, options: Rotation, log: Logger): Chai
   return new ChainedLog(path, options, log);
 }
 
-/** A full disk must not stop the node. So entries that can't be written are counted, and the next line reports them. */
+/**
+ * Appends hash-chained lines to the audit log. A full disk must not stop the node, so entries that can't be written
+ * are counted, and the next line that is written reports them.
+ */
 export class ChainedLog {
   /** A notice about what was wrong with the newest segment when it was opened; null if nothing was. */
   readonly notice: string | null;
@@ -120,7 +123,7 @@ function shortenedCommand({ command }: AuditEntry): object {
   return { command: command.slice(0, COMMAND_CHARS_MAX), command_sha256: hashOf(command) };
 }
 
-/** How many refusals of one origin are written at once, and then per second. The others are only counted. */
+/** Rate limit for logging one origin's refused requests: a burst, then lines per second. The rest are only counted. */
 export const REFUSALS_BURST_MAX = 100;
 export const REFUSALS_PER_S = 1;
 export const REFUSING_ORIGINS_MAX = 1024;

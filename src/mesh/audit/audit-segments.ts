@@ -7,7 +7,7 @@ import { explainingFaults } from '../../platform/file-fault.ts';
 import { readAt } from '../../platform/descriptors.ts';
 
 const READ_BYTES = 64 * KIB;
-/** Longer than any line of the log. Of a longer one only the beginning is read, which is no valid line. */
+/** No valid line is this long. Of a longer line only the beginning is read, which then fails verification. */
 export const LINE_BYTES_MAX = MIB;
 /** The error codes for a home that does not exist, or that is a file. */
 const MISSING = ['ENOENT', 'ENOTDIR'];
@@ -42,7 +42,7 @@ function openForReading(path: string): number | null {
   return explainingFaults(path, () => ifThere(() => openSync(path, 'r'), MISSING));
 }
 
-/** @throws MeshError `io` for a folder or a FIFO, which would block readers. It may be missing, or /dev/null */
+/** Accepts a file, /dev/null or a missing path. @throws MeshError `io` for a folder, or a FIFO, which blocks readers */
 export function requireFile(path: string): void {
   const stats = explainingFaults(path, () => ifThere(() => statSync(path), MISSING));
   if (stats === null || stats.isFile() || stats.isCharacterDevice()) return;

@@ -18,7 +18,7 @@ const COUNTS_AT = [4, 6, 8, 10];
 
 type Verdict = { readonly kind: 'query' | 'response' | 'irrelevant' | 'excess' };
 
-/** Filters and rate-limits mDNS packets. The library would need most of a minute for 20,000 forged names. */
+/** Filters and rate-limits packets for the mDNS library, which would need most of a minute for 20,000 forged names. */
 export class DatagramGate {
   readonly #ownLabel: string;
   readonly #all: TokenBucket;

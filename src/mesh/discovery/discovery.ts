@@ -13,7 +13,7 @@ const TIMING = {
   stopMsMax: 1500,
 };
 const UNANSWERED_PINGS_MAX = 2;
-/** Enough for the library and its memory of a busy network. If it needs more, the thread ends, not the daemon. */
+/** Heap limits of the mDNS thread, enough for a busy network. If it needs more, the thread ends, not the daemon. */
 const RESOURCE_LIMITS = { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 8 };
 
 export interface DiscoveryOptions {
@@ -54,7 +54,7 @@ export class Discovery {
     this.#startThread();
   }
 
-  /** Announces and asks again, because the network interfaces changed. */
+  /** Announces this node and queries for others again, because the network interfaces changed. */
   refresh(): void {
     this.#post({ t: 'refresh' });
   }
@@ -110,7 +110,7 @@ export class Discovery {
     this.#setTimer(this.#timing.startMsMax, () => this.#onThreadLost(thread, 'its thread did not start in time'));
   }
 
-  /** Restarts a thread that does not answer pings. They are counted, not timed: the machine may have slept. */
+  /** Restarts a thread that does not answer pings. Missed pings are counted, not timed: the machine may have slept. */
   #watch(thread: Worker): void {
     this.#setTimer(this.#timing.pingMs, () => {
       if (this.#unanswered >= UNANSWERED_PINGS_MAX) return this.#onThreadLost(thread, 'its thread did not answer');

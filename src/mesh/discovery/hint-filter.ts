@@ -13,7 +13,7 @@ export const ADDRESSES_MAX = 4;
 /** An unchanged announcement is passed on again if it is heard after this time: the node is still there. */
 export const REPEAT_MS = 30_000;
 
-/** An answer as it came from the network. Nothing in it is proved. */
+/** An mDNS answer as it came from the network. Nothing in it is authenticated or checked yet. */
 export interface Sighting {
   readonly id: unknown;
   /** Nodes of earlier releases announce none. */
@@ -46,7 +46,7 @@ export class HintFilter {
     return this.#known.size;
   }
 
-  /** @returns hints in the order in which to dial them; none if the same was passed on lately, or too much comes */
+  /** @returns hints in the order in which to dial them; none for an invalid answer, a recent repeat or a flood */
   offer(sighting: Sighting, nowMs: number): readonly PeerHint[] {
     const { id, name, port, source } = sighting;
     if (typeof id !== 'string' || !isNodeId(id) || id === this.#ownId) return [];

@@ -10,11 +10,11 @@ import type { Announcement } from './discovery-interface.ts';
 
 const SERVICE = { type: 'meshwork', protocol: 'tcp' } as const;
 const SERVICE_NAME = '_meshwork._tcp.local';
-/** The first queries may get lost, so waits shorter than this have a timer. Others end with a regular check. */
+/** Early queries may get lost, so waits shorter than this get a timer. Longer ones end at a regular check. */
 const EARLY_WAIT_MS_MAX = 10 * MS_PER_SECOND;
 /** Our query is left out if another node asked this recently: answers reach everybody (RFC 6762 §7.3). */
 const QUESTION_FRESH_MS = 10 * MS_PER_SECOND;
-/** Position of the number of answers that the asking node knows already. Other nodes don't repeat those answers. */
+/** Offset of the answer count in a DNS header. A query lists the answers its sender knows; nobody repeats those. */
 const KNOWN_ANSWERS_AT = 6;
 /** Our own queries come back to us. If nothing is heard after more than this many, multicast seems blocked. */
 const UNHEARD_QUERIES_MAX = 3;
@@ -60,8 +60,8 @@ interface InnerMdns extends EventEmitter {
 }
 
 /**
- * Announces this node on one network interface, and finds others there. By default, the library sends nothing if there
- * is no default route; with `interface` but without `bind`, it receives nothing on Linux.
+ * Announces this node on one network interface, and finds others there. It sets two options of bonjour-service, which
+ * without `interface` sends nothing if there is no default route, and with it but no `bind` receives nothing on Linux.
  */
 export class InterfacePresence {
   readonly #options: PresenceOptions;
@@ -120,7 +120,7 @@ export class InterfacePresence {
     return this.#fatal !== null || this.#sendError !== null || this.#options.schedule.isDue(performance.now());
   }
 
-  /** Asks for other nodes if a query is due. Leaves out one, but not two in a row, if another node has just asked. */
+  /** Sends a query if one is due. Skips it if another node has just asked, but never skips two in a row. */
   queryIfDue(): void {
     const nowMs = performance.now();
     if (this.#isClosed || !this.#isReady || !this.#options.schedule.isDue(nowMs)) return;
@@ -198,7 +198,8 @@ export class InterfacePresence {
         name: settings.nodeId,
         host: `${settings.nodeId}.local`,
         port: settings.port,
-        // Node ids are unique. After a lost probe, the library would say goodbye in the first owner's name.
+        // Node ids are unique, so no probe for name conflicts is needed. After a conflict, the library would send
+        // a goodbye packet for the name's first owner.
         probe: false,
         disableIPv6: !advertised.some((address) => isIPv6(address)),
         txt: { id: settings.nodeId, name: settings.name, port: settings.port, version: settings.productVersion },

@@ -17,12 +17,12 @@ const NOTICE_EVERY_MS = 60 * MS_PER_SECOND;
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;
 const post = (message: FromThread): void => port.postMessage(message);
-// Not checked, since both ends are of one build.
+// The settings need no validation, since the daemon and this thread come from the same build.
 const settings = workerData as Announcement;
 const { nodeId, onlyHost } = settings;
 const filter = new HintFilter(nodeId, performance.now());
 const gate = new DatagramGate(nodeId, performance.now());
-/** Both by the key of an interface. */
+/** This map and the next are keyed by `LinkInterface.key`. */
 const presences = new Map<string, InterfacePresence>();
 const schedules = new Map<string, QuerySchedule>();
 let links: readonly LinkInterface[] = [];
@@ -32,7 +32,7 @@ let reported = '';
 let excess = 0;
 let noticeMs = Number.NEGATIVE_INFINITY;
 
-/** Soon opens all sockets again, once for several calls: interfaces may have changed and kept their names. */
+/** Reopens all sockets after a short delay, once for several calls: an interface may change and yet keep its name. */
 function refresh(): void {
   refreshTimer ??= setTimeout(() => {
     refreshTimer = undefined;
@@ -47,7 +47,7 @@ function stop(): void {
   void Promise.all([...presences.values()].map((presence) => presence.close(true))).finally(() => process.exit(0));
 }
 
-/** Follows the interfaces and sends the queries that are due, now and from then on. */
+/** Checks for changed interfaces and sends the queries that are due, then schedules its own next run. */
 function checkRegularly(): void {
   followInterfaces((presence) => presence.isStale());
   for (const presence of presences.values()) presence.queryIfDue();

@@ -1,3 +1,4 @@
+// Pairing: how a joining node proves to its inviter that it knows the invitation's secret, without sending it.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { assert, base32, type InviteId, isInviteId, type NodeId } from '../../util/index.ts';
 import { PAIR_EXPORTER_BYTES } from '../../protocol/hello.ts';
@@ -5,7 +6,7 @@ import { INVITE_ID_BYTES, INVITE_SECRET_BYTES } from '../../protocol/pairing.ts'
 
 /** A proof is valid only for this TLS session, these two nodes and this invitation. */
 export interface PairProofInput {
-  /** Exported from the TLS session on which the proof is sent. */
+  /** Keying material exported from the TLS session on which the proof is sent. */
   readonly exporter: Uint8Array;
   readonly inviter: NodeId;
   readonly joiner: NodeId;

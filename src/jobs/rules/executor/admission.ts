@@ -13,9 +13,9 @@ export interface AdmissionOptions {
   readonly self: () => NodeId;
   readonly facts: () => Facts;
   readonly load: () => Load;
-  /** What this node gives to others (`share.*` in config.toml); its own jobs may always have all of it. */
+  /** How this node shares itself with others (`share.*` in config.toml). These limits never apply to its own jobs. */
   readonly share: { readonly onBattery: boolean; readonly yieldToOwner: boolean };
-  /** Bytes of memory that the processes of an attempt take now; 0 if unknown, as without this function. */
+  /** Bytes of memory that an attempt's processes use now; 0 if unknown. Without this function, 0 is assumed. */
   readonly memoryOf?: (attempt: AttemptKey) => number;
 }
 
@@ -37,10 +37,10 @@ export class Admission {
   readonly #options: AdmissionOptions;
   readonly #reservations: Reservations;
   readonly #owner = new OwnerShare();
-  /** When the last unused leases of each origin expired. A broken or hostile one could otherwise block all slots. */
+  /** When each origin's last unused leases expired. A broken or hostile origin must not block all slots with leases. */
   readonly #wastedAtMs = new RecentMap<NodeId, readonly number[]>(WASTERS_MAX);
   slots: number;
-  /** While this is false no slot is free: a runner that does not answer could keep a command, and run it much later. */
+  /** While the runner does not answer, no slot is free: it might accept a command and run it much later. */
   runnerAnswers = true;
 
   constructor(options: AdmissionOptions, table: AttemptTable, slots: number) {
@@ -53,7 +53,7 @@ export class Admission {
     return this.runnerAnswers ? Math.max(0, this.slots - this.#reservations.slotsTaken) : 0;
   }
 
-  /** Free slots that an origin may have now. With `null`: those that any other node than this one may have. */
+  /** Free slots that an origin may have now. `null` stands for any origin other than this node. */
   slotsFreeFor(origin: NodeId | null, nowMs: number): number {
     const self = this.#options.self();
     if (origin === self) return this.slotsFree;
@@ -71,15 +71,17 @@ export class Admission {
     return usableMemory(availableBytes, this.#reservations.memoryUses(this.#options.memoryOf ?? (() => 0)));
   }
 
+  /** Notes that the origin has not used a lease. See WASTED_LEASES_MAX. */
   wasted(origin: NodeId, nowMs: number): void {
     this.#wastedAtMs.set(origin, [...(this.#wastedAtMs.get(origin) ?? []), nowMs].slice(-WASTED_LEASES_MAX));
   }
 
+  /** Whether slots are withheld from other nodes because the machine's owner is using the CPU. */
   isYielding(nowMs: number): boolean {
     return this.#slotsForOthers(nowMs) < this.slots;
   }
 
-  /** Notes that an attempt has ended, whose load still shows for a moment. A nested job that uses its slot keeps it. */
+  /** Notes an attempt's end. The measured load includes it a moment longer. A job that borrowed its slot keeps that. */
   ended(grant: Grant, key: AttemptKey, nowMs: number): void {
     if (ownsSlot(grant)) this.#owner.ended(Math.max(1, grant.cpus), nowMs);
     this.#reservations.onLenderEnded(key);
@@ -112,7 +114,7 @@ export class Admission {
     return full(this.#whyNoSlot(from, nowMs), lender ?? 'slot');
   }
 
-  /** A node with 0 slots takes no job at all. A job that reserves cpus or memory always needs a slot. */
+  /** Whether the job may run without a slot: not if it reserves cpus or memory, nor on a node with 0 slots. */
   #fitsBesideSlots({ slotless, requires }: JobMessageOf<'job.reserve'>): boolean {
     if (slotless !== true || requires.cpus !== null || requires.memory_bytes !== null) return false;
     return this.slots > 0 && this.#reservations.slotlessTaken < SLOTLESS_MAX;
@@ -130,7 +132,10 @@ export class Admission {
     return [reasonOf('not_accepted', 'is on battery and takes no jobs of others then (share.on_battery)')];
   }
 
-  /** Reserved memory is no reason to refuse, since a job can wait for it. A refusing `verdict` names missing tools. */
+  /**
+   * Lists the job's unmet requirements. Memory that other jobs have reserved counts as available, since the job can
+   * wait for it. Missing tools are left out if `verdict` is a refusal, which names them already.
+   */
   #requirementReasons(reserve: JobMessageOf<'job.reserve'>, verdict: Verdict, facts: Facts): Reason[] {
     const load = this.#options.load();
     const available = load.memory_available_bytes + this.#reservations.reserved.memoryBytes;
@@ -139,7 +144,7 @@ export class Admission {
     return requirementReasons(reserve.requires, facts, { ...load, memory_available_bytes: available }, hasTool);
   }
 
-  /** Why the command should wait for memory, for people. None for a nested job, whose parent may hold the memory. */
+  /** Tells the user why the job must wait for memory. Null for a nested job, whose parent may be using that memory. */
   #memoryShortage({ memory_peak_bytes: peakBytes, parent }: JobMessageOf<'job.reserve'>): string | null {
     if (peakBytes === undefined || parent !== null) return null;
     const usableBytes = this.usableMemory(this.#options.load().memory_available_bytes);
@@ -162,12 +167,12 @@ export class Admission {
   }
 }
 
-/** Leases of one origin that may expire unused within WASTED_FOR_MS before it gets one at a time. */
+/** Once an origin has let this many leases expire unused within WASTED_FOR_MS, it gets only one lease at a time. */
 export const WASTED_LEASES_MAX = 3;
 export const WASTED_FOR_MS = 60_000;
 const WASTERS_MAX = 1024;
 
-/** Below this much waiting for the CPU (PSI `some avg10`, percent) there is enough for the owner and for others. */
+/** Below this CPU pressure (Linux PSI `some avg10`, percent) there is enough CPU for the owner and for other nodes. */
 const OWNER_PSI_PERCENT_MIN = 10;
 /** How long a job that has ended still shows in the measured load: one sample, and the time until the next. */
 export const ENDED_SHOWS_MS = 2500;

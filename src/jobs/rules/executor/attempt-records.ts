@@ -13,6 +13,7 @@ export interface AttemptFacts extends GivenAttempt {
   readonly command: string;
   /** The id of the runner process that got the attempt. */
   readonly instance: string;
+  /** `shell --no-record`: the output is written to no disk, and only the origin may read it. */
   readonly unrecorded?: boolean | undefined;
   /** This node's wall clock. */
   readonly startedAtMs: number;
@@ -32,7 +33,7 @@ export type KeptAttempt = AttemptKey & RunState;
 
 export interface Restored {
   readonly attempts: readonly RestoredAttempt[];
-  /** Attempts that a runner got and that are over. */
+  /** Attempts that were handed to a runner and are over. They must never start again. */
   readonly given: readonly AttemptKey[];
   /** False if the journal may lack some attempts that were handed to a runner. */
   readonly isWhole: boolean;
@@ -64,7 +65,7 @@ export class AttemptRecords {
     return [...this.#running.values()];
   }
 
-  /** Updates the list by a journal entry, without writing it. If an attempt's start was damaged, its end is ignored. */
+  /** Applies a journal entry in memory only. An end is ignored if the attempt's start is unknown (a damaged entry). */
   apply(entry: AttemptEntry): void {
     const name = attemptName(entry);
     const known = this.get(entry);
@@ -136,7 +137,10 @@ export class AttemptRecords {
     return droppedAt(this.#dropped, prefix, only);
   }
 
-  /** Adds ends that came while no daemon ran, `unknown` if the runner lost the attempt. The caller writes `entries`. */
+  /**
+   * Records the ends that came while no daemon ran, `unknown` if the runner lost the attempt.
+   * The caller must write the returned `entries` to the journal.
+   */
   restore(runner: readonly KeptAttempt[], nowWallMs: number): Restored {
     const has = new Map(runner.map((attempt) => [attemptName(attempt), attempt]));
     const message = 'the runner that ran it is gone';

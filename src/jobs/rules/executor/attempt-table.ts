@@ -1,5 +1,5 @@
 // An attempt must never run twice, so the executor also remembers attempts that are over: as "given" if a runner got
-// the command, or as "unused" if none did. Only of an unused one may it tell the origin that nothing ran.
+// the command, or as "unused" if none did. It may tell the origin that nothing ran only if the attempt is unused.
 import { type AttemptKey, attemptName, type LeaseId, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
 import type { AttemptResult, GivenAttempt, Grant, Place, RestoredAttempt } from './executor-state.ts';
@@ -12,7 +12,7 @@ export const REMEMBERED_ATTEMPTS_MAX = 16_384;
 
 type OriginLink =
   | { readonly kind: 'up' }
-  /** The origin is back, and the attempt's streams are being joined to it again. */
+  /** The origin has reconnected, and the attempt's streams are being connected to it again. */
   | { readonly kind: 'attaching' }
   | { readonly kind: 'down'; readonly sinceMs: number };
 
@@ -36,7 +36,7 @@ export type Attempt =
     })
   | (GivenAttempt & {
       readonly kind: 'running';
-      /** The process exists. */
+      /** Whether the command's process has been spawned. */
       readonly isStarted: boolean;
       readonly link: OriginLink;
       readonly killed: boolean;
@@ -110,7 +110,7 @@ export class AttemptTable {
     return this.#ended.has(attemptName(key)) || this.#given.has(attemptName(key));
   }
 
-  /** Whether certainly no runner got this attempt. If so, remembers that. */
+  /** Whether it is certain that no runner got this attempt. If so, records the attempt as unused. */
   isProvablyUnused(key: AttemptKey): boolean {
     if (this.wasGiven(key)) return false;
     if (!this.#knowsAll && !this.#unused.has(attemptName(key))) return false;
@@ -132,7 +132,7 @@ export class AttemptTable {
     return [...this.#live.values()].filter((attempt): attempt is Live & AttemptOf<K> => attempt.kind === kind);
   }
 
-  /** The admitted attempts. Each has its own slot, uses its lender's slot, or runs beside the slots. */
+  /** The leased and running attempts. Each has its own slot, borrows another job's slot, or needs none (`slotless`). */
   holding(): Holder[] {
     return [...this.#live.values()].filter((attempt) => attempt.kind !== 'checking');
   }

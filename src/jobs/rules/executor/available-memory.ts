@@ -3,11 +3,11 @@ import { MEMORY_NOTED_BYTES_MIN } from '../history/memory-history.ts';
 
 export interface MemoryUse {
   readonly nowBytes: number;
-  /** At its peak, according to its submitter or earlier runs; 0 if unknown. */
+  /** Bytes that the command uses at its peak, according to its submitter or earlier runs; 0 if unknown. */
   readonly peakBytes: number;
 }
 
-/** Commands that together take less than this share of what is free, such as a server for development, don't count. */
+/** Running commands are ignored if together they need less than this share of free memory, as a dev server may. */
 const NOTED_SHARE = 1 / 8;
 
 /** Free memory minus what running commands are still expected to take. Null if they need too little to matter. */

@@ -8,7 +8,7 @@ import type { ExecutorEffect, Place } from './executor-state.ts';
 
 /**
  * Collects the effects of one step of `Executor`, most of them messages to origins. `take` hands them out. `instance`
- * is the id of the runner's process, by which an origin notices that its attempt was lost with an earlier one.
+ * is the id of the runner's process: if it changes, an origin knows that its attempt was lost with the old runner.
  */
 export class ExecutorAnswers {
   readonly #instance: () => string;
@@ -36,7 +36,7 @@ export class ExecutorAnswers {
     this.send(to, { t: 'job.slot_free', load: this.#loadFor(to, nowMs) });
   }
 
-  /** @param offer its `lease` is null in a dry run */
+  /** Tells the origin that it has got a slot. In a dry run nothing is reserved, and `offer.lease` is null. */
   reserved(offer: AttemptKey & { from: NodeId; lease: LeaseId | null; place: Place }, nowMs: number): void {
     const { cwd, isOtherDirectory = false, differs = [] } = offer.place;
     this.send(offer.from, {
@@ -52,12 +52,12 @@ export class ExecutorAnswers {
     });
   }
 
-  /** Reports the end of a lease if files are sent for it. Otherwise nobody needs to know. */
+  /** Emits `lease_ended` if project files are sent for this lease, so that their transfer is ended too. */
   leaseEnded({ reserve, lease, ...leased }: AttemptOf<'leased'>): void {
     if (reserve.workspace) this.push({ kind: 'lease_ended', ...attemptKey(leased), lease });
   }
 
-  /** @param full the node may have a slot later, and then sends `job.slot_free` to the origin */
+  /** @param full the refusal is temporary: this node may have a slot later, and then sends `job.slot_free` */
   refused(to: NodeId, key: AttemptKey, reasons: readonly Reason[], full: boolean, nowMs: number): void {
     const load = this.#loadFor(to, nowMs);
     this.send(to, { t: 'job.refused', ...attemptKey(key), reasons: boundedReasons(reasons), full, load });

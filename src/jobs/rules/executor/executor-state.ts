@@ -13,6 +13,7 @@ export type AttemptResult = RunResult & {
   readonly memory_peak_bytes?: number | undefined;
 };
 
+/** What the executor has granted to an attempt: a slot (its own, a borrowed one or none), cpus, memory and locks. */
 export interface Grant {
   /** Reserved until the attempt ends; 0 if nothing was asked for. */
   readonly cpus: number;
@@ -23,17 +24,18 @@ export interface Grant {
   /** The jobs in which `parent` is nested. */
   readonly ancestors?: JobId[] | undefined;
   readonly locks?: string[] | undefined;
-  /** The attempt whose slot, cpus and memory it uses instead of its own. */
+  /** For a nested job, the attempt whose slot, cpus and memory it borrows; null if it borrows nothing. */
   readonly lender: AttemptKey | null;
-  /** The attempt runs beside the slots, so it has no slot to lend. */
+  /** The attempt takes no slot, as with a shell, so it has none to lend. */
   readonly slotless?: true | undefined;
 }
 
 /** What is known of an attempt from its start on, whether it still runs or not. */
 export interface GivenAttempt extends AttemptKey {
   readonly from: NodeId;
+  /** The attempt goes on without its client and its origin (`--background`). */
   readonly durable: boolean;
-  /** How long it waits for its origin, if that node has asked for another time than the executor's own. */
+  /** How long the attempt survives a lost link, if its origin asked for another time than the executor's setting. */
   readonly reconnectMs?: number | undefined;
   readonly nesting: number;
   readonly grant: Grant;
@@ -52,7 +54,7 @@ export interface Place {
 }
 
 export type Verdict =
-  /** `toolsFound`: required tools that the facts do not list and that are on the PATH of jobs. */
+  /** `toolsFound`: required tools that this node's facts do not list, but that were found on the PATH of jobs. */
   | (Place & { readonly ok: true; readonly toolsFound: readonly string[] })
   | { readonly ok: false; readonly reasons: readonly Reason[] };
 
@@ -78,7 +80,7 @@ export type ExecutorInput =
       readonly isWhole: boolean;
     }
   | LeaseInput
-  /** Ends the job for somebody who has the right to do so, whoever submitted it. */
+  /** Ends the job, whichever origin submitted it. The caller has checked that the requester may do so. */
   | { readonly kind: 'cancel'; readonly job: JobId }
   /** The stored result of an ended attempt was deleted to free space. */
   | { readonly kind: 'dropped'; readonly job: JobId; readonly attempt: number }

@@ -14,7 +14,7 @@ import type { JobMessage, JobMessageOf, Reason, StopSignal } from '../../../prot
 import { emptyResult } from '../../../protocol/jobs.ts';
 import type { Load } from '../../../protocol/facts.ts';
 
-/** How often free slots are recounted while the machine's owner is busy: no input says when that ends. */
+/** How often free slots are recounted while the machine's owner is busy, since no event reports the end of that. */
 const OWNER_CHECK_MS = 1000;
 
 /**
@@ -25,7 +25,7 @@ const OWNER_CHECK_MS = 1000;
  *                 ↘ refused  ↘ expired, released
  * ```
  * E1 No grant makes leases and running attempts exceed the slots, nor reservations the cpus and memory.
- *    What a nested job borrows from its parent is counted once. At most SLOTLESS_MAX attempts run beside the slots.
+ *    What a nested job borrows from its parent is counted once. At most SLOTLESS_MAX attempts run without a slot.
  * E2 The runner gets an attempt at most once: `start` uses up its lease, and ended attempts are remembered. After
  *    `not_started` only a new lease can start an attempt.
  * E3 Only what was checked runs. A `start` is refused if its command is not the reserved one, or if files that have to
@@ -33,7 +33,8 @@ const OWNER_CHECK_MS = 1000;
  * E4 A job runs here for one origin at a time, because its processes are found and ended by the job's id.
  * E5 No slot leaks. A lease ends when it expires, at the latest. A running attempt ends by `ended`. If its origin is
  *    gone for too long and it is not durable, it is killed.
- * E6 An origin that attaches gets the result again, until it acknowledges that. Of too many the oldest are dropped.
+ * E6 An origin that attaches gets the result again, until it acknowledges it. If too many results wait for that, the
+ *    oldest are dropped.
  * E7 Of two attempts that hold the same lock, one is nested in the other.
  */
 export class Executor {
@@ -193,7 +194,10 @@ export class Executor {
     }
   }
 
-  /** Has a request checked. Refuses it if too many are being checked, or if an earlier attempt runs, which it ends. */
+  /**
+   * Starts the check of a slot request. Refuses the request if too many are being checked, or if another attempt of
+   * the job still runs here. An earlier attempt is then killed.
+   */
   #onReserve(from: NodeId, reserve: JobMessageOf<'job.reserve'>, nowMs: number): void {
     const known = this.#attempts.get(reserve);
     if (known?.from === from && known.kind === 'checking') return;
@@ -228,7 +232,7 @@ export class Executor {
     this.#attempts.forgetChecked(checking);
     const admitted = this.#admission.decide(checking, verdict, this.#waiters.keptForOthers(from, nowMs), nowMs);
     if (!reserve.dry_run) this.#waiters.onDecided(from);
-    // A reason for which waiting does not help comes before a lock, and a lock before a slot.
+    // Which refusal is reported: a permanent reason first, then a lock that is taken, then the lack of a slot.
     const locked = admitted.ok || admitted.waitsFor !== null ? this.#locks.obstacle(from, reserve, nowMs) : null;
     if (locked !== null) return this.#answers.refused(from, reserve, [reasonOf('locked', locked)], true, nowMs);
     if (!admitted.ok || !verdict.ok) {
@@ -296,7 +300,7 @@ export class Executor {
     if (!running) this.#answers.ended(attempt);
   }
 
-  /** The process exists. Tells the origin if its link is up; otherwise the origin learns it when it attaches. */
+  /** The command was spawned. Tells the origin if its link is up; otherwise the origin learns it when it attaches. */
   #onStarted(key: AttemptKey): void {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running' || attempt.isStarted) return;
@@ -304,7 +308,7 @@ export class Executor {
     if (attempt.link.kind === 'up') this.#answers.send(attempt.from, { t: 'job.started', ...attemptKey(attempt) });
   }
 
-  /** Frees the slot, and tells the origin the result if its link is up. Keeps it until the origin acknowledges it. */
+  /** Frees the slot, and sends the result if the origin's link is up. Keeps the result until it is acknowledged. */
   #onEnded(key: AttemptKey, result: AttemptResult, nowMs: number): void {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running') return;
@@ -342,7 +346,7 @@ export class Executor {
     }
   }
 
-  /** Prolongs a lease whose files come, or ends one whose files will not. */
+  /** Extends a lease while its project files are being sent, or ends it (`unlease`) if they will not arrive. */
   #onFiles(input: LeaseInput, nowMs: number): void {
     const leased = this.#shippedLease(input, nowMs);
     if (leased === null) return;
@@ -365,7 +369,7 @@ export class Executor {
     this.#end(attempt, nowMs, 'SIGTERM', awayMs);
   }
 
-  /** Frees the lease of an attempt, or kills its command if it runs. Its slot is free once that has ended. */
+  /** Frees an attempt's lease, or kills its command if it runs. In that case the slot is free once the command ends. */
   #end(attempt: Attempt, nowMs: number, signal: StopSignal = 'SIGTERM', awayMs?: number): void {
     if (attempt.kind === 'checking') this.#attempts.forgetUnused(attempt);
     else if (attempt.kind === 'leased') {
@@ -378,7 +382,7 @@ export class Executor {
     }
   }
 
-  /** The attempt has left its slot, which is free or back with the lender. Tells origins that wait for a lent one. */
+  /** An attempt has given up its slot. Notifies the origins that wait for its locks, or for a slot that it borrowed. */
   #onSlotLeft(attempt: Holder, nowMs: number): void {
     const { grant } = attempt;
     if (attempt.kind === 'running') this.#admission.ended(grant, attempt, nowMs);
@@ -398,7 +402,7 @@ export class Executor {
     if (isYielding) this.#ownerCheckAtMs = nowMs + OWNER_CHECK_MS;
   }
 
-  /** This node's load. Its free slots are those that this origin may have. */
+  /** This node's load as reported to one origin: `slots_free` counts only the slots that this origin may have. */
   #loadFor(origin: NodeId, nowMs: number): Load {
     const jobs = { jobs_running: this.jobsRunning, jobs_slotless: this.jobsSlotless };
     const slotsFree = this.slotsFreeFor(origin, nowMs);
@@ -413,9 +417,9 @@ export const CHECKS_PER_ORIGIN_MAX = 64;
 /** The executor replaces `jobs_running`, `jobs_slotless` and `slots_free` of the load by its own counts. */
 export interface ExecutorOptions extends AdmissionOptions {
   readonly slots: number;
-  /** Names the present process of the runner. */
+  /** Returns the id of the current runner process. */
   readonly instance: () => string;
-  /** Unguessable, from the runtime. */
+  /** Returns an unguessable id. The caller supplies this function, because rules may not use randomness. */
   readonly newLeaseId: () => LeaseId;
   readonly reconnectMs?: number;
 }

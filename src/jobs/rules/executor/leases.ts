@@ -25,7 +25,7 @@ export function prolonged(leased: Leased, input: Extract<LeaseInput, { ttlMs: nu
   return input.kind === 'ready' ? { ...renewed, place: { ...leased.place, cwd: input.cwd }, isReady: true } : renewed;
 }
 
-/** Why a lease does not allow this start; null if it does. */
+/** The reason to refuse this `job.start` in spite of its lease; null if the command may start. */
 export function obstacleTo(start: JobMessageOf<'job.start'>, leased: Leased, attempts: AttemptTable): Reason | null {
   const { reserve, isReady } = leased;
   if (attempts.all('running').some(({ job, from }) => job === start.job && from !== leased.from)) {

@@ -4,14 +4,14 @@ import type { AttemptTable } from './attempt-table.ts';
 
 /** How long a free lock is kept for the origin whose turn it is: a few round trips of a LAN. */
 export const LOCK_KEPT_MS = 500;
-/** An origin asks about once a second while its job waits. After this long without a request it has lost its place. */
+/** A waiting origin asks about once a second. After this long without a request it loses its place in the queue. */
 const PLACE_KEPT_MS = 5000;
 const NAMES_MAX = 1024;
 
 type Request = Pick<JobMessageOf<'job.reserve'>, 'locks' | 'parent' | 'ancestors' | 'dry_run'>;
 
 /**
- * Lets one job of this node hold a name at a time. A lock is a part of an attempt's grant and is stored nowhere else,
+ * Named locks, each held by one job at a time. A lock is a part of an attempt's grant and is stored nowhere else,
  * so it lasts exactly as long as the attempt's lease and run. Origins that wait for a lock get it in turns.
  */
 export class Locks {
@@ -24,7 +24,7 @@ export class Locks {
     this.#attempts = attempts;
   }
 
-  /** Why a job can't have all of its locks now, for people; null if it can. If not, its origin is noted as waiting. */
+  /** Tells the user why a job can't have all its locks now, and queues its origin. Null if the job can have them. */
   obstacle(from: NodeId, request: Request, nowMs: number): string | null {
     for (const name of request.locks ?? []) {
       const holder = this.#holderOf(name, request);
@@ -51,7 +51,7 @@ export class Locks {
     });
   }
 
-  /** A job shares the locks of the jobs that it is nested in, because these wait for it. */
+  /** The attempt that holds the lock against this job. A job shares the locks of its ancestors, which wait for it. */
   #holderOf(name: string, { parent, ancestors = [] }: Request): AttemptKey | undefined {
     return this.#attempts
       .holding()

@@ -1,6 +1,6 @@
 // A "nested" job is submitted by another job, its parent, which waits for it. If both needed a slot, a full node would
 // deadlock. So the parent (the `lender`) lends its slot, cpus and memory to one nested job at a time (the borrower). A
-// `slotless` job, such as a shell, runs beside the slots.
+// `slotless` job, such as a shell, takes no slot.
 import { type AttemptKey, attemptKey, attemptName, formatSize, type JobId, type NodeId } from '../../../util/index.ts';
 import type { Facts } from '../../../protocol/facts.ts';
 import { NESTING_MAX } from '../../../protocol/job-spec.ts';
@@ -46,7 +46,7 @@ export class Reservations {
     return inSlots.reduce((cores, { grant }) => cores + Math.max(1, grant.cpus), 0);
   }
 
-  /** What a nested job may use of its lender is counted once. */
+  /** The cpus and memory that all attempts reserve. What a nested job borrows from its lender is counted once. */
   get reserved(): Share {
     const total = { cpus: 0, memoryBytes: 0 };
     for (const { grant } of this.#table.holding()) {
@@ -75,7 +75,7 @@ export class Reservations {
     return this.#lendersAbove(lender) >= NESTING_MAX ? null : attemptKey(lender);
   }
 
-  /** Why the cpus or memory that a job needs beyond those of its lender are not free, for people; null if they are. */
+  /** Tells the user which cpus or memory are lacking, beyond what the job can borrow from `lender`; null if none. */
   shortage(reserve: Reserve, lender: AttemptKey | null, facts: Facts): string | null {
     const { cpus, memory_bytes: memoryBytes } = reserve.requires;
     const { reserved } = this;
@@ -118,7 +118,7 @@ export class Reservations {
     return this.#table.holding().find(({ grant }) => grant.lender !== null && attemptName(grant.lender) === name);
   }
 
-  /** How many lenders share the attempt's slot, at most NESTING_MAX. Counted here, since origins may tell anything. */
+  /** Counts the lenders above the attempt, up to NESTING_MAX. The depth that an origin claims is not trusted. */
   #lendersAbove(attempt: Holder): number {
     let count = 0;
     for (let { lender } = attempt.grant; lender !== null && count < NESTING_MAX; count++) {

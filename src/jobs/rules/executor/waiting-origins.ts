@@ -1,12 +1,13 @@
 import type { NodeId } from '../../../util/index.ts';
 
-/** Origins that wait to be told of a free slot. Further ones ask again by their own timers. */
+/** Limit of origins that wait to be told of a free slot. Any further origin has to ask again by its own timer. */
 export const WAITERS_MAX = 1024;
 /** How long a free slot is kept for the origin that was told of it: a few round trips of a LAN. */
 export const HINT_HOLD_MS = 250;
 /** How long the slot is kept once that origin has asked for it, while the request is checked. */
 const DECISION_HOLD_MS = 2000;
 
+/** What a refused origin waits for: a slot, cpus or memory, or the return of the slot that its job's parent lent. */
 export type WaitsFor = 'slot' | 'resources' | 'lent';
 
 /** Notifies one waiting origin of each free slot, and reserves the slot for that origin for a moment. */
@@ -37,7 +38,7 @@ export class WaitingOrigins {
     this.#stalled.clear();
   }
 
-  /** A lent slot is back with its lender, who may lend it again. @returns the origins to tell, which wait no longer */
+  /** A lent slot is back with its lender and can be lent again. @returns the origins to notify; they leave the queue */
   onReturned(): NodeId[] {
     const reported = [...this.#lent];
     for (const origin of reported) this.#waiting.delete(origin);
@@ -64,7 +65,7 @@ export class WaitingOrigins {
     return [...this.#notifiedUntilMs].filter(([other, untilMs]) => other !== origin && untilMs > nowMs).length;
   }
 
-  /** Chooses the origins to tell now, at most one for each free slot not kept for another. They wait no longer. */
+  /** Takes the origins to notify out of the queue: at most one for each free slot that is not kept for another. */
   tell(slotsFreeFor: (origin: NodeId) => number, nowMs: number): NodeId[] {
     for (const [origin, untilMs] of this.#notifiedUntilMs) {
       if (untilMs <= nowMs) this.#notifiedUntilMs.delete(origin);

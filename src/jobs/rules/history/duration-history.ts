@@ -12,7 +12,7 @@ export interface ProjectPlace {
 export interface CommandKey {
   /** Hash of the command without parts that are new in every run: temporary files, digests. */
   readonly exact: string;
-  /** The same without numbers, so that `shard 3 of 8` and `shard 4 of 8` are alike. */
+  /** The same hash with numbers left out as well, so that `shard 3 of 8` and `shard 4 of 8` are alike. */
   readonly general: string;
 }
 
@@ -21,7 +21,7 @@ const UUID = /\b[0-9a-f]{8}-(?:[0-9a-f]{4}-){3}[0-9a-f]{12}\b/gi;
 /** A commit or another digest: hexadecimal, with at least one letter and one digit. */
 const HASH = /\b(?=[a-f]*\d)(?=\d*[a-f])[0-9a-f]{7,64}\b/g;
 const TEMPORARY = /(?:\/private)?(?:\/tmp|\/var\/tmp|\/var\/folders)\/[^\s'":;,)]+/g;
-/** Leaves digits that belong to a name: `python3`, `es2020`, `-j8`. */
+/** Matches numbers, but not digits that belong to a name: `python3`, `es2020`, `-j8`. */
 const NUMBER = /(?<![A-Za-z_\d.])\d+(?:\.\d+)*(?![A-Za-z_\d])/g;
 
 /** Commands of one project and directory that are likely to take equally long have equal keys. */
@@ -58,16 +58,16 @@ function fingerprint(text: string): string {
 
 /** Newest runs kept of a command. Old ones say little, because the project changes. */
 export const SAMPLES_MAX = 9;
-/** Keys kept, of both kinds. Those that were unused for longest go first. All take about 0.5 MB on the disk. */
+/** Limit of stored keys, exact and general: about 0.5 MB on the disk. The least recently used are deleted first. */
 export const KEYS_MAX = 6000;
 export const NODES_MAX = 256;
 export const COMPARISONS_MAX = 31;
 const COMPARISONS_MIN = 3;
 /** Shorter runs are mostly start-up, which does not show how fast a node is. */
 const COMPARED_S_MIN = 0.1;
-/** Larger factors between two nodes are taken for mistakes and cut. */
+/** A larger speed ratio between two nodes is taken for a measuring error, and is clamped to this value. */
 const SLOWNESS_MAX = 50;
-/** Runs that differ in numbers give an estimate only if there are so many and their spread is no larger than this. */
+/** Commands that differ only in numbers give an estimate only with at least this many runs, and at most this spread. */
 const GENERAL_SAMPLES_MIN = 3;
 export const GENERAL_SPREAD_MAX = 2;
 
@@ -77,7 +77,7 @@ export interface Sample {
 }
 
 export interface HistorySnapshot {
-  /** The longest unused first. */
+  /** The least recently used key first. */
   readonly runs: readonly { readonly key: string; readonly samples: readonly Sample[] }[];
   /** For each comparison, the base-2 logarithm of a run's time there divided by the time elsewhere. */
   readonly nodes: readonly { readonly node: NodeId; readonly comparisons: readonly number[] }[];

@@ -2,10 +2,10 @@ import { MIB } from '../../../util/index.ts';
 import { type CommandKey, dropOldest, GENERAL_SPREAD_MAX, KEYS_MAX, spreadOf } from './duration-history.ts';
 
 export const PEAKS_MAX = 5;
-/** Commands that never take more are not remembered: nothing need wait for so little. */
+/** Commands that always use less memory than this are not remembered: no job needs to wait for so little. */
 export const MEMORY_NOTED_BYTES_MIN = 256 * MIB;
 
-/** The longest unused first. */
+/** The stored form of the history, the least recently used key first. */
 export type MemorySnapshot = readonly { readonly key: string; readonly peaks: readonly number[] }[];
 
 /** Remembers how many bytes of memory commands take at their peak. Commands that always take little are not kept. */

@@ -26,7 +26,7 @@ interface Sent {
 
 /**
  * Follows a job from `job.start` until its outcome is known, even if links are lost in between. An attempt with an
- * unknown end is `unresolved` once its job stops waiting. If its node then says that it runs, it is `resumed`: the
+ * unknown end is `unresolved` once its job stops waiting. If its node later reports it running, it is `resumed`: the
  * job's outcome is no longer reported as unknown, until it ends or its node is lost again.
  *
  * O1 A command never runs twice unasked. It is started again only if `job.start` was never written to the link, if its
@@ -50,7 +50,7 @@ export class AttemptWatch {
     this.#search = search;
   }
 
-  /** Queues a job of an earlier daemon. If an attempt was under way, its node is asked instead, once it is in reach. */
+  /** Queues a job from before a restart. If an attempt was under way, asks its node instead, once that is in reach. */
   onRestore(restored: RestoredJob, nowMs: number): void {
     const { submission, attempt, reruns, avoided, lostAt, place } = restored;
     const submittedAtMs = nowMs - restored.queueMs;
@@ -97,7 +97,7 @@ export class AttemptWatch {
     this.#requeueUnstarted({ job, state: job.state }, { code: 'unreachable', text }, nowMs);
   }
 
-  /** Finishes the job, or runs it again if its outcome is lost and it may. A late end is only reported. */
+  /** Finishes the job, or retries it if the attempt was lost and a retry is allowed. A late end is only reported. */
   onEnded(from: NodeId, ended: JobMessageOf<'job.ended'>, nowMs: number): void {
     const unresolved = this.#unresolved.take(ended, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'late', unresolved, ended });
@@ -181,7 +181,7 @@ export class AttemptWatch {
     return { fate: atMs < endsAtMs || atMs >= this.#overdueAtMs(job, startedAtMs) ? 'given_up' : 'ends', atMs };
   }
 
-  /** When a detached job is given up because it was cancelled, or because nobody listens at its node; else infinity. */
+  /** When a detached job is given up early, as it was cancelled or its node refuses connections; else infinity. */
   #earlierEndMs({ place, sinceMs, cancelDeadlineMs }: DetachedState): number {
     const refusedSinceMs = this.#view(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
     const downMs = Math.max(sinceMs + this.#shared.timings.refusedMs, refusedSinceMs + SUSPICION_MS);
@@ -204,7 +204,7 @@ export class AttemptWatch {
     return Math.min(...this.#unresolved.resumed.map(({ away }) => away?.deadlineMs ?? Number.POSITIVE_INFINITY));
   }
 
-  /** Reports resumed attempts whose nodes are lost again. These may end late even so. */
+  /** Reports resumed attempts whose nodes are lost again. They stay unresolved, so their outcome may still arrive. */
   loseResumed(nowMs: number): void {
     for (const resumed of this.#unresolved.resumed) {
       const { unresolved, away } = resumed;
@@ -248,7 +248,7 @@ export class AttemptWatch {
     this.#shared.move(job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, `is being ended on ${at.name}`);
   }
 
-  /** Asks a node that is silent after `job.start` about it. Gives up a cancelled or detached job that is overdue. */
+  /** If `job.start` got no answer, asks the node about the attempt. Gives up an overdue cancelled or detached job. */
   onDeadline(job: OriginJob, state: SentState, nowMs: number): void {
     const { place: at } = state;
     switch (state.kind) {
@@ -303,7 +303,7 @@ export class AttemptWatch {
     if (job?.state.kind !== 'detached' || job.state.asked) return;
     const { state, attempt } = job;
     if (state.cancelDeadlineMs !== null) this.#sendCancel({ job: id, attempt }, state.place.node);
-    // The lid may close again before the answer comes.
+    // The node may be a laptop that goes to sleep again before it answers, so a job with a long wait keeps that wait.
     const longMs = state.cancelDeadlineMs === null ? this.#shared.options.longWaitMs?.(id) : undefined;
     const deadlineMs = nowMs + Math.max(ATTACH_TIMEOUT_MS, longMs ?? 0);
     this.#shared.table.put({ ...job, state: { ...state, asked: true, deadlineMs } });
@@ -390,7 +390,7 @@ export class AttemptWatch {
     this.#addUnresolved({ job: id, attempt: job.attempt, place: state.place, unwanted });
   }
 
-  /** Queues the job again, for another node if possible. `over`: the attempt has ended. @returns false if it may not */
+  /** Queues a retry, on another node if possible. `over`: the attempt has ended. @returns false if none is possible */
   #runAgain({ job, state }: Sent, message: string, over: boolean, nowMs: number): boolean {
     const { place: at } = state;
     const { job: id } = job.submission;
@@ -421,7 +421,7 @@ export class AttemptWatch {
 function lossOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState): string | null {
   if (state.kind === 'cancelling') return null;
   if (outcome.kind === 'unknown') return `${outcome.message} on ${state.place.name}`;
-  // While there is a link, every request to cancel comes by way of the origin.
+  // While a link is up, every cancel passes through the origin. So any other cancel means that the node shut down.
   const isAsked = outcome.kind !== 'cancelled' || (state.kind === 'running' && state.hasEndedAway === true);
   return isAsked ? null : `${state.place.name} ended the command as it went down`;
 }

@@ -17,14 +17,15 @@ export interface NodeView extends LinkSpeed {
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
   /** Whether a link is up; always true for this node itself. */
   readonly reachable: boolean;
-  /** Since when all its known addresses refuse connections, so that nobody listens there. Absent if they don't. */
+  /** Since when all its known addresses have refused connections, which means that its daemon is down. Else absent. */
   readonly refusedSinceMs?: number;
   /** The node's daemon closed the last link because it was told to stop. */
   readonly stopped?: true;
   /** Why it shares no protocol version with this node, as a phrase to follow its name. Absent if it shares one. */
   readonly mismatch?: string;
-  /** Commands there see projects at the paths that these have here. */
+  /** Whether commands on that node see a project at the same path as on this node. */
   readonly ownPaths: boolean;
+  /** Whether the roles allow this node to submit jobs, and that node to run them. */
   readonly acceptsOurs: boolean;
   readonly mayUndrain?: true;
 }
@@ -37,7 +38,7 @@ export interface UnheardMember {
 }
 
 export interface Candidate extends NodeView {
-  /** Our own reservations under way, which its load can't show yet. */
+  /** How many slot requests of this origin to the node are unanswered. The node's load can't show them yet. */
   readonly inFlight: number;
 }
 
@@ -47,7 +48,7 @@ export interface Rejection {
   readonly reasons: readonly Reason[];
   /** Whether `--os any` alone would make it a candidate. */
   readonly relaxable: boolean;
-  /** Whether it is only silent, out of reach or short of memory, so that it may take the job in a moment. */
+  /** Whether the rejection is temporary: the node is only silent, out of reach or short of memory. */
   readonly passing: boolean;
   /** Present if `drain` is the only lasting obstacle, so that the node may take the job after `undrain`. */
   readonly drained?: true;
@@ -62,17 +63,17 @@ export function committedSlots(node: Candidate): number {
   return Math.max(running - slotless, node.facts.slots - free) + node.inFlight;
 }
 
-/** Whether the node would now run one more job beside its slots, as far as we know. */
+/** Whether the node would now accept one more job that needs no slot, as far as we know. */
 export const hasSlotlessCapacity = ({ load, inFlight }: Candidate): boolean =>
   load?.jobs_slotless !== undefined && load.jobs_slotless + inFlight < SLOTLESS_MAX;
 
-/** The node's memory for a further command, if that is less than `neededBytes`; null if it suffices or is unknown. */
+/** The memory that the node has left for another command, if less than `neededBytes`; null if enough or unknown. */
 export function tightMemory({ load }: Candidate, neededBytes = 0): number | null {
   const usableBytes = load?.memory_room_bytes;
   return usableBytes === undefined || usableBytes >= neededBytes ? null : usableBytes;
 }
 
-/** Free slots as far as we know; may be negative where we ask more than there is. */
+/** Free slots as far as we know; negative if we have requested more slots than are free. */
 export function freeSlots(node: Candidate): number {
   return node.load === null ? 0 : Math.min(node.load.slots_free, node.facts.slots) - node.inFlight;
 }

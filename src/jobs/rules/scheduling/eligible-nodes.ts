@@ -9,7 +9,7 @@ import { isChosen, type PlacementRequest, whatKeepsHere } from '../../../command
 import { reasonOf, textOf } from '../../../protocol/refusal-reasons.ts';
 import type { Expectation } from './score.ts';
 
-/** A command known to take less here is not worth sending away: the way there and back costs about as much. */
+/** A command known to take fewer seconds than this here is not sent away: sending it costs about as much time. */
 const SHORT_S = 1;
 
 const STAYS_HERE = ', but stays here: ';
@@ -65,7 +65,7 @@ export function choose(
   return { ...chooseCapable(assessed, self, request, took, note), othersStayOut: null };
 }
 
-/** Picks a node deterministically, so that a project's first container commands share one even if they race. */
+/** Always picks the same node (most cores), so that a project's first container commands share it even if they race. */
 function chooseForContainers(assessed: readonly Assessment[], self: Candidate, request: PlacementRequest): Choice {
   const { nodes, why } = chooseCapable(assessed, self, request, null, '');
   const [largest] = nodes.toSorted((one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1));
@@ -99,7 +99,7 @@ function chooseCapable(
     return { nodes: capable, why: `${label}; ${among}${known}${note}` };
   }
   const here = assessed.find((item) => item.node.isSelf);
-  // Here "command not found" would hide why a container command can't go to the node that has its tool.
+  // A container command is not run here: "command not found" would hide why it can't go to the node with its tool.
   if (here === undefined || here.hard.length > 0 || request.mustLeave === 'containers')
     return { nodes: [], why: label };
   const missing = textOf(here.tools);
@@ -120,7 +120,7 @@ function followProducts(
   const reasons = reasonsOf(there);
   const { name } = there.node;
   if (reasons.length > 0) {
-    // What keeps the command here is in the route already.
+    // The route text already says what keeps the command here, so that reason is not repeated.
     const ofNode = reasons.filter(({ code }) => code !== workspace?.staysHere?.code);
     const why = ofNode.length === 0 ? '' : `, which ${textOf(ofNode)}`;
     return { note: `; ${named} are on ${name}${why}` };

@@ -6,7 +6,7 @@ import { versionHere, versionOf } from './requirements.ts';
 /** What a command finds on a node, once the node's version managers have given it the versions that fit best. */
 export interface Fitted {
   readonly facts: Facts;
-  /** Those versions, named as in the node's facts: `node@22.1.0`. */
+  /** The versions that the managers are to provide, named as in the node's facts: `node@22.1.0`. */
   readonly installed: readonly string[];
   /** The versions that still don't fit, as phrases to follow the node's name in a message. */
   readonly differs: readonly string[];

@@ -1,10 +1,10 @@
 import { assert, type JobId, RecentMap } from '../../../util/index.ts';
 
-/** Each time that a job has waited this long, its priority rises by 1, up to the highest that waits. */
+/** Each time a job has waited this long, its priority rises by 1, up to the highest priority in the queue. */
 export const AGING_MS = 10_000;
 
 const SUBMITTERS_KNOWN_MAX = 1024;
-/** A new submitter counts as having waited this many turns. If it went first, many new shells could starve others. */
+/** A new submitter counts as having waited this many turns. If it always went first, new shells could starve others. */
 export const NEWCOMER_TURNS = 32;
 
 export interface Waiting {
@@ -27,7 +27,7 @@ interface Head {
   readonly waiting: Waiting;
   readonly lane: readonly Waiting[];
   readonly index: number;
-  /** Its priority, raised by its wait. */
+  /** The job's priority, raised by the time that it has waited. */
   readonly rank: number;
   /** Shared by all lanes of its submitter. */
   readonly submitter: { turn: number };
@@ -35,7 +35,7 @@ interface Head {
 
 /**
  * Orders waiting jobs: the highest priority first, then the submitter whose last turn is longest ago, then the job that
- * came first. Waiting raises a job's priority, at most to the highest that waits, so that none waits for ever.
+ * came first. Waiting raises a job's priority, at most to the highest in the queue, so that no job waits for ever.
  */
 export class JobQueue {
   readonly #lines = new Map<string, SubmitterLine>();
@@ -86,7 +86,7 @@ export class JobQueue {
     if (line.lanes.size === 0) this.#lines.delete(waiting.submitter);
   }
 
-  /** Removes a job whose turn has come, so others are next. Call `settled` once it will not come back. */
+  /** Removes a job and uses up its submitter's turn. Call `settled` once the job can no longer return to the queue. */
   take(waiting: Waiting): void {
     const line = this.#lines.get(waiting.submitter);
     assert(line !== undefined, 'a job was taken that is not in the queue');
@@ -112,7 +112,7 @@ export class JobQueue {
     return order;
   }
 
-  /** Plays the next turns without changing the queue. */
+  /** Simulates the next `count` turns without changing the queue. */
   #computeOrder(nowMs: number, count: number): Waiting[] {
     const lines = [...this.#lines.values()];
     const highest = Math.max(...lines.flatMap(({ lanes }) => [...lanes.keys()]));

@@ -7,21 +7,22 @@ export interface OriginJob {
   readonly submission: Submission;
   readonly sequence: number;
   readonly submittedAtMs: number;
+  /** Equal for jobs that placement treats alike, so that one placement can serve all of them. */
   readonly signature: string;
   readonly state: OriginJobState;
   /** Number of the attempt, from 1. Rises when an executor says that it did not start, and with each re-run. */
   readonly attempt: number;
   /** Refusals that are final for this job, by node. */
   readonly refusals: ReadonlyMap<NodeId, readonly Reason[]>;
-  /** How often the job's files did not get to a node for a reason that may pass. */
+  /** By node, how often sending the job's files has failed. Too many failures count as a final refusal. */
   readonly syncFailures: ReadonlyMap<NodeId, number>;
   /** Nodes where an attempt was lost. They are not asked while another node could take the job. */
   readonly avoided: readonly NodeId[];
   /** A text for each attempt that was lost and followed by another. Their number counts against the retries. */
   readonly reruns: readonly string[];
-  /** Where the last lost attempt was, or null. Its unknown outcome is the job's if no node can take the job again. */
+  /** Where the last lost attempt ran, or null. If no node can take the job again, the job's outcome is unknown. */
   readonly lostAt: AttemptPlace | null;
-  /** Until then the job waits for nodes: this node has just started, or a link was lost while files were sent. */
+  /** Until then the job waits even if no node can take it: after a restart, or a link lost while files were sent. */
   readonly patientUntilMs: number;
   /** Since when no node could take it; null while one can, or could after `undrain`. */
   readonly impossibleSinceMs: number | null;

@@ -16,17 +16,17 @@ export interface PlacementContext {
   readonly random: Random;
   readonly refusals?: ReadonlyMap<NodeId, readonly Reason[]>;
   readonly history?: JobHistory;
-  /** Given for a job that waits for a slot. Without it no node is passed over for being slow. */
+  /** Set for a job that waits for a slot. Without it, no node is skipped for being slow. */
   readonly backlog?: Backlog;
 }
 
 export interface Assessment {
   readonly node: Candidate;
-  /** State, link, roles, stated requirements, the project's files, earlier refusals. These always bind. */
+  /** Reasons that always exclude the node: state, link, roles, stated requirements, project files, earlier refusals. */
   readonly hard: readonly Reason[];
-  /** Missing programs of the command. These bind on other nodes only, since here the shell itself reports them. */
+  /** Programs of the command that the node lacks. They exclude only other nodes: here the shell itself reports them. */
   readonly tools: readonly Reason[];
-  /** The same-platform rule, and that builds come home. It binds automatic routing to other nodes. */
+  /** The node has another platform, or its builds could not come home. These reasons affect only automatic routing. */
   readonly platform: readonly Reason[];
 }
 
@@ -61,7 +61,7 @@ export function assessNode(
   };
 }
 
-/** The reasons that `any` system overrides: the same-platform rule, or else that a build would stay on that node. */
+/** The reasons that `--os any` overrides: the same-platform rule, or else that a build could not come home. */
 function placeReasons(node: Candidate, self: Candidate, request: PlacementRequest, rules: ToolRules): Reason[] {
   const reasons = platformReasons(request, self.facts, node.facts, rules);
   if (reasons.length > 0 || request.requires.os === 'any' || request.workspace?.buildsInVain(node.id) !== true)

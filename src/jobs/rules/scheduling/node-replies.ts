@@ -4,7 +4,7 @@ import { freeSlots, hasSlotlessCapacity, type Candidate, type NodeView } from '.
 import type { JobTable } from './job-table.ts';
 import type { Submission } from './origin-job.ts';
 
-/** A node that refused is asked again once it reports a free slot at least this much later, or by `job.slot_free`. */
+/** A node that refused is asked again after `job.slot_free`, or if a load report this much later shows a free slot. */
 const ASK_AGAIN_MS = 250;
 /** A nested job that could not borrow its parent's slot asks for it again after this. */
 const LEND_AGAIN_MS = 500;
@@ -16,9 +16,9 @@ export class NodeReplies {
   readonly #loads = new Map<NodeId, { readonly load: Load; readonly atMs: number }>();
   /** Nodes that will send `job.slot_free`, with the time of their refusal; the oldest first. */
   readonly #waitingAt = new Map<NodeId, number>();
-  /** What nodes last said of why they had no slot, to follow their names. */
+  /** Each node's last reason for having no slot, as a phrase to follow its name in a message. */
   readonly #whyFull = new Map<NodeId, string>();
-  /** Nodes that refused a job which needs no slot. Until the next retry, such jobs ask them only as others would. */
+  /** Nodes that refused a slotless job. Until the next retry, slotless jobs ask them only when ordinary jobs would. */
   readonly #fullForSlotless = new Set<NodeId>();
   readonly #lendAskedAt = new RecentMap<JobId, number>(LENDS_KEPT_MAX);
 
@@ -103,7 +103,10 @@ export class NodeReplies {
     for (const node of [...this.#waitingAt.keys()].slice(0, count)) this.#waitingAt.delete(node);
   }
 
-  /** If no slot is known to be free, one request at a time. After a refusal, none until one is free or a retry due. */
+  /**
+   * Whether to ask the node for a slot now. A node without a known free slot gets one request at a time. After a
+   * refusal it gets none, until it reports a free slot or a retry is due.
+   */
   isWorthAsking(node: Candidate, slotless = false): boolean {
     if (node.facts.slots === 0 || !node.reachable || node.state !== 'alive') return false;
     if (slotless && hasSlotlessCapacity(node) && !this.#fullForSlotless.has(node.id)) return true;
@@ -115,7 +118,7 @@ export class NodeReplies {
 
 const REASONS_MAX = 1024;
 
-/** Equal for jobs that wait for the same holders. A nested job may share the lock for which others wait. */
+/** Equal for jobs that compete for the same locks. It includes the parent, since a nested job may share its lock. */
 const keyOf = ({ placement, terms }: Submission): string => `${placement.locks?.join()} ${terms?.parent}`;
 
 /**
@@ -145,7 +148,7 @@ class LockWaits {
     return this.#reasons.get(`${node} ${keyOf(job)}`) ?? null;
   }
 
-  /** The node also stays closed while a job awaits its answer, or the next one could overtake that job. */
+  /** Whether the node must not be asked for the job's locks now; also while a request is open, so none overtakes it. */
   isClosed(node: NodeId, job: Submission, table: JobTable): boolean {
     if (job.placement.locks === undefined) return false;
     const asker = this.#lastAsker.get(`${node} ${keyOf(job)}`);
@@ -153,7 +156,7 @@ class LockWaits {
     return isAsking || this.#asked.get(node)?.has(keyOf(job)) === true;
   }
 
-  /** A lock may have come free at this node or, without one, at any. */
+  /** Allows asking for locks again, as one may have become free: at this node or, without `node`, at all nodes. */
   reopen(node?: NodeId): void {
     if (node === undefined) this.#asked.clear();
     else this.#asked.delete(node);

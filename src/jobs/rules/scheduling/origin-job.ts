@@ -15,7 +15,7 @@ export interface JobTerms {
   /** The job that submitted this one. It runs at this node and may lend its slot. */
   readonly parent: JobId | null;
   readonly timeoutMs?: number | null;
-  /** It is an item of a batch, which should outlast the restart of a node. */
+  /** The job is an item of a batch, so it waits for a node that restarts instead of being refused at once. */
   readonly isOfBatch?: boolean;
 }
 
@@ -108,7 +108,7 @@ export interface DetachedState {
   readonly endsAtMs: number;
   /** `job.attach` was sent over the present link. */
   readonly asked: boolean;
-  /** Set once the job is cancelled: when the client is told that nobody knows whether the command has ended. */
+  /** Set once the job is cancelled: at this time the client is told that nobody knows whether the command has ended. */
   readonly cancelDeadlineMs: number | null;
   readonly deadlineMs: number;
 }
@@ -169,7 +169,7 @@ export type JobResult = JobEnd & {
   readonly attempts: number;
   /** From submission until the job's slot was asked for, or until the end if it got none. */
   readonly queueMs: number;
-  /** From then until the process existed, without `syncMs`; 0 if it never did. */
+  /** From the slot request until the command was spawned, without `syncMs`; 0 if it was never spawned. */
   readonly dispatchMs: number;
   readonly syncMs: number;
   readonly route: string;
@@ -184,10 +184,10 @@ export type OriginEffect =
       readonly to: NodeId;
       readonly message: JobMessageOf<'job.reserve' | 'job.release' | 'job.cancel'>;
     }
-  /** Send the project's files there, then answer `synced` or `sync_failed`. `place.cwd` means nothing yet. */
+  /** Send the project's files to the node, then answer `synced` or `sync_failed`. `place.cwd` is not valid yet. */
   | { readonly kind: 'sync'; readonly job: JobId; readonly attempt: number; readonly place: AttemptPlace }
   | (LeaseKey & { readonly kind: 'sync_abort'; readonly node: NodeId })
-  /** Journal it, open the streams and send `job.start`. */
+  /** Write the attempt to the journal, open the streams and send `job.start`. */
   | { readonly kind: 'start'; readonly job: JobId; readonly attempt: number; readonly place: AttemptPlace }
   /** Send `job.attach`: with streams if a client reads the job, without them for an unresolved or durable one. */
   | (AttemptKey & { readonly kind: 'attach'; readonly place: AttemptPlace; readonly unresolved: boolean })

@@ -24,7 +24,7 @@ const PLACES_REPORTED_AGAIN_MAX = 64;
 export interface OriginOptions {
   readonly nodes: () => readonly NodeView[];
   readonly unheard?: () => readonly UnheardMember[];
-  /** When this node has had time for its first links. Until then, jobs that no node can take wait for more members. */
+  /** The time by which a starting node should have its first links. Until then, a job that no node can take waits. */
   readonly settledAtMs?: () => number;
   readonly rules: ToolRules;
   readonly timings?: Timings;
@@ -105,7 +105,7 @@ export class OriginState {
     this.emit({ kind: 'state', job, state, detail });
   }
 
-  /** Tells the user the job's place in the queue and why it waits, if it does and this is news. */
+  /** If the job is queued, tells the user its position and why it waits, unless that is unchanged. */
   announceWaiting(id: JobId, nowMs: number): void {
     const job = this.table.get(id);
     if (job?.state.kind === 'queued') this.#announcePlace(job, this.table.placeOf(id, nowMs, PLACES_REPORTED_MAX));

@@ -58,6 +58,7 @@ export class Origin {
     return this.#search.mayChangeWithLinks(placement, nowMs);
   }
 
+  /** How many queued jobs could run only on that node, and so would be stuck if it were drained. */
   strandedBy(node: NodeId, nowMs: number): number {
     return this.#search.strandedBy(node, nowMs);
   }
@@ -108,7 +109,7 @@ export class Origin {
     return effects;
   }
 
-  /** A transfer of files fails at the latest when the link is closed, so the times of transfers are upper bounds. */
+  /** What becomes of a job on a silent node. A file transfer's time is an upper bound: it fails as the link closes. */
   #prospectOf(id: JobId, silentSinceMs: number): Prospect | null {
     const closedAtMs = silentSinceMs + LINK_CLOSED_MS_MAX;
     const job = this.#shared.table.get(id);
@@ -197,7 +198,7 @@ export class Origin {
     }
   }
 
-  /** Finishes a job that was not started. Else has its command ended, and waits some time for the node to say so. */
+  /** Cancels a job: at once if it has not started, else by asking its node, and waiting a while for the answer. */
   #onCancel(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
     if (job === undefined) return this.#watch.onCancelResumed(id);

@@ -1,6 +1,6 @@
 // Picks the nodes to ask for a slot. It collects each node's reasons against the job (`node-objections.ts`), narrows
 // the rest by the command's class (`eligible-nodes.ts`), and orders them by estimated finish (`ranking.ts`). A `route`
-// is the sentence that tells the user why a node was chosen. An "unheard" member is one without any report since the
+// is the sentence that tells the user why a node was chosen. An "unheard" member has sent no report since this node's
 // start.
 import type { ErrorCode, NodeId } from '../../../util/index.ts';
 import { assert, formatDuration, ID_CHARS_SHOWN, MS_PER_SECOND } from '../../../util/index.ts';
@@ -96,7 +96,7 @@ function placeOn(
 
 function placeAutomatically(self: Candidate, request: PlacementRequest, context: PlacementContext): Placement {
   const strict = context.nodes.map((node) => assessNode(node, self, request, context));
-  // A job that has to leave takes a node of another platform, unless one of this platform can run it.
+  // A job that can't run on this machine may go to another platform, but only if no node of this one can run it.
   const isAnyPlatform = request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
   const assessed = isAnyPlatform ? strict.map((item) => (isEquipped(item) ? { ...item, platform: [] } : item)) : strict;
   const expected = expectedOf(self, request, context);
@@ -213,7 +213,7 @@ function routeNotes(
   refusals: ReadonlyMap<NodeId, readonly Reason[]> | undefined,
 ): string {
   const isRefused = (node: Rejection): boolean => refusals?.has(node.id) === true;
-  // What keeps the job here, whatever the node, is in the route already.
+  // A reason that keeps the job here whatever the other node is, is in the route text already and is not repeated.
   const isKeptOutByFiles = (node: Rejection): boolean =>
     whatKeepsHere(request) === null &&
     !isRefused(node) &&

@@ -10,12 +10,12 @@ export interface Scored {
 
 /** Scores that differ less than this from the best count as equal, because estimates are not more exact. */
 const TIE_SHARE = 0.1;
-/** Places for which ties are resolved. No job asks more nodes in one go. */
+/** Ties are resolved only for this many top ranks, since no job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
 
 /**
  * Sorts nodes, the best first. Nodes without a free slot come last, because they would refuse. Just before them come
- * nodes that are overloaded, or have less free memory than earlier runs took. Within a group the estimated finish time
+ * nodes that are overloaded, or have less free memory than earlier runs took. Within a tier the estimated finish time
  * decides. Near ties go to the lowest share of taken slots, then to the fewest bytes to send, then to chance.
  */
 export function rank(jobClass: JobClass, nodes: readonly Candidate[], expected: Expectation, random: Random): Scored[] {
@@ -24,7 +24,7 @@ export function rank(jobClass: JobClass, nodes: readonly Candidate[], expected: 
   return tiers.flatMap((items) => order(items, random));
 }
 
-/** The group of `rank`: 0 comes first, 1 is overloaded or short of memory, 2 has no free slot. */
+/** A node's tier in `rank`: 0 comes first, 1 is overloaded or short of memory, 2 has no free slot. */
 function tierOf({ node, score }: Scored, { memoryPeakBytes = 0 }: Expectation): 0 | 1 | 2 {
   if (score.slots <= 0) return 2;
   const isShort = node.load !== null && node.load.memory_available_bytes < memoryPeakBytes;
@@ -56,7 +56,7 @@ function order(items: readonly Scored[], random: Random): Scored[] {
 }
 
 export interface Backlog {
-  /** Jobs that wait at this origin beside this one. */
+  /** How many other jobs wait at this origin. */
   readonly jobs: number;
   /** For how long this job has been waiting for a faster node although a slow one is free. */
   readonly passedOverMs: number;

@@ -8,9 +8,9 @@ import type { OriginState } from './origin-state.ts';
 export const CHECK_MS = 500;
 /** A node is silent once so many probes in a row have had no answer: two seconds after the last byte. */
 const PROBES_MAX = 3;
-/** The daemon of a crowded machine may stand still for two seconds, so such a node gets five. */
+/** The daemon of a heavily loaded ("crowded") machine may stall for two seconds, so such a node gets five seconds. */
 const CROWDED_PROBES_MAX = 9;
-/** A machine is crowded if more processes than this want each of its cores. */
+/** A machine is crowded if its one-minute load average per core is above this. */
 const CROWDED_LOAD_PER_CORE = 3;
 /** If a check comes this late, this process has stalled, and answers may be waiting unread. */
 const LATE_MS = CHECK_MS / 2;
@@ -29,7 +29,7 @@ export interface Prospect {
 type ProspectOf = (job: JobId, silentSinceMs: number) => Prospect | null;
 
 interface Contact {
-  /** When the last byte came, or when the watch began or this process last stood still, if that was later. */
+  /** The latest of: the node's last byte, the start of this watch, and the last stall of this process. */
   sinceMs: number;
   heardAtMs: number | null;
   probes: number;
@@ -39,7 +39,7 @@ interface Contact {
 /**
  * Notices that a node with jobs of this origin is out of reach, usually in two seconds, long before its link is closed.
  *
- * O7 A node counts as silent only after probes that this process has sent and waited for without standing still. The
+ * O7 A node counts as silent only after probes that this process has sent and waited for without stalling itself. The
  * deadline that a client is told is the deadline that `AttemptWatch` keeps.
  */
 export class ReachWatch {

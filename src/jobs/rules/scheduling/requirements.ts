@@ -6,7 +6,7 @@ import type { Facts, Load } from '../../../protocol/facts.ts';
 import type { Requirements } from '../../../protocol/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 
-/** Requirements left open (`null`) are checked by `platformReasons`. Free memory is checked only with `load`. */
+/** Lists unmet requirements. `platformReasons` checks those left `null`. Free memory is checked only with `load`. */
 export function requirementReasons(
   requires: Requirements,
   facts: Omit<Facts, 'name' | 'slots' | 'version'>,
@@ -37,7 +37,7 @@ export function requirementReasons(
   return reasons;
 }
 
-/** `tool:NAME`, `gpu`, `label:K=V`, `label:K`. Returns what is missing, for people, or null. */
+/** Checks a capability (`tool:NAME`, `gpu`, `label:K=V`, `label:K`). Returns a text on what is missing, or null. */
 function capabilityMissing(
   capability: string,
   facts: Pick<Facts, 'gpus' | 'labels'>,
@@ -69,7 +69,7 @@ export function versionHere(
   return Object.hasOwn(versionsHere, tool) ? (versionsHere[tool] ?? '') : versionOf(here, tool);
 }
 
-/** Whether the user named a system, `any` system, or an architecture. Only stated requirements bind then. */
+/** Whether the user named an OS (or `any`) or an architecture. The same-platform rule is then switched off. */
 const isRelaxed = ({ os, arch }: Requirements): boolean => os !== null || (arch !== null && arch !== 'any');
 
 /** Reasons by the same-platform rule: OS, architecture, known versions of tools, pins. None if it is relaxed. */

@@ -21,7 +21,7 @@ export interface ScoreTerms {
 
 /** What is expected of a job before it is known where it runs. */
 export interface Expectation {
-  /** On this node, idle. */
+  /** The expected run time in seconds on this node, if it is idle. */
   readonly hereS: number;
   readonly source: 'history' | 'class';
   readonly coresHere: number;
@@ -39,10 +39,10 @@ const PROFILES = {
   light: { durationS: 1, coresUsed: 1, parallelShare: 0 },
 } as const;
 
-/** A fully busy node still gives a newcomer its share of the scheduler. */
+/** Even on a fully busy node, the OS scheduler gives a new process some CPU time: at least this share is assumed. */
 const IDLE_SHARE_MIN = 0.02;
 
-/** How fast files are read, compressed and written. A link counts if it was measured to be slower. */
+/** How fast files are read, compressed and written. A link's measured speed is used instead if it is lower. */
 const SYNC_BYTES_PER_S = 25e6;
 /** The round trips of a job without files, in a project that the node has, and with files to send. */
 const ROUND_TRIPS = { noFiles: 2, unchanged: 3, edited: 4 };

@@ -1,5 +1,5 @@
 // No node knows all free slots, so an origin asks: it sends `job.reserve` to the best node, and after a refusal to the
-// next. A full node sends `job.slot_free` later. A refusal is "passing" if waiting may help, and otherwise final. Jobs
+// next. A full node sends `job.slot_free` later. A refusal is "passing" (temporary) if waiting helps, else final. Jobs
 // with one `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's
 // slot.
 import { assert, formatSize, isBroughtBy, type JobId, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
@@ -88,7 +88,7 @@ export class SlotSearch {
     return entered;
   }
 
-  /** Queues a new job. Refuses it if the queue is full, or if no node can take it, unless links are still to come. */
+  /** Queues a new job. Refuses it if the queue is full, or if no node can take it and no further link is expected. */
   onSubmit(submission: Submission, nowMs: number): void {
     const { table } = this.#shared;
     assert(table.get(submission.job) === undefined, 'a job id was submitted twice');
@@ -152,7 +152,7 @@ export class SlotSearch {
     else this.reconsider(message.job, nowMs);
   }
 
-  /** Checks a queued job again after a change. Ends it if no node can take it any more, unless that may pass. */
+  /** Checks a queued job again after a change. Refuses it if no node can take it any more, unless that is temporary. */
   reconsider(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
     if (job?.state.kind === 'queued') this.#check(job, this.#placementOf(job, this.#shared.candidates(), nowMs), nowMs);
@@ -186,7 +186,7 @@ export class SlotSearch {
     this.#askInOrder(() => table.queued(nowMs, this.#lookAhead), false, nodes, nowMs);
   }
 
-  /** Jobs that wait for locks don't count, or enough of them would hide all others. */
+  /** How far into the queue to look. Jobs with locks extend it, or many of them would hide all jobs behind them. */
   get #lookAhead(): number {
     return LOOK_AHEAD_JOBS_MAX + this.#shared.table.lockingCount;
   }
@@ -262,7 +262,7 @@ export class SlotSearch {
     const { slotless } = job.submission.placement;
     const worth = new Set(nodes.filter((node) => replies.isWorthAsking(node, slotless)).map((node) => node.id));
     const fresh = placement.ordered.filter(({ id }) => !job.avoided.includes(id));
-    // A nested job without a slot stays here if it can: only here can its own jobs borrow its parent's slot.
+    // A slotless nested job stays here if it can: only here can the jobs that it submits borrow its parent's slot.
     const here = slotless && termsOf(job).parent !== null ? fresh.filter(({ isSelf }) => isSelf) : [];
     const open = ([here, fresh].find(({ length }) => length > 0) ?? placement.ordered).filter(
       ({ id }) => worth.has(id) && !tried.includes(id) && !replies.locks.isClosed(id, job.submission, table),
@@ -326,7 +326,7 @@ export class SlotSearch {
     this.#linkLostAtMs.set(node, nowMs);
   }
 
-  /** The wait for a node that may be restarting counts from the loss of its link, so a whole batch waits only once. */
+  /** Whether the job waits for a link. A node's restart is timed from its link's loss, so a batch waits only once. */
   #waitsForLinks(job: OriginJob, placement: Impossible, nowMs: number): boolean {
     const { timings, options } = this.#shared;
     const mayBeRestarting = ({ id, reasons }: Rejection): boolean => {
@@ -344,7 +344,7 @@ export class SlotSearch {
     this.#shared.noteWhy(job, { text: whyWaitingText(job, placement, this.#shared.replies), nodes });
   }
 
-  /** Ends a queued job that no node can take, unless that may pass. @returns the job as it is now, or null if ended */
+  /** Refuses a queued job that no node can take, unless that is temporary. @returns the updated job; null if refused */
   #check(job: OriginJob, placement: Placement, nowMs: number): OriginJob | null {
     const { impossibleSinceMs: sinceMs } = job;
     const keep = (changed: OriginJob): OriginJob => {
@@ -410,7 +410,7 @@ interface Asked {
   readonly attempt: number;
   readonly dryRun: boolean;
   readonly isSelf: boolean;
-  /** The versions that the node's managers are to give. */
+  /** The tool versions that the node's version managers (nvm, pyenv, …) are to provide. */
   readonly installed?: readonly string[] | undefined;
   readonly spared?: readonly string[] | undefined;
   readonly ancestors?: readonly JobId[] | undefined;
@@ -445,7 +445,7 @@ export function reserveMessage(
   };
 }
 
-/** The programs that the node must have. If the user named it, those that this node lacks as well are left out. */
+/** The programs that the executor must have. If the user named the executor, those missing here too are left out. */
 function toolsWanted({ placement: { target, tools, toolsHere } }: Submission, installed: readonly string[]): string[] {
   const wanted = target.kind === 'node' ? tools.filter((tool) => toolsHere.includes(tool)) : tools;
   const others = wanted.filter((tool) => tool.length <= TOOL_CHARS_MAX && !isBroughtBy(installed, tool));
@@ -453,8 +453,8 @@ function toolsWanted({ placement: { target, tools, toolsHere } }: Submission, in
 }
 
 /**
- * Whether a group has waited long although a node might take its items one by one. Its batch sends them so once the
- * group is refused. Otherwise that node would stay idle, and for ever if an item that runs waits for one of these.
+ * Whether a group has waited long although a node might take its items singly. If the group is refused, its batch
+ * resubmits them singly. Otherwise that node would stay idle, even for ever if a running item waits for a queued one.
  */
 function isBetterApart(
   { submission, submittedAtMs, refusals }: OriginJob,

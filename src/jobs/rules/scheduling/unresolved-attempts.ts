@@ -12,7 +12,7 @@ export interface ResumedAttempt {
 /** Tracks attempts with an unknown outcome, the oldest first, to ask their nodes when these return. */
 export class UnresolvedAttempts {
   readonly #attempts = new Map<string, UnresolvedAttempt>();
-  /** Those that still run, as their nodes have said. */
+  /** The unresolved attempts that their nodes have since reported as still running. */
   readonly #resumed = new Map<string, ResumedAttempt>();
 
   /** @returns the oldest attempt, if it was dropped to make room */
@@ -40,7 +40,7 @@ export class UnresolvedAttempts {
     return [...this.#resumed.values()];
   }
 
-  /** The node says that the attempt runs. One that is to be ended is not resumed. @returns false if not tracked */
+  /** Marks an attempt that its node reports running as resumed, unless it is unwanted. @returns false if not tracked */
   resume(key: AttemptKey, from: NodeId): boolean {
     const name = attemptName(key);
     const unresolved = this.#attempts.get(name);
@@ -58,7 +58,7 @@ export class UnresolvedAttempts {
     this.#resumed.set(attemptName(unresolved), { unresolved, away: { sinceMs, deadlineMs } });
   }
 
-  /** From now on a resumed attempt is ended whenever its node is back. */
+  /** Notes that the attempt is to be cancelled: from now on its node is told to end it whenever it reconnects. */
   markUnwanted(unresolved: UnresolvedAttempt): void {
     const name = attemptName(unresolved);
     const resumed = this.#resumed.get(name);
