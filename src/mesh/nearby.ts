@@ -3,7 +3,7 @@ import type { PeerHint } from './discovery/discovery-interface.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 
 const NEARBY_MAX = 64;
-/** A machine that vanished without a goodbye is noticed when all are asked, at least once in two hours. */
+/** Discovery queries all machines at least every two hours, so one that was silent for this long is gone. */
 const NEARBY_MS = 2.5 * HOUR_MS;
 
 interface Seen {
@@ -31,7 +31,7 @@ export class NearbyMachines {
     this.#seen.delete(id);
   }
 
-  /** Machines that were announced lately. @param taken addresses of members, which may have joined with another key */
+  /** Lists recently announced machines. @param taken addresses to omit: members', which may have a new key by now */
   list(nowMs: number, taken: ReadonlySet<string> = new Set()): { readonly name: string; readonly address: string }[] {
     return [...this.#seen.values()]
       .filter(({ address, atMs }) => nowMs - atMs <= NEARBY_MS && !taken.has(address))

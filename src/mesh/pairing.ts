@@ -1,3 +1,4 @@
+// Pairing is how a machine joins a mesh: it proves that it knows an invitation's secret, and gets a signed grant.
 import { makeInviteSecret, checkPairProof, makePairProof } from './identity/pair-proof.ts';
 import { type Identity, signGrant, verifySet } from './identity/signatures.ts';
 import { type Logger, MeshError, ownCommand } from '../util/index.ts';
@@ -38,7 +39,7 @@ export class Inviter {
     this.#log = log;
   }
 
-  /** The newcomer's grant lasts `termMs`, or for ever. @throws MeshError `not_permitted`, `limit`, `bad_argument` */
+  /** Makes a token for a grant of `termMs`, or for ever. @throws MeshError `not_permitted`, `limit`, `bad_argument` */
   invite(ttlMs: number, admin: boolean, termMs?: number): { readonly token: string; readonly expiresInMs: number } {
     const mesh = this.#mesh();
     const inviter = this.#identity.nodeId;
@@ -85,7 +86,7 @@ export class Inviter {
       return refusal('not_permitted', 'the inviting node is no admin of its mesh any more');
     if (redeemed.value.grant === null) {
       const grant = this.#makeGrant(mesh, request, context, redeemed.value);
-      // The grant contains the joiner's words. If it were malformed, no node could read the roster any more.
+      // The grant contains fields that the joiner sent. A malformed one would make the roster unreadable for all.
       if (!statementSchema.safeParse(grant.statement).success) {
         const why = 'the invitation offers none of the roles asked for, or this key is not Ed25519';
         return refusal('not_permitted', why);

@@ -6,7 +6,7 @@ import { formatHostPort } from '../settings/config-schema.ts';
 
 const PEERS_MAX = 1024;
 const ADDRESSES_MAX = 16;
-/** Heartbeats come late when a machine is busy. The fastest of the last ones tells the difference of the clocks best. */
+/** A busy machine delays heartbeats. Of this many recent ones, the least delayed gives the best clock offset. */
 const CLOCK_SAMPLES_MAX = 8;
 
 /** The reasons with which a daemon of any release closes its links after `down`, or a signal to end. */
@@ -25,7 +25,7 @@ export class PeerDiagnostics {
   readonly #overloadedSince = new RecentMap<NodeId, number>(PEERS_MAX);
   readonly #stopped = new RecentMap<NodeId, true>(PEERS_MAX);
 
-  /** @param target the peer's id, or `targetOf` an address from `--peer` @param failure null: it answered */
+  /** Records a dial. @param target the peer's id, or `targetOf` a `--peer` address @param failure null on success */
   dialled(target: string, address: Address, failure: DialFailure | null): void {
     const answers = this.#dials.use(target, () => new RecentMap(ADDRESSES_MAX));
     const at = formatHostPort(address);

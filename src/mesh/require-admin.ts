@@ -19,7 +19,7 @@ export function requireAdmin(mesh: NamedMembers, self: NodeId, action: string): 
   throw new MeshError('not_permitted', `only an admin can ${action}${who}; nothing was changed`);
 }
 
-/** How a mesh gets a second admin. @param members the names of those without that role */
+/** Advice for the user on how to add a second admin. @param members the names of the members that are no admins */
 export function secondAdminAdvice([member]: readonly string[]): string {
   if (member === undefined) return `\`${ownCommand('invite --admin')}\` lets another one in`;
   return `\`${ownCommand(`promote ${member}`)}\` makes ${member} an admin, too`;

@@ -38,7 +38,7 @@ export function nextIncarnation(path: string, log: Logger): number {
   return incarnation;
 }
 
-/** On the disk when it returns. Throws the file system's error. */
+/** Stores the incarnation, and flushes it to the disk before returning. Throws the file system's error. */
 export function saveIncarnation(path: string, incarnation: number): void {
   writeJsonFile(path, { version: 1, incarnation }, { flush: true });
 }
@@ -50,7 +50,7 @@ export function loadAddresses(path: string, log: Logger): ReadonlyMap<NodeId, re
   return new Map(stored.peers.map(({ id, addresses }) => [id, addresses]));
 }
 
-/** A failure is only logged. */
+/** Stores the last known addresses of peers. A failure is only logged. */
 export function saveAddresses(path: string, byNode: ReadonlyMap<NodeId, readonly Address[]>, log: Logger): void {
   const peers = [...byNode].slice(0, PEERS_KEPT_MAX).map(([id, addresses]) => ({ id, addresses }));
   const write = (): void => writeJsonFile(path, { version: 1, peers }, { indent: 1, flush: true });

@@ -11,7 +11,7 @@ import type { Peer } from './link-table.ts';
 import type { Facts } from '../protocol/facts.ts';
 import type { AuditLog } from './audit/audit-log.ts';
 
-/** What every part of a daemon has. A part's options extend this by the neighbours that the part needs. */
+/** The context that all parts of the daemon share. Each part's options extend it with the other parts that it uses. */
 export interface ThisNode {
   readonly home: Home;
   readonly config: Config;

@@ -8,7 +8,7 @@ import type { Statement, TrustMessage } from '../protocol/trust.ts';
 import { type MachineLoop, nowMs, type Machine } from '../platform/machine-loop.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 
-/** Time between two comparisons with a random peer, which find what gossip has lost. */
+/** How often this node compares its statements with a random peer's, to catch up on any that it has missed. */
 const SYNC_MS = 30_000;
 
 export interface TrustServiceOptions {
@@ -29,7 +29,7 @@ export interface TrustServiceOptions {
 
 /** Carries out the trust machine's effects: signatures are checked, the roster is written, statements are passed on. */
 export class TrustService {
-  /** For questions only. Inputs go to `post`, which carries out their effects. */
+  /** For read-only queries. Inputs must go through `post`, which carries out their effects. */
   readonly machine: Omit<TrustMachine, 'step'>;
   readonly post: (input: TrustInput) => void;
   readonly #options: TrustServiceOptions;
@@ -48,7 +48,7 @@ export class TrustService {
     this.#timer = setInterval(() => this.#sync(), SYNC_MS);
   }
 
-  /** Counts, stores and passes on a statement that this node signed, before this returns. */
+  /** Applies, stores and sends to peers a statement that this node signed, all before this returns. */
   add(entry: VerifiedStatement): void {
     this.post({ kind: 'add', entry });
   }
@@ -105,7 +105,7 @@ const EXPIRY_CHECK_MS_MAX = 60_000;
 
 /** Adapts the trust machine to the loop: its grants end by the wall clock, and the loop has a monotonic one. */
 export function onMonotonicClock(trust: TrustMachine): Machine<TrustInput, TrustEffect> {
-  // Computed once for each expiry: if it were counted from each question anew, it would never come.
+  // Cached for each expiry. If it were counted from now at every call, it would keep moving and never be reached.
   let deadline: { readonly expiryWallMs: number; readonly atMs: number } | null = null;
   return {
     step: (input, now) => {

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib';
 
 /** Older files are removed. A build of meshwork needs about twenty. */
 const FILES_MAX = 64;
-/** By then a process that runs on has compiled what its start needs. */
+/** A long-running process saves its cache after this time, when V8 has compiled all that start-up needs. */
 const SAVE_AFTER_MS = 2000;
 /** A file begins with a checksum, since V8 does not check the code and may crash on it if it is damaged. */
 const CHECKSUM_BYTES = 4;
@@ -21,7 +21,7 @@ function orNull<T>(useCache: () => T): T | null {
   }
 }
 
-/** The cache's folder; null if another account could write there. TMPDIR is not asked, since it may lie in a project. */
+/** The cache's folder; null if another account could write there. TMPDIR is ignored, as it may lie in a project. */
 export function codeCacheFolder(): string | null {
   const uid = process.geteuid?.();
   const folder = `/tmp/meshwork-code-${uid}`;
@@ -48,8 +48,9 @@ function write(folder: string, name: string, code: Buffer): void {
 }
 
 /**
- * Loads a CommonJS file that lies beside the running file.
- * @param bundle its name, which has a hash of its content @param use each use has a cache, since it calls other functions
+ * Loads a CommonJS file that lies beside the running file, with V8's cached code if there is any.
+ * @param bundle the file's name, which contains a hash of its content
+ * @param use names the purpose. Each purpose runs other functions of the bundle, so it gets a cache of its own
  */
 export function loadBundle<T>(bundle: string, use = ''): T {
   const { version, platform, arch, execPath, execArgv } = process;

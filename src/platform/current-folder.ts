@@ -21,7 +21,7 @@ export function shownFolder(): string {
   }
 }
 
-/** The shell's name `shown` for the directory `cwd`, maybe through links; `cwd` itself if `shown` is another one. */
+/** Returns `shown`, the shell's path of the directory, if it leads to `cwd`, maybe through symlinks; else `cwd`. */
 export function directoryAsShown(shown: string | undefined, cwd: string): string {
   if (shown === undefined || shown === cwd || !shown.startsWith('/')) return cwd;
   try {

@@ -9,7 +9,7 @@ export const CLOCKS_APART_MS = 2000;
 /** HFS+, ext4 with small inodes and other file systems store whole seconds, some only even ones. */
 const COARSE_TICK_MS = 2100;
 
-/** Might a file have changed at that moment or later? Whole seconds suggest that the disk stores nothing finer. */
+/** Whether a file with the time `changedMs` may have changed at or after `momentMs`, given the disk's resolution. */
 export function mayBeSince(changedMs: number, momentMs: number): boolean {
   return changedMs >= momentMs - (changedMs % 1000 === 0 ? COARSE_TICK_MS : TICK_MS);
 }

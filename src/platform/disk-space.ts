@@ -5,7 +5,7 @@ import { MIB } from '../util/index.ts';
 const RESERVE_BYTES_MAX = 16 * MIB;
 const RESERVE_SHARE = 1 / 16;
 
-/** @returns free bytes beyond the reserve, negative if that is in use, and the reserve @throws the system's error */
+/** `bytes` is the free space minus the reserve, so it is negative once the reserve is in use. @throws a system error */
 export function freeDiskSpace(folder: string): { readonly bytes: number; readonly reserveBytes: number } {
   const { bavail, blocks, bsize } = statfsSync(folder);
   const reserveBytes = Math.min(RESERVE_BYTES_MAX, blocks * bsize * RESERVE_SHARE);

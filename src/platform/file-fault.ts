@@ -1,3 +1,4 @@
+// Turns file system errors into messages that tell the user the cause and the remedy.
 import { statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { MeshError, MIB, systemCodeOf } from '../util/index.ts';
@@ -22,7 +23,7 @@ const IN_CODEX =
 const IN_SANDBOX =
   'a sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. Commands share slots only outside of the sandbox: see sandbox.excludedCommands of Claude Code, sandbox_mode of Codex';
 
-/** What to say if a coding agent's sandbox has refused a call; else null. File modes never give EPERM for a socket. */
+/** The message if a coding agent's sandbox refused the call; else null. File modes never cause EPERM on connect. */
 function sandboxText(error: Error, code: string, env = process.env): string | null {
   if (!['EPERM', 'EACCES', 'EROFS'].includes(code)) return null;
   if (env['CODEX_SANDBOX'] || env['CODEX_SANDBOX_NETWORK_DISABLED']) return IN_CODEX;

@@ -1,11 +1,11 @@
 // Runs a file operation and turns expected errors, such as a missing file, into null.
 import { systemCodeOf } from '../util/index.ts';
 
-/** For meshwork's own files: any error but a missing file is thrown. */
+/** Error codes to tolerate for meshwork's own files: only that the file is missing. */
 export const ABSENT: readonly string[] = ['ENOENT'];
-/** For files of others: it does not matter why this process can't see them. */
+/** Error codes to tolerate for other people's files, where it does not matter why this process can't see them. */
 export const UNSEEN: readonly string[] = 'ENOENT ENOTDIR EACCES EPERM EISDIR ELOOP ENAMETOOLONG ENXIO ESRCH'.split(' ');
-/** For facts of the machine: includes what a dead mount or an odd driver answers. */
+/** Error codes to tolerate when probing the machine: also those of a dead mount or an unusual driver. */
 export const UNREADABLE: readonly string[] = [...UNSEEN, 'EINVAL', 'EIO', 'ENODEV', 'EOPNOTSUPP', 'ESTALE'];
 
 /** Runs `read`, and returns null if it fails with one of these system error codes, by default for a missing file. */
@@ -18,6 +18,7 @@ export function ifThere<T>(read: () => T, codes = ABSENT): T | null {
   }
 }
 
+/** Like `ifThere`, for an asynchronous operation. */
 export async function whenThere<T>(read: Promise<T>, codes = ABSENT): Promise<T | null> {
   try {
     return await read;

@@ -1,4 +1,4 @@
-/** Calls back at multiples of `ms`, so that an idle daemon's timers share wake-ups. Keeps no process from ending. */
+/** Like an unref'd `setInterval`, aligned to multiples of `ms` so that timers share wake-ups. Returns a canceller. */
 export function every(ms: number, callback: () => void): () => void {
   const untilNextMs = (): number => {
     const leftMs = ms - (performance.now() % ms);

@@ -4,7 +4,7 @@
 import { basename } from 'node:path';
 import type { DialAnswer } from '../protocol/doctor.ts';
 
-/** For people: the entry to allow, which is named after this process's program. Null on other systems. */
+/** Tells the user which entry to allow in the settings; macOS names it after this program. Null on other systems. */
 export const localNetworkAdvice = (os: string): string | null =>
   os === 'darwin'
     ? `macOS may keep the daemon off the local network: in System Settings, Privacy & Security, Local Network, allow "${basename(process.execPath)}" (${process.execPath}), or the app from which the daemon was started`

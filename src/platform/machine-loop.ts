@@ -8,7 +8,7 @@ export interface Machine<I, E> {
 }
 
 export interface RunningMachine<I> {
-  /** Handles an input in its turn. */
+  /** Gives the machine an input: at once, or after those that the loop is already handling. */
   readonly post: (input: I) => void;
   readonly remove: () => void;
 }
@@ -24,9 +24,9 @@ const INBOX_MAX = 100_000;
 /** setTimeout takes at most 31 bits, so a far deadline is checked again after this time. */
 const TIMER_MS_MAX = 60_000;
 const FAULT_REST_MS = 1000;
-/** A timer that fires this late means that the process, or the whole machine, stood still. */
+/** A timer that fires this late means that the process, or the whole machine, was stalled. */
 const LATE_MS = 500;
-/** After standing still, deadlines wait this long for messages that came meanwhile: peers were not silent. */
+/** After such a stall, deadlines wait this long, so that messages which came meanwhile are read first. */
 const CATCH_UP_MS = 250;
 /** Minimum time between two such delays: on a machine that is always this busy, nothing would ever become overdue. */
 const CATCH_UPS_APART_MS = 5000;
@@ -55,7 +55,7 @@ export class MachineLoop {
     this.#onFault = onFault;
   }
 
-  /** Adds a machine. @param timerInput its input at a deadline */
+  /** Adds a state machine. @param timerInput the input that the machine gets when its deadline is reached */
   add<I, E>(machine: Machine<I, E>, timerInput: NoInfer<I>, carryOut: (effect: E) => void): RunningMachine<I> {
     // After a fault the machine's timer is off until then. Otherwise a deadline that stays due would loop.
     let restUntilMs = 0;

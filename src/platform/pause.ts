@@ -23,8 +23,8 @@ export async function pollFor<T>(find: () => T | null | Promise<T | null>, every
 const DEADLINE_STEPS = 10;
 
 /**
- * A `setTimeout` for giving up on somebody else. It counts steps, so that a stall of this process is one step however
- * long it was: the other side may have stood still as well, or its answer waits to be read. `clearTimeout` cancels it.
+ * A `setTimeout` for waiting on another process. It counts DEADLINE_STEPS short steps, so a stall of this process costs
+ * only one step: the other side may have stalled too, or its answer may be unread. `clearTimeout` cancels it.
  */
 export function deadline(onOver: () => void, ms: number): NodeJS.Timeout {
   let stepsLeft = DEADLINE_STEPS;

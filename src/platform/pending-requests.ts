@@ -10,7 +10,7 @@ interface Patience<Answer> {
 
 /**
  * Requests that wait for their answers. Each is settled once: by its answer, by its time limit or signal, or by
- * `settleAll`, which the owner calls when the other side is gone. `About` is what the owner notes of each.
+ * `settleAll`, which the owner calls when the other side is gone. `About` is the owner's data for each request.
  */
 export class Pending<Key, Answer, About = null> {
   readonly #open = new Map<Key, { readonly about: About; readonly resolve: (answer: Answer) => void }>();
@@ -27,7 +27,7 @@ export class Pending<Key, Answer, About = null> {
     return [...this.#open].map(([key, { about }]) => [key, about]);
   }
 
-  /** For callers that must act on the answer before the next message is read, which a promise would not let them. */
+  /** Registers a request with a callback. Unlike the promise of `wait`, it runs before the next message is read. */
   add(key: Key, about: About, resolve: (answer: Answer) => void): void {
     this.#open.set(key, { about, resolve });
   }

@@ -8,14 +8,14 @@ const AWKWARD = /\s|\/\./;
 const NAME_CHARS = 8;
 
 /**
- * Moves `folder` into `~/meshwork-projects`, or makes it there, and leaves a link, if its path has a space or a hidden
- * folder: many tools fail at those. Not needed where `PathViews` shows commands their project at its original path.
+ * If the path of `folder` has a space or a hidden folder, at which many tools fail, moves it to `~/meshwork-projects`
+ * (or makes it there) and leaves a symlink. Not needed if `PathViews` shows projects at their original paths.
  */
 export function moveToPlainPath(folder: string, home: string): void {
   const found = lstatSync(folder, { throwIfNoEntry: false });
   const plain = join(home, 'meshwork-projects', createHash('sha256').update(folder).digest('hex').slice(0, NAME_CHARS));
   if (!AWKWARD.test(folder) || AWKWARD.test(plain) || found?.isSymbolicLink() === true) return;
-  // It may be left from a MESHWORK_HOME that was removed by hand.
+  // The target folder may be left over from a MESHWORK_HOME that was removed by hand.
   rmSync(plain, { recursive: true, force: true });
   mkdirSync(plain, { recursive: true, mode: 0o700 });
   // A rename can't move trees to another file system, so they stay.

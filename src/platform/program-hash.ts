@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { ifThere, UNSEEN } from './if-there.ts';
 
-/** Differs between builds of one version: the started file contains the hashes of all others. '' if it is gone. */
+/** Identifies this build by the hash of its entry file, which contains the hashes of all others. '' if it is gone. */
 export function programHash(path = process.argv[1] ?? ''): string {
   const bytes = ifThere(() => readFileSync(path), UNSEEN);
   return bytes === null ? '' : createHash('sha256').update(bytes).digest('hex');

@@ -37,8 +37,8 @@ const TERM_GRACE_MS = 1000;
 const NICENESS = 10;
 
 /**
- * Runs a program with an empty stdin and, unless it `isUrgent`, low priority. Ends all processes left in its group.
- * Never throws. With execa, each start of a daemon would take 30 ms more (measured).
+ * Runs a program with an empty stdin and, unless it `isUrgent`, low priority. Ends all processes left in its
+ * process group. Never throws. With execa, each start of a daemon would take 30 ms more (measured).
  */
 export async function runProgram(program: Program): Promise<ProgramEnd> {
   if (program.signal?.aborted === true) return { kind: 'timeout' };
@@ -118,7 +118,7 @@ export const outputOnSuccess = (end: ProgramEnd): string | null =>
 
 export const outputOf = (program: Program): Promise<string | null> => runProgram(program).then(outputOnSuccess);
 
-/** Does nothing if the program has ended, or if that is not allowed. */
+/** Lowers a program's scheduling priority. Does nothing if the program has ended, or if the system forbids it. */
 function lowerPriority(pid: number): void {
   try {
     setPriority(pid, NICENESS);

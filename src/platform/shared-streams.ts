@@ -18,7 +18,7 @@ const ACCESS_MODE = 0o3;
  * Replaces `process.stdin`, `stdout` and `stderr` where they are pipes or sockets. Node.js would make these
  * non-blocking, and that flag is shared with all processes that have the same end: their writes then fail with EAGAIN.
  * Files need nothing, and Node.js opens a terminal anew by itself.
- * @param mayWait whether this process may stand still while its stderr is full; a daemon may not
+ * @param mayWait whether this process may block while its stderr is full; a daemon must not
  */
 export function keepFlagsOfSharedStreams(mayWait: boolean): void {
   for (const [fd, name] of (['stdin', 'stdout', 'stderr'] as const).entries()) {

@@ -10,7 +10,7 @@ const KEPT_CHARS_MAX = 64 * 1024;
 const FILES_KEPT_MAX = 512;
 const FOLDERS_KEPT_MAX = 1024;
 
-/** Caches the names that a folder lacked at these times. Jobs ask for dozens of files, of which few exist. */
+/** Per folder, the names known to be absent until its `stamp` changes. Jobs ask for dozens of files; few exist. */
 const missing = new RecentMap<string, { readonly stamp: string; readonly names: Set<string> }>(FOLDERS_KEPT_MAX);
 const kept = new RecentMap<string, { readonly stamp: string; readonly text: string }>(FILES_KEPT_MAX);
 
@@ -60,7 +60,7 @@ export class SmallFileReader {
     const lacked = await asked;
     if (lacked === null || lacked.has(name)) return null;
     const found = await stampOf(path);
-    // What a link leads to may appear without a change of this folder.
+    // A dangling symlink is not cached as absent, since its target may appear without a change to this folder.
     if (found === null && (await whenThere(userFiles.lstat(path), UNREADABLE)) === null) lacked.add(name);
     return found;
   }

@@ -4,7 +4,7 @@ import { isIPv6 } from 'node:net';
 import { err, ok, type Result } from '../util/index.ts';
 
 export interface SshDestination {
-  /** `[USER@]HOST`, as ssh takes it: a name may be one of the user's ssh settings. */
+  /** `[USER@]HOST`, as ssh takes it. HOST may be an alias from the user's ssh config. */
   readonly host: string;
   /** 0: as the user's ssh settings say. */
   readonly port: number;
@@ -48,7 +48,7 @@ const CONNECT_S_MAX = 10;
 
 export const sshOptions = (words: string): string[] => words.split(' ').flatMap((word) => ['-o', word]);
 
-/** For every call of ssh that is not a person's session, whatever the user's settings say. */
+/** Options for every non-interactive call of ssh. They override the user's ssh settings. */
 export const PLAIN_SESSION: readonly string[] = [
   '-T',
   '-a',
@@ -57,13 +57,13 @@ export const PLAIN_SESSION: readonly string[] = [
   ...sshOptions('ClearAllForwardings=yes PermitLocalCommand=no RemoteCommand=none EscapeChar=none'),
 ];
 
-/** For a daemon: it can answer no question. Connections that the user shares between sessions end when these do. */
+/** Options for the daemon: no prompts, and no shared connection (ControlMaster), which ends with a user's session. */
 export const UNATTENDED: readonly string[] = [
   ...PLAIN_SESSION,
   ...sshOptions('BatchMode=yes ControlMaster=no ControlPath=none'),
 ];
 
-/** Has ssh offer this key, if the file exists, besides those that the user's settings name. */
+/** Arguments that make ssh offer this key, if the file exists, besides those that the user's settings name. */
 export const keyWords = (key: string | undefined): string[] =>
   key !== undefined && existsSync(key) ? ['-i', key] : [];
 
@@ -86,8 +86,8 @@ export function sshFaultOf(stderr: string): SshFault {
 }
 
 /**
- * What ssh runs at the far side, in whatever shell the account there has. `meshwork add` puts the program into ~/.local/bin;
- * where only a login shell finds it, nothing that this shell's profile prints may get between the bytes.
+ * The command that ssh runs on the other machine, in any shell. `meshwork add` installs meshwork in ~/.local/bin. If
+ * only a login shell finds it, the profile's output is discarded, as it would corrupt the link's byte stream.
  */
 export const REMOTE_LINK = [
   `sh -c 'PATH="$HOME/.local/bin:$PATH:/usr/local/bin:/opt/homebrew/bin"`,

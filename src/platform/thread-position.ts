@@ -2,20 +2,20 @@
 const PATH_BYTES_MAX = 1024;
 const HEAD_BYTES = 2 * Float64Array.BYTES_PER_ELEMENT;
 
-/** Shared memory in which a thread notes the path that it is touching. A thread that hangs there can send no message. */
+/** Shared memory where a thread notes the path that it is accessing, so that another can tell where it hangs. */
 class ThreadPosition {
   /** When the call began, in ms since 1970, and the path's length. The length is 0 between calls. */
   #head: Float64Array = new Float64Array(2);
   #path: Buffer = Buffer.alloc(0);
 
-  /** Begins anew for a new thread. That thread passes the returned memory to its own instance. */
+  /** Allocates the memory for a new thread. That thread passes the result to `renew` of its own instance. */
   renew(memory = new SharedArrayBuffer(HEAD_BYTES + PATH_BYTES_MAX)): SharedArrayBuffer {
     this.#head = new Float64Array(memory, 0, 2);
     this.#path = Buffer.from(memory, HEAD_BYTES);
     return memory;
   }
 
-  /** Makes a call that may never return. @param path as bytes */
+  /** Runs a file call that may hang, and notes its path meanwhile. @param path a byte string (latin1) */
   touching<T>(path: string, call: () => T): T {
     this.#head[0] = Date.now();
     this.#head[1] = this.#path.write(path, 'latin1');
@@ -33,5 +33,5 @@ class ThreadPosition {
   }
 }
 
-/** Where the workspace thread is in a project. If a call blocks there, the files of all projects wait with it. */
+/** The path that the sync thread is accessing. If that call hangs, syncing stops for all projects. */
 export const workspaceTrail = new ThreadPosition();

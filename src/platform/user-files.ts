@@ -1,6 +1,6 @@
 // How the daemon and the runner touch paths that a user or a peer names. A call on such a path may never return: macOS
 // holds it until somebody answers a dialog, and a dead network mount for good. So none is made on the main thread.
-// Node.js has four threads for all other calls, the journals' too, and these take only IN_POOL_MAX of them. While those
+// Node.js has a pool of four threads, which journals need too, so these calls use at most IN_POOL_MAX. While those
 // hang, further calls go to a spare process with many threads, so that other folders can still be used.
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
@@ -126,7 +126,7 @@ class SpareProcess {
   }
 }
 
-/** Gives back the methods that stats lose on their way from another process. Node.js exports only one of two classes. */
+/** Restores the prototype that stats lose in IPC. It comes from a sample, as Node.js does not export BigIntStats. */
 const withMethods = (stats: Stats): unknown =>
   Object.setPrototypeOf(stats, Object.getPrototypeOf(fs.statSync('/', { bigint: typeof stats.ino === 'bigint' })));
 
@@ -162,7 +162,7 @@ class CallDispatcher {
 }
 
 const lanes = new CallDispatcher();
-/** Calls on one path take turns, so that all jobs in a folder that does not answer hold one thread. */
+/** Calls on one path run one at a time, so that all jobs in a hanging folder block only one thread. */
 const queue = new KeyedQueue();
 /** When the call on each path began that is under way, in monotonic ms. The oldest comes first. */
 const underWay = new Map<string, number>();
@@ -212,14 +212,17 @@ export const userFiles: UserFiles = {
     (await Promise.all(names.map((name) => userFiles.exists(join(folder, name))))).includes(true),
 };
 
-/** Waits until a folder can be opened, or is known not to. Call this before the one workspace thread is sent there. */
+/**
+ * Waits until opening a folder succeeds or fails. Call this before the sync thread accesses the folder: there is only
+ * one such thread, so a folder that hangs would block all projects.
+ */
 export async function whenAnswering(folder: string): Promise<void> {
   await whenThere(userFiles.readStart(folder, 0), UNREADABLE);
 }
 
 /** A job says that it waits for a path once a call on that has taken this long. */
 const TELL_AFTER_MS = 2000;
-/** The call must also be seen waiting so many times in a row, since its age grows while this process stands still. */
+/** A call must also be found waiting in this many checks in a row, since a stall of this process adds to its age. */
 const BLOCKED_CHECKS = 8;
 
 /** The paths on which a call has been waiting for `ms` or longer. */
@@ -238,7 +241,7 @@ export const blockedText = (path: string): string =>
 /** The work that `tellIfBlocked` waits for. */
 const watched = new Set<{ readonly near: string }>();
 
-/** The blocked path for which work about the folder `near` waits; undefined if all of them are others'. */
+/** The hanging path that the work on the folder `near` waits for; undefined if all such paths belong to other work. */
 function blockerOf(near: string, startMs: number, afterMs: number): string | undefined {
   const paths = blockedPaths(afterMs);
   const isAlong = (path: string, folder: string): boolean => isAtOrBelow(folder, path) || isAtOrBelow(path, folder);
@@ -281,19 +284,19 @@ export async function tellIfBlocked<T>(
 /** Since when each thread of this process has been at work that may block, in monotonic ms. */
 const heldThreads = new Map<Promise<unknown>, number>();
 
-/** Waits for what a thread of this process does, and lets `dieIfBlocked` know of it meanwhile. */
+/** Awaits work that occupies a thread of this process, and registers it meanwhile for `dieIfBlocked`. */
 export function holdingThread<T>(work: Promise<T>): Promise<T> {
   heldThreads.set(work, performance.now());
   return work.finally(() => heldThreads.delete(work));
 }
 
-/** Call this when a process has done all that it must: it can't exit while one of its threads is blocked. */
+/** Kills this process if one of its threads is blocked, since a normal exit would hang. Call it as the last step. */
 export function dieIfBlocked(): void {
   const isBlocked = [...heldThreads.values()].some((sinceMs) => performance.now() - sinceMs >= BLOCKED_MS);
   if (isBlocked) process.kill(process.pid, 'SIGKILL');
 }
 
-/** Has a shell enter `cwd` and start the program. `spawn` itself waits on the main thread until both are done. */
+/** Wraps a command so that a shell enters `cwd` and execs it. `spawn` would block the main thread on these paths. */
 export const throughShell = (cwd: string, file: string, args: readonly string[]) => ({
   file: '/bin/sh',
   args: ['-c', 'cd -- "$1" && shift && exec "$@"', 'sh', cwd, file, ...args],

@@ -21,7 +21,7 @@ export interface ExecutorPortsOptions {
   readonly user: object | null;
 }
 
-/** A port of localhost here that leads to the same port at an origin. The jobs of that origin share the port. */
+/** A localhost port here that is forwarded ("leads back") to the same port at an origin, whose jobs share it. */
 interface BackPort {
   readonly origin: NodeId;
   readonly jobs: Set<JobId>;
@@ -36,7 +36,7 @@ export class ExecutorPorts {
   readonly #back = new Map<number, BackPort>();
   /** The jobs whose ports this daemon has tried to open. A port that was taken then is not tried again. */
   readonly #served = new Set<JobId>();
-  /** The port that each job of `ports open` stands for. */
+  /** For each job that the command `ports open` has started, the port that it forwards. */
   readonly #forwards = new Map<JobId, number>();
   readonly #queue = new KeyedQueue();
   #nextScan: NodeJS.Timeout | undefined;
@@ -71,7 +71,7 @@ export class ExecutorPorts {
     });
   }
 
-  /** If commands are restricted, the daemon must not open or reach a port for them that they might be denied. */
+  /** Whether settings restrict commands here. The daemon then forwards no port, as that could bypass the rules. */
   get #isRestricted(): boolean {
     const { config, user } = this.#options;
     return user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0;
@@ -124,7 +124,7 @@ export class ExecutorPorts {
     for (const job of this.#served) this.ended(job);
   }
 
-  /** Keeps scanning while a job listens, or `admit` would let an origin reach the next owner of a closed port. */
+  /** Rescans while any job listens. With a stale list, `admit` could expose a port that another program reuses. */
   async #scan(): Promise<void> {
     try {
       await this.#listeners.refresh();

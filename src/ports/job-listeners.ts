@@ -6,14 +6,14 @@ import { nowMs } from '../platform/machine-loop.ts';
 import type { LoopbackHost } from './loopback.ts';
 
 /**
- * The processes are searched only if `system.listenersMark` has changed or a job is new. The mark counts sockets, and
+ * The processes are searched only if `system.listenersMark` has changed or a job is new. That value counts sockets, and
  * misses a server that began just as a socket of another program closed. So a search follows after this time anyway.
  */
 const AGE_MS_MAX = 5000;
-/** Searches are slow, so each is followed by a rest of this many times its duration, up to REST_MS_MAX. */
+/** Searches are slow, so each is followed by a pause of this many times its duration, up to REST_MS_MAX. */
 const SCAN_COST_FACTOR = 20;
 const REST_MS_MAX = 1000;
-/** The ports of sccache and adb. Clients at the origin would mistake these servers for local ones, and send paths. */
+/** sccache's and adb's ports stay closed: clients at the origin would take the servers as local, and send paths. */
 const NEVER_OPENED = [4226, 5037];
 
 /** A server that listens on all addresses of IPv6 mostly takes IPv4, too. */

@@ -6,7 +6,7 @@ import { system } from '../platform/system/this-system.ts';
 export type LoopbackHost = '127.0.0.1' | '::1';
 export const LOCALHOST: readonly LoopbackHost[] = ['127.0.0.1', '::1'];
 
-/** A server that is busy must not count as absent, since the next address would be tried instead. */
+/** Connect timeout for each address. It is long, so that a busy server is not skipped in favour of the next address. */
 const ADDRESS_MS_MAX = 10_000;
 /** With these codes the port is taken, or only root may have it. */
 const NOT_FREE = ['EADDRINUSE', 'EACCES'];
@@ -49,7 +49,7 @@ export async function listenOnLoopback(
   return close;
 }
 
-/** The system's list of connections may skip an entry if it changes while it is read. */
+/** How often to read the system's list of connections, which may skip an entry if it changes while it is read. */
 const CHECKS_MAX = 3;
 
 const freshList = sharedRuns(() => system.ownConnections());

@@ -9,7 +9,7 @@ import { nowMs } from '../platform/machine-loop.ts';
 import { listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
-/** The pause between two questions is a twentieth of the youngest job's age, since servers mostly listen early. */
+/** Executors are polled at a twentieth of the youngest job's age, within these bounds: servers mostly start early. */
 const ASK_MS_MIN = 200;
 const ASK_MS_MAX = 1000;
 const AGE_PER_ASK = 20;
@@ -17,7 +17,7 @@ const PORTS_TRIED_MAX = 100;
 const ROOT_PORT_MAX = 1023;
 /** Ports up to ROOT_PORT_MAX belong to this machine's services. The search begins this much higher: 80 becomes 8080. */
 const ROOT_PORT_SHIFT = 8000;
-/** The system chooses free ports from this number on. Test suites open many, so only a job's first is announced. */
+/** Ephemeral ports begin at this number. Test suites open many, so the user is told only of a job's first. */
 const CHOSEN_PORT_MIN = 32_768;
 const LINES_MAX = 8;
 
@@ -25,11 +25,12 @@ const LINES_MAX = 8;
 export interface JobThere extends AttemptKey {
   readonly node: NodeId;
   readonly name: string;
+  /** Whether the ports on which the job listens are opened on this machine automatically. */
   readonly comeHere: boolean;
   /** The ports of this machine that the job may reach. */
   readonly back: readonly number[];
   readonly forward?: JobSpec['forward'];
-  /** Gives a line to the job's client, if it has one. */
+  /** Shows a notice to the job's client, if the job has one. */
   readonly tell: (line: string) => void;
 }
 
@@ -48,7 +49,7 @@ interface Watched extends JobThere {
   readonly reported: Map<string, number>;
   /** The ports that lead back here for the job, as its node has last reported. */
   leadBack: readonly number[];
-  /** Says which ports its node does not offer, while that is so. */
+  /** The notice about ports that the executor does not forward; null while there are none. */
   withheld: string | null;
 }
 
@@ -95,7 +96,7 @@ export class OriginPorts {
     for (const job of this.#jobs.keys()) this.forget(job);
   }
 
-  /** A job's present ports, and those of the announced lines about them that still hold. */
+  /** A job's open ports, and those of the notices about them that were shown to its client and are still true. */
   of(job: JobId): { readonly ports: JobPort[]; readonly notices: string[] } {
     const watched = this.#jobs.get(job);
     if (watched === undefined) return { ports: [], notices: [] };
@@ -111,7 +112,7 @@ export class OriginPorts {
     };
   }
 
-  /** Whether this port here leads to a job at the same port of that node. On one machine, the job itself holds it. */
+  /** Whether this port is forwarded to a job's same port on `node`, or is that job's own if `node` is this machine. */
   leadsTo(node: NodeId, port: number): boolean {
     const ports = [...this.#jobs.values()].flatMap((one) => (one.node === node && one.opened.get(port)) || []);
     return ports.some((here) => here.port === port || this.#tunnels.linkTo(node)?.isHere === true);
@@ -213,7 +214,7 @@ export class OriginPorts {
 
   readonly #ask = (): void => {
     const all = [...this.#jobs.values()];
-    // To answer, a node reads all its processes. Short commands, one after the other, are not worth that.
+    // To answer, a node scans all its processes. So it is not asked while all its jobs are very young.
     const older = all.filter(({ sinceMs }) => nowMs() - sinceMs >= ASK_MS_MIN / 2);
     for (const node of new Set(older.map((one) => one.node))) {
       const asked = all.filter((one) => one.node === node).slice(0, JOBS_ASKED_MAX);

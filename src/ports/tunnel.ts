@@ -23,7 +23,7 @@ export class Tunnel {
   readonly #windowBytes: number;
   readonly #rings: Record<'read' | 'received', ByteRing>;
   #streams: { readonly out: OutgoingStream; readonly in: IncomingStream } | null = null;
-  /** Set once the other node has said where to go on over the present link. */
+  /** Set once the other node has said, over the current link, at which byte offset this node is to resume sending. */
   #isSending = false;
   /** Set once the other node has answered over any link. */
   #hasHeard = false;
@@ -69,14 +69,14 @@ export class Tunnel {
     return this.#isReadWhole || this.#isReceivedWhole ? this.#lastUsedMs : null;
   }
 
-  /** Opens streams at the node that has accepted the connection. @returns the fields for `port.connect` */
+  /** Called at the node that accepted the TCP connection: opens both streams. @returns the fields for `port.connect` */
   offer(mux: StreamMux): { readonly forth: number; readonly back: number; readonly received: number | null } {
     const [forth, back] = [mux.nextId(), mux.nextId()];
     this.#open(mux, forth, back);
     return { forth, back, received: this.#hasHeard ? this.#receivedBytes : null };
   }
 
-  /** Opens the streams of a `port.connect`, and answers with how much has arrived here. */
+  /** Opens the streams of a `port.connect`, replies how many bytes have arrived here, and sends from `theyHave`. */
   answer(mux: StreamMux, outId: number, inId: number, theyHave: number): void {
     this.#open(mux, outId, inId);
     const offset = Buffer.alloc(OFFSET_BYTES);
@@ -189,7 +189,7 @@ export class Tunnel {
     this.#streams?.in.abort();
     this.#streams = null;
     this.#arrived = [];
-    // A new link brings new credit, which must not overwrite the piece that waits in the socket.
+    // Data from the next link must not overwrite the chunk that the socket is still writing, so use a new ring.
     if (this.#isWriting) this.#rings.received = new ByteRing(this.#windowBytes);
     this.#isSending = false;
   }

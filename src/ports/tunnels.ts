@@ -9,9 +9,9 @@ import type { Peer } from '../mesh/index.ts';
 import { dialLoopback, type LoopbackHost } from './loopback.ts';
 import { Tunnel } from './tunnel.ts';
 
-/** The limit for connections with one other node. Their rings take at most 248 MiB for each direction. */
+/** The limit for connections with one other node. Their ring buffers take at most 248 MiB for each direction. */
 const TUNNELS_MAX = 512;
-/** A new connection gets the wide window only while there are fewer than this. Many fill a link together. */
+/** A new connection gets the larger flow-control window only below this count. More can fill a link without it. */
 const WIDE_TUNNELS_MAX = 32;
 /** How long connections through a port that leads back may go on after the last job of that port has ended. */
 export const LAST_BYTES_MS = 5000;
@@ -29,7 +29,7 @@ interface Entry {
   readonly tunnel: Tunnel;
   readonly port: number;
   readonly wide: boolean;
-  /** Set at the node that has accepted the connection, which offers it anew over each link. */
+  /** The job, if this node accepted the TCP connection and so sends `port.connect` on each new link; else null. */
   readonly offeredFor: JobId | null;
 }
 
@@ -55,7 +55,7 @@ export class Tunnels {
     return link !== null && link.protocol >= TUNNELS_PROTOCOL ? link : null;
   }
 
-  /** Leads a connection that was accepted here to another node. Without a link, it waits for one. */
+  /** Forwards a connection that was accepted here to another node. Without a link, the connection waits for one. */
   lead(socket: Socket, { node, job, port }: Destination): void {
     if (!this.#makeRoom(node)) return void socket.on('error', () => undefined).resetAndDestroy();
     const [id, link] = [randomUUID(), this.linkTo(node)];
@@ -96,6 +96,7 @@ export class Tunnels {
       if (entry.port === port && (entry.offeredFor !== null) === wereOffered) entry.tunnel.reset();
   }
 
+  /** Resets all connections, except those with the nodes for which `keeps` returns true. */
   cutAll(keeps: (node: NodeId) => boolean = () => false): void {
     for (const [node, entries] of this.#byNode)
       if (!keeps(node)) for (const { tunnel } of entries.values()) tunnel.reset();

@@ -6,10 +6,10 @@ import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
 
-/** File in MESHWORK_HOME that says where the groups are. After a crash, the next runner may run in another group. */
+/** File in MESHWORK_HOME with the path of the jobs' cgroups. After a crash, the next runner may be in another one. */
 const PLACE_FILE = 'runner-groups';
 const TRIAL_NAME = 'trial';
-/** Moving into a group takes 12 to 15 ms (measured). After several slower moves in a row, groups are not used. */
+/** Entering a cgroup takes 12 to 15 ms (measured). After several moves in a row above this, cgroups are turned off. */
 const SLOW_MS = 100;
 const SLOW_COUNT_MAX = 10;
 
@@ -32,7 +32,7 @@ export class ControlGroups {
     this.#log = log;
   }
 
-  /** The group for an attempt; null if there are no groups here. Whoever starts a process in it makes its folder. */
+  /** The cgroup for an attempt; null if cgroups are unavailable. Whoever starts a process in it creates its folder. */
   groupOf(name: string): ControlGroup | null {
     // If there are too few descriptors now, the next command tries again.
     if (this.#state.kind === 'unopened')
@@ -42,9 +42,9 @@ export class ControlGroups {
   }
 
   /**
-   * Makes the group and calls `fork` while this process is in it, or outside if it can't enter. `fork` must be
-   * synchronous.
-   * @param onStuck is called if this process could not leave the group, which must not be killed then
+   * Creates the cgroup, moves this process into it, calls `fork` so that the child starts there, and moves back out. If
+   * this process can't enter, the child starts outside. `fork` must be synchronous.
+   * @param onStuck is called if this process could not leave the cgroup, which must not be killed then
    */
   around<T>(group: ControlGroup, fork: () => T, onStuck: () => void): T {
     const state = this.#state;
@@ -107,7 +107,7 @@ export class ControlGroups {
     return hasEntered ?? false;
   }
 
-  /** @returns false if this process is stuck there. New attempts get no groups then: all would share this one. */
+  /** Moves back to `own`. If that fails, returns false and turns cgroups off: all attempts would share this one. */
   #leave(own: string, group: ControlGroup): boolean {
     try {
       enterGroup(own);
@@ -140,13 +140,13 @@ export function groupsLeft(home: string, log: Logger): ReadonlyMap<string, Contr
   return new Map(folders?.map((folder) => [path.basename(folder), new ControlGroup(folder, log)]));
 }
 
-/** The folder of an earlier runner's groups. Null if its name is wrong, since all processes found there are killed. */
+/** The folder of an earlier runner's cgroups. Null if its name is unexpected, as a guard: its processes get killed. */
 function readPlace(home: string): string | null {
   const place = ifThere(() => readFileSync(path.join(home, PLACE_FILE), 'utf8'));
   return place !== null && path.isAbsolute(place) && path.basename(place) === baseName(home) ? place : null;
 }
 
-/** If this process is a daemon that a job has started, moves it out of the job's group, so that it outlives the job. */
+/** If a job has started this daemon, moves the daemon out of the job's cgroup, so that it outlives the job. */
 export function leaveJobGroup(log: Logger): void {
   const outside = outsideJobs(ownGroup() ?? '');
   if (outside === null) return;
@@ -160,7 +160,7 @@ const REMOVE_ROUND_MS = 25;
 const PROCS = 'cgroup.procs';
 const GONE: readonly string[] = ['ENOENT', 'ENODEV', 'ESRCH'];
 
-/** Moves a process into a group: 0 means the writing process (cgroups(7)). Throws if that is not permitted. */
+/** Moves a process into a cgroup; pid 0 means this process (cgroups(7)). Throws if that is not permitted. */
 export function enterGroup(folder: string, pid = 0): void {
   writeFileSync(path.join(folder, PROCS), String(pid), { flag: 'r+' });
 }
@@ -203,14 +203,14 @@ export class ControlGroup {
     });
   }
 
-  /** Moves a process to the runner's own group, so that it does not end with this one. */
+  /** Moves a process to the runner's own cgroup, so that it is not killed with this cgroup. */
   letGo(pid: number): void {
     this.#unlessGone('cannot move a process out of a control group', () =>
       enterGroup(path.join(this.folder, '../..'), pid),
     );
   }
 
-  /** @returns false if processes are in the group */
+  /** Removes this cgroup and those below it. @returns false if processes are still in it */
   removeNow(): boolean {
     const removeAll = (): void => {
       for (const folder of this.#folders().toReversed()) rmdirSync(folder);
@@ -248,7 +248,7 @@ function foldersIn(folder: string): string[] {
 const HASH_CHARS = 12;
 const OF_A_JOB = /^(.*?)\/meshwork-[0-9a-f]{12}\/[^/]+(?:\/|$)/;
 
-/** Name of the group that contains those of one MESHWORK_HOME. Two nodes on one machine have two. */
+/** Name of the parent cgroup of all attempts of one MESHWORK_HOME. It differs between two nodes on one machine. */
 export const baseName = (home: string): string =>
   `meshwork-${createHash('sha256').update(home).digest('hex').slice(0, HASH_CHARS)}`;
 
@@ -259,7 +259,7 @@ export const ownGroup = (): string | null =>
     UNSEEN,
   );
 
-/** @param mountinfo content of /proc/self/mountinfo, see proc(5) @param groups of /proc/self/cgroup, see cgroups(7) */
+/** Finds a process's cgroup v2 folder, given its /proc files `mountinfo` (proc(5)) and `cgroup` (cgroups(7)). */
 export function groupFolder(mountinfo: string, groups: string): string | null {
   const own = /^0::(.*)$/m.exec(groups)?.[1];
   // The path begins with `/..` if the group lies outside of this cgroup namespace.
@@ -275,7 +275,7 @@ export function groupFolder(mountinfo: string, groups: string): string | null {
   return null;
 }
 
-/** Why this process can make no groups for commands, for people; null if it can. */
+/** A message for the user on why this process can't create cgroups for commands; null if cgroups are usable. */
 export function groupsTrouble(): string | null {
   if (!system.hasNamespaces) return 'only Linux has them';
   const own = ownGroup();
@@ -288,7 +288,7 @@ export function groupsTrouble(): string | null {
   }
 }
 
-/** The group from which the outermost job around `folder` was started; null if `folder` belongs to no job. */
+/** The cgroup from which the outermost job around `folder` was started; null if `folder` belongs to no job. */
 export const outsideJobs = (folder: string): string | null => OF_A_JOB.exec(folder)?.[1] ?? null;
 
 const unescaped = (field: string): string =>

@@ -19,7 +19,7 @@ export interface FrameSocketHandlers {
   readonly onClose: (reason: string | null) => void;
 }
 
-/** One end of `runner.sock`, with control messages and streams, whose credit limits how much can wait to be written. */
+/** One end of `runner.sock`. It carries control messages and streams; the streams' flow control limits its queue. */
 export class FrameSocket {
   readonly mux: StreamMux;
   readonly #socket: Socket;

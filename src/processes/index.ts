@@ -6,7 +6,7 @@
 // The runner starts a command with pipes (`spawn.ts`) or on a terminal (`terminal.ts`). `process-tree.ts` and
 // `control-groups.ts` find all its descendants, so that a cancel or a time limit ends them all. On Linux, `views/` puts
 // the command into a mount namespace that shows the executor's copy of a project at the project's own path.
-// Begin with `runner/attempt.ts`, which follows one command from its order to its last byte of output.
+// Begin with `runner/attempt.ts`, which follows one command from the daemon's request to its last byte of output.
 
 export { groupsLeft, groupsTrouble, leaveJobGroup } from './control-groups.ts';
 export { FrameSocket } from './frame-socket.ts';

@@ -1,14 +1,14 @@
-// Says once how a command's process is started. Each `Way` only carries this description out. A view is no further way:
-// it wraps the command in programs that pass on what their process was given.
+// The one description of how a command's process is started; each `Way` carries it out. A view is not a `Way`:
+// it wraps the command in programs that pass on the settings which their own process was started with.
 import { failed, lookUpCommand, type NotStarted, type Program } from './program-search.ts';
 import { COOKIE_NAME, cookieOf } from './process-tree.ts';
 import { droppedByShell, type JobId, shellStart } from '../util/index.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 
-/** The order for one process. For an item of a group, it has that item's command and id. */
+/** An "order" is a request to run one process. For an item of a group, it has that item's command and id. */
 export type ProcessOrder = RunnerRun & {
   readonly item?: JobId;
-  /** A file that is named after the attempt, see MARK_DESCRIPTOR. */
+  /** A file named after the attempt. Its processes inherit it open, and are found by it: see MARK_DESCRIPTOR. */
   readonly mark?: string;
 };
 
@@ -28,7 +28,7 @@ interface Executable extends Program {
   readonly env: RunnerRun['env'];
 }
 
-/** `sockets` stand in where no real pipes can be made. `script` runs on another machine, through a cluster's launcher. */
+/** How a command is started. `sockets` replace pipes if none can be made; `script` runs remotely, as under Slurm. */
 type Way = 'pipes' | 'sockets' | 'terminal' | 'script';
 
 interface ProcessOption {
@@ -52,7 +52,7 @@ export async function describeLaunch(
   { order, program, inPlace }: Start,
   way: Exclude<Way, 'script'>,
 ): Promise<(Executable & { readonly around: ForkPlace }) | NotStarted> {
-  // The library of terminals sets uid and gid, but keeps root's supplementary groups. So setpriv is used.
+  // node-pty sets uid and gid, but keeps root's supplementary groups. So terminals always use setpriv.
   const executable = await asUser(behindShell(program, optionLines(order, way), order.env), order, way === 'terminal');
   if ('kind' in executable) return executable;
   const cookie = { ...cookieOf(order), [COOKIE_NAME]: order.item ?? order.job };
@@ -94,7 +94,7 @@ const LOADER_VARIABLE =
 
 /**
  * Decides how to run the command as the job's user: by uid and gid, with which Node.js clears all supplementary groups,
- * or through setpriv(1) if the user has some. This starts as root without LOADER_VARIABLEs, which env(1) adds then.
+ * or through setpriv(1) if the user has some. setpriv runs as root, so env(1) adds LOADER_VARIABLEs after it.
  */
 async function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean): Promise<Executable | NotStarted> {
   const { user, env } = order;

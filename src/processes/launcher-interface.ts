@@ -8,7 +8,7 @@ export type Launchable = Pick<RunRequest, 'job' | 'attempt' | 'command' | 'env' 
 
 /** The machines on which a launcher runs commands. */
 export interface OtherMachines {
-  /** Why a command there can't see its project at its own path; null if it can. */
+  /** The reason why a command on those machines can't see its project at its own path; null if there is no obstacle. */
   whyNoViews(): string | null;
   /** The listener is called when the answer of `whyNoViews` has changed between null and a reason. */
   onViews(listener: () => void): void;
@@ -22,15 +22,16 @@ export interface Launcher {
   load(own: Load): Load;
   /** Adapts a request for a slot before the executor checks it. */
   asked(reserve: Reserve): Reserve;
-  /** Why such a command can't be started now. */
+  /** The reasons why the requested command can't be started now; empty if there are none. */
   refusals(reserve: Reserve): readonly Reason[];
-  /** Turns a command into the order for the runner. */
+  /** Rewrites a request for the runner, so that the runner starts the command through this launcher. */
   order<T extends Launchable>(request: T): T;
-  /** Why a command that was started does not run yet, in a few words; undefined if it does, or nobody knows. */
+  /** Why a started command is still waiting to run, in a few words; undefined if it runs or the reason is unknown. */
   waitOf(attempt: AttemptKey): string | undefined;
   ended(attempt: AttemptKey, outcome: Outcome): void;
 }
 
+/** The default launcher: commands run on this machine, as children of the runner, so it changes nothing. */
 export const AS_CHILD: Launcher = {
   elsewhere: null,
   load: (own) => own,

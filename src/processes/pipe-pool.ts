@@ -5,8 +5,8 @@ import { system } from '../platform/system/this-system.ts';
 import MAKE_PIPES from './make-pipes.sh' with { type: 'text' };
 
 /**
- * A real pipe for the stdio of commands. Node.js uses socket pairs, which `> /dev/stderr` can't open on Linux. It has
- * no call that makes a pipe, so a shell makes them by here-documents. `/proc/PID/fd/N` opens both ends.
+ * A real pipe for the stdio of commands. Node.js uses socket pairs, which `> /dev/stderr` can't open on Linux. Node.js
+ * can't call pipe(2), so a shell makes pipes as here-documents, and this process opens them at `/proc/PID/fd/N`.
  */
 export interface Pipe {
   readonly readFd: number;
@@ -44,7 +44,7 @@ export function closeQuietly(fd: number, log: Logger): void {
 export class PipePool {
   readonly #log: Logger;
   readonly #pipes: Pipe[] = [];
-  /** An index into RECIPES; beyond them once none works. */
+  /** Index of the entry of RECIPES in use. It is past the end once all have failed, and on systems without /proc. */
   #recipe = system.hasProc ? 0 : RECIPES.length;
   #failures = 0;
   #making: Promise<void> | null = null;
@@ -116,7 +116,7 @@ function whenPipesMade(shell: ChildProcess): Promise<void> {
   });
 }
 
-/** @throws if one is no pipe: then none stays open */
+/** Opens each path for reading and for writing. @throws if one is not a pipe, after closing all that it has opened */
 function openEnds(paths: readonly string[]): Pipe[] {
   const opened: number[] = [];
   const open = (path: string, flags: number): number => {

@@ -1,3 +1,4 @@
+// Finds and ends all processes that a command has started. "Tree" here means a process tree, not a project's copy.
 import { groupIdOf } from '../protocol/groups.ts';
 import { append, type AttemptKey, attemptName, isJobId, type Logger, tryOrWarn } from '../util/index.ts';
 import { SERVER_SIGNS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
@@ -18,7 +19,7 @@ export const ATTEMPT_NAME = 'MW_ATTEMPT';
  * is named after its attempt. Scripts use none above 9 by themselves.
  */
 export const MARK_DESCRIPTOR = 19;
-/** How long processes that outlive their command, as in `tee >(gzip)`, may stay silent before they get TERM. */
+/** How long processes that outlive their command, as in `tee >(gzip)`, may write nothing before they get SIGTERM. */
 export const LEFTOVER_SETTLE_MS = 200;
 /** How long such processes may work on their piped input, as in `> >(sort)`, without writing anything. */
 export const LEFTOVER_COMPUTE_MS_MAX = 600_000;
@@ -48,7 +49,7 @@ export function cookieOf({ job, attempt }: AttemptKey): Readonly<Record<string, 
 
 export function carriesCookie(environment: string, { job, attempt }: AttemptKey): boolean {
   if (attempt > 1) return environment.includes(`\0${ATTEMPT_NAME}=${attemptName({ job, attempt })}\0`);
-  // Each item of a group has its own id.
+  // In a group (batch items that travel as one job), each item has its own id in the cookie.
   const [, own = ''] = COOKIE.exec(environment) ?? [];
   const isOfJob = own === job || (isJobId(own) && groupIdOf(own) === job);
   return isOfJob && !environment.includes(`\0${ATTEMPT_NAME}=${job}.`);
@@ -79,7 +80,7 @@ export function membersOf(
   return [...members.values()];
 }
 
-/** A view's server works for all commands in that view, so it ends with the view, not with a command. */
+/** Whether this is a build server that all commands in a view share. It ends with the view, not with a command. */
 export function isServerOfView(pid: number, environment: string): boolean {
   if (!environment.includes(`\0${VIEW_VARIABLE}=`)) return false;
   const text = environment + system.commandLineOf(pid);
@@ -120,7 +121,7 @@ export class ProcessTree {
     return members;
   }
 
-  /** Signals what the last `scan` found: whole process groups if all of a group is the job's, so no fork escapes. */
+  /** Signals what the last `scan` found. A process group of only this job is signalled whole, so no fork escapes. */
   signal(members: readonly ProcessRow[], signal: 'SIGTERM' | 'SIGCONT' | 'SIGKILL'): void {
     const ours = new Set(members.map((row) => row.pid));
     const foreign = new Set(this.#lastTable.filter((row) => !ours.has(row.pid)).map((row) => row.pgid));
@@ -199,7 +200,7 @@ export async function leftBehind(
   ageMs: number,
 ): Promise<ProcessRow[]> {
   const first = isIdInUse(-leaderPid) ? await processTree.scan() : [];
-  // Without /proc, a search for processes that have left the group is too slow for the end of every command.
+  // Without /proc, a search for processes that left the process group is too slow to run after every command.
   if (first.length > 0 || !system.hasProc) return first;
   let seen = leaderPid;
   for (let round = 0; round < NEW_PIDS_ROUNDS_MAX; round++) {

@@ -4,7 +4,7 @@ import { messageOf, systemCodeOf } from '../util/index.ts';
 import { userFiles } from '../platform/user-files.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 
-/** Why a command did not start: a shell would have said so with an exit code, or nothing can be run at all. */
+/** Why a command did not start. `not_executable` has the exit code that a shell would give; `failed` is the rest. */
 export type NotStarted =
   | { readonly kind: 'not_executable'; readonly code: 126 | 127; readonly message: string }
   | { readonly kind: 'failed'; readonly message: string };
@@ -19,7 +19,7 @@ export interface Program {
 export const failed = (message: string): NotStarted => ({ kind: 'failed', message });
 
 /**
- * Finds the program of an order, and checks that its directory can be entered.
+ * Finds the program that a run request names, and checks that its directory can be entered.
  * @param known the files that were found for earlier items of a group, by name. They are not searched for again
  */
 export async function findProgram(order: RunnerRun, known: Map<string, Lookup>): Promise<Program | NotStarted> {

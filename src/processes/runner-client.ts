@@ -33,26 +33,27 @@ const NOT_ALIVE = 'the runner is not running. Nothing was run.';
 const readFailed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
 const NO_RUNNER_READ = readFailed('the runner is not running');
 
-/** An attempt to run. The client adds the settings that are the same for all. */
+/** A request to run an attempt. `RunnerClient` adds the settings that are the same for all attempts. */
 export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'> & Partial<Pick<RunnerRun, 'log_bytes_max'>>;
 export type ReadRequest = Omit<RunnerRead, 't'>;
-/** `older`: the runner is of a release that can't steer. */
+/** The result of `steer`. `ended`: the attempt is over. `older`: the runner's release does not know this request. */
 type SteerEnd = Steered | 'ended' | 'older';
 
 export interface RunHandlers {
-  /** Called once the process exists; before that with null, if the search for its program hangs. */
+  /** Called with the pid once the process exists. If the search for its program hangs, it is first called with null. */
   readonly onStarted: (pid: number | null) => void;
-  /** Called again and again while the last item of a group goes on, with the items before it and its pid. */
+  /** Called repeatedly while the last item of a group runs, with the earlier items' results and the running pid. */
   readonly onLastRuns?: (ended: readonly ItemEnd[], pid?: number) => void;
   /** Called exactly once, when the process tree is gone and all output is in the log. */
   readonly onEnded: (result: RunResult) => void;
 }
 
+/** An attempt that an earlier daemon started and the runner still has. `durable`: it runs in the background. */
 export type HeldAttempt =
   | (AttemptKey & { readonly kind: 'running'; readonly durable: boolean; readonly stdinBytes: number })
   | (AttemptKey & { readonly kind: 'ended'; readonly result: RunResult });
 
-/** What jobs may ask of the runner. The other methods are for the part that starts and ends it. */
+/** The methods that job code may call. The omitted ones are for the code that starts and stops the runner. */
 export type Runner = Omit<RunnerClient, 'pid' | 'show' | 'refuse' | 'onDied' | 'release' | 'close'>;
 
 export interface ClientOptions {
@@ -123,10 +124,12 @@ export class RunnerClient {
     return this.#frames.mux;
   }
 
+  /** Authenticates this daemon to the runner, with the secret from the file `runner.key`. */
   show(key: string): void {
     this.#send({ t: 'runner.connect', key });
   }
 
+  /** Closes the connection, with `message` as the reason. */
   refuse(message: string): void {
     this.#frames.close(message);
   }
@@ -144,7 +147,7 @@ export class RunnerClient {
     notRun('the command and its environment exceed 1 MiB. Nothing was run.');
   }
 
-  /** Takes over a kept attempt. `onEnded` is called at once if it has ended. */
+  /** Takes over an attempt from the list `kept`. `onEnded` is called at once if the attempt has ended. */
   adopt(name: AttemptKey, handlers: RunHandlers): void {
     const open = this.#open.get(attemptName(name));
     const end = (result: RunResult): void => void setImmediate(() => handlers.onEnded(result));
@@ -161,7 +164,10 @@ export class RunnerClient {
     if (this.#open.has(attemptName({ job, attempt }))) this.#send({ t: 'runner.cancel', job, attempt, signal });
   }
 
-  /** Has kept output sent. `onEnd` follows the last byte. A read that `holds` silently replaces the last such read. */
+  /**
+   * Asks the runner to stream an attempt's logged output. `onEnd` is called after the last byte. With `request.holds`,
+   * the command waits for this reader if it lags; such a read silently replaces the previous one of the same stream.
+   */
   read(request: ReadRequest, onEnd: (end: ReadEnd) => void): void {
     const { stream_id: streamId } = request;
     if (this.#state !== 'alive') {
@@ -183,7 +189,7 @@ export class RunnerClient {
     this.#send({ t: 'runner.park', ...attemptKey(name) });
   }
 
-  /** Makes the attempt durable. From now on it waits for no reader. */
+  /** Moves the attempt to the background ("durable"). From now on the command never waits for its output's readers. */
   detach(name: AttemptKey): void {
     this.#send({ t: 'runner.detach', ...attemptKey(name) });
   }
@@ -270,7 +276,7 @@ export class RunnerClient {
     return this.#frames.sendControl(message);
   }
 
-  /** Like all handlers of messages, returns null, or why to close the connection. */
+  /** Handles a message of the runner. Like all handlers below, it returns null, or a reason to close the connection. */
   #onControl(json: string): string | null {
     this.heardAtMs = performance.now();
     const parsed = fromRunnerSchema.safeParse(parseJson(json));
@@ -338,7 +344,7 @@ export class RunnerClient {
     return null;
   }
 
-  /** A runner of another version ignored an order that it doesn't know. Callers that wait for an answer get one. */
+  /** A runner of another version ignored a request unknown to it. Callers that wait for an answer get one. */
   #onRefused({ order, job, attempt, stream_id: id }: RunnerRefused): null {
     if (!this.#refused.has(order) && this.#refused.size < REFUSED_KNOWN_MAX) {
       this.#refused.add(order);

@@ -20,7 +20,7 @@ const START_DEADLINE_MS = 10_000;
  */
 const ANSWER_DEADLINE_MS = 8000;
 const CONNECT_RETRY_MS = 5;
-/** An earlier runner ends its processes: TERM, 5 s, KILL. */
+/** How long an earlier runner gets to end its processes: it sends SIGTERM, waits 5 s, then sends SIGKILL. */
 const END_DEADLINE_MS = 8000;
 const LOG_BYTES_MAX = 1024 * 1024;
 /** The runner's memory is mostly short-lived. A small young generation saves 12 MB under load (measured). */
@@ -31,7 +31,7 @@ const INHERITED_NAMES = ['PATH', 'LD_LIBRARY_PATH', 'DYLD_LIBRARY_PATH', 'NIX_LD
 export interface RunnerOptions extends ClientOptions {
   readonly runnerPath: string;
   readonly logPath: string;
-  /** For a runner that this call starts. DEFAULT_PATIENCE by default. */
+  /** How long a newly started runner waits for a daemon to reconnect and for commands to stop (DEFAULT_PATIENCE). */
   readonly patience?: Patience;
 }
 

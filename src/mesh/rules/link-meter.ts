@@ -1,7 +1,7 @@
-// Measures a link by its pings. A ping carries a stamp, which the pong of every release brings back (RFC 6455 §5.5.3).
+// Measures a link's speed. A ping carries its send time and a byte count, which the pong echoes (RFC 6455 §5.5.3).
 import { KIB, median, MS_PER_SECOND } from '../../util/index.ts';
 
-/** A ping follows each so many bytes on the bulk socket. Two pongs then say how long these bytes took. */
+/** The bulk socket sends a ping after every this many bytes. The time between two pongs then gives the throughput. */
 export const METERED_BYTES = 256 * KIB;
 /** Single samples mislead, since either process may have been busy. */
 const SAMPLES_MIN = 3;
@@ -12,7 +12,7 @@ const RATE_AGE_MS_MAX = 30 * 60 * MS_PER_SECOND;
 /** What is known of a link's speed. A figure is absent until it has been measured. */
 export interface LinkSpeed {
   readonly rttMs?: number;
-  /** Towards the peer. It is measured only when bytes have to wait for the link. */
+  /** Throughput towards the peer. It is measured only while the link is saturated, so that bytes queue up. */
   readonly bytesPerS?: number;
 }
 
@@ -42,7 +42,7 @@ export class LinkMeter {
   onBulkPong(sentAtMs: number, bytes: number, nowMs: number): void {
     const last = this.#lastPong;
     this.#lastPong = { bytes, atMs: nowMs };
-    // If this ping was sent after the one before it had left the queue, the link may have been idle in between.
+    // If the previous ping had left the send queue before this one was sent, the link may have idled in between.
     const wasBusy = last !== null && sentAtMs + Math.min(...this.#rttsMs) < last.atMs;
     if (!wasBusy || bytes - last.bytes < METERED_BYTES) return;
     const bytesPerS = ((bytes - last.bytes) / Math.max(1, nowMs - last.atMs)) * MS_PER_SECOND;

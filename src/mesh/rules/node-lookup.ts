@@ -14,7 +14,7 @@ export interface LookupRefusal {
 
 const NAMES_SHOWN_MAX = 50;
 const TYPED_CHARS_SHOWN = 80;
-/** A name with more typos than this, or with one in less than two characters, is not recognised. */
+/** A similar name is suggested only if it has at most this many typos, and at most one per CHARS_PER_TYPO typed. */
 const TYPOS_MAX = 2;
 const CHARS_PER_TYPO = 2;
 

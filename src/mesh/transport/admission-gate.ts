@@ -1,13 +1,14 @@
+// Protects the listening port from floods: limits on connections before and after their key is known, and on logging.
 import { createHmac } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import { base32, type LogFields, type Logger, type MeshId, type NodeId, TokenBucket } from '../../util/index.ts';
 import { formatHostPort } from '../../settings/config-schema.ts';
 
-/** Limits for the connections of one address that have not shown a trusted key: open ones, and failures per second. */
+/** Limits for one address's connections that have not authenticated yet: open ones, and failures per second. */
 export const PENDING_PER_ADDRESS_MAX = 10;
 const FAILURES_PER_ADDRESS_PER_S = 5;
 export const FAILURES_PER_ADDRESS_BURST = 10;
-/** The same for connections that know the mesh (see `knockOf`), used when their address has reached the limits above. */
+/** The same limits for connections that send the mesh's knock (`knockOf`), used once those above are reached. */
 export const MEMBER_PENDING_PER_ADDRESS_MAX = 8;
 const MEMBERS_PER_ADDRESS_PER_S = 20;
 export const MEMBERS_PER_ADDRESS_BURST = 20;
@@ -22,7 +23,7 @@ export const PEER_SOCKETS_BURST = 40;
 export const PEER_LINKS_MAX = 8;
 const PEERS_MAX = 4096;
 
-/** The admission of a connection that has not shown a trusted key yet. Only the first call counts. */
+/** Stands for an admitted connection that has not authenticated yet. Only the first call of either method counts. */
 export interface Ticket {
   /** Call this when the key is trusted. The connection then no longer counts for its address. */
   trusted(): void;
@@ -65,7 +66,7 @@ export class AdmissionGate {
     return this.#addresses.size;
   }
 
-  /** @param evict called if this connection gives way to a newer one, which is a failure @returns null if refused */
+  /** Null if refused. @param evict closes this connection if a newer one displaces it, which counts as a failure */
   admit(host: string, nowMs: number, evict: () => void): Ticket | null {
     const entry = this.#entry(addressGroup(host), nowMs);
     if (entry === null || !entry.failures.has(nowMs)) return null;
@@ -82,7 +83,7 @@ export class AdmissionGate {
     return countPending(entry, [entry.memberPending, this.#memberPending], { sinceMs: nowMs, evict });
   }
 
-  /** Null if there are too many addresses. The entry moves to the end, as the one used last. */
+  /** Gets or makes an address's entry, and marks it as most recently used. Null if there are too many addresses. */
   #entry(group: string, nowMs: number): AddressEntry | null {
     const known = this.#addresses.get(group);
     this.#addresses.delete(group);
@@ -97,7 +98,7 @@ export class AdmissionGate {
     return entry;
   }
 
-  /** Prefers an address without recent failures, else the least recently used one without a connection. */
+  /** Drops the entry of an address without connections: one with no recent failures, else the least recently used. */
   #forgetAddress(nowMs: number): boolean {
     let fallback: string | null = null;
     let checked = 0;
@@ -144,7 +145,7 @@ interface PeerEntry {
 export class PeerBounds {
   readonly #peers = new Map<NodeId, PeerEntry>();
 
-  /** Counts a socket until the returned function is called: when it is in a link or closed. Null: over the limit. */
+  /** Counts a socket as pending; null if over the limit. Call the result once the socket is in a link or closed. */
   admitSocket(peer: NodeId, nowMs: number): (() => void) | null {
     const entry = this.#entry(peer, nowMs);
     if (entry === null || entry.pending.size >= PEER_PENDING_MAX || !entry.sockets.take(nowMs)) return null;

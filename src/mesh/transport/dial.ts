@@ -54,12 +54,13 @@ import {
 /** One attempt to reach a node, for a link or a pairing. */
 export interface Dial extends Address {
   readonly local: LocalPeer;
+  /** The dialled address as text, for messages. */
   readonly at: string;
   /** Aborted when the time is up or the dial is cancelled. The reason is a DialFailure. */
   readonly due: AbortSignal;
 }
 
-/** Calls `tell` with the reason when the dial has to end. @returns a function that prevents that */
+/** Calls `tell` with the reason when the dial times out or is cancelled. @returns a function that unsubscribes */
 export function onDue({ due }: Dial, tell: (failure: DialFailure) => void): () => void {
   const report = (): void => queueMicrotask(() => tell(due.reason as DialFailure));
   if (due.aborted) report();
@@ -138,7 +139,7 @@ function tryConnect(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dial
     const timer = deadline(() => fail(late), handshakeMs);
     // This listener stays for the socket's whole life: an error without a listener would end the process.
     socket.on('error', (error) => {
-      // Where ssh has ended, it says why itself.
+      // If ssh has exited, its own error message is reported instead of this socket error.
       if (pipe !== null && !isTlsFault(error)) return;
       settle(isCut(error) ? 'cut' : err(failureOfError(error, at)));
     });
@@ -265,7 +266,7 @@ export async function openSocket(
       headers: { [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS), ...(bulk && { [LINK_ID_HEADER]: bulk.linkId }) },
       createConnection: () => connection.socket,
       followRedirects: false,
-      // TLS encrypts already, and `ws` need not apply a mask of zeros. Masks are about proxies (RFC 6455 §5.3).
+      // TLS encrypts already, and `ws` skips masking if the mask is zeros. Masks only guard proxies (RFC 6455 §5.3).
       generateMask: (mask) => mask.fill(0),
     });
     let theirs: ProtocolRange = protocolsOf(undefined);
@@ -340,10 +341,10 @@ async function exchangeHello(
 const SAID_CHARS_MAX = 1000;
 
 /**
- * Makes a tunnel to another node's port: the user's ssh, which runs `meshwork link` there and asks for nothing. It
+ * Opens a tunnel to another node's port by running `meshwork link` there through the user's ssh, without prompts. It
  * neither uses nor makes a shared connection (ControlMaster), because links must outlive the user's sessions.
- * @param key offered besides the user's own @param onEnd gets why the process has ended
- * @returns the port's stream, and what to call once it has ended: ssh follows by itself, unless the network is gone
+ * @param key an ssh key to offer besides the user's own @param onEnd called with the reason when ssh has exited
+ * @returns the stream, and `end` to call once it has closed: ssh then exits by itself, or is killed if it hangs
  */
 function openSshPipe(to: Address, key: string | undefined, onEnd: (failure: DialFailure) => void) {
   const at = formatSshUrl(to);

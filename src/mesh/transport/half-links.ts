@@ -72,7 +72,7 @@ export class HalfLinks {
     });
   }
 
-  /** Completes a link by its second socket, or closes that if no link waits for it. */
+  /** Completes a link with its second (bulk) socket. Closes that socket if no link waits for it. */
   takeBulk(socket: WebSocket, key: PeerKey, inbound: InboundConnection, linkId: string): void {
     const half = this.#half.get(halfLinkKey(key.peer, linkId));
     if (half === undefined) return closeSocket(socket, CLOSE_VIOLATION, 'no control socket waits for this one');
@@ -126,5 +126,5 @@ export class HalfLinks {
 const publicFault = (fault: HelloFault): PeerRefusal['fault'] =>
   fault.code === 'protocol_mismatch' ? { kind: fault.code, theirs: fault.theirs } : { kind: fault.code };
 
-/** Contains the peer, so that a bulk socket can only join a control socket with the same key. */
+/** The map key includes the peer's id, so a bulk socket can only join a control socket of the same peer. */
 const halfLinkKey = (peer: NodeId, linkId: string): string => `${peer}/${linkId}`;

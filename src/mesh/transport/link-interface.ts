@@ -4,7 +4,7 @@ import type { DialAddress } from '../../protocol/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
 import type { LinkSpeed } from '../rules/link-meter.ts';
 
-/** An authenticated link to a peer: a control socket and a bulk socket, both after their hello. */
+/** An authenticated link to a peer: a control socket for JSON messages, and a bulk socket for stream data. */
 export interface PeerLink {
   readonly peer: NodeId;
   /** The public key in the peer's certificate (SubjectPublicKeyInfo, DER). */
@@ -16,7 +16,7 @@ export interface PeerLink {
   readonly ownPaths: boolean;
   readonly peerName: string;
   readonly dialledByUs: boolean;
-  /** The `host:port` from which the packets come, `[host]:port` for IPv6; `ssh://…` where this node dialled through ssh. */
+  /** The `host:port` from which the packets come, `[host]:port` for IPv6; `ssh://…` if this node dialled by ssh. */
   readonly remoteAddress: string;
   /** When the last message, ping or pong came, on the monotonic clock. */
   readonly heardAtMs: number;
@@ -52,7 +52,7 @@ export type DialFailure =
   /** The peer knows that this node's key was revoked in the mesh. Peers of the first release say `untrusted`. */
   | { readonly kind: 'revoked'; readonly message: string }
   | { readonly kind: 'protocol_mismatch'; readonly message: string; readonly theirs: ProtocolRange }
-  /** ssh did not let this node's user in. To try often would get the user locked out. */
+  /** ssh refused the login of this node's user. Frequent retries could get that user locked out. */
   | { readonly kind: 'refused_login'; readonly message: string };
 
 export interface HelloFacts {

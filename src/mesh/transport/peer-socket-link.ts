@@ -18,7 +18,7 @@ import {
 } from './web-socket.ts';
 
 const CONTROL_QUEUED_BYTES_MAX = 4 * MIB;
-/** Credit normally keeps the bulk socket far below this. Only a peer that grants credit but does not read gets here. */
+/** Flow control (credit) keeps the queue far below this, unless a peer grants credit but does not read. */
 const BULK_QUEUED_BYTES_MAX = 256 * MIB;
 /** Frames are put together in one buffer of this size. A new buffer for each would keep the garbage collector busy. */
 const SEND_BUFFER_BYTES = 2 * (STREAM_HEADER_BYTES + STREAM_LARGE_CHUNK_BYTES_MAX);
@@ -70,7 +70,7 @@ export class PeerSocketLink implements PeerLink {
   readonly #unsent: (readonly [header: Uint8Array, payload: Uint8Array])[] = [];
   #unsentBytes = 0;
   readonly #sendBuffer = Buffer.allocUnsafe(SEND_BUFFER_BYTES);
-  /** So much of the send buffer belongs to the socket. All of it is free again once the last frame is written. */
+  /** How many bytes of the send buffer the socket is still using. It is reset once the last frame is written. */
   #lentBytes = 0;
   readonly #meter = new LinkMeter();
   #sentBytes = 0;

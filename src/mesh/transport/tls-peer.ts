@@ -35,13 +35,13 @@ export interface PeerKey {
 
 /**
  * Certificates are self-signed and only carry a key, which is checked by its hash, so `rejectUnauthorized` is off.
- * OpenSSL still checks that the other side owns the key (RFC 8446 §4.4.3). Resumed sessions would not show it.
+ * OpenSSL still checks that the other side owns the key (RFC 8446 §4.4.3). Resumed sessions skip that check.
  */
 export const tlsOptionsOf = (local: LocalPeer) =>
   ({
     key: local.keyPem,
     cert: local.certPem,
-    // Without this, Node.js reads its list of authorities, which takes 14 ms and decides nothing here.
+    // Without this, Node.js loads its built-in CA certificates, which takes 14 ms although they are not used here.
     ca: [],
     minVersion: 'TLSv1.3',
     maxVersion: 'TLSv1.3',

@@ -19,7 +19,7 @@ export interface CgroupLimits {
 /** cgroup v1 shows "no limit" as the largest page-aligned 63-bit number. */
 const V1_UNLIMITED_BYTES = 2 ** 62;
 
-/** Reads the lowest limits of this group and those above, in cgroup v1, v2 or both. @param root `/` except in tests */
+/** Reads the lowest limits of this process's cgroup (v1, v2) and its ancestors. @param root `/` except in tests */
 export function findCgroupLimits(root: string): CgroupLimits {
   const groupsOf = (controller: string): string[] => groupDirectories(root, controller);
   const [v2, accounting] = [groupsOf(''), groupsOf('cpuacct')];
@@ -59,7 +59,7 @@ function memoryLimit(dir: string, limitFile: string, usageFile: string, cacheFie
   return { limit: Number(readText(dir, limitFile)), used };
 }
 
-/** The group of this process for a controller ('' in v2), then all groups above it up to the mount point. */
+/** The folders of this process's cgroup for a controller ('' in v2), and of its ancestors up to the mount point. */
 function groupDirectories(root: string, controller: string): string[] {
   const mount = mountOf(readText(root, 'proc/self/mountinfo'), controller);
   const lines = [...readText(root, 'proc/self/cgroup').matchAll(/^\d+:([^:\n]*):(.*)$/gm)];

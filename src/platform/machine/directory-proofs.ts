@@ -1,3 +1,5 @@
+// Decides in which directory of the executor a job runs if its files are not synced. Unless the user named the node,
+// that directory must provably have the same files as the one at the origin.
 import { isAbsolute, join, relative } from 'node:path';
 import { isAtOrBelow, MeshError, sharedRuns, systemCodeOf } from '../../util/index.ts';
 import { UNREADABLE, UNSEEN, whenThere } from '../if-there.ts';
@@ -183,11 +185,11 @@ const GIT_ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT
 const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.quotePath=false'];
 const GIT_REDIRECTIONS = ['GIT_DIR', 'GIT_WORK_TREE', 'GIT_INDEX_FILE', 'GIT_COMMON_DIR', 'GIT_OBJECT_DIRECTORY'];
 
-/** Inspects work trees anew each time, as changes may leave no trace in `.git`. Concurrent calls share the next run. */
+/** Runs git for each call, as edits may leave no trace in `.git`. Concurrent calls share the next run of git. */
 export function createGitCheckouts(options: GitOptions) {
   const inspectShared = sharedRuns((top) => inspectTree(top, options));
   return {
-    /** Null outside of projects' work trees. */
+    /** Null if the directory is in no git work tree, or in one that is no project (see `GitOptions.home`). */
     async inspect(directory: string): Promise<GitCheckout | null> {
       const real = await userFiles.realpath(directory);
       const top = await findTop(real, (await whenThere(userFiles.realpath(options.home), UNSEEN)) ?? options.home);

@@ -19,7 +19,7 @@ export interface HardwareOptions {
   readonly timeoutMs?: number;
 }
 
-/** Names of the GPUs that jobs can use: NVIDIA's from /proc or `nvidia-smi`; others only where neither is there. */
+/** Names of the GPUs that jobs can use: NVIDIA's, from /proc or `nvidia-smi`; other makes only if both are missing. */
 export async function detectGpus(options: HardwareOptions): Promise<readonly string[]> {
   const nvidia = await nvidiaGpus(options);
   const mayHaveOthers = nvidia.length === 0 && options.nvidiaSmi === null && (await mayHaveGraphics(options));

@@ -8,12 +8,12 @@ import { findExecutable } from './path-scan.ts';
 type Environment = Readonly<Record<string, string>>;
 
 interface Manager {
-  /** The variable that names its folder, and else where that lies in the home. */
+  /** The environment variable that names the manager's folder. If it is unset, that folder is `usual` in the home. */
   readonly variable: string;
   readonly usual: string;
-  /** The folder below that with one folder for each version. */
+  /** The subfolder of the manager's folder that contains one folder for each installed version. */
   readonly versions: string;
-  /** Without a tool, that folder first has one for each tool. */
+  /** The one tool that it manages. If absent, it manages many, and the layout is `versions`/TOOL/VERSION. */
   readonly tool?: string;
 }
 
@@ -28,7 +28,7 @@ const MANAGERS: readonly Manager[] = [
   { variable: 'ASDF_DATA_DIR', usual: '.asdf', versions: 'installs' },
 ];
 const PROGRAM_FOLDERS = ['bin', 'installation/bin', 'go/bin', '.'];
-/** The version is taken from a folder's name only if it is whole there. Else the program is asked. */
+/** A folder's name gives the version only if it has all three numbers. Otherwise the program is run to get it. */
 const WHOLE_VERSION = /^v?(\d+\.\d+\.\d+)(?:-[a-z]\w*-[\w-]+)?$/;
 const FOLDERS_MAX = 128;
 const INSTALLED_MAX = 48;
@@ -37,7 +37,7 @@ const JOBS_MAX = 4096;
 
 interface Installed {
   readonly version: string;
-  /** Goes first into the PATH; null if `variables` are enough. */
+  /** The folder of the version's programs, to put first in the PATH; null if `variables` alone select the version. */
   readonly programs: string | null;
   readonly variables: Environment;
 }
@@ -85,6 +85,7 @@ export class InstalledVersions {
     this.#listed = null;
   }
 
+  /** Remembers which installed versions, such as `node@22.1.0`, a job is to get. `loginFor` applies them. */
   choose(job: JobId, tools: readonly string[]): void {
     const chosen = tools.filter((name) => this.#installed.has(name));
     if (chosen.length > 0) this.#chosen.set(job, chosen);
@@ -127,7 +128,7 @@ export class InstalledVersions {
       if (file === null) continue;
       const version = WHOLE_VERSION.exec(name)?.[1] ?? (await this.#ask(program, file));
       if (version === '' || version.length > VERSION_CHARS_MAX) return null;
-      // Programs that stand before rustup's own would not understand `cargo +nightly`.
+      // Select the toolchain by variable: a `cargo` ahead of rustup's in the PATH would reject `cargo +nightly`.
       if (dirname(folder).endsWith('/toolchains') && (await this.#hasRustupFirst()))
         return { version, programs: null, variables: { RUSTUP_TOOLCHAIN: name } };
       return { version, programs: dirname(file), variables: tool === 'java' ? { JAVA_HOME: folder } : {} };

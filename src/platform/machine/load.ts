@@ -88,7 +88,7 @@ export function createLoadSampler(options: LoadSamplerOptions) {
   };
 }
 
-/** The higher of two: use of the allowed cores, and use of this node's quota. Null if no clock tick has passed. */
+/** CPU use in percent: of the allowed cores or of the cgroup's quota, whichever is higher. Null if no tick passed. */
 function busyPercent(before: CpuTimes, after: CpuTimes, quotaCores: number | undefined): number | null {
   const total = after.total - before.total;
   if (total <= 0) return null;

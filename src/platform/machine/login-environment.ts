@@ -24,7 +24,7 @@ interface LoginOptions {
   readonly timeoutMs?: number;
 }
 
-/** Gets the environment of jobs from the user's login shell, which sees no secrets. If it fails, uses a minimal one. */
+/** Gets the jobs' environment from a login shell, run without the daemon's secrets. Falls back to a minimal one. */
 export async function captureLoginEnvironment(options: LoginOptions): Promise<LoginEnvironment> {
   const { user } = options;
   const shell = await usableShell(user.shell);
@@ -42,7 +42,7 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
   };
   const { env: found = minimal, warning = null, printed = '' } = await runLoginShell(shell, minimal, options);
   // nvm and Homebrew may set PATH in interactive shells only, such as the one where the user typed `meshwork up`.
-  // What it has besides is added at the end, so that it can't replace other tools.
+  // So the daemon's PATH, from that shell, is appended: at the end, where it can't shadow other tools.
   const env = { ...found, HOME: user.home, PATH: joinPaths(found['PATH'] ?? DEFAULT_PATH, daemonPath) };
   return { env, home: user.home, user: user.name, warning, printed, locales };
 }
@@ -60,7 +60,8 @@ async function runLoginShell(shell: string, env: Record<string, string>, options
   const mark = `meshwork-${randomBytes(12).toString('hex')}`;
   const end = await runProgram({
     file: shell,
-    // login(1) uses this name. csh and Elvish don't know `-l`, and shells that are scripts don't see their name.
+    // As in login(1), a leading `-` asks for a login shell. So does `-l`. Both are used, since csh and Elvish don't
+    // know `-l`, and shells that are scripts don't see their argv[0].
     argv0: `-${basename(shell)}`,
     args: [...(/^(?:t?csh|elvish)$/.test(basename(shell)) ? [] : ['-l']), '-c', printCommand(mark)],
     env,
@@ -84,16 +85,16 @@ function whyNoEnvironment(end: ProgramEnd, timeoutMs: number): string {
   return `printed more than ${LOGIN_OUTPUT_BYTES_MAX} bytes`;
 }
 
-/** A command that prints the environment. It does so between two marks, since profiles may print, too. */
+/** A command that prints the environment between two marker lines, since login profiles may print text, too. */
 function printCommand(mark: string): string {
-  // A program with words in single quotes works in every shell. `sh` itself would leave out entries of bash functions.
+  // Single-quoted arguments work in every shell. The environment is read raw, as `sh` would omit bash functions.
   const print = system.hasProc
     ? 'PATH=$PATH:/usr/bin:/bin cat /proc/$$/environ'
     : `"${process.execPath}" -e "${PRINT_ENVIRONMENT}"`;
   return `/bin/sh -c 'echo ${mark}; ${print}; echo; echo ${mark}'`;
 }
 
-/** For macOS, whose older versions have no `env -0`. It stands within two kinds of quotes, so it must have none. */
+/** A script for macOS, whose older versions lack `env -0`. It is nested in both kinds of quotes, so it may use none. */
 const PRINT_ENVIRONMENT =
   'for (const k in process.env) process.stdout.write(k + String.fromCharCode(61) + process.env[k] + String.fromCharCode(0))';
 

@@ -4,7 +4,7 @@ import type { Facts, Load } from '../../protocol/facts.ts';
 type CountedByDaemon = 'jobs_running' | 'jobs_slotless' | 'jobs_queued' | 'slots_free' | 'overloaded';
 
 export type MeasuredLoad = Omit<Load, CountedByDaemon> & {
-  /** The system's own verdict, which macOS gives. It counts instead of `memory_percent`, and is not sent to peers. */
+  /** Whether macOS reports memory pressure. If set, it counts instead of `memory_percent`. It is not sent to peers. */
   readonly isMemoryShort?: boolean | undefined;
 };
 

@@ -43,7 +43,7 @@ interface CalledTool {
   readonly version: string;
 }
 
-/** Detects this machine's facts every minute. A facts file overrides them. */
+/** Detects this machine's facts (cores, memory, tools, GPUs) every minute. MESHWORK_FACTS_FILE can override them. */
 export class MachineProbe {
   readonly managers: InstalledVersions;
   readonly #options: SystemProbeOptions;
@@ -107,7 +107,7 @@ export class MachineProbe {
     return this.#firstProbe;
   }
 
-  /** Probes the managers' versions again, unless that was just done. Call it before a job is given one. */
+  /** Rescans what version managers (nvm, …) have installed, unless just done. Call it before choosing for a job. */
   async refreshManagers(): Promise<void> {
     if (performance.now() - this.#managersSeenMs >= MANAGERS_AGE_MS_MAX)
       await this.#logFailure(() => this.#detectInstalled());
@@ -121,7 +121,7 @@ export class MachineProbe {
     return (await findExecutable(name, this.#path)) !== null;
   }
 
-  /** Finds the tools that `caller` would run by these names, with versions ('' if unknown). The map lacks others. */
+  /** Finds the tools that `caller` would run by these names, with versions ('' if unknown). Omits those not found. */
   async toolsOf(names: readonly string[], caller: ToolCaller): Promise<ReadonlyMap<string, CalledTool>> {
     const found = new Map<string, CalledTool>();
     if (names.length === 0) return found;
@@ -192,7 +192,7 @@ export class MachineProbe {
     }
   }
 
-  /** @param full false: searches only if a directory in PATH has changed */
+  /** Scans the PATH for tools and gets their versions. Unless `full`, only if a PATH directory has changed. */
   async #detectTools(full: boolean): Promise<void> {
     const stamp = await pathStamp(this.#path);
     // Tools from a facts file replace the real ones. Nodes in tests start faster without running 20 programs.

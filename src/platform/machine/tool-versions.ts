@@ -10,6 +10,7 @@ const VERSION_TIMEOUT_MS = 3000;
 const QUESTIONS_AT_ONCE = 2;
 const VERSION_CHARS_MAX = 64;
 
+/** The context in which a tool would be run. `pins` has the versions that the project asks for, as in `.nvmrc`. */
 export interface ToolCaller {
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
@@ -25,7 +26,7 @@ export const isShim = (path: string): boolean => SHIM.test(path);
 
 export interface ToolVersionsOptions {
   readonly env: Readonly<Record<string, string>>;
-  /** The directory to ask in: a home, not a project, since its pins would affect the answer. */
+  /** The directory to run tools in: a home, since a project's version files (`.nvmrc`) would affect the answer. */
   readonly cwd: string;
   readonly user: { readonly uid: number; readonly gid: number } | null;
   readonly log: Logger;
@@ -46,7 +47,7 @@ export class ToolVersions {
     this.#answers.clear();
   }
 
-  /** The tool's version in the caller's directory, with its settings and pins, on which shims depend; '' if unknown. */
+  /** The version that the caller would get; '' if unknown. A version manager's shim picks it by cwd, env and pins. */
   async asCalled(name: string, path: string, { env, cwd, pins }: ToolCaller): Promise<string> {
     const own = this.#options;
     // Only settings of version managers are taken from the caller's environment, since others may be secrets.
@@ -57,7 +58,7 @@ export class ToolVersions {
     return (await whenThere(this.#versionOf(name, path, where, dependsOn), UNSEEN)) ?? '';
   }
 
-  /** `onVersion` gets '' for a tool that tells none. @returns false if one did not answer in time: ask again later */
+  /** Gives `onVersion` each tool's version, '' if it prints none. @returns false if a tool timed out: retry later */
   async ask(tools: ReadonlyMap<string, string>, onVersion: (name: string, version: string) => void): Promise<boolean> {
     let complete = true;
     const waiting = [...VERSION_QUESTIONS.keys()].filter((name) => tools.has(name));
@@ -77,7 +78,7 @@ export class ToolVersions {
     return complete;
   }
 
-  /** @param dependsOn what the answer depends on besides the tool's file @returns as `versionByRunning` does */
+  /** Like `versionByRunning`, but cached. @param dependsOn what the version depends on besides the tool's file */
   async #versionOf(name: string, path: string, where: ToolVersionsOptions, dependsOn: unknown): Promise<string | null> {
     const question = VERSION_QUESTIONS.get(name);
     if (question === undefined) return '';
@@ -90,7 +91,7 @@ export class ToolVersions {
   }
 }
 
-/** '' if the tool does not tell its version, null if it did not answer in time. */
+/** Runs the tool to get its version. Returns '' if it prints none, and null if it timed out. */
 async function versionByRunning(path: string, question: VersionQuestion, options: ToolVersionsOptions) {
   const end = await runProgram({
     ...throughShell(options.cwd, path, question.args),

@@ -60,7 +60,7 @@ export const VERSION_QUESTIONS: ReadonlyMap<string, VersionQuestion> = new Map([
   ['ruby', DASHED],
   ['php', DASHED],
   ['swift', { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ }],
-  // This tells which C library the node has. That of musl says `Version 1.2.5`.
+  // The version of ldd is that of the node's C library. musl's ldd prints `Version 1.2.5`.
   ['ldd', { args: ['--version'], pattern: /(?:\) |Version )(\d+(?:\.\d+)+)/, code: 1 }],
   ['zig', { args: ['version'], pattern: ANY_VERSION }],
 ]);

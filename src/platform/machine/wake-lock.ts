@@ -11,6 +11,7 @@ const REASON_CHARS_MAX = 500;
 
 export interface WakeLockOptions {
   readonly log: Logger;
+  /** The program, with its arguments, that prevents sleep. By default it is that of this system. */
   readonly words?: System['keepsAwake'];
   readonly path?: string | undefined;
   readonly nowMs?: () => number;

@@ -23,7 +23,7 @@ export class Launchd implements ServiceHost {
     const folder = scope === 'system' ? '/Library/LaunchDaemons' : join(homedir(), 'Library/LaunchAgents');
     this.file = file ?? join(folder, `${name}.plist`);
     this.#scope = scope;
-    // The session of the user at the screen, even if this process was started through ssh.
+    // `gui/UID` is the user's graphical login session. It is used even if this process was started through ssh.
     this.#domain = scope === 'system' ? 'system' : `gui/${process.getuid?.()}`;
     this.#target = `${this.#domain}/${basename(this.file, '.plist')}`;
   }
@@ -39,7 +39,7 @@ export class Launchd implements ServiceHost {
     return this.#scope === 'system' ? reason : `${reason}. Its user must be logged in at the screen`;
   }
 
-  /** Stops the service first: launchd reads the file only when it starts one that it does not know yet. */
+  /** Stops the service first, because launchd reads the plist only when it loads a service that is not loaded yet. */
   async enable(): Promise<void> {
     await this.stop();
     mustSucceed('launchctl', await launchctl('enable', this.#target), 'refused');
@@ -74,7 +74,7 @@ export class Launchd implements ServiceHost {
     return Promise.resolve(this.#scope === 'system');
   }
 
-  /** Not offered: agents need the login keychain, which is closed until the user logs in. */
+  /** Does nothing: a launch agent needs the login keychain, which is locked until the user logs in. */
   requestStartAtBoot(): Promise<null> {
     return Promise.resolve(null);
   }
@@ -116,9 +116,9 @@ export function launchdPlist({ words, env }: ServiceCommand, scope: ServiceScope
     // The runner, which owns the jobs, must outlive a restart of the daemon.
     AbandonProcessGroup: true,
     ExitTimeOut: 30,
-    // Any other type has less processor time and slower disks than a program of the user.
+    // With any other type, the daemon would get less CPU time and slower disk access than the user's programs.
     ProcessType: 'Interactive',
-    // Only in the session of the screen is the login keychain open, which code signing needs.
+    // Only in the graphical login session is the login keychain unlocked, which code signing needs.
     ...(scope === 'user' ? { LimitLoadToSessionType: 'Aqua' } : {}),
   };
   return `<?xml version="1.0" encoding="UTF-8"?>

@@ -24,7 +24,9 @@ export interface ServiceHost {
   readonly file: string;
   /** The command by which people change the service without changing the file; null if there is none. */
   readonly editCommand: string | null;
+  /** The content of `file`, a systemd unit or a launchd plist, for a service that runs this command. */
   textOf(command: ServiceCommand): string;
+  /** The reason why this service manager can't be used on this machine; null if it can. */
   whyUnusable(): Promise<string | null>;
   /** Has the manager read the file, and start the service at each boot or login. Call this while it does not run. */
   enable(): Promise<void>;

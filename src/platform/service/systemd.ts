@@ -96,14 +96,14 @@ export class Systemd implements ServiceHost {
   }
 }
 
-/** Words that mean nothing to systemd but themselves. */
+/** Strings without any character that is special to systemd, which therefore need no quotes. */
 const PLAIN = /^[A-Za-z0-9_@:,./=+-]+$/;
 
 const escaped = (text: string): string => text.replaceAll('%', '%%');
 /** See "Quoting" in systemd.syntax(7). */
 const quoted = (text: string): string =>
   PLAIN.test(text) ? text : `"${escaped(text).replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
-/** Only in a command line `$` begins a variable. */
+/** Quotes an argument of ExecStart. `$` is doubled, since in command lines, and only there, it begins a variable. */
 const word = (text: string): string => quoted(text).replaceAll('$', '$$$$');
 
 export function systemdUnit({ words, env, home }: ServiceCommand, scope: ServiceScope, name: string): string {

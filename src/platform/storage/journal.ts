@@ -26,7 +26,7 @@ const BYTES_MAX = 256 * MIB;
 const RECORD_BYTES_MAX = 4 * MIB;
 /** A rewrite pauses each time it has written this much. */
 const REWRITE_SLICE_BYTES = MIB;
-/** Records appended during a rewrite need another round. The last one is synchronous, so none can follow. */
+/** Records appended during a rewrite are copied in further passes. The last pass is synchronous, so none can follow. */
 const REWRITE_ROUNDS_MAX = 4;
 /** Command lines may contain secrets, so only the owner may read the file. */
 const FILE_MODE = 0o600;
@@ -143,7 +143,7 @@ class FileJournal {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // Their callers have already been told of failures.
+    // Failures are ignored here: the callers of `rewrite` and `sync` get them.
     await Promise.allSettled([this.#rewriting]);
     await Promise.allSettled([this.#syncing]);
     closeSync(this.#fd);

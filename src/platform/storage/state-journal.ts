@@ -7,7 +7,7 @@ const DAMAGE_LOGGED_MAX = 20;
 /** How often the owners of journals write them anew, so that what is too old to be kept leaves the disk. */
 export const COMPACTION_MS = DAY_MS;
 
-/** @returns the journal, or why it cannot be opened. The node then still runs foreground jobs */
+/** Opens a journal, or returns the error message. Without its journal, a node still runs foreground jobs. */
 export function openOrWhy(path: string): OpenedJournal | string {
   try {
     return openJournal(path);
@@ -32,6 +32,7 @@ export interface StateJournalOptions<E> {
  * here. If the disk refuses an entry, the whole state is written again once the disk takes a later one.
  */
 export class StateJournal<E extends object> {
+  /** How many damaged lines and unrecognised entries were skipped when the journal was opened. */
   readonly unread: number;
   /** True if an entry was lost that had taken effect. A torn last line never took effect, so it does not count. */
   readonly lacksEntries: boolean;
@@ -95,7 +96,7 @@ export class StateJournal<E extends object> {
     return Promise.reject(new MeshError('io', this.#failing ?? `the journal of ${this.#options.of} is closed`));
   }
 
-  /** Begins to replace the journal by the present state. Damaged lines go, and so are reported only once. */
+  /** Begins to replace the journal by the present state. That drops damaged lines, so they are reported only once. */
   rewrite(): void {
     const journal = this.#journal;
     if (journal?.isRewriting === true) this.#rewriteAgain = true;

@@ -1,3 +1,4 @@
+// Reads the resource limits (`ulimit`) of processes, so that a command can get the limits that its submitter has set.
 import { readFileSync } from 'node:fs';
 import { type Limits, LIMITS, limitsToCarry, UNLIMITED } from '../../util/index.ts';
 import { ifThere, UNSEEN } from '../if-there.ts';
@@ -39,7 +40,7 @@ let carried: ReturnType<typeof limitsToCarry> | undefined;
 /** The limits that the caller of this process has set, and that its commands therefore get. */
 export function callersLimits(): ReturnType<typeof limitsToCarry> {
   if (!system.hasProc) return (carried ??= limitsToCarry(ownLimits(), null, null));
-  // What started the session, such as a terminal or sshd, has the limits that nobody has changed yet.
+  // The session's parent, such as a terminal or sshd, has the default limits. Differences are the user's choice.
   const starter = (): number => system.process(system.process(process.pid)?.sid ?? 0)?.ppid || 1;
   return (carried ??= limitsToCarry(ownLimits(), limitsOf(process.ppid), limitsOf(starter())));
 }

@@ -5,9 +5,9 @@ import { ifThere, UNREADABLE, UNSEEN, whenThere } from '../if-there.ts';
 import type { FileToAsk, Listener, ProcessRow, ProcessTable, System } from './system-interface.ts';
 
 const DIGITS = /^[0-9]+$/;
-/** No Linux has fewer, unless somebody lowered pid_max. */
+/** Every Linux has at least this many pids, unless somebody has lowered pid_max. */
 export const PIDS_MIN = 32_768;
-/** So many pids are tried one by one. Listing a large machine's processes takes longer. */
+/** A range of up to this many pids is probed pid by pid, which is faster than listing /proc on a large machine. */
 const PIDS_TRIED_MAX = 32;
 /** O_WRONLY or O_RDWR. The kernel shows the flags as an octal number. */
 const WRITING = 0o3;
@@ -70,7 +70,7 @@ export class Linux implements System {
     return this.runsSince(pid, startTag);
   }
 
-  /** If few pids lie before `toPid`, the list ends at that pid, and also holds the ids of threads. */
+  /** A short range is probed pid by pid. The result then ends at `toPid`, and also contains the ids of threads. */
   async processes(fromPid = 1, toPid = Number.POSITIVE_INFINITY): Promise<ProcessTable> {
     const count = toPid - fromPid + 1;
     const pids =
@@ -195,7 +195,10 @@ const socketsOf = (pid: number): string[] =>
     (fd) => /(?<=^socket:\[)\d+/.exec(ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`), UNSEEN) ?? '') ?? [],
   );
 
-/** Compares inodes, since processes may see a tree at other paths. Names come first: they never wait for a mount. */
+/**
+ * Finds which of the files another process has open for writing. Compares inodes, since processes may see a tree at
+ * other paths. Names are checked first, because reading them never waits for a mount, as `stat` may.
+ */
 function writtenInodes(files: readonly FileToAsk[]): ReadonlySet<number> {
   const names = new Set(files.map(({ path }) => basename(path)));
   const hasOtherNames = files.some(({ stat }) => stat.nlink > 1);
@@ -205,7 +208,7 @@ function writtenInodes(files: readonly FileToAsk[]): ReadonlySet<number> {
     if (pid === process.pid) continue;
     for (const fd of ifThere(() => readdirSync(`/proc/${pid}/fd`), UNREADABLE) ?? []) {
       const target = ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`, 'latin1'), UNREADABLE) ?? '';
-      // A file that was linked aside and replaced still shows its old name, as deleted.
+      // A file that was hard-linked to another name and then replaced still shows its old name, marked as deleted.
       const mayBe = hasOtherNames || names.has(basename(target)) || target.endsWith(' (deleted)');
       if (!target.startsWith('/') || !mayBe) continue;
       const info = ifThere(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8'), UNREADABLE) ?? '';
@@ -217,9 +220,9 @@ function writtenInodes(files: readonly FileToAsk[]): ReadonlySet<number> {
   return open;
 }
 
-// Only Linux tells what follows. On macOS these functions find no /proc, and answer that they do not know.
+// The functions below need /proc. On macOS they find none, and return their value for "unknown".
 
-/** For a process whose stdin is a pipe: its processor time in clock ticks. A shell gives others /dev/null. */
+/** CPU ticks and state of a process whose stdin is a pipe; else null. Shells give other background jobs /dev/null. */
 export function pipeReaderAt(pid: number): { readonly ticks: number; readonly isBusy: boolean } | null {
   const stdin = ifThere(() => readlinkSync(`/proc/${pid}/fd/0`), UNSEEN);
   if (stdin?.startsWith('pipe:') !== true) return null;

@@ -17,7 +17,7 @@ const PROGRAM_OPTIONS = {
   timeout: 10_000,
   maxBuffer: 256 * MIB,
 } as const;
-/** Lists of all processes are at least so far apart. All who ask meanwhile share the next one. */
+/** Minimum time between two runs of `ps` for all processes. Callers that come in between share the next result. */
 const LIST_EVERY_MS_MIN = 250;
 /** Time zones differ from UTC by quarters of an hour, and by at most 14 hours. */
 const ZONE_STEP_MS = 900_000;
@@ -82,7 +82,7 @@ export class Macos implements System {
     return this.#nextTable;
   }
 
-  /** `ps -E` prints the variables after the words, with nothing but blanks between them all. */
+  /** `ps -E` prints the variables after the arguments, with nothing but blanks between them all. */
   async environments(): Promise<(pid: number) => string> {
     const list = async (flags: string): Promise<Map<number, string>> =>
       new Map(linesIn((await this.#ask(PS, flags, '-o', 'pid=,command=')) ?? '').map(({ pid, line }) => [pid, line]));
@@ -156,7 +156,7 @@ export class Macos implements System {
     return new Set(said?.replaceAll(/\[::(?:ffff:)?127\.0\.0\.1\]/g, '127.0.0.1').match(/(?<=^n).*->.*/gm));
   }
 
-  /** A healthy Mac keeps its memory full and compresses what rests, so only the pressure says whether it is short. */
+  /** A healthy Mac keeps its memory full and compresses idle pages, so only the pressure says whether it is short. */
   readonly askMemory = async (): Promise<MemoryReading> => {
     const level = await this.#ask(SYSCTL, '-n', 'kern.memorystatus_vm_pressure_level');
     const availableBytes = availableIn((await this.#ask('/usr/bin/vm_stat')) ?? '', totalmem());
@@ -167,7 +167,7 @@ export class Macos implements System {
     return (await this.#ask('/usr/bin/pmset', '-g', 'batt'))?.includes("'Battery Power'") === true;
   }
 
-  /** The stubs of developer tools and of Java open a window. */
+  /** If Xcode's tools or Java are not installed, /usr/bin has stubs for them, which open a dialog when run. */
   async stubs(): Promise<ReadonlySet<string>> {
     const xcode = (await this.#ask('/usr/bin/xcode-select', '-p')) === null ? XCODE_STUBS.split(' ') : [];
     const java = (await this.#ask('/usr/libexec/java_home')) === null ? ['java', 'javac'] : [];

@@ -25,7 +25,7 @@ export interface MemoryReading {
 }
 
 export interface FileToAsk {
-  /** Absolute, as bytes. */
+  /** An absolute path as a byte string: one latin1 character for each byte. */
   readonly path: string;
   readonly stat: Pick<Stats, 'dev' | 'ino' | 'nlink'>;
 }
@@ -45,35 +45,35 @@ export interface System {
   readonly hasNamespaces: boolean;
   /** Accounts and groups are in /etc/passwd and /etc/group. Else a directory service has them. */
   readonly hasAccountFiles: boolean;
-  /** The usual disk takes names that differ in case for one. */
+  /** The default file system is case-insensitive: names that differ only in case mean the same file. */
   readonly foldsNames: boolean;
-  /** One watch reports the changes of a whole tree, but late. Else each folder has one, which reports at once. */
+  /** One file watcher covers a whole directory tree, with a delay. If false, each folder needs one, without delay. */
   readonly watchesRecursively: boolean;
   /** The system's own programs start without DYLD_* variables, and nobody can read their environments. */
   readonly protectsOwnPrograms: boolean;
   /** Size of `sun_path` (unix(7)) without its closing NUL. */
   readonly socketPathBytesMax: number;
   readonly serviceManager: 'systemd' | 'launchd';
-  /** The command by which a person has the clock set. */
+  /** The command that a user can run to synchronise the clock. */
   readonly setsClock: string;
   /** The program that opens a file as a click on it would. */
   readonly opensFiles: string;
   /** A program that keeps the machine awake while the command after these words runs. */
   readonly keepsAwake: readonly [string, ...string[]];
 
-  /** On macOS this blocks while `ps` runs: it is for locks and for the CLI. */
+  /** Looks up one process; null if it is gone. On macOS this blocks while `ps` runs, so it is for locks and the CLI. */
   process(pid: number): ProcessRow | null;
-  /** Whether the process runs that a lock names, which may be of an earlier release. Blocks as `process` does. */
+  /** Whether the process that a lock file names still runs. An earlier release may have written the tag. May block. */
   runsSince(pid: number, startTag: string): boolean;
-  /** This check is cheap enough to poll. On macOS it also holds for a zombie, or a later process with that pid. */
+  /** Whether the process may still run; cheap enough to poll. On macOS also true for a zombie or a reused pid. */
   mayLive(row: ProcessRow): boolean;
   /** Lists the living processes, at least those from `fromPid` to `toPid`. It never blocks for a program. */
   processes(fromPid?: number, toPid?: number): Promise<ProcessTable>;
   /** Tells the environment with which a process was started, with a NUL around each entry; '' if it is unknown. */
   environments(): Promise<(pid: number) => string>;
-  /** The path of the file that each process has open as this descriptor. It is empty where `environments` tells all. */
+  /** For each pid, the path of the file open as this descriptor. Empty on Linux, where `environments` is enough. */
   filesAt(descriptor: number): Promise<ReadonlyMap<number, string>>;
-  /** The words of a process, with blanks between them. '' if it is gone. */
+  /** The command line of a process, with spaces between the arguments. '' if the process is gone. */
   commandLineOf(pid: number): string;
   ownCommandLines(): { readonly pid: number; readonly line: string }[];
   /** False only for a background process (`command &`) of a terminal: the system stops it if it uses that terminal. */
@@ -90,14 +90,14 @@ export interface System {
   /** The TCP ports on which programs listen here, found without connecting to them. */
   listeningPorts(): Promise<ReadonlySet<number>>;
   /**
-   * A cheap text that nearly always changes when a program starts or stops listening; '' if it is unknown.
-   * @param servers processes that are known to listen: the text changes, too, if another listener replaces theirs
+   * A cheap fingerprint that nearly always changes when a program starts or stops listening; '' if it is unknown.
+   * @param servers processes that are known to listen: the result also changes if a listener replaces theirs
    */
   listenersMark(servers: readonly number[]): Promise<string>;
   listenersOf(pids: readonly number[]): Promise<Listener[]>;
   /** The TCP connections within localhost that this account has open, each as `127.0.0.1:OWN->127.0.0.1:OTHER`. */
   ownConnections(): Promise<ReadonlySet<string>>;
-  /** Null where /proc tells it at each sample of the load. */
+  /** Measures the memory in the background. Null on Linux, where each load sample reads it from /proc instead. */
   readonly askMemory: (() => Promise<MemoryReading>) | null;
   /** False if that is unknown. */
   isOnBattery(): Promise<boolean>;

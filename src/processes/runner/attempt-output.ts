@@ -10,18 +10,21 @@ import { offsetIn, OutputLog, type OutputStream } from './output-log.ts';
 export const AHEAD_BYTES_MAX = 1024 * 1024;
 /** The limit while the reader's link is lost and may return, and for terminals, which are better not paused. */
 export const FAR_AHEAD_BYTES_MAX = 32 * 1024 * 1024;
-/** How much output is kept behind a reader's position: a lost link may drop what two sockets had in flight. */
+/** How much already sent output is kept for resending: a lost link may drop what two sockets had in flight. */
 const KEPT_BEHIND_BYTES = 2 * STREAM_CREDIT_BYTES_MAX;
 
 type OutputOrder = Pick<RunnerRun, 'log_bytes_max' | 'durable' | 'terminal'>;
 
-/** The position of a "holding" reader, which must not miss a byte. It outlives the link, for the next reader. */
+/**
+ * The position of a "holding" reader, which must miss no byte, so that the command waits for it. The position outlives
+ * a lost link, so that the next reader can resume there.
+ */
 interface Holder {
   reader: LogReader | null;
   offset: number;
 }
 
-/** Aborts a holder's reader and keeps its position. The reader's end then no longer concerns the holder. */
+/** Aborts a holder's reader but keeps its position. The reader is detached first, so `#onHolderEnd` ignores its end. */
 function cutOff(holder: Holder): void {
   const { reader } = holder;
   holder.reader = null;
@@ -53,16 +56,17 @@ export class AttemptOutput {
     this.log = new OutputLog(folder, order.log_bytes_max, (end) => this.#mayDrop(end), log);
   }
 
-  /** Output is missing: the disk refused it, or the log was full and nobody had read it in time. */
+  /** Whether output is missing: the disk refused it, or the log was full and nobody had read it in time. */
   get isCut(): boolean {
     return this.#isDropped || this.isLost;
   }
 
-  /** The disk refused output, and no reader will get it from memory. */
+  /** Whether writing a background job's log to the disk failed, so that no reader will get that output. */
   get isLost(): boolean {
     return this.isDurable && this.#isRecorded && this.log.isInMemory;
   }
 
+  /** Whether the command is so far ahead of a holding reader that its pipe must be paused, until `hasCapacity`. */
   isAhead(stream: OutputStream): boolean {
     return this.#ahead(stream) > 1;
   }

@@ -33,7 +33,7 @@ export class Contacts {
     return [...this.#contacts.keys()].filter((peer) => this.linked(peer));
   }
 
-  /** Whether the peer is linked and was heard within the silence limit. Others can't accuse it then. */
+  /** Whether the peer is linked and was heard within the silence limit. Claims that it is down are then ignored. */
   heardLately(peer: NodeId, nowMs: number): boolean {
     const contact = this.#contacts.get(peer);
     return contact !== undefined && contact.link !== null && nowMs - contact.heardMs < MEMBER_SILENCE_MS;
@@ -47,7 +47,7 @@ export class Contacts {
     this.#contacts.set(peer, { link, instance, heardMs: nowMs, seq, load, loadAtMs, lastMs: {} });
   }
 
-  /** @returns false if that link was replaced or closed before */
+  /** Notes that a link has closed. @returns false if that link was replaced or closed before */
   linkDown(peer: NodeId, link: number): boolean {
     const contact = this.#contacts.get(peer);
     if (contact === undefined || contact.link !== link) return false;
@@ -55,7 +55,7 @@ export class Contacts {
     return true;
   }
 
-  /** @returns false if the peer has no link: its message must then be ignored */
+  /** Notes that the peer has sent a message. @returns false if the peer has no link: the message must be ignored */
   heard(peer: NodeId, nowMs: number): boolean {
     const contact = this.#contacts.get(peer);
     if (contact === undefined || contact.link === null) return false;
@@ -71,7 +71,7 @@ export class Contacts {
     if (msg.load !== null) [contact.load, contact.loadAtMs] = [msg.load, nowMs];
   }
 
-  /** Returns true, and starts the interval again, if this node last did that at least `everyMs` ago. */
+  /** Rate limit: true if this node last did `act` to the peer at least `everyMs` ago. The interval then restarts. */
   may(act: 'ask' | 'push', peer: NodeId, everyMs: number, nowMs: number): boolean {
     const lastMs = this.#contacts.get(peer)?.lastMs;
     if (lastMs === undefined || nowMs - (lastMs[act] ?? -Infinity) < everyMs) return false;
@@ -79,7 +79,7 @@ export class Contacts {
     return true;
   }
 
-  /** @returns the dropped peers that still had a link */
+  /** Forgets the peers that are not in `trusted`. @returns those that still had a link, for the caller to close */
   keepOnly(trusted: ReadonlySet<NodeId>): NodeId[] {
     const closed = this.linkedPeers().filter((peer) => !trusted.has(peer));
     for (const peer of this.#contacts.keys()) if (!trusted.has(peer)) this.#contacts.delete(peer);

@@ -12,7 +12,7 @@ interface Target {
   addresses: readonly DialAddress[];
   failures: number;
   state: 'waiting' | 'dialling' | 'linked';
-  /** When a target that waits is due. */
+  /** When to dial the target next. It counts only in the state `waiting`. */
   atMs: number;
 }
 
@@ -33,7 +33,7 @@ export class DialSchedule {
     this.#random = random;
   }
 
-  /** Adds a node to dial, or replaces its addresses. @returns false if it is new and there are `DIAL_TARGETS_MAX` */
+  /** Adds a node to dial, or replaces its addresses. @returns false if it is new and the schedule is full */
   want(key: string, addresses: readonly DialAddress[], nowMs: number): boolean {
     const target = this.#targets.get(key);
     if (target === undefined && this.#targets.size >= DIAL_TARGETS_MAX) return false;
@@ -150,7 +150,7 @@ export interface LocalSubnet {
   readonly prefixBits: number;
 }
 
-/** Puts the most reliable source first and ssh last, as it is slower. Of too many addresses, leaves out direct ones. */
+/** Orders addresses for dialling: most reliable first, slow ssh last. Beyond the limit, direct ones are dropped. */
 export function orderAddresses(candidates: readonly AddressCandidate[], local: readonly LocalSubnet[]): DialAddress[] {
   const ordered = new Map<string, DialAddress>();
   for (const { source: _, ...address } of candidates.toSorted((a, b) => rankOf(a, local) - rankOf(b, local))) {
@@ -161,7 +161,7 @@ export function orderAddresses(candidates: readonly AddressCandidate[], local: r
   return [...kept.filter(({ ssh }) => ssh !== true), ...kept.filter(({ ssh }) => ssh === true)];
 }
 
-/** Of too many addresses, those of the lowest ranks are kept. Those for ssh have rank 0, though dialled last. */
+/** Sort key: if there are too many addresses, low ranks are kept. ssh addresses have rank 0, but are dialled last. */
 function rankOf(candidate: AddressCandidate, local: readonly LocalSubnet[]): number {
   if (candidate.ssh === true) return 0;
   if (candidate.source !== 'hint') return ADDRESS_SOURCES.indexOf(candidate.source);

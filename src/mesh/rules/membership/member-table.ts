@@ -19,7 +19,7 @@ export const WAKE_SYNC_MS_MAX = 10 * MS_PER_SECOND;
 interface MemberStatus {
   readonly state: MemberState;
   readonly sinceMs: number;
-  /** Of a suspect: when another node declared it dead. Taken over, so that all nodes forget it together. */
+  /** For a suspect: when another node declared it dead. This node adopts that time, so all nodes forget it together. */
   readonly deadSinceMs?: number;
 }
 
@@ -84,7 +84,7 @@ export class MemberTable {
     if (merged !== null) this.#setStatus(entry.id, view, statusFor(merged.state, entry, nowMs), 'hearsay');
   }
 
-  /** Merges a verified record. Dials the member unless linked or left. `isFromMember`: it sent this, so isn't dead. */
+  /** Merges a verified record; dials the member unless linked or left. `isFromMember`: it came first-hand, so alive. */
   adopt(item: RecordItem, isFromMember: boolean, nowMs: number): void {
     const { record } = item;
     const view = this.#views.get(record.id);
@@ -203,14 +203,14 @@ export class MemberTable {
   }
 }
 
-/** Whether a member whose state is the same keeps its `sinceMs`. A restart ends its time as suspect, dead or left. */
+/** Whether a member whose state is unchanged keeps its `sinceMs`. Unless it is alive, a new incarnation resets that. */
 function sameSpell(view: MemberView, incarnation: number): boolean {
   return view.status.state === 'alive' || view.signed.record.incarnation === incarnation;
 }
 
 const isTombstone = (state: MemberState): boolean => state === 'dead' || state === 'left';
 
-/** The status for a new state, which begins now. Only `left` began earlier, as long ago as the claim says. */
+/** The status for a new state. It counts from now, except `left`, which is backdated by the claim's `age_ms`. */
 function statusFor(state: MemberState, claim: Pick<DigestEntry, 'state' | 'age_ms'>, nowMs: number): MemberStatus {
   const claimedMs = nowMs - (isTombstone(claim.state) ? claim.age_ms : 0);
   if (state === 'suspect' && claim.state === 'dead') return { state, sinceMs: nowMs, deadSinceMs: claimedMs };

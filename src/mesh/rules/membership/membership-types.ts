@@ -20,12 +20,12 @@ export type MembershipInput =
   /** New facts or addresses of this node. It announces itself after the first of these. */
   | { readonly kind: 'local_changed'; readonly facts: Facts; readonly addresses: readonly MemberAddress[] }
   | { readonly kind: 'load'; readonly load: Load }
-  /** Ids whose records count, this node's own allowed. Other members are forgotten and their links closed. */
+  /** The ids whose records count; may include this node's. Other members are forgotten and their links closed. */
   | { readonly kind: 'trust_changed'; readonly trusted: ReadonlySet<NodeId> }
   | { readonly kind: 'signed'; readonly token: number; readonly sig: string }
   | { readonly kind: 'verified'; readonly token: number; readonly ok: boolean }
   | { readonly kind: 'persisted'; readonly incarnation: number }
-  /** The incarnation is not announced. The next accusation tries to store it again. */
+  /** Storing the incarnation failed, so it is not announced. This node tries again when it is next accused. */
   | { readonly kind: 'persist_failed'; readonly incarnation: number }
   /** Announces that this node leaves, for good. The effect `left_announced` follows. */
   | { readonly kind: 'leave' }
@@ -54,7 +54,7 @@ export type MembershipEffect =
   | { readonly kind: 'persist_incarnation'; readonly incarnation: number }
   /** A row of `members()` changed; null stands for no row. A change of load alone is not reported. */
   | Readonly<{ kind: 'changed'; peer: NodeId; was: MemberState | null; state: MemberState | null; cause: ChangeCause }>
-  /** Keep dialling until a link is made or `dial_unwanted` comes. A later one replaces the addresses. */
+  /** Keep dialling until a link is made or `dial_unwanted` comes. A later `dial_wanted` replaces the addresses. */
   | { readonly kind: 'dial_wanted'; readonly peer: NodeId; readonly addresses: readonly MemberAddress[] }
   | { readonly kind: 'dial_unwanted'; readonly peer: NodeId }
   | { readonly kind: 'close_link'; readonly peer: NodeId; readonly reason: string }

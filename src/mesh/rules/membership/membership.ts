@@ -17,10 +17,10 @@ import { HEARTBEAT_MS } from '../../../protocol/timings.ts';
 
 /** Time between two exchanges of digests with a random linked peer, ± 10 %. */
 const SYNC_MS = 10 * MS_PER_SECOND;
-/** A heartbeat that is due so soon after a sample of the load goes with it: an idle node then wakes once, not twice. */
+/** A heartbeat due this soon after a load sample is sent early, with the sample, so an idle node wakes only once. */
 const HEARTBEAT_EARLY_MS = 0.45 * HEARTBEAT_MS;
 const ASK_MIN_MS = MS_PER_SECOND;
-/** Shortest time between two answers with records to one peer: it bounds the work that asking causes. */
+/** Shortest time between two replies with records to one peer. It limits the work that a peer's requests can cause. */
 const PUSH_MIN_MS = 500;
 /** Shortest time between two refutations: each costs a durable write and a signature. */
 const REFUTE_MIN_MS = MS_PER_SECOND;
@@ -36,6 +36,9 @@ type Hold = { readonly kind: 'none' } | { readonly kind: 'catching_up' | 'syncin
  * Which nodes are in the mesh and in which state, as this node knows it (docs/protocol.md). The daemon passes each
  * event to `step`, carries out the returned effects in order, and calls `step` with `timer` at `nextDeadlineMs()`.
  * merge-claims.ts has the states and their rules, self-record.ts this node's own record.
+ *
+ * A "record" is a member's signed description of itself, and a "digest" a short form of a node's member table. An
+ * "incarnation" is a counter that a member raises to override older claims. To "accuse" is to call it suspect or dead.
  *
  * 1. Only records of trusted ids, verified against their member's key, make rows (`#recordVerified`).
  * 2. Silence before or during a freeze or sleep of this process is never held against a member (`#thaw`, `#woke`).
@@ -151,7 +154,7 @@ export class Membership {
     this.#table.linkChanged(peer, 'linked');
   }
 
-  /** Forgets nodes that are no longer trusted, and closes their links. A new one makes this node exchange digests. */
+  /** Forgets nodes that lost trust, and closes their links. A newly trusted node triggers a digest exchange. */
   #trustChanged(trusted: ReadonlySet<NodeId>): void {
     const added = [...trusted].some((id) => !this.#trusted.has(id));
     this.#trusted = new Set(trusted);
@@ -275,7 +278,7 @@ export class Membership {
     for (const page of pageRecords(items)) this.#send(to, { t: 'member.records', items: page });
   }
 
-  /** Has a record verified if it is newer than the known one. Else only its state counts, as another node's claim. */
+  /** Requests a signature check if the record is newer than the known one. Else only its state counts, as hearsay. */
   #recordFrom(from: NodeId, item: RecordItem): void {
     const { record } = item;
     if (record.mesh !== this.#options.mesh) return;
@@ -303,7 +306,7 @@ export class Membership {
     this.#emit({ kind: 'verify', token, id: item.record.id, text: recordBytes(item.record), sig: item.sig });
   }
 
-  /** Merges a genuine record. One of this node itself only raises the node's incarnation above the record's. */
+  /** Merges a record if its signature is valid. A record about this node only raises its incarnation above that one. */
   #recordVerified(token: number, ok: boolean): void {
     const pending = this.#verifying.get(token);
     this.#verifying.delete(token);
@@ -337,7 +340,7 @@ export class Membership {
     return SYNC_MS * (0.9 + 0.2 * this.#options.random.next());
   }
 
-  /** Uses up a number, by which receivers tell a late heartbeat. Null until this node has announced itself. */
+  /** Builds a heartbeat, numbered so that receivers can spot late ones. Null until this node has announced itself. */
   #nextHeartbeat(): MemberMessage | null {
     const own = this.#self.announced;
     if (own === null) return null;
@@ -385,7 +388,7 @@ export function loadChangedMuch(was: Load | null, is: Load): boolean {
   );
 }
 
-/** Whether one value of the load changed much. Bytes don't count: a percentage or a count changes with them. */
+/** Whether a load value changed much. Values in bytes are ignored, since a percentage or a count changes with them. */
 function differsMuch(kind: (typeof LOAD_FIELDS)[keyof Load]['kind'], was: number, is: number): boolean {
   if (kind === 'percent') return Math.abs(was - is) > LOAD_CHANGE_PERCENT;
   if (kind === 'average') return Math.abs(was - is) > Math.max(was, 1) * (LOAD_CHANGE_PERCENT / 100);

@@ -30,6 +30,7 @@ export interface Claim extends VersionedState {
 
 export interface Merged {
   readonly state: MemberState;
+  /** Whether the claim's record replaces the one that this node has stored for the member. */
   readonly takesRecord: boolean;
 }
 

@@ -1,4 +1,5 @@
-// Works out from a mesh's signed statements who is an admin (an "authority"), and which revocations count.
+// Works out from a mesh's signed statements who is an admin (an "authority"), and which revocations count. A statement
+// is a grant (of roles to a node) or a revocation. The "genesis" is the first grant, which the founder gave itself.
 import { append, type MeshId, type NodeId } from '../../../util/index.ts';
 import type { Grant, StatementHash, Revoke, Statement } from '../../../protocol/trust.ts';
 
@@ -13,6 +14,7 @@ export interface Authority {
   readonly node: NodeId;
   /** Number of grants that lead from the genesis to this node. */
   readonly depth: number;
+  /** The grant that made this node an admin. */
   readonly via: VerifiedStatement<Grant>;
 }
 
@@ -23,7 +25,7 @@ export interface Rulings {
   readonly inForce: ReadonlyMap<NodeId, readonly VerifiedStatement<Revoke>[]>;
   /** A grant is void if a revocation of its signer does not list it under `kept`. */
   isVoid(grant: VerifiedStatement<Grant>): boolean;
-  /** By signer, without the genesis. */
+  /** The grants, indexed by the node that signed them. The genesis is not among them. */
   readonly grantsBy: ReadonlyMap<NodeId, readonly VerifiedStatement<Grant>[]>;
   /** By signer, then by the revoked node. Of several such revocations the one with the smallest hash counts. */
   readonly revokesBy: ReadonlyMap<NodeId, ReadonlyMap<NodeId, VerifiedStatement<Revoke>>>;
@@ -81,7 +83,7 @@ const compareRank = (a: Authority, b: Authority): number =>
 const outranksOrIs = (one: Authority | undefined, other: Authority): boolean =>
   one !== undefined && compareRank(one, other) <= 0;
 
-/** Nodes one grant further from the genesis. If several grants make one an admin, the smallest hash is its `via`. */
+/** The admins one grant further from the genesis. Of several grants for one node, that of smallest hash is `via`. */
 function nextAuthorities(
   level: readonly Authority[],
   { authorities, grantsBy, isVoid }: Pick<Rulings, 'authorities' | 'grantsBy' | 'isVoid'>,
@@ -155,12 +157,12 @@ export function relevantStatements(rulings: Rulings): VerifiedStatement[] {
   return [...ordered.values()];
 }
 
-/** The nodes that relevant grants name. Other nodes' revocations change nothing, and not every node has stored them. */
+/** The nodes that have a relevant grant. Revoking any other node has no effect, and not every node stores that. */
 export function namedNodes(rulings: Rulings): Set<NodeId> {
   return new Set(relevantGrants(rulings).map(({ statement }) => statement.node));
 }
 
-/** Valid grants by authorities, and all that made a node an authority. */
+/** The grants worth keeping: the valid ones that authorities signed, and every grant that made a node an authority. */
 function relevantGrants(rulings: Rulings): VerifiedStatement<Grant>[] {
   const vias = new Set<StatementHash>([...rulings.authorities.values()].map(({ via }) => via.hash));
   const byAuthorities = [...rulings.authorities.keys()].flatMap((node) => rulings.grantsBy.get(node) ?? []);

@@ -6,7 +6,7 @@ const INVITE_TTL_MS_MIN = 1000;
 export const INVITES_OPEN_MAX = 64;
 /** Wrong proofs that void an invitation. The next proof is refused even if it is right. */
 export const INVITE_TRIES_MAX = 5;
-/** Used and expired invitations that are kept, so that their holders learn why they fail. The oldest go first. */
+/** Used and expired invitations that are kept, so that their holders learn why they fail. Oldest are dropped. */
 export const INVITES_CLOSED_MAX = 256;
 
 export interface NewInvite {

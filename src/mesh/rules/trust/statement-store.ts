@@ -10,12 +10,12 @@ export const REVOKES_MAX = 2048;
 export const GRANTS_PER_ISSUER_MAX = 1024;
 /** How long an ended grant is kept: clocks differ, and nodes that dropped it must not get it again from others. */
 const ENDED_KEPT_MS = 2 * EXPIRY_TOLERANCE_MS;
-/** Hashes in the `kept` lists of all revocations together. They take less than 1 MiB. */
+/** Limit for the hashes in the `kept` lists of all revocations together. That many take less than 1 MiB. */
 const KEPT_TOTAL_MAX = 16_384;
 
 export interface OfferResult {
   readonly stored: readonly VerifiedStatement[];
-  /** Statements not signed by an authority, about unknown nodes, or void. */
+  /** How many statements were dropped as not signed by an authority, about unknown nodes, or void. */
   readonly irrelevant: number;
   readonly refused: number;
 }
@@ -24,7 +24,7 @@ export interface OfferResult {
  * The verified statements of one mesh. Only what an authority signed gets in, so other members can't fill the store.
  * Statements stay, because a grant counts again when the revocation that voided it is overruled. There are two
  * exceptions. Of several revocations of one node by one signer, all nodes keep the one with the smallest hash. And
- * outlived grants go (see `isOutlived`), so that renewals don't fill the store.
+ * outlived grants are deleted (see `isOutlived`), so that renewals don't fill the store.
  */
 export class StatementStore {
   readonly meshId: MeshId;
@@ -32,7 +32,7 @@ export class StatementStore {
   readonly #signatures = new Set<string>();
   readonly #keys = new Map<NodeId, string>();
   readonly #grantsByIssuer = new Map<NodeId, number>();
-  /** By node: the latest end of its grants in milliseconds since 1970, Infinity where one has none. */
+  /** For each node, when its last grant expires, in milliseconds since 1970; Infinity if a grant never expires. */
   readonly #lastEnds = new Map<NodeId, number>();
   /** The hash of the stored revocation for each pair of signer and revoked node. */
   readonly #revokes = new Map<string, StatementHash>();
@@ -66,7 +66,7 @@ export class StatementStore {
     return this.#keys.get(node);
   }
 
-  /** Whether a grant ended ENDED_KEPT_MS ago and its node has a later one. Not for admins: what they signed counts. */
+  /** Whether a grant expired ENDED_KEPT_MS ago and has a successor. Admin grants stay: other grants depend on them. */
   isOutlived(statement: Statement, nowWallMs: number): boolean {
     if (statement.kind !== 'grant' || statement.expires === undefined || statement.roles.includes('admin'))
       return false;

@@ -14,7 +14,7 @@ import { StatementStore } from './statement-store.ts';
 import { bytesInList, pagesOf } from '../pages.ts';
 
 export const PAGE_BYTES_MAX = 256 * KIB;
-/** What is left of that for statements. The largest one (KEPT_MAX hashes) takes less than a quarter of it. */
+/** The part of a page that statements may fill. The largest statement (KEPT_MAX hashes) takes less than a quarter. */
 const STATEMENTS_BYTES_MAX = PAGE_BYTES_MAX - KIB;
 export const PAGE_STATEMENTS_MAX = 512;
 /** Signatures of one peer that may wait to be checked. Statements beyond that are dropped and come again later. */
@@ -41,7 +41,7 @@ export type TrustInput =
   | { readonly kind: 'sync'; readonly peer: NodeId }
   /** Answers `persist`, even if writing failed: a revocation must spread although a disk is full. */
   | { readonly kind: 'persisted' }
-  /** Needed when `trust.nextExpiryWallMs` is reached. */
+  /** The caller must send this when `trust.nextExpiryWallMs` is reached, so that the expired grant stops counting. */
   | { readonly kind: 'tick' };
 
 export type TrustEffect =
@@ -51,12 +51,12 @@ export type TrustEffect =
   | { readonly kind: 'persist'; readonly statements: readonly Statement[] }
   /** `removed` nodes are no longer members: close their links and end their jobs at once. */
   | { readonly kind: 'changed'; readonly trust: TrustSet; readonly removed: readonly NodeId[] }
-  /** Write a rate-limited log line. */
+  /** A peer broke the protocol or a limit. The caller writes a rate-limited log line. */
   | { readonly kind: 'misbehaved'; readonly peer: NodeId; readonly what: string };
 
 export interface TrustClock {
   readonly nowMs: number;
-  /** Since 1970, for expiry only. */
+  /** Wall-clock time in milliseconds since 1970. It is used only to decide whether grants have expired. */
   readonly wallMs: number;
 }
 
@@ -80,7 +80,7 @@ export class TrustMachine {
   readonly #peers = new Map<NodeId, Peer>();
   #trust: TrustSet;
   #persisting = false;
-  /** Statements to send to peers after the write under way, and after the next one. */
+  /** New statements, sent to peers once saved: those in the current write, and those that wait for the next. */
   #unsentSaving: { entry: VerifiedStatement; from: NodeId | null }[] = [];
   #unsentNext: { entry: VerifiedStatement; from: NodeId | null }[] = [];
 

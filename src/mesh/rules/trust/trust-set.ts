@@ -47,7 +47,7 @@ export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: n
 export const adminsOf = ({ members }: TrustSet): NodeId[] =>
   [...members.values()].filter(({ roles }) => roles.includes('admin')).map(({ node }) => node);
 
-/** Grants count only if their signer has a valid one (as in RFC 5280 §6), and of a revoked signer only those kept. */
+/** A grant counts only if its signer has a valid one (as in RFC 5280 §6) and, if revoked, has it listed in `kept`. */
 function validGrants(rulings: Rulings, nowWallMs: number): Map<NodeId, VerifiedStatement<Grant>[]> {
   const valid = new Map<NodeId, VerifiedStatement<Grant>[]>([[rulings.genesis.statement.node, [rulings.genesis]]]);
   const admins = new Set([rulings.genesis.statement.node]);
@@ -84,8 +84,8 @@ export function keptGrants(rulings: Rulings, node: NodeId): StatementHash[] {
 }
 
 /**
- * New grants for linked members whose grants have passed half of their time, each for as long as the one before. So a
- * member may be out of every admin's reach for half of that time at least. None if `self` is no admin.
+ * Returns renewed grants for the linked members whose grants are half expired, each as long as the old one. So a member
+ * can be out of every admin's reach for at least half of its term. Empty if `self` is no admin.
  */
 export function renewalsDue(
   { members, meshId }: TrustSet,
