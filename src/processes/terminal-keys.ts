@@ -1,5 +1,6 @@
-// Tells what Ctrl-Z means to a command, and whether it wants keys, so that its client can leave others to the user's
-// shell. No call answers the latter, but proc(5) shows in which system call each thread waits, with its arguments.
+// Finds out what Ctrl-Z means to a command, and whether the command waits for keyboard input. If it does not, its
+// client can leave typed keys to the user's shell. No system call reports that, but proc(5) shows in which system call
+// each thread waits, with its arguments.
 import { open, readdir, readFile, readlink } from 'node:fs/promises';
 import { execFile } from 'node:child_process';
 import { constants } from 'node:os';
@@ -14,7 +15,7 @@ const CALLS: Readonly<Record<string, Readonly<Record<Wait, readonly number[]>>>>
   x64: { read: [0, 19, 275], select: [23, 270], poll: [7, 271], epoll: [232, 281, 441], unknown: [426] },
   arm64: { read: [63, 65, 76], select: [72], poll: [73], epoll: [22, 441], unknown: [426] },
 };
-/** Only so many of the descriptors that one call waits for are examined. A terminal has one of the first. */
+/** Only so many of the descriptors that one call waits for are examined. A terminal is usually among them. */
 const DESCRIPTORS_MAX = 256;
 const POLLFD_BYTES = 8;
 const POLLIN = 1;
@@ -22,7 +23,7 @@ const POLLIN = 1;
 const CHANGED_MODE = /\s-(?:icanon|echo|isig|opost|onlcr)\s/;
 
 /**
- * Whether a process waits for input from the terminal, or has changed its mode. It needs /proc. True wherever that
+ * Whether a process waits for input from the terminal, or has changed its mode. Needs /proc. True whenever that
  * can't be known, since a command must get the keys that it waits for.
  * @throws if a process may not be examined, such as sudo, or `stty` fails
  */
@@ -85,7 +86,7 @@ export async function suspendKeyOf(leaderPid: number, device: string): Promise<S
   const settings = await settingsOf(device);
   const isSignal = /\sisig\s/.test(settings) && /\ssusp = \^Z/.test(settings);
   if (!system.hasProc) {
-    // Nothing tells here what a process does with a signal. A shell at its prompt reads single keys, not lines.
+    // Without /proc, a process's signal handling is unknown. A shell at its prompt reads single keys, not lines.
     const foreground = Number(await outputOf('ps', ['-o', 'tpgid=', '-p', String(leaderPid)]));
     return foreground === leaderPid && isSignal && /\sicanon\s/.test(settings) ? 'stops' : 'is_its_own';
   }

@@ -12,7 +12,7 @@ import { failed } from './program-search.ts';
 import { type Exit, type Spawned, startFailure } from './spawn.ts';
 import { type Start, describeLaunch } from './launch-description.ts';
 
-/** The part of the library used here. Without an encoding it passes bytes on, although its types say otherwise. */
+/** The part of the library node-pty used here. Without an encoding it delivers bytes, despite its types. */
 interface Library {
   spawn(file: string, args: string[], options: object): Terminal;
 }
@@ -21,7 +21,7 @@ interface Terminal {
   readonly pid: number;
   /** Such as /dev/pts/3. It is missing in the library's types, like the next two. */
   readonly ptsName?: string;
-  /** Our end of the terminal, which does not block. It is closed as soon as `_socket` is destroyed. */
+  /** The master side of the terminal, non-blocking. It is closed as soon as `_socket` is destroyed. */
   readonly fd?: number;
   readonly _socket?: Readable;
   onData(listener: (chunk: string | Uint8Array) => void): unknown;
@@ -32,11 +32,11 @@ interface Terminal {
   kill(signal: string): void;
 }
 
-/** Where a signal has two names, as SIGABRT and SIGIOT, the first is the usual one. */
+/** If a signal has two names, as SIGABRT and SIGIOT, the first is the usual one. */
 const signalName = (number: number): string =>
   Object.entries(osConstants.signals).find(([, each]) => each === number)?.[0] ?? `SIG${number}`;
 const NO_TERMINALS = 'this node has no pseudo-terminals: the library node-pty does not load here. Nothing was run.';
-/** At this much unread output the terminal is paused. It is large because an exit loses output of a paused one. */
+/** At this much unread output, reading pauses. The limit is high because output is lost on an exit while paused. */
 const READ_AHEAD_BYTES = 1024 * 1024;
 /** The library reports an exit only once no process holds the terminal. So this code polls, ever less often. */
 const POLL_MS_MIN = 4;
@@ -84,7 +84,7 @@ function loadLibrary(log: Logger): Library | null {
   return tryOrWarn(log, 'there are no pseudo-terminals', {}, load) ?? null;
 }
 
-/** Opens the command's end. While no process has it open, the library loses output (measured: up to 14 KiB). */
+/** Opens the terminal's slave side. While no process has it open, node-pty loses output (measured: up to 14 KiB). */
 function holdOpen({ pid, ptsName }: Terminal, log: Logger): number | null {
   if (ptsName === undefined) return null;
   // The command may have exited already.
@@ -135,6 +135,7 @@ function type(terminal: Terminal, bytes: Uint8Array, done: (error?: Error) => vo
   done();
 }
 
+/** Wraps a terminal as the streams and the exit of a command. @param heldFd from `holdOpen`; closed after the exit */
 function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned {
   let isOver = false;
   let chunks = 0;

@@ -1,4 +1,5 @@
-// Messages of `MESHWORK_HOME/control.sock`, framed by framing.ts. Stream frames there carry jobs' output and input.
+// Messages between a client and its daemon on `MESHWORK_HOME/control.sock`, framed by framing.ts. Stream frames there
+// carry jobs' output and input. "Credit" is the number of bytes that a stream's receiver allows (stream-mux.ts).
 import { z } from 'zod';
 import { DAY_MS } from '../util/index.ts';
 import { INVITE_TTL_MS_MAX } from './limits.ts';
@@ -55,14 +56,14 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('explain', { spec: jobSpecSchema }),
   /** Asks whether automatic routing keeps a command here without a slot. Looks at no project and no other node. */
   request('classify', { spec: jobSpecSchema }),
-  /** Asks whether a command is split unasked. With `took_ms` it has just run whole, and may get a hint. */
+  /** Asks whether a test suite is split automatically. With `took_ms` it has just run unsplit, and may get a hint. */
   request('split_offer', { spec: jobSpecSchema, took_ms: z.number().nonnegative().nullable() }),
   /** A command with MESHWORK=off is about to run here without a job (no exit code), or has ended. */
   request('run_in_place', { spec: jobSpecSchema, exit_code: z.int().nullable() }),
-  /** Lets automatic routing send a command again that a mark keeps here. */
+  /** Removes the mark that keeps a command on this machine (jobs/origin/command-marks.ts), so it can be sent again. */
   request('unmark', { id: z.string().max(64) }),
   request('cancel', { job: jobName }),
-  /** Sent before `cancel`: the signal with which the job's end begins. A daemon of the first release refuses this. */
+  /** Sent before `cancel`: the first signal that the command gets. A daemon of the first release refuses this. */
   request('signal', { job: jobIdSchema, signal: stopSignalSchema }),
   /** Sent after a lost connection, to read on from these offsets of a foreground job. Answered like `submit`. */
   request('attach', {
@@ -74,15 +75,15 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     stderr_offset: z.int().nonnegative(),
     window_bytes: z.int().positive(),
   }),
-  /** The client stops reading. The job goes on as a durable one, and its `submit` is answered unfinished. */
+  /** The client stops reading. The job goes on in the background, and its `submit` is answered unfinished. */
   request('detach', { job: jobIdSchema }),
   request('resize', { job: jobIdSchema, size: terminalSizeSchema }),
-  /** For any running job of the mesh. `stop` and `continue` wait until it runs and is in reach. */
+  /** Types into, resizes or suspends any job of the mesh. `stop` and `continue` wait until it runs and is reachable. */
   request('steer', { job: jobName, steering: steeringSchema }),
   request('jobs', { all: z.boolean() }),
   /** Lists the open ports of this node's jobs. With `close`, that port is closed first. */
   request('ports', { close: portSchema.optional() }),
-  /** Asks one node, maybe this one, what has changed there. */
+  /** Asks one node, maybe this one, for its unfinished and recently ended jobs. */
   request('watch', { node: z.string().max(64), ...watchShape }),
   request('job', { job: jobName }),
   /** Answered when the job has finished, or after `wait_ms` with the state it has then. */
@@ -109,9 +110,9 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('workspaces', {}),
   /** `names` are those that `workspaces` shows. An empty list removes all trees that no job uses. */
   request('workspaces_rm', { names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) }),
-  /** The tiny project of `doctor --try` on that node. It is deleted once it `is_over` or this client has gone. */
+  /** The temporary project of `doctor --try` on that node. It is deleted once it `is_over` or this client has gone. */
   request('passing_project', { root: z.string().max(PATH_CHARS_MAX), node: nodeIdSchema, is_over: z.boolean() }),
-  /** Decides about files (absolute or relative to `cwd`) and variables of a project, or lists them. */
+  /** Sets whether a project's secret files (absolute or relative to `cwd`) and variables are sent, or lists them. */
   request('secrets', {
     cwd: z.string().max(4096),
     decision: z.enum(['send', 'skip', 'ask']),
@@ -126,7 +127,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('join', {
     token: z.string().max(4096),
     peers: z.array(address).max(PEERS_MAX),
-    /** Addresses of the inviter that are valid only for the pairing and the first link, such as that of a tunnel. */
+    /** Temporary addresses of the inviter, such as a tunnel's. They serve only the pairing and the first link. */
     passing_peers: z.array(address).max(PEERS_MAX).optional(),
     submit_only: z.boolean(),
     /** The name that the node has from its next start on. */
@@ -163,13 +164,13 @@ export interface ApiErrorBody {
 }
 
 export type ApiDaemonMessage =
-  /** `rounds`: it obeys `paths` of `apply` and `sync.live` of a job. Earlier releases drop both without a word. */
+  /** `rounds`: the daemon obeys `paths` of `apply` and `sync.live` of a job. Earlier releases silently drop both. */
   | {
       readonly t: 'hello';
       readonly protocol: number;
       readonly pid: number;
       readonly version: string;
-      /** It obeys `locks` of a job. */
+      /** The daemon obeys `locks` of a job. */
       readonly locks?: true;
       readonly rounds?: true;
     }
@@ -177,7 +178,7 @@ export type ApiDaemonMessage =
   | { readonly t: 'response'; readonly id: number; readonly ok: true; readonly result: unknown }
   | { readonly t: 'response'; readonly id: number; readonly ok: false; readonly error: ApiErrorBody }
   /**
-   * The last message of a daemon that ends in order. `comes_back`: another daemon takes over its jobs at once.
+   * The last message of a daemon that shuts down cleanly. `comes_back`: another daemon takes over its jobs at once.
    * `last_request`: it has acted on no request with a higher id, and will not. Earlier releases leave this out.
    */
   | { readonly t: 'bye'; readonly comes_back: boolean; readonly last_request?: number };
@@ -208,7 +209,7 @@ export type GroupEvent =
     }
   | { readonly kind: 'item'; readonly index: number; readonly run: RunObject };
 
-/** The run object (docs/cli.md): the fields of result-fields.ts, and these. The client fills in `stdout` and `stderr`. */
+/** A job's result (docs/cli.md): the fields of result-fields.ts, and these. The client fills in `stdout`, `stderr`. */
 export interface RunObject extends Readonly<Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'>>> {
   readonly notices: readonly string[];
   readonly stdout: string;
@@ -329,7 +330,7 @@ export interface SplitOffer {
 export interface InviteReport {
   readonly token: string;
   readonly expires_in_s: number;
-  /** As it was asked for. A daemon of an earlier release leaves it out: its newcomers are members for ever. */
+  /** How long the newcomer stays a member, as requested. Earlier releases omit it: their newcomers stay for ever. */
   readonly term_ms?: number;
   readonly notices: readonly string[];
 }
@@ -372,7 +373,7 @@ export interface SettingsReport {
   readonly listen: string;
   readonly peers: readonly string[];
   readonly mdns: boolean;
-  /** Whether `run` and `map` ring the terminal. */
+  /** Whether `run` and `map` send the terminal a notification. */
   readonly notify?: boolean;
   readonly slots: number;
   readonly labels: Readonly<Record<string, string>>;
@@ -404,7 +405,7 @@ export interface OwnProjectReport {
   readonly name: string;
   readonly root: string;
   readonly bytes: number;
-  /** The jobs of which changes wait on the shelf. */
+  /** The jobs whose held changes wait on the shelf for `apply`. */
   readonly waiting: readonly string[];
 }
 

@@ -7,7 +7,7 @@ export interface Check {
   readonly ok: boolean;
   /** For people: the cause first, then what it leads to. */
   readonly found: string;
-  /** The command that mends it; null if nothing is wrong, or no single command does. */
+  /** The command that fixes the problem; null if nothing is wrong, or no single command does. */
   readonly remedy: string | null;
 }
 
@@ -27,10 +27,10 @@ export interface PeerFindings {
   /** Present only if its daemon was told to stop, and said so. */
   readonly stopped?: true;
   readonly reachable: boolean;
-  /** It has an address that is none of this machine's. */
+  /** The peer has an address that does not belong to this machine. */
   readonly elsewhere: boolean;
   readonly dials: readonly DialAnswer[];
-  /** Why the two have no common protocol, or what this daemon refused, to be read after the peer's name. */
+  /** Why the peer shares no protocol version with this node, or what this daemon refused. Follows the peer's name. */
   readonly refused: string | null;
   readonly version: string | null;
   readonly protocol: number | null;
@@ -56,7 +56,7 @@ export interface DoctorReport {
   readonly admins: readonly string[];
   /** Hash of the last line that was written to the audit log. */
   readonly audit_last: string;
-  /** Which entries the audit log lacks, to be read after its name. Older daemons don't tell. */
+  /** Which entries the audit log lacks, as a phrase to follow the log's name. Older daemons omit this. */
   readonly audit_loss?: string | null;
   /** On a Mac: what to allow if connections to the local network fail. Older daemons don't tell. */
   readonly local_network?: string | null;

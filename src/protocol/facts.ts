@@ -26,7 +26,7 @@ export const factsSchema = z.object({
   memory_bytes: z.number().nonnegative(),
   /**
    * Executables on the PATH of jobs, with their versions. An unknown version is '' and fits any other.
-   * What version managers have besides is named like `node@22.1.0`.
+   * Further versions that a version manager has installed are named like `node@22.1.0`.
    */
   tools: z
     .record(toolName, version)

@@ -1,4 +1,4 @@
-// Frames on the control socket and the runner's: `u32 length of the rest, big endian | u8 channel | body`.
+// Frames on `control.sock` and `runner.sock`: `u32 length of the rest, big endian | u8 channel | body`.
 /** The body is one JSON message in UTF-8. */
 export const CHANNEL_CONTROL = 0;
 /** The body is one stream frame. */
@@ -26,7 +26,7 @@ export interface FrameFormat<Head> {
   readonly headBytes: number;
   /** @returns what a frame's head says, or what is wrong with it. No memory is taken for a body before this check. */
   readonly readHead: (head: DataView) => (Head & { readonly bodyBytes: number }) | string;
-  /** Whether a body may be a view of its chunk. If not, it has a buffer of its own, which another thread can be given. */
+  /** Whether a body may share its chunk's memory. If not, it gets its own buffer, which can move to another thread. */
   readonly mayShareChunk?: boolean;
 }
 
@@ -35,7 +35,7 @@ export class FrameReader<Head> {
   readonly #format: FrameFormat<Head>;
   readonly #head: Uint8Array;
   #open: { readonly head: Head; readonly body: Uint8Array } | null = null;
-  /** How much of the head, or of the open frame's body, has come. */
+  /** How much of the head, or of the current frame's body, has arrived. */
   #filled = 0;
 
   constructor(format: FrameFormat<Head>) {

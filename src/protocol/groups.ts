@@ -3,9 +3,9 @@
 import { type JobId, ULID_ALPHABET } from '../util/index.ts';
 
 export const GROUP_ITEMS_MAX = 128;
-/** Items that usually take longer than this go alone, however slow the link. */
+/** Items that usually take longer than this are not grouped, however slow the link. */
 export const ITEM_MS_MAX = 1000;
-/** The two limits of `groupLimits` for the shortest items. Runners of earlier releases have them for all items. */
+/** Lower bounds of the two limits of `groupLimits`. Runners of earlier releases use these values for all items. */
 export const GROUP_MS_MIN = 1000;
 const SLOW_ITEM_MS_MIN = 250;
 
@@ -18,7 +18,7 @@ export const groupLimits = (items: number, itemMs = 0): { readonly slowMs: numbe
   groupMs: Math.max(GROUP_MS_MIN, 1.5 * items * itemMs),
 });
 
-/** An item's index follows the time in its id, so that a short prefix distinguishes it from the other items. */
+/** Where an id holds the item's index: right after the ULID's time, so that a short prefix tells items apart. */
 const [PLACE_AT, PLACE_END] = [10, 12];
 const GROUPS_OWN_PLACE = 'ZZ';
 

@@ -10,7 +10,7 @@ export const BULK_SUBPROTOCOL = 'meshwork.bulk.1';
 /** For pairing: one request of at most PAIR_REQUEST_BYTES_MAX and one reply. An unknown key may use nothing else. */
 export const PAIR_SUBPROTOCOL = 'meshwork.pair.1';
 export const LINK_PATH = '/meshwork';
-/** The status text of a refused upgrade that tells a node that its key was revoked. Others get the usual one. */
+/** The status text of a refused WebSocket upgrade if the node's key was revoked. Others get the usual text. */
 export const REVOKED_TEXT = 'Revoked';
 /** Sent with the upgrade of a bulk socket: the `link_id` of its control socket. */
 export const LINK_ID_HEADER = 'x-meshwork-link';
@@ -23,7 +23,7 @@ export const HELLO_CHARS_MAX = 4096;
 /** 128 random bits in base32. */
 export const LINK_ID = /^[a-z2-7]{26}$/;
 
-/** The first message on a control socket, from both sides. */
+/** The first message, from both sides, on a link's control socket (JSON messages; the bulk socket carries bytes). */
 export const helloSchema = z.object({
   type: z.literal('hello'),
   protocol: z.int().nonnegative(),

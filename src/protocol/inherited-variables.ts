@@ -21,7 +21,7 @@ export function variableNameFault(name: string): string | null {
   return name.startsWith('MESHWORK_') ? `${name}: MESHWORK_ variables are meshwork's own and are not passed on` : null;
 }
 
-/** Functions of bash by their names. A body is as bash exports it: `() { … }`. */
+/** Exported bash functions by name. A body is as bash exports it: `() { … }`. */
 export type Functions = Readonly<Record<string, string>>;
 
 export const FUNCTION_NAME = /^[\p{L}\d_.:@+][\p{L}\d_.:@+-]{0,254}$/u;

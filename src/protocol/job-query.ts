@@ -1,4 +1,5 @@
-// Questions to another member about its jobs, on the link's control socket. Only `submit` and `admin` get answers.
+// Requests ("questions") to another node, mostly about its jobs, on the link's control socket. Only nodes with the role
+// `submit` or `admin` get answers.
 import { z } from 'zod';
 import { countOf } from '../util/index.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
@@ -31,15 +32,16 @@ export const watchShape = {
   since_ms: wallMsSchema,
   /** For the next page: only jobs with smaller ids. */
   before: z.string().max(26).optional(),
+  /** Only the job with this id. */
   only: z.string().max(26).optional(),
   /** Also asks for the load of the last so many seconds. */
   samples_s: z.int().positive().optional(),
 };
 
 export const jobQuestionSchema = z.discriminatedUnion('kind', [
-  /** Answered with `records` of jobs submitted or run there, unfinished ones first. Not `all`: few finished ones. */
+  /** Answered with `records` of jobs submitted or run there, unfinished first. Without `all`, few finished ones. */
   z.object({ kind: z.literal('list'), all: z.boolean() }),
-  /** Answered with `records` whose ids begin so. If such a job was dropped, `dropped_ms` says when. */
+  /** Answered with `records` whose ids begin with `prefix`. If such a job was dropped, `dropped_ms` says when. */
   z.object({ kind: z.literal('find'), prefix }),
   /** Sent to the origin. Answered with the job once it has finished, or after `wait_ms`. */
   z.object({ kind: z.literal('wait'), job: jobIdSchema, wait_ms: z.int().min(0).max(60_000) }),
@@ -76,7 +78,7 @@ export type DrainQuestion = Extract<JobQuestion, { kind: 'drain' | 'stranded' }>
 /** Questions that are answered with records alone. */
 export type PlainQuestion = Exclude<JobQuestion, DrainQuestion | { kind: 'read' | 'steer' | 'forget' | 'upgrade' }>;
 
-/** How a read ended. It stops at gaps, where output was dropped. If it begins in one, both offsets lie behind it. */
+/** How a read ended. It stops at a gap of dropped output. If it starts in a gap, both offsets lie after that gap. */
 export const logReadSchema = z.object({
   from: z.int().nonnegative(),
   /** Where to read on. Lies beyond the bytes that came if a gap follows them. */
@@ -97,7 +99,7 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
   }),
   z.object({ kind: z.literal('read'), read: logReadSchema }),
   z.object({ kind: z.literal('steer'), steered: steeredSchema }),
-  /** `changed`: false if the node did so before it was asked. */
+  /** `changed`: false if the node was in the requested state already. */
   z.object({ kind: z.literal('drain'), changed: z.boolean() }),
   z.object({ kind: z.literal('stranded'), jobs: z.int().nonnegative() }),
   upgradeAnswerSchema,

@@ -49,7 +49,7 @@ export type JobTrace = z.infer<typeof jobTraceSchema>;
 type StepKey<K> = K extends `${infer Step}_ms` ? Step : never;
 export type TracedStep = StepKey<keyof JobTrace>;
 
-/** Joins `port` of localhost at a job's origin with `port_there` at `node`. `leads` names the side of the server. */
+/** A tunnel between `port` on the origin's localhost and `port_there` at `node`. `leads` names the server's side. */
 const jobPortSchema = z.object({
   port: portSchema,
   port_there: portSchema,
@@ -73,7 +73,7 @@ const awaySchema = z.object({
 });
 export type Away = z.infer<typeof awaySchema>;
 
-/** The schemas that the rows of RESULT_FIELDS name. */
+/** The schemas that the `type` of each row in RESULT_FIELDS refers to. */
 const TYPES = {
   flag: z.boolean(),
   integer: z.int(),
@@ -133,13 +133,13 @@ export const jobRecordSchema = z.object({
   project: z.string().max(PATH_CHARS_MAX).optional(),
   /** The nodes that could run a job that waits. */
   waits_at: z.array(nodeIdSchema).max(WAITS_AT_MAX).optional(),
-  /** An unfinished job that takes no slot, so that none waits for it. */
+  /** An unfinished job that takes no slot, so that no other job waits for it. */
   slotless: z.literal(true).optional(),
   /** Why a job that its node has started still waits in that node's cluster. Only that node knows it. */
   cluster_wait: text.optional(),
-  /** The mesh in which it was submitted. Absent in answers of the first release, and where it is not known. */
+  /** The mesh in which it was submitted. Absent in answers of the first release, and when it is not known. */
   mesh: meshIdSchema.optional(),
-  /** Absent until the job has finished, and where its origin's daemon started anew meanwhile. */
+  /** Absent until the job has finished, and if its origin's daemon restarted meanwhile. */
   trace: jobTraceSchema.optional(),
   /** The `map` or call of an agent's tool that it is an item of. */
   batch: jobIdSchema.optional(),

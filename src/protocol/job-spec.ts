@@ -49,7 +49,7 @@ export type Group = z.infer<typeof groupSchema>;
 /** If a job has a group, its own command only describes the items, and is not run. */
 export const groupField = { group: groupSchema.optional() };
 
-/** Requirements always bind. `os`, `arch`: null is the origin's platform in automatic routing, `any` all. */
+/** What a node must have; never waived. `os`, `arch`: null is the origin's in automatic routing, `any` is all. */
 export const requirementsSchema = z.object({
   os: z.enum([...OS_NAMES, 'any']).nullable(),
   arch: z.enum([...ARCH_NAMES, 'any']).nullable(),
@@ -61,9 +61,9 @@ export const requirementsSchema = z.object({
 export type Requirements = z.infer<typeof requirementsSchema>;
 
 export const targetSchema = z.discriminatedUnion('kind', [
-  /** By the rules of `cluster_bash`, which keeps light and other commands here. */
+  /** Routed as by the MCP tool `cluster_bash`, which keeps commands of the classes `light` and `other` here. */
   z.object({ kind: z.literal('bash') }),
-  /** On every capable node, except for bound commands. */
+  /** On any capable node, except for commands of the class `bound`, which are tied to this machine. */
   z.object({ kind: z.literal('any') }),
   z.object({ kind: z.literal('local') }),
   /** On that node or not at all. */
@@ -106,12 +106,12 @@ export const portSchema = z.int().min(1).max(PORT_MAX);
 /** What a command inherits besides `env` and `umask`. `ITEMS` in src/commands/environment/job-context.ts has the rules. */
 const contextSchema = z
   .object({
-    /** By the option of `ulimit`, in the units of getrlimit(2). */
+    /** Resource limits, keyed by the option letter of `ulimit`, in the units of getrlimit(2). */
     limits: z.record(z.string().regex(/^[A-Za-z]$/), z.object({ soft: amount, hard: amount.optional() })),
     functions: z
       .record(z.string().regex(FUNCTION_NAME), z.string().startsWith('() {').refine(noNul, NO_NUL))
       .refine((functions) => Object.entries(functions).flat().join('').length <= FUNCTIONS_CHARS_MAX),
-    /** `rule` is a value for TZ that needs no data. `name` is null if the zone's file has none. */
+    /** The time zone. `rule` is a TZ value that needs no zone database. `name` is null if the zone's file has none. */
     zone: z.object({ name: z.string().regex(ZONE_NAME).nullable(), rule: z.string().regex(ZONE_RULE) }),
     /** The value of TERM, if the node may replace it by a type that it knows. */
     terminal_type: z.string().regex(TERMINAL_TYPE),
@@ -132,7 +132,7 @@ export const executionSchema = z.object({
   /** Variables that the submitter names, which win over all others: LANG, LC_*, TZ, TERM, CI, NODE_ENV and --env. */
   env: envSchema,
   umask: z.int().min(0).max(0o777),
-  /** Limits the execution alone; null = no limit. */
+  /** Limits only the command's running time, not the wait before it; null = no limit. */
   timeout_ms: z.int().positive().nullable(),
   /** stdout and stderr share one pipe, which keeps their order. All of it counts as stdout. */
   merge: z.boolean(),
@@ -166,7 +166,7 @@ export const syncSpecSchema = z.object({
 export type SyncSpec = z.infer<typeof syncSpecSchema>;
 
 const locksSchema = z.array(z.string().regex(LOCK_NAME)).max(2 * LOCKS_MAX);
-/** On each node, one job holds such a name at a time. A job's own locks and its project's have LOCKS_MAX each. */
+/** Names of locks. On each node, one job holds a lock at a time. A job and its project may name LOCKS_MAX each. */
 export const locksField = { locks: locksSchema.optional() };
 
 export const jobSpecSchema = z.object({
@@ -196,8 +196,8 @@ export const jobSpecSchema = z.object({
   /** Which ports are tunnelled: none, or only those that lead back to the origin. Absent: both directions. */
   ports: z.enum(['none', 'back']).optional(),
   /**
-   * The command is the user's shell. It is live and needs no slot or preparation. If no project is sent, it starts in
-   * the home directory.
+   * The command is the user's shell. It syncs as with `--live`, and needs no slot or preparation. If no project is
+   * sent, it starts in the home directory.
    */
   shell: z.boolean().optional(),
   /** If no project is sent, the command starts in the home directory of its node. */
@@ -206,9 +206,12 @@ export const jobSpecSchema = z.object({
   serves: z.string().max(COMMAND_CHARS_MAX).optional(),
   /** `ports open`: while the job runs, `port` here leads to `port_there`. Without `port`, a free one is chosen. */
   forward: z.object({ port_there: portSchema, port: portSchema.optional() }).optional(),
-  /** The command was typed without meshwork. What it leaves running here stays; if it leaves some elsewhere, it is marked. */
+  /**
+   * The command was typed without meshwork. Processes that it leaves running on the origin are not ended. If it leaves
+   * some on another node, it is marked to stay on the origin in future (jobs/origin/command-marks.ts).
+   */
   keeps_leftovers: z.boolean().optional(),
-  /** A person typed the command at a terminal, so it waits for its origin as long as a shell does. */
+  /** A person typed the command at a terminal, so it survives a lost link for as long as `meshwork shell` does. */
   typed: z.boolean().optional(),
   /** `shell --no-record`: the output is passed on to the origin, and written to no disk. */
   unrecorded: z.boolean().optional(),
@@ -245,7 +248,7 @@ export const attemptSpecSchema = z.object({
   /** How long the command outlives the loss of its link, in place of the executor's own `jobs.reconnect_s`. */
   reconnect_ms: z.number().positive().optional(),
   ...jobSpecSchema.pick({ shell: true, unrecorded: true }).shape,
-  /** Variables whose locale `--env` gave. The executor keeps these even if it lacks the locale. */
+  /** Locale variables that were set by `--env`. The executor keeps these even if it lacks the locale. */
   named_locales: z.array(z.string().regex(ENV_NAME)).max(ENV_NAMES_MAX).optional(),
 });
 export type AttemptSpec = z.infer<typeof attemptSpecSchema>;

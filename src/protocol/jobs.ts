@@ -20,7 +20,7 @@ import { STREAM_ID_MAX } from './stream-frame.ts';
 import { STREAM_CREDIT_BYTES_MAX } from './stream-mux.ts';
 
 export const ATTEMPTS_MAX = 16;
-/** Jobs that a node runs beside its slots. Further ones take a slot, or wait. */
+/** How many jobs a node runs without a slot. Further ones take a slot, or wait. */
 export const SLOTLESS_MAX = 64;
 export const REASONS_MAX = 32;
 export const REASON_CHARS_MAX = 500;
@@ -72,7 +72,7 @@ const REASON_CODES = [
 const reasonSchema = z.object({ code: z.enum(REASON_CODES), text: z.string().max(REASON_CHARS_MAX) });
 export type Reason = z.infer<typeof reasonSchema>;
 
-/** Streams on the bulk socket, chosen by the origin. Null if it reads no output now, as for a durable job. */
+/** The ids of a job's streams on the link's bulk socket, chosen by the origin. Null if unread (background job). */
 export const streamsSchema = z.object({
   stdin: streamIdSchema.nullable(),
   stdout: streamIdSchema,
@@ -80,7 +80,7 @@ export const streamsSchema = z.object({
 });
 const offset = z.int().nonnegative();
 const exitCode = z.int().min(0).max(255);
-/** How a command ended that meshwork told to end. */
+/** The exit code or signal of a command that meshwork ended, by a time limit or a cancellation. */
 const endedShape = { code: exitCode.nullable(), signal: z.string().max(16).nullable() };
 
 export const outcomeSchema = z.discriminatedUnion('kind', [
@@ -94,7 +94,7 @@ export const outcomeSchema = z.discriminatedUnion('kind', [
 ]);
 export type Outcome = z.infer<typeof outcomeSchema>;
 
-/** If false, the origin holds back what the job changed, except for ignored files. */
+/** Whether the command ended on its own. If not, the origin holds its changes for `apply`, except ignored files. */
 export const endedByItself = ({ kind }: Outcome): boolean => kind === 'exited' || kind === 'signaled';
 
 const itemEndSchema = z.object({
@@ -113,7 +113,7 @@ export const runResultSchema = itemEndSchema.extend({
   truncated: z.boolean(),
   /** Unread output was dropped because of a fault of the disk, not because of a limit. */
   lost: z.boolean().optional(),
-  /** Processes that the command left running and that were ended. 0 if the whole tree was ended anyway. */
+  /** Processes that the command left running and that were ended. 0 if its whole process tree was ended anyway. */
   left_running: z.int().nonnegative(),
   /**
    * The items of a group that have begun. The others have certainly not run, unless this field is absent and `outcome`
@@ -143,7 +143,7 @@ export const attemptResultSchema = runResultSchema.extend({
   changed_dependencies: z.string().max(REASON_CHARS_MAX).optional(),
 });
 
-/** Limit for the names of variables in a reservation. Further ones are not checked. */
+/** How many variable names `job.reserve` may carry. The executor does not check further ones. */
 export const VARIABLES_MAX = 256;
 export const VARIABLE_CHARS_MAX = 255;
 
@@ -173,7 +173,7 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     tools: z.array(z.string().min(1).max(TOOL_CHARS_MAX)).max(TOOLS_WANTED_MAX),
     /** Names of variables that the submitter sets. An executor that does not accept one refuses. */
     variables: z.array(z.string().min(1).max(VARIABLE_CHARS_MAX)).max(VARIABLES_MAX).optional(),
-    /** An executor whose own settings differ refuses, or says so in `differs` if it was named. */
+    /** An executor whose own settings differ refuses, or reports that in `differs` if the user chose it by name. */
     settings: z.array(toolSettingsSchema).max(SETTINGS_MAX).optional(),
     /** An executor refuses a context that its rules forbid, and says in `differs` which parts it can't give. */
     ...contextField,
@@ -253,7 +253,7 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     kind: z.enum(['not_started', 'unknown']),
     message: z.string().max(REASON_CHARS_MAX),
   }),
-  /** Origin → executor: the submitter stopped reading. The attempt becomes durable, and its streams are closed. */
+  /** Origin → executor: the submitter stopped reading. The attempt becomes a background one; its streams close. */
   attemptMessage('job.detach', {}),
   /** Origin → executor: the outcome is on the origin's disk. */
   attemptMessage('job.ack', {}),

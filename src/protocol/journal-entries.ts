@@ -1,4 +1,5 @@
-// Entries of `MESHWORK_HOME/jobs/origin.journal`, one per line. Entries of unknown jobs are skipped.
+// Entries of the journals from which a daemon restores its jobs after a restart. First come those of
+// `MESHWORK_HOME/jobs/origin.journal`, one per line. Entries of unknown jobs are skipped.
 import { z } from 'zod';
 import { jobRecordSchema, SHOWN_COMMAND_CHARS_MAX } from './job-record.ts';
 import { clientEnvironmentSchema, jobSpecSchema, locksField, NESTING_MAX, PATH_CHARS_MAX } from './job-spec.ts';
@@ -13,10 +14,12 @@ const at_ms = z.number();
 const mesh = meshIdSchema.optional();
 
 /**
- * Values of `--env` and of the environment are in a file of their own until the job has ended (`variable-files.ts`).
+ * Set if the values of `--env` and of the environment are in a separate file until the job has ended
+ * (`variable-files.ts`).
  */
 const values_apart = z.literal(true).optional();
 
+/** Where an attempt was placed. `instance` identifies the runner process on that node. */
 const placeEntrySchema = z.strictObject({
   node: nodeIdSchema,
   name: z.string().max(63),
@@ -60,7 +63,7 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   /** Written before `job.start` is sent. */
   ofAttempt('started', { place: placeEntrySchema, queue_ms: z.number().nonnegative() }),
   ofAttempt('requeued', {}),
-  /** The outcome is unknown and another attempt follows. `over`: the executor said that none will come. */
+  /** The outcome is unknown and another attempt follows. `over`: the executor said that no outcome will come. */
   ofAttempt('rerun', { over: z.boolean(), text: z.string().max(4096), stdout_before: count, stderr_before: count }),
   z.strictObject({ e: z.literal('cancel'), job: jobIdSchema }),
   z.strictObject({
@@ -74,9 +77,9 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   z.strictObject({ e: z.literal('finished'), record: jobRecordSchema, parent: jobIdSchema.optional() }),
   /** Replaces an earlier `finished`, because the outcome or a notice came late. */
   z.strictObject({ e: z.literal('late'), record: jobRecordSchema }),
-  /** An attempt whose outcome is unknown. Its executor is asked when it can be reached again. */
+  /** The outcome is unknown. The executor is asked once it is reachable, and told to end an `unwanted` attempt. */
   ofAttempt('loose', { place: placeEntrySchema, unwanted: z.boolean() }),
-  /** No more news of that attempt will come. */
+  /** No more news will come of an attempt that was `loose`. */
   ofAttempt('settled', {}),
   z.strictObject({ e: z.literal('dropped'), job: jobIdSchema, at_ms, mesh }),
 ]);
@@ -112,7 +115,7 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
   /** The output was deleted. Only this entry remains of the attempt. */
   ofAttempt('dropped', { at_ms, mesh }),
 ]);
-/** Entries are missing for that process of the runner, so attempts that are not in this journal may have run there. */
+/** The journal lacks entries for the runner process `instance`, so attempts not listed here may have run in it. */
 export const lackingEntrySchema = z.strictObject({ e: z.literal('lacking'), instance: z.string().max(64) });
 export type LackingEntry = z.infer<typeof lackingEntrySchema>;
 export type AttemptEntry = z.infer<typeof attemptEntrySchema>;

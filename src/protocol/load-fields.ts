@@ -3,6 +3,7 @@ interface LoadField {
   readonly kind: 'percent' | 'average' | 'bytes' | 'count' | 'flag' | 'text';
   /** Some systems can't measure this field. Their nodes send null. */
   readonly nullable?: true;
+  /** Status reports include the field. With `column`, `meshwork status` shows it under that heading. */
   readonly reported?: true;
   readonly column?: string;
   /** Nodes of the first release neither send nor get this field: it is absent then. */
@@ -11,7 +12,7 @@ interface LoadField {
 
 export const LOAD_TEXT_CHARS_MAX = 600;
 
-/** A node's load, sampled at most once a second. A new entry must be `later` and needs one in LATER_FIELDS, too. */
+/** A node's load, sampled at most once a second. A new field must be `later`, and be listed in LATER_FIELDS. */
 export const LOAD_FIELDS = {
   jobs_running: { kind: 'count', reported: true },
   /** Those of the running jobs that take no slot. Absent if every job takes one there, as on older nodes. */

@@ -28,11 +28,11 @@ export const memberAddressSchema = z.object({
 });
 export type MemberAddress = z.infer<typeof memberAddressSchema>;
 
-/** What a member says of itself, with its signature. Within one incarnation the higher version counts. */
+/** What a member says of itself, signed. The higher incarnation wins, and within one the higher version. */
 export const memberRecordSchema = z.object({
   mesh: meshIdSchema,
   id: nodeIdSchema,
-  /** Raised by the member at each start, to refute an accusation, and on waking. Stored before it is announced. */
+  /** Raised by the member at each start, on waking, and to refute a claim that it is dead. Stored, then announced. */
   incarnation,
   version,
   state_claim: z.enum(['here', 'left']),
@@ -67,7 +67,7 @@ export const memberMessageSchema = z.discriminatedUnion('t', [
   /** Sent every 2 s, and earlier if the load changed much. Unsigned, so it counts only on its sender's own link. */
   z.object({
     t: z.literal('member.heartbeat'),
-    /** Those of the sender's newest record, so that the receiver notices if it lacks that record. */
+    /** Incarnation and version of the sender's newest record, so that the receiver notices if it lacks that record. */
     incarnation,
     version,
     /** Grows by one with each heartbeat, so that the load of an overtaken one is ignored. */

@@ -5,7 +5,7 @@ import { assert, base32, err, isInviteId, isMeshId, isNodeId, ok } from '../util
 import { nodeIdSchema, ROLES, statementSchema, type Role } from './trust.ts';
 import type { MemberAddress } from './membership.ts';
 
-/** So many fit into one frame of 1 MiB. Gossip brings the rest. */
+/** This many trust statements (trust.ts) fit into one frame of 1 MiB. Gossip brings the rest. */
 export const PAIR_STATEMENTS_MAX = 512;
 export const PAIR_PEERS_MAX = 64;
 
@@ -148,7 +148,7 @@ const PAIR_REFUSALS = [
 export const pairReplySchema = z.discriminatedUnion('t', [
   z.object({
     t: z.literal('pair.granted'),
-    /** Each after the grant of its signer. They prove at least the membership of inviter and joiner. */
+    /** Each statement follows the grant of its signer. They prove at least that inviter and joiner are members. */
     statements: z.array(statementSchema).min(1).max(PAIR_STATEMENTS_MAX),
     peers: z.array(peerSchema).max(PAIR_PEERS_MAX),
   }),

@@ -9,7 +9,7 @@ export const TUNNELS_PROTOCOL = 3;
 export const JOBS_ASKED_MAX = 512;
 /** Bytes of one connection that may be under way in each direction. */
 export const TUNNEL_WINDOW_BYTES = 256 * 1024;
-/** The same for a `wide` connection. It fills 50 Mbit/s at 100 ms there and back, or 1 Gbit/s at 5 ms. */
+/** The same limit for a `wide` connection. It fills 50 Mbit/s at a round trip of 100 ms, or 1 Gbit/s at 5 ms. */
 export const WIDE_TUNNEL_WINDOW_BYTES = 1024 * 1024;
 
 const ports = z.array(portSchema).max(PORTS_MAX);
@@ -17,7 +17,7 @@ const tunnelId = z.string().min(1).max(64);
 
 export const tunnelMessageSchema = z.discriminatedUnion('t', [
   /**
-   * Origin → executor, repeatedly: asks for the ports of these attempts. `back` lists those that may still lead back.
+   * Origin → executor, repeatedly: asks for the ports of these attempts. `back`: those that may still reach the origin.
    * `forward` is a port of the executor that the user has asked for with `ports open`, whoever listens on it.
    */
   z.object({
@@ -40,12 +40,15 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
     id: tunnelId,
     job: jobIdSchema,
     port: portSchema,
-    /** `back` begins with a double of 8 bytes: how much the other node has received. Only then is `forth` written. */
+    /**
+     * Streams from and to the sender. `back` begins with a 64-bit float: how many bytes the other node has received.
+     * Only then does the sender write to `forth`.
+     */
     forth: streamIdSchema,
     back: streamIdSchema,
     /** How much the sender has received; null if it has never had an answer. */
     received: z.int().nonnegative().nullable(),
-    /** The same in each message about one connection, since a node can repeat no more than its window. */
+    /** Selects the larger window. Fixed for a connection, since a node can resend no more than its window. */
     wide: z.boolean().optional(),
   }),
   /** The sender needs no more of a connection: it has all bytes and their end, or the connection has failed. */

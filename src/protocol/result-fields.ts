@@ -13,11 +13,11 @@ export type JobReason = (typeof JOB_REASONS)[number];
 export interface ResultField {
   /** The name of its schema, in job-record.ts and in mcp/result-schemas.ts. */
   readonly type: string;
-  /** Its value in a job that was just submitted. With null it may be null; without this it may be absent. */
+  /** The field's value in a new job. Null makes the field nullable; no `initial` makes it optional. */
   readonly initial?: unknown;
   /** What the MCP tools tell a model about it. */
   readonly about?: string;
-  /** If it has one, the page lists it under this name. */
+  /** If set, the web page lists the field under this label. */
   readonly label?: string;
 }
 

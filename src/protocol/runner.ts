@@ -1,6 +1,7 @@
-// Messages on `runner.sock`. In StreamMux the daemon is `first`, and only it opens streams, by naming them in orders.
-// The methods of the interface `Runner` explain the orders of the same names. The runner imports only types from here
-// and checks orders by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
+// Messages between a daemon and its runner on `runner.sock`. The daemon's requests are called "orders". In StreamMux
+// the daemon is the side `first`, and only it opens streams, by naming them in orders. The methods of `Runner`
+// (src/processes/runner-client.ts) explain the orders of the same names. The runner imports only types from here and
+// checks orders by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
 import { z } from 'zod';
 import { LOG_STREAMS, logReadSchema } from './job-query.ts';
 import { commandSchema, executionSchema, groupField, PATH_CHARS_MAX, terminalSizeSchema } from './job-spec.ts';
@@ -20,7 +21,7 @@ const userId = z.int().min(0).max(0xffff_fffe);
 export const toRunnerSchema = z.discriminatedUnion('t', [
   /** The first order, with the content of `runner.key` from MESHWORK_HOME. Without it the runner answers nothing. */
   z.object({ t: z.literal('runner.connect'), key: z.string().max(256) }),
-  /** Runs an attempt. A durable one goes on without the daemon; any other waits until its output is read. */
+  /** Runs an attempt. A durable (background) one goes on without the daemon; any other pauses for a slow reader. */
   attemptMessage('runner.run', {
     ...executionSchema.shape,
     cwd: z.string().min(1).max(PATH_CHARS_MAX),
@@ -97,7 +98,7 @@ export const fromRunnerSchema = z.discriminatedUnion('t', [
   z.object({ t: z.literal('runner.ready') }),
   /** The process was started. Not sent if that failed (126, 127, spawn_failed). */
   attemptMessage('runner.started', { pid: z.int().positive() }),
-  /** The search for the program hangs, as the output says. That counts as a start, so that the output can be read. */
+  /** The search for the program hangs, and the output says so. This counts as a start, so that the output is read. */
   attemptMessage('runner.waits', {}),
   /** See `job.items`. */
   attemptMessage('runner.items', { pid: z.int().positive().optional(), ended: itemEndsSchema }),

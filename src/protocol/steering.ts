@@ -9,9 +9,9 @@ const MODES_MAX = 32;
 const TEXT_CHARS_MAX = 1000;
 
 export const steeringSchema = z.discriminatedUnion('act', [
-  /** Changes nothing. With `asks_reading` the answer has `is_reading`. */
+  /** Only asks for the attempt's state. With `asks_reading` the answer has `is_reading`. */
   z.object({ act: z.literal('look'), asks_reading: z.boolean().optional() }),
-  /** Types bytes, given in base64. Each `typist` numbers its pieces, so that a repeated piece is typed only once. */
+  /** Types bytes, given in base64. Each client (`typist`) numbers its pieces, so that a resent one is typed once. */
   z.object({
     act: z.literal('type'),
     typist: z.string().max(NAME_CHARS_MAX),
@@ -20,7 +20,7 @@ export const steeringSchema = z.discriminatedUnion('act', [
   }),
   /** Gives the terminal this size. With `redraw` its program notices a change even if the size is the same. */
   z.object({ act: z.literal('resize'), size: terminalSizeSchema, redraw: z.boolean() }),
-  /** The terminal of a job in the foreground gets its submitter's size again. */
+  /** An attached client leaves. The terminal of a foreground job gets its submitter's size again. */
   z.object({ act: z.literal('leave') }),
   /** Ctrl-Z was typed at the terminal. Stops the command, unless the key belongs to a program there. */
   z.object({ act: z.literal('suspend') }),
@@ -29,7 +29,7 @@ export const steeringSchema = z.discriminatedUnion('act', [
 ]);
 export type Steering = z.infer<typeof steeringSchema>;
 
-/** The attempt after it was steered. */
+/** The answer: the attempt's state after the request. */
 export const steeredSchema = z.object({
   /** Where its merged output ends now. */
   offset: z.int().nonnegative(),

@@ -1,3 +1,4 @@
+// Multiplexes byte streams over one socket, with flow control. A receiver grants "credit": bytes that may be sent.
 import { assert } from '../util/index.ts';
 import {
   creditOf,
@@ -19,7 +20,7 @@ export const STREAM_WINDOW_BYTES = 1024 * 1024;
 /** Most credit that a sender accepts: several windows. A receiver that grants more is at fault. */
 export const STREAM_CREDIT_BYTES_MAX = 4 * STREAM_WINDOW_BYTES;
 export const STREAMS_MAX = 8192;
-/** Credit is returned in steps of this size, or sooner if the sender has less left, to save frames for small reads. */
+/** Credit is returned in steps of this size, to save frames on small reads, or sooner if the sender runs low. */
 const CREDIT_STEP_BYTES = STREAM_WINDOW_BYTES / 4;
 /** A stream that `widens` does so after this many bytes, so that short streams need no extra frame or memory. */
 export const WIDENS_AFTER_BYTES = 4 * STREAM_WINDOW_BYTES;
@@ -37,9 +38,9 @@ export interface OutgoingHandlers {
 }
 
 export interface IncomingHandlers {
-  /** Call `consumed` when done. */
+  /** Call the stream's `consumed` once the bytes are processed, or the sender runs out of credit. */
   readonly onData: (bytes: Uint8Array) => void;
-  /** Whether the stream gets large frames and a second window once it has carried much. */
+  /** Whether the stream gets large frames and twice the window after WIDENS_AFTER_BYTES. */
   readonly widens?: boolean;
   readonly onEnd: () => void;
   readonly onAbort: () => void;
@@ -118,7 +119,7 @@ export class OutgoingStream extends StreamEnd<OutgoingHandlers> {
     this.#flush();
   }
 
-  /** @internal the receiver allows more bytes, so waiting ones are sent. @returns false if it may not allow so many */
+  /** @internal the receiver allows more bytes, so waiting ones are sent. @returns false if that is too much credit */
   addCredit(bytes: number): boolean {
     if (this.credit + bytes > STREAM_CREDIT_BYTES_MAX) return false;
     if (bytes === 0) this.chunkBytesMax = STREAM_LARGE_CHUNK_BYTES_MAX;

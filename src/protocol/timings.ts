@@ -1,11 +1,11 @@
 // The timeouts whose lengths depend on each other. Those that concern a single module are defined there.
 import { MS_PER_SECOND } from '../util/index.ts';
 
-/** Each node tells its linked peers its load this often, and sooner where it changed much. */
+/** Each node tells its linked peers its load this often, and sooner if it changed much. */
 export const HEARTBEAT_MS = 2 * MS_PER_SECOND;
 /** A linked member that misses two heartbeats and half of a third is suspect. */
 export const MEMBER_SILENCE_MS = 2.5 * HEARTBEAT_MS;
-/** A suspect that still says nothing is dead after this. */
+/** A suspect member that stays silent for this long is declared dead. */
 export const SUSPICION_MS = 2 * HEARTBEAT_MS;
 export const LINK_PING_MS = 5 * MS_PER_SECOND;
 /** A socket from which no byte comes for three pings is closed. By then its member has been declared dead. */
@@ -20,19 +20,19 @@ export const silenceEndsAtMs = (heardAtMs: number, reconnectMs: number): number 
 /** The answer to a job waits this long for an executor that went away with the job's changes. */
 export const CHANGES_PATIENCE_MS = 30 * MS_PER_SECOND;
 
-/** An executor tells this often that a project's files are still on their way. */
+/** The interval at which an executor reports progress while a project's files are being sent. */
 export const SYNC_SIGN_MS = 2.5 * MS_PER_SECOND;
 /** An origin gives up a transfer of which it hears nothing for so long: 24 signs of life. */
 export const SYNC_SILENCE_MS = 24 * SYNC_SIGN_MS;
 
-/** A suite that takes longer is split under `[split] auto`, or else gets a hint. */
+/** A test suite that takes longer is split under `[split] auto`, or else gets a hint. */
 export const LONG_SUITE_MS = 30 * MS_PER_SECOND;
 
 /** The two waits that people can set; all of `Timings` follows from them. */
 export interface Patience {
-  /** `jobs.reconnect_s`: how long a job outlives the loss of its link, and a runner that of its daemon. */
+  /** `jobs.reconnect_s`: how long a job outlives the loss of its link, and a runner the loss of its daemon. */
   readonly reconnectMs: number;
-  /** `exec.stop_grace_s`: from SIGTERM to SIGKILL where a command is ended. */
+  /** `exec.stop_grace_s`: from SIGTERM to SIGKILL when a command is ended. */
   readonly stopGraceMs: number;
 }
 
@@ -51,7 +51,7 @@ export interface Timings extends Patience {
   readonly restoreMs: number;
   /** How long an executor has to confirm that it ended a command: SIGTERM, the grace time, SIGKILL and the reply. */
   readonly cancelMs: number;
-  /** Like `cancelMs`, for an executor that is out of reach, so that the order may never arrive. */
+  /** Like `cancelMs`, for an executor that is out of reach, so that the request may never arrive. */
   readonly cancelAwayMs: number;
 }
 

@@ -6,7 +6,7 @@ import { isMeshId, isNodeId, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 export const ROLES = ['submit', 'run', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** Grants that a revocation may keep. With so many, a statement stays below 60 KiB. */
+/** How many grants a revocation may keep valid (`kept`). With this many, a statement stays below 60 KiB. */
 export const KEPT_MAX = 1024;
 export const STATEMENTS_MAX = 4096;
 export const STATEMENTS_PER_PAGE_MAX = 512;

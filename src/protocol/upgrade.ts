@@ -1,5 +1,5 @@
-// The steps by which an admin brings its program to another node. They travel as questions (job-query.ts), since
-// version 4. Later releases must keep them as they are: each upgrade is one between two different builds.
+// The steps by which an admin node installs its build of meshwork on another node. They are sent as requests of
+// job-query.ts, since version 4. Later releases must not change them: every upgrade runs between two different builds.
 import { z } from 'zod';
 import { KIB } from '../util/index.ts';
 
@@ -15,7 +15,7 @@ const id = z.uuid();
 export const upgradeAnswerSchema = z.object({
   kind: z.literal('upgrade'),
   outcome: z.enum(['pending', 'upgraded', 'same', 'newer', 'refused', 'went_back', 'failed']),
-  /** For people, to follow the node's name. */
+  /** A phrase for people, shown after the node's name. */
   message: z.string().max(UPGRADE_MESSAGE_CHARS_MAX),
 });
 export type UpgradeResult = Omit<z.infer<typeof upgradeAnswerSchema>, 'kind'>;

@@ -10,10 +10,10 @@ export interface ProtocolRange {
 }
 
 /**
- * The versions that this node speaks. Both sides tell theirs in a header of the upgrade, and use the newest common one.
+ * The versions that this node speaks. Each side sends its range in an HTTP header; the newest common version is used.
  * - 1: the first release. It sends no such header, and closes a link over a field that it does not know.
  * - 2: the header; unknown fields are ignored.
- * - 3: project files are exchanged in rounds, and ports of jobs are led through the link.
+ * - 3: project files are exchanged in rounds, and ports of jobs are tunnelled through the link.
  * - 4: a tree counts its rounds and records what it places; renames and writes in place arrive as such.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 4 };
@@ -37,7 +37,7 @@ export function commonProtocol(theirs: ProtocolRange): number | null {
   return newest >= Math.max(theirs.oldest, PROTOCOLS.oldest) ? newest : null;
 }
 
-/** For people, to follow the other node's name: both ranges, and which side to update. */
+/** A phrase for people, shown after the other node's name: both ranges, and which side to update. */
 export function mismatchText(theirs: ProtocolRange): string {
   const older =
     theirs.newest < PROTOCOLS.oldest

@@ -123,7 +123,7 @@ const pattern = z
     for (const message of patternFaults([text])) context.addIssue({ code: 'custom', message });
   });
 const patterns = (what: string) => list(pattern, CONFIG_LIST_MAX, what);
-/** The default is also the maximum: other waits, such as for a cancelled job or a daemon that stops, count on it. */
+/** The default is also the maximum: other timeouts, as for a cancelled job or a stopping daemon, rely on it. */
 const STOP_GRACE_S_MAX = DEFAULT_PATIENCE.stopGraceMs / MS_PER_SECOND;
 const LAUNCHER_WORDS_MAX = 64;
 const launcherWord = z.string().regex(/^\P{Cc}{1,1024}$/u);

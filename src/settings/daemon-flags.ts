@@ -11,7 +11,7 @@ const OLD_SPACE = '--initial-old-space-size=48';
 /** Without this, V8 lets the heap grow to four times its live size: 60 MB after 2,000 jobs (measured). */
 const GROWTH = '--heap-growing-percent=60';
 /**
- * V8 counts buffers as part of the heap until they are swept. If another thread does that later, passing output seems
+ * V8 counts buffers as part of the heap until they are swept. If another thread does that later, relayed output seems
  * to fill the heap, and causes up to ten times as many full collections (measured).
  */
 const SWEEPING = '--no-concurrent-array-buffer-sweeping';
@@ -32,7 +32,7 @@ export function settingsOfEnv(env: NodeJS.ProcessEnv): Record<string, string> {
 /** Options of which the last one counts. Of labels, the last one of each key does. */
 const ONCE: readonly string[] = ['--name', '--listen', '--slots'];
 
-/** Joins the words of an earlier `up` and of a later one, which wins. `--peer` and labels of other keys add up. */
+/** Merges the options of an earlier `up` and of a later one, which wins. `--peer` and labels of other keys add up. */
 export function mergedFlags(earlier: readonly string[], later: readonly string[]): string[] {
   const merged = new Map<string, readonly string[]>();
   const words = [...earlier, ...later];

@@ -24,7 +24,8 @@ export interface Lock {
 export interface LockOptions {
   /**
    * Whether the holder answers on its socket. This is asked only if its pid belongs to another pid namespace, as after
-   * a container was replaced, or to another boot under another host name. Without this option the former counts as held.
+   * a container was replaced, or to another boot under another host name. Without this option, a holder in another pid
+   * namespace counts as alive.
    */
   readonly holderAnswers?: () => Promise<boolean>;
 }
@@ -43,7 +44,7 @@ type Holder = z.infer<typeof holderSchema>;
 
 /** How often to try while others keep taking the lock first. After that, one of them has it. */
 const TRIES_MAX = 20;
-/** Depth of locks that protect the removal of locks. Each level takes one more crash within a few microseconds. */
+/** How deep the locks of L2 may nest. Each level is reached only by one more crash within a few microseconds. */
 const DEPTH_MAX = 4;
 
 /** The pid of the process of this machine that holds the lock; null if there is none. @throws MeshError `io` */
@@ -129,7 +130,7 @@ function mayBeShared(path: string): boolean {
 async function isHeld(holder: Holder, own: Holder, options: LockOptions): Promise<boolean> {
   if (own.boot !== '' && holder.boot !== '' && holder.boot !== own.boot) {
     // After a reboot the holder is dead. A Mac changes its host name with the network, so another name means another
-    // machine only where the disk may be shared.
+    // machine only if the disk may be shared.
     if (holder.host === own.host) return false;
     return holder.is_shared === true || own.is_shared === true || ((await options.holderAnswers?.()) ?? false);
   }

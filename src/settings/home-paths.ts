@@ -1,3 +1,4 @@
+// Names the files in MESHWORK_HOME, a node's data folder, and creates, checks and removes that folder safely.
 import {
   accessSync,
   closeSync,
@@ -43,17 +44,17 @@ const PLACES = {
   history: 'jobs/history.json',
   /** This node's load of the last day. */
   loadHistory: 'jobs/load',
-  /** What split runs of each suite took. */
+  /** How long the split runs of each test suite took. */
   suites: 'jobs/suites',
   originJournal: 'jobs/origin.journal',
   /** Trees of other nodes' projects (`for/`), and what this node knows of its own projects. */
   workspaces: 'workspaces',
   trees: 'workspaces/for',
-  /** By job: its version of files that had changed here meanwhile. */
+  /** For each job, its version of the files that had also changed at the origin meanwhile. */
   conflicts: 'conflicts',
   /** Which untracked secrets may be sent with this node's projects. */
   secrets: 'secrets.json',
-  /** Settings files that give commands the name and address of their submitters in git. */
+  /** Git config files that give commands their submitters' `user.name` and `user.email`. */
   gitIdentities: 'git-identities',
   auditLog: 'audit.log',
   daemonLog: 'daemon.log',
@@ -135,7 +136,7 @@ export function requireDiskSpace({ path }: Home): void {
 /** Names of what a node makes here. Other files may lie beside them, such as `lost+found` of a mounted disk. */
 const OWN_NAMES =
   /^(identity(\.(ssh|old-|tmp-).*)?|((trust|members|state|secrets|service)\.json|drained|(host|given)-name|(agents|audit|control|daemon|runner)\.(log|sock|lock|key|start|restarting))(\..+)?|audit\.old|config\.toml|git-identities|jobs|launches|shims|workspaces|conflicts|runner-(jobs|groups))$/;
-/** These have common names. Beside other files they may be the user's, so only OWN_INSIDE is taken out of them. */
+/** The user may have folders of these names, too. If the home has foreign files, only OWN_INSIDE counts as ours. */
 const COMMON_FOLDERS = /^(identity|jobs|launches|shims|conflicts|workspaces(\/projects)?)$/;
 const OWN_INSIDE =
   /^(identity\/(key|cert)\.pem|\w+\/[0-9A-Z]{26}\b.*|jobs\/(\w+\.journal|(history|marks)\.json|load|suites|values|seen|mcp-output)|shims\/(rules|failed|meshwork-shim.*)|workspaces\/(for|jobs|changes(-for)?|mirrors|git-locks|folders-made|projects\.json|projects\/[0-9a-f]{32}))$/;
@@ -150,7 +151,7 @@ function ownNamesKeyFirst(home: Home): string[] {
 
 export const hasNode = ({ identity }: Home): boolean => existsSync(join(identity, 'key.pem'));
 
-/** The node's files and folders, relative to MESHWORK_HOME. That may be a folder of the user's, named by mistake. */
+/** The paths that the node made, relative to MESHWORK_HOME, which may be a folder of the user's named by mistake. */
 export function ownPaths(home: Home): string[] {
   const wasUsed = isUsualHome(home) || hasNode(home) || [home.startReport, home.originJournal].some(existsSync);
   const names = ownNamesKeyFirst(home).filter((name) => wasUsed || name === PLACES.shims);
@@ -208,7 +209,7 @@ function removeTree(path: string): void {
   }
 }
 
-/** Also makes the folders above. `recursive` of Node.js never returns where `mkdir` wrongly says ENOENT (/proc). */
+/** Also makes the parents. `recursive` of Node.js never returns if `mkdir` wrongly says ENOENT, as in /proc. */
 function makeFolder(path: string): void {
   if (existsSync(path)) return;
   const parent = dirname(path);
@@ -272,7 +273,7 @@ function folderDescriptor(folder: string): number {
 }
 
 const ROOT_UID = 0;
-/** Linux shows this owner where a container knows no name for the real one, as for folders of its host. */
+/** Linux shows this owner when a container knows no name for the real one, as for folders of its host. */
 const UNMAPPED_UID = 65_534;
 const STICKY = 0o1000;
 const BY_GROUP = 0o020;
@@ -325,7 +326,7 @@ export function homeRisk(path: string): HomeRisk | null {
   return null;
 }
 
-/** Also of a path whose last parts do not exist yet. */
+/** Resolves symbolic links, also in a path whose last parts do not exist yet. */
 function realPath(path: string): string {
   const above = dirname(path);
   return ifThere(() => realpathSync(path), UNSEEN) ?? (above === path ? path : join(realPath(above), basename(path)));
@@ -340,7 +341,7 @@ function isShared(gid: number, uid: number): boolean {
   const accounts = lines('/etc/passwd');
   const trusted = new Set(accounts.filter(([, , id]) => [uid, ROOT_UID].includes(Number(id))).map(([name]) => name));
   const group = lines('/etc/group').find(([, , id]) => id === String(gid));
-  // Of accounts that a directory service knows, those with a group of their own have its number.
+  // The group may come from a directory service such as LDAP. There, a user's private group has the user's number.
   if (group === undefined) return gid !== uid;
   const members = (group[3] ?? '').split(',').filter((name) => name !== '');
   return (

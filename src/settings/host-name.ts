@@ -1,3 +1,4 @@
+// Stores and reads what a node is named after, so that its name stays the same across restarts.
 import { existsSync, readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isNodeName } from '../util/index.ts';

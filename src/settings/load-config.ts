@@ -11,7 +11,7 @@ import { type Config, configSchema, SECTION_NAMES, type Setting, SETTINGS } from
 import type { KnownSettings, Table } from './toml-file.ts';
 import { didYouMean, faultIn, readSettingsFile, tableOf, valueAt } from './toml-file.ts';
 
-/** Variables with the prefix `MESHWORK_` that are no settings. */
+/** Variables with the prefix `MESHWORK_` that are not settings. */
 const OTHER_VARIABLES: ReadonlySet<string> = new Set(['MESHWORK_HOME', 'MESHWORK_FACTS_FILE', 'MESHWORK_JOB_ID']);
 const PREFIX = 'MESHWORK_';
 /** The most jobs that a cluster is given at once, unless `slots` says otherwise. */

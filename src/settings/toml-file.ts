@@ -73,7 +73,7 @@ function parseSettings(file: string, start: FileStart | null): Read {
 /** Word processors write these in the place of plain quotes. */
 const TYPOGRAPHIC_QUOTES = /^[“”„‟«»‘’‚‹›]+|[“”„‟«»‘’‚‹›]+$/g;
 
-/** Completes a message with the line as it should be if its text lacks quotes; '' for other lines. */
+/** If a line's value lacks quotes, gives the end of an error message with the corrected line; otherwise ''. */
 function quotesRemedy(line: string): string {
   const [, key, value] = BARE_VALUE.exec(line) ?? [];
   if (key === undefined || value === undefined) return '';

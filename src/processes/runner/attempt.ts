@@ -30,9 +30,9 @@ import { CommandSteering } from './steering.ts';
 import type { ForkPlace, ProcessOrder } from '../launch-description.ts';
 
 const CANCELLED_DRAIN_MS = 1000;
-/** How long a launcher may take to give its job up, once the command has had its time to end. */
+/** How long a launcher such as `srun` may take to exit, once the command's own grace time has passed. */
 const LAUNCHER_GRACE_MS = 2000;
-/** How long processes that may stay can delay the end of their command by writing or computing. */
+/** With `keeps_leftovers`: how long busy leftover processes can delay the report of their command's end. */
 const KEPT_LEFTOVER_WAIT_MS = 1000;
 const MESSAGE_CHARS_MAX = 500;
 const NO_EXIT: Exit = { code: null, signal: null };
@@ -58,14 +58,15 @@ interface RunningCommand {
 }
 
 /**
- * One execution of a command, from the order to the last byte of output:
+ * One execution of a command, from the daemon's `runner.run` request to the last byte of output:
  *
- *     starting ──► running ──► exited ──► tree gone ──► output logged ──► ended
+ *     starting ──► running ──► exited ──► all gone ───► output logged ──► ended
  *         │           └─ cancel, time limit: signals, KILL ─────────┘
  *         └─ cannot start (126, 127, spawn_failed), cancelled meanwhile ──► ended
  *
- * Each item of a group goes this way in turn. If several causes end a command, the result names the first. An attempt
- * does not depend on its readers or on a daemon: AttemptOutput and DaemonConnection deal with those.
+ * "All gone" means that the whole process tree has ended. In a group of batch items, each item takes these steps.
+ * If several causes end a command, the result names the first. An attempt does not depend on the readers of its output
+ * or on a daemon: AttemptOutput and DaemonConnection deal with those.
  */
 export class Attempt {
   #order: ProcessOrder;
@@ -73,9 +74,9 @@ export class Attempt {
   readonly output: AttemptOutput;
   #pumps: readonly OutputPump[];
   readonly #stdin: StdinPump | null;
-  /** Null if the command is the runner's own child. */
+  /** Set if a launcher such as `srun` runs the command on a cluster. Null if the command is the runner's child. */
   readonly #launch: Launch | null;
-  /** Null unless this attempt is a group. */
+  /** Null unless this attempt runs a group of batch items. (`#group` below is unrelated: a Linux control group.) */
   readonly #items: GroupRun | null;
   readonly #programs = new Map<string, Lookup>();
   #cause: Cause | null = null;
@@ -119,7 +120,7 @@ export class Attempt {
   async run(): Promise<RunResult> {
     const result = await (this.#items === null ? this.#runCommand() : this.#runItems(this.#items));
     this.output.log.end(JSON.stringify(result));
-    // Removed after the result was sent, so that nobody waits for it.
+    // The control group is removed after the result was sent, so that nobody waits for the removal.
     setImmediate(() => void this.#group?.remove());
     if (result.outcome.kind === 'cancelled') setTimeout(() => this.output.abandon(), CANCELLED_DRAIN_MS).unref();
     return result;
@@ -165,7 +166,7 @@ export class Attempt {
 
   /**
    * Sends the signal, then SIGTERM and SIGKILL to processes that stay. Does nothing if the command is ending already.
-   * @param signal SIGTERM goes to the whole tree at once; any other only to the command's own process group
+   * @param signal SIGTERM goes to the whole process tree at once; any other only to the command's own process group
    */
   end(cause: 'timeout' | 'cancelled', signal: StopSignal = 'SIGTERM'): void {
     this.#items?.close();
@@ -183,7 +184,7 @@ export class Attempt {
     this.#command?.steering.resize(size);
   }
 
-  /** Never rejects. Before the command has a process, only `look` has any effect. */
+  /** Serves `attach` and Ctrl-Z. Never rejects. Before the command has a process, only `look` has any effect. */
   async steer(steering: Steering): Promise<Steered> {
     await this.#command?.steering.steer(steering, this.output.isDurable ? null : this.#size);
     const isAsked = steering.act === 'look' && steering.asks_reading === true;
@@ -192,6 +193,7 @@ export class Attempt {
     return { ...state, ...reading, offset: offsetIn(this.output.log.ends, 'merged') };
   }
 
+  /** Called when the link to the origin is lost: keeps unread output, and stdin open, until the origin is back. */
   park(): void {
     this.output.park();
     this.#stdin?.park();
@@ -235,7 +237,7 @@ export class Attempt {
     await processTree.end(await processTree.scan(), graceMs);
   }
 
-  /** Ends whatever there is of a command that maybe never started. */
+  /** After an internal error, ends all processes of the command, although it may never have started. */
   async #endBlindly(): Promise<void> {
     const { job, attempt } = this.#order;
     const { log, stopGraceMs } = this.#host;
@@ -254,12 +256,12 @@ export class Attempt {
     return ms === null ? undefined : setTimeout(() => this.end('timeout'), Math.min(ms, DURATION_MS_MAX));
   }
 
-  /** Writes a line into the command's stderr. It passes no pseudo-terminal, which would add the carriage return. */
+  /** Writes a line into the command's stderr. This bypasses the pseudo-terminal, so the CR is added here. */
   #tell(text: string): void {
     this.#pumps.at(-1)?.write(TEXT.encode(`meshwork: ${text}${this.#order.terminal === null ? '' : '\r'}\n`));
   }
 
-  /** Finds the command's program, and says on its stderr if a folder does not answer. Null if the attempt ends first. */
+  /** Finds the command's program, and says on its stderr if a folder hangs. Null if the attempt is ended first. */
   async #findProgram(): Promise<Program | NotStarted | null> {
     const { cwd, terminal } = this.#order;
     let hasWaited = false as boolean;
@@ -274,7 +276,8 @@ export class Attempt {
       timer = this.#startTimeLimit();
     }).finally(() => clearTimeout(timer));
     if (hasWaited) this.#items?.close();
-    // A folder that was slow once may be so again. The start of a terminal waits for nothing anyway.
+    // A folder that hung once may hang again, so a shell enters it instead of `spawn`, which would block this thread.
+    // Starting a command on a terminal does not block anyway.
     if (!hasWaited || terminal !== null || found === null || 'kind' in found) return found;
     return { ...throughShell(cwd, found.file, found.args), argv0: '/bin/sh' };
   }
@@ -283,7 +286,7 @@ export class Attempt {
   async #spawn(): Promise<Spawned | null> {
     const wasKnown = this.#programs.size > 0;
     const program = await this.#findProgram();
-    // With 127, a launcher that is missing would be taken for the user's own program.
+    // With exit code 127, a missing launcher would look as if the user's own program were missing.
     if (this.#launch !== null && program !== null && 'kind' in program && program.kind === 'not_executable')
       return { kind: 'failed', message: `exec.launcher cannot be started (${program.message}). Nothing was run.` };
     if (program === null || 'kind' in program) return program;
@@ -304,7 +307,7 @@ export class Attempt {
     }
     const spawned = await spawnCommand(start, pipes, log);
     if (spawned.kind === 'spawned' || !wasKnown) return spawned;
-    // An earlier item may have removed the program or the directory, which a new search tells.
+    // The cached lookup may be stale: an earlier item may have removed the program or the directory. Search again.
     this.#programs.clear();
     return this.#spawn();
   }
@@ -340,7 +343,7 @@ export class Attempt {
     this.#stdin?.close();
     const mayWait = (): boolean =>
       this.#cause === null && performance.now() - startMs < (timeoutMs ?? Number.POSITIVE_INFINITY);
-    // A search among all new processes would take a good part of a short item's time.
+    // An empty control group spares the scan for leftover processes, which is slow compared with a short item.
     const isGone = this.#items !== null && this.#group?.isEmpty() === true;
     const leftRunning =
       this.#cause === null && !isGone
@@ -375,7 +378,7 @@ export class Attempt {
       const mayCompute = performance.now() - wroteAtMs < LEFTOVER_COMPUTE_MS_MAX;
       const computes = ({ pid }: ProcessRow): boolean => {
         const [reader, before] = [pipeReaderAt(pid), ticksBefore.get(pid)];
-        // One that has just closed its pipe is about to write its result and exit.
+        // A process that has just closed its pipe is about to write its result and exit.
         return reader === null ? before !== undefined : reader.isBusy || reader.ticks > (before ?? 0);
       };
       isAtWork = isWriting || (mayCompute && left.some(computes));

@@ -11,7 +11,7 @@ import type { RunResult } from '../../protocol/jobs.ts';
 import type { FromRunner, ReadEnd, RunnerRead, RunnerRun } from '../../protocol/runner.ts';
 import { type StreamMux, STREAMS_MAX } from '../../protocol/stream-mux.ts';
 
-/** Each attempt needs up to three streams; the fourth is spare. */
+/** Each attempt needs up to three streams (stdin, stdout, stderr); the fourth is spare. */
 const ATTEMPTS_OPEN_MAX = STREAMS_MAX / 4;
 const ENDED_MAX = 16_384;
 /** No limit for logs that were loaded: only a result may still be written to them. */
@@ -61,7 +61,10 @@ export class Attempts {
     return this.#running.get(attemptName(key))?.attempt;
   }
 
-  /** Loads the unacknowledged results of earlier runners, and ends their processes, including all in `left`. */
+  /**
+   * Loads the unacknowledged results of earlier runners, and ends their processes.
+   * @param left the control groups that those runners left, by attempt name. Their processes are ended, too
+   */
   restore(left: ReadonlyMap<string, ControlGroup>): void {
     for (const name of readdirSync(this.#journal)) {
       const key = parseAttemptName(name);
@@ -78,7 +81,7 @@ export class Attempts {
     if (this.#lost.size > 0) void this.#endLost([...this.#lost.values()], left);
   }
 
-  /** Starts an attempt. @returns null, or what is wrong with the order */
+  /** Starts an attempt. @returns null, or what is wrong with the request; "it" in that text is the daemon */
   run(order: RunnerRun, mux: StreamMux): string | null {
     const key = attemptKey(order);
     const name = attemptName(key);
@@ -95,7 +98,7 @@ export class Attempts {
       onWaiting: () => this.#options.tell({ t: 'runner.waits', ...key }),
     });
     this.#running.set(name, { key, attempt });
-    // If this fails, the command runs even so. Its tree would be left behind only if runner and daemon were both killed.
+    // Without this file the command still runs. Its processes could stray only if runner and daemon were both killed.
     tryOrWarn(this.#options.log, 'cannot note an attempt', { job: key.job }, () =>
       writeFileSync(marked.mark, '', { mode: 0o600 }),
     );
@@ -110,7 +113,7 @@ export class Attempts {
     }
   }
 
-  /** Sends output of an attempt that runs or has ended. The daemon then gets `runner.read_end`, even if that fails. */
+  /** Streams an attempt's logged output to the daemon, and then sends `runner.read_end`, also after a failure. */
   read(order: RunnerRead, mux: StreamMux): void {
     const { stream_id } = order;
     const onEnd = (end: ReadEnd): void => this.#options.tell({ t: 'runner.read_end', stream_id, end });
@@ -129,7 +132,7 @@ export class Attempts {
     }
   }
 
-  /** Called when the daemon has the result. Keeps only the output log, within its bound. */
+  /** Called when the daemon has the result. Forgets the attempt, but keeps its output log, cut to its size limit. */
   acknowledge(key: AttemptKey): void {
     const name = attemptName(key);
     const ended = this.#ended.get(name);

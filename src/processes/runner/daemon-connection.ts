@@ -32,7 +32,7 @@ export class DaemonConnection {
   readonly #attempts: Attempts;
   #server: Server | null = null;
   #daemon: FrameSocket | null = null;
-  /** Connections that have not shown the key yet, each with its deadline. */
+  /** Connections that have not yet authenticated with the content of `runner.key`, each with its deadline. */
   readonly #strangers = new Map<FrameSocket, NodeJS.Timeout>();
   #withoutDaemon: NodeJS.Timeout | undefined;
   #isStopping = false;
@@ -48,7 +48,7 @@ export class DaemonConnection {
     });
   }
 
-  /** Resolves when the runner has stopped, see `stop`. @param left the control groups of earlier runners */
+  /** Resolves when the runner has stopped, see `stop`. @param left the control groups that earlier runners left */
   run(left: ReadonlyMap<string, ControlGroup>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#finish = resolve;
@@ -92,7 +92,7 @@ export class DaemonConnection {
     process.umask(umaskBefore);
   }
 
-  /** Also closes connections that have not shown the key. */
+  /** Also closes connections that have not authenticated yet. */
   #stopListening(): void {
     this.#server?.close();
     this.#server = null;
@@ -114,7 +114,7 @@ export class DaemonConnection {
     this.#strangers.delete(connection);
   }
 
-  /** The first message must show the key. @returns null, or why the connection must be closed */
+  /** Handles a request. The first one must carry the key. @returns null, or why the connection must be closed */
   #onControl(from: FrameSocket, json: string): string | null {
     const order = parseOrder(json);
     if (typeof order === 'string') return order;

@@ -3,7 +3,7 @@ import { groupLimits, itemIdOf } from '../../protocol/groups.ts';
 import type { Command, Group } from '../../protocol/job-spec.ts';
 import type { ItemEnd, RunResult } from '../../protocol/jobs.ts';
 
-/** An item with more output than this is the last one, since a client buffers output until it knows its item. */
+/** Beyond this much output no further item begins, since a client buffers output until it knows whose it is. */
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 /** While the last item runs, the daemon is notified this often: a link or a daemon may have lost the message. */
 const TELL_AGAIN_MS = 1000;
@@ -24,7 +24,7 @@ export class GroupRun {
   #hasReported = false;
   #last: RunResult | null = null;
 
-  /** @param onLastRuns the item after these ones is the last of the group, and it is not over yet */
+  /** @param onLastRuns is called with the ended items, once the running item is known to be the group's last */
   constructor(job: JobId, group: Group, onLastRuns: (ended: readonly ItemEnd[]) => void) {
     this.#job = job;
     this.#group = group;
@@ -59,12 +59,12 @@ export class GroupRun {
     if (!hasEndedByItself || result.left_running > 0 || (this.#group.halts && hasFailed)) this.close();
   }
 
-  /** No further item begins. */
+  /** Lets no further item begin. The running item is not affected. */
   close(): void {
     this.#isClosed = true;
   }
 
-  /** The result of the last item, with the output and the time of all. */
+  /** The result of the last item, with the output sizes and durations of all items added up. */
   get result(): RunResult {
     assert(this.#last !== null, 'the first item of a group begins in any case');
     const sum = (field: 'stdout_bytes' | 'stderr_bytes' | 'duration_ms'): number =>

@@ -15,9 +15,9 @@ import type { OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
 
 const QUEUED_BYTES_MAX = 2 * 1024 * 1024;
 /**
- * After so many bytes, a reader no longer gets each write of the command by itself, but every BULK_PAUSE_MS what the log
- * has by then. Each frame wakes three more processes, however small it is. A write after a longer pause, such as the
- * echo of a key, still goes at once.
+ * After this many bytes, output is sent in batches every BULK_PAUSE_MS, instead of one frame for each write of the
+ * command: each frame wakes three more processes, however small it is. A write after a longer pause, such as the echo
+ * of a key, is still sent at once.
  */
 const BULK_AFTER_BYTES = 4 * 1024 * 1024;
 const BULK_PAUSE_MS = 2;
@@ -75,7 +75,7 @@ export class LogReader implements LogFollower {
     return this.#firstOffset + this.#sentBytes;
   }
 
-  /** Passes new output on if the reader has all before it. If too much is queued, the reader goes on from the disk. */
+  /** Sends new output at once if the reader has caught up. If too much is queued, it is read from the disk later. */
   appended(stream: OutputStream, chunk: Uint8Array, place: Place): void {
     if (!this.#atTail || this.#isDone) return;
     if (this.stream !== 'merged' && this.stream !== stream) return;

@@ -5,7 +5,7 @@ import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
 
 export const SEGMENT_HEADER_BYTES = 32;
 export const RECORD_HEADER_BYTES = 5;
-/** No pipe gives more at once. */
+/** Largest payload of a record. No single read from a pipe returns more. */
 const RECORD_BYTES_MAX = 1024 * 1024;
 
 export const RECORD_STDOUT = 1;
@@ -24,6 +24,7 @@ export interface Offsets {
 export interface Segment {
   readonly number: number;
   readonly path: string;
+  /** How many bytes of stdout and of stderr the command had written before this segment. */
   readonly base: Offsets;
   /** Size of the file up to its last whole record. */
   bytes: number;
@@ -62,7 +63,7 @@ export function readSegmentHeader(path: string): { readonly base: Offsets; reado
   return { base: { stdout, stderr }, bytes: statSync(path).size };
 }
 
-/** Reads a segment's records. If the last one is torn, keeps the output that it has and truncates the file there. */
+/** Scans a segment's records. If the last one is incomplete, keeps its partial output and truncates the file. */
 export function mendSegment(fd: number, base: Offsets): { end: Offsets; bytes: number; result: string | null } {
   const { size } = fstatSync(fd);
   const end = { ...base };

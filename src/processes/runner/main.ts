@@ -63,7 +63,7 @@ async function waitForLock(file: string): Promise<Extract<LockResult, { ok: true
   }
 }
 
-/** The key keeps commands that find the socket from using it by mistake. They can read it, so it is no boundary. */
+/** The key keeps commands from using the socket by mistake. They can read it, so it is no security boundary. */
 function makeKey(file: string): string {
   const key = randomBytes(32).toString('hex');
   rmSync(file, { force: true });

@@ -1,4 +1,5 @@
-// Validates orders without zod, which would take most of the runner's memory. A test compares it with the schemas.
+// Validates "orders", the daemon's requests to the runner, without zod, which would take most of the runner's memory. A
+// test compares these checks with the schemas in protocol/runner.ts.
 import { isJobId, isTable, type JobId, parseJson } from '../../util/index.ts';
 import type { ItemEnd, Outcome, RunResult } from '../../protocol/jobs.ts';
 import type { RunnerRefused, RunnerRun, ToRunner } from '../../protocol/runner.ts';
@@ -102,7 +103,7 @@ const isOrder = tagged<ToRunner, 't'>('t', {
   'runner.stop': {},
 });
 
-/** @returns the order; the refusal to answer with if it may be of a later version; or why it is no order at all */
+/** @returns the request; a refusal to send back if it may come from a later release; or why it is malformed */
 export function parseOrder(json: string): ToRunner | RunnerRefused | string {
   const value = parseJson(json);
   if (isOrder(value)) return value;

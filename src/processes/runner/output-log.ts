@@ -22,9 +22,9 @@ import {
 import { closing } from '../../platform/descriptors.ts';
 
 const SEGMENT_BYTES_MIN = 64 * 1024;
-/** Size of the segments of a log with the default bound. To find an offset, one segment is searched. */
+/** Segment size for a log with the default size limit. To find an offset, one segment is searched. */
 const SEGMENT_BYTES_USUAL = 4 * 1024 * 1024;
-/** A full log drops its middle segment by segment. So it loses at most this fraction of its bound at once. */
+/** A full log drops whole segments from its middle, so one drop loses at most 1/SEGMENTS_MIN of its size limit. */
 const SEGMENTS_MIN = 16;
 const SEGMENTS_MAX = 1024;
 
@@ -115,7 +115,7 @@ export class OutputLog {
     for (const follower of this.followers) follower.ended();
   }
 
-  /** Drops segments from the middle while the log exceeds its bound. @param mayDrop replaces the log's own */
+  /** Drops middle segments while the log exceeds its size limit. @param mayDrop overrides the constructor's */
   trim(mayDrop: MayDrop = this.#mayDrop): void {
     const head = this.#headCount();
     while (this.#bytes > this.#bytesMax) {
@@ -128,7 +128,7 @@ export class OutputLog {
     }
   }
 
-  /** How many segments at the beginning are the head: about half of the bound, and at least one segment. */
+  /** How many segments form the head, which is never dropped: about half of the size limit, and at least one. */
   #headCount(): number {
     let bytes = 0;
     let count = 0;
@@ -204,7 +204,7 @@ export class OutputLog {
     if (space.bytes < bytes) throw new Error('the disk has only its reserve left');
   }
 
-  /** Begins a file. If the log then exceeds its bound, earlier ones are dropped. */
+  /** Starts a new segment file. If the log then exceeds its size limit, earlier segments are dropped. */
   #startSegment(): Segment {
     const number = (this.segments.at(-1)?.number ?? -1) + 1;
     this.#closeFile();

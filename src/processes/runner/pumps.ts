@@ -4,11 +4,11 @@ import type { AttemptOutput } from './attempt-output.ts';
 import type { OutputStream } from './output-log.ts';
 import type { IncomingStream, StreamMux } from '../../protocol/stream-mux.ts';
 
-/** After the process tree has gone, a pipe that is silent this long is held open by a process outside the tree. */
+/** After the process tree has gone, a pipe that is silent this long is held open by some unrelated process. */
 const DRAIN_IDLE_MS = 250;
 /**
- * More than can wait when the tree has gone: 1 MiB in the pipe (`/proc/sys/fs/pipe-max-size`), and what Node.js
- * has read ahead. Later bytes come from outside the tree.
+ * More than can be buffered when the process tree has ended: 1 MiB in the pipe (`/proc/sys/fs/pipe-max-size`), and what
+ * Node.js has read ahead. Later bytes come from a process outside that process tree.
  */
 const DRAIN_BYTES_MAX = 2 * 1024 * 1024;
 
@@ -66,7 +66,7 @@ export class OutputPump {
     this.#endOnceSilent();
   }
 
-  /** Processes go on that may write to the pipe. After its draining, what they write is dropped, and ends none. */
+  /** For leftover processes that keep running: once drained, the pipe stays open and drops output, without SIGPIPE. */
   keepOpen(): void {
     this.#staysOpen = true;
   }
@@ -165,7 +165,7 @@ export class StdinPump {
     incoming?.abort();
   }
 
-  /** Sets the stdin to write to, and only now lets input come. */
+  /** Sets the stdin to write to, and only now grants the sender credit for input. */
   attach(sink: Writable): void {
     this.#sink = sink;
     sink.on('error', (error) => {

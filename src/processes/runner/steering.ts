@@ -10,7 +10,7 @@ import type { Steered, Steering } from '../../protocol/steering.ts';
 
 const TYPISTS_MAX = 64;
 const WAITING_BYTES_MAX = 8 * 1024 * 1024;
-/** How long a terminal has another width, so that its program notices a change and draws itself anew. */
+/** To force a redraw, the terminal's width is changed by one column for this long, which its program notices. */
 const REDRAW_MS = 150;
 /** The key Ctrl-Z and the request `suspend` arrive separately, so the program gets several short waits to react. */
 const REACTION_MS = 80;
@@ -50,7 +50,7 @@ export class CommandSteering {
     return { modes: this.#modes?.names ?? null, stopped: this.#isStopped };
   }
 
-  /** Called when the command has exited or is being ended. Nothing stops it from now on. */
+  /** Called when the command has exited or is being ended. Resumes it if suspended, and ignores later suspends. */
   close(): void {
     if (this.#isStopped) this.#setStopped(false);
     this.#isOver = true;
@@ -87,11 +87,12 @@ export class CommandSteering {
   /** Whether the command may want keys now. Never rejects. */
   async isReading(): Promise<boolean> {
     const { pid, device } = this.#command;
-    // Only /proc tells. Without it, a scan of the processes would start several programs in vain.
+    // Only /proc shows what a process waits for. Without it, a scan would start several programs in vain.
     if (device === undefined || !system.hasProc) return true;
     try {
       const pids = (await this.#processTree.scan()).map((row) => row.pid);
-      // Only three Ctrl-C end a command that ignores one. Unread, they would be signals, and quick signals merge.
+      // A command that ignores SIGINT is ended only by three Ctrl-C, so it must get them as keys. If the client did not
+      // read keys, they would be signals, and signals in quick succession merge into one.
       return (await isTerminalRead(device, pids)) || (await ignoresInterrupt(pid));
     } catch (error) {
       this.#log.debug('cannot tell whether a command reads its terminal', { pid, error: messageOf(error) });
@@ -129,7 +130,7 @@ export class CommandSteering {
         await pause(REACTION_MS);
         const key = await suspendKeyOf(pid, device);
         if (key !== 'is_read') return key === 'stops';
-        // An editor gives the screen back before it stops itself.
+        // An editor leaves the alternate screen before it suspends itself.
         if (this.#modes?.screensLeft !== this.#screensLeftAtKey) return true;
       }
     } catch (error) {

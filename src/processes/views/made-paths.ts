@@ -5,10 +5,10 @@ import { ifThere, UNSEEN, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { userFiles } from '../../platform/user-files.ts';
 
-/** Tracks and removes the folders and links that were made outside MESHWORK_HOME to show projects at their paths. */
+/** Tracks and removes the folders and symlinks made outside MESHWORK_HOME to show trees at their projects' paths. */
 export class MadePaths {
   readonly #list: string;
-  /** By path, since two commands may ask for the same link at once. */
+  /** Serializes the work on each path, since two commands may ask for the same symlink at once. */
   readonly #queue = new KeyedQueue();
   #isWanted = false;
 
@@ -30,7 +30,7 @@ export class MadePaths {
 
   async #link(tree: string, path: string): Promise<boolean> {
     try {
-      // Our own link to a tree that was removed since.
+      // A dangling symlink that this class made, to a tree that was removed since, is replaced.
       const isOwn = (await isLink(path)) && this.#read().some((line) => line.endsWith(`\t${path}`));
       if (isOwn && (await whenThere(userFiles.realpath(path))) === null) await userFiles.unlink(path);
       if ((await whenThere(userFiles.lstat(path))) === null) {
@@ -49,7 +49,7 @@ export class MadePaths {
     return this.#read().length === 0;
   }
 
-  /** Removes the links, and empty folders. Only call this while no command runs. It stops if a link is asked for. */
+  /** Removes the symlinks and empty folders. Call it only while no command runs. A call of `link` stops it early. */
   async tidy(): Promise<void> {
     this.#isWanted = false;
     for (const line of this.#read()) {

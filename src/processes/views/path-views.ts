@@ -28,7 +28,7 @@ import { deadline } from '../../platform/pause.ts';
 
 /** A view is ready after some 20 ms if the machine is not busy. */
 const READY_MS_MAX = 30_000;
-/** Unused views that are kept. Each is a sleeping process, and maybe servers such as Gradle's. */
+/** How many unused views are kept. Each costs a sleeping process, and maybe build servers such as Gradle's. */
 const IDLE_MAX = 16;
 const IDLE_MS_MAX = 30 * 60_000;
 /** How often unused views are checked for their age, and for a tree that was removed. */
@@ -45,11 +45,11 @@ export interface PathView {
    * @param named variables that the submitter has set for this command, which the view must not replace
    */
   enter(command: Command, cwd: string, named?: readonly string[]): Command;
-  /** @param lingers the runner may still begin items of a group in it */
+  /** @param lingers keeps the view a little longer, since the runner may still begin items of a group in it */
   close(lingers?: boolean): void;
 }
 
-/** A mount namespace in which a tree lies at the same paths as at its origin. A sleeping process keeps it. */
+/** A view: a mount namespace that shows a tree at its project's paths. The sleeping process `holder` keeps it alive. */
 function heldView(holder: ChildProcess, nsenter: string, { isRoot, shown }: ViewPlan, places: ServerPlaces): PathView {
   const user = isRoot ? [] : ['-U', '--preserve-credentials'];
   const into = [nsenter, '-t', String(holder.pid), ...user, '-m'];
@@ -70,7 +70,7 @@ export interface PathViewsOptions {
   /** The account that commands run as, if that is not this process's own. */
   readonly user: { readonly uid: number; readonly gid: number } | null;
   readonly madeList: string;
-  /** The machines that run the commands. They see no views or links of this machine, so each command makes a view. */
+  /** Set if a cluster runs the commands. Its machines see no views or symlinks made here, so commands make views. */
   readonly elsewhere?: OtherMachines | null;
   readonly log: Logger;
 }
@@ -101,6 +101,7 @@ export class PathViews {
     return process.geteuid?.() === 0 && this.#options.user === null;
   }
 
+  /** Why no views can be made; null if they can. */
   get trouble(): string | null {
     return this.#trouble ?? this.#options.elsewhere?.whyNoViews() ?? null;
   }
@@ -133,7 +134,7 @@ export class PathViews {
     throw new Error(`no command can enter one: ${said}`);
   }
 
-  /** Null if no view can be made. Call `release` for each view. */
+  /** Gives the view of a tree, made if need be; null if none can be made. Call `release` for each view returned. */
   async open(tree: string, shown: readonly ShownFolder[]): Promise<PathView | null> {
     if (this.trouble !== null) return null;
     if (this.#options.elsewhere) return this.#viewOfEachCommand(this.#planOf(tree, shown));
@@ -192,7 +193,7 @@ export class PathViews {
     for (const { path } of shown) if (isAtOrBelow(top, path)) this.#made.note(top, path);
   }
 
-  /** For systems without views: makes links at the tree's own paths. @returns true if all paths lead into the tree */
+  /** For systems without views: symlinks the project's paths to the tree. @returns true if all of them lead there */
   async link(tree: string, shown: readonly ShownFolder[]): Promise<boolean> {
     if (this.#options.user !== null || this.#options.elsewhere) return false;
     this.#usedAtMs = performance.now();
@@ -212,7 +213,7 @@ export class PathViews {
     });
   }
 
-  /** Whether views and links have been unused for so long that `tidy` ends no server too early. */
+  /** Whether views and symlinks have been unused for so long that `tidy` would end no build server too early. */
   get isRested(): boolean {
     return performance.now() - this.#usedAtMs >= IDLE_MS_MAX;
   }
@@ -225,7 +226,7 @@ export class PathViews {
     await this.#made.tidy();
   }
 
-  /** Closes all views. Commands that run in one keep it. */
+  /** Closes all views. A view in which commands still run lasts until they have ended. */
   close({ jobsGoOn = false } = {}): void {
     void this.#each(({ view, users }) => view.close(jobsGoOn && users > 0));
     this.#known.clear();
@@ -270,7 +271,7 @@ export class PathViews {
       ...(user === null ? {} : { uid: user.uid, gid: user.gid }),
     });
     await whenReady(holder, (line) => this.#noteMade(line, plan.shown));
-    // The holder's directory is the view's own folder, by a path that is short enough for sockets.
+    // The holder's working directory is the view's private folder. Its path via /proc is short enough for sockets.
     return heldView(holder, nsenter.file, plan, { own: `/proc/${holder.pid}/cwd`, kept: plan.kept ?? '', port });
   }
 }

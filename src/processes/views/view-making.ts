@@ -8,7 +8,7 @@ import { IGNORE_SIGNALS, ownFolderScript } from './view-scripts.ts';
 import MAKE_VIEW from './make.sh' with { type: 'text' };
 import OWN_VIEW from './own-view.sh' with { type: 'text' };
 
-/** An ordinary account can't make this path, as it can't make /Users, so the trial needs all that a view may need. */
+/** The trial tests whether views work. An ordinary account can't make this path (like /Users): the hardest case. */
 const TRIAL_PATH = '/meshwork-trial';
 /** Drops the capabilities that `--keep-caps` gave a non-root account. Root got none, and so needs only BusyBox. */
 const dropRights = ({ isRoot }: ViewPlan): string => (isRoot ? '' : 'setpriv --inh-caps=-all --ambient-caps=-all');
@@ -25,7 +25,7 @@ export function systemPath(): string {
 export interface ViewPlan {
   readonly tree: string;
   readonly shown: readonly ShownFolder[];
-  /** The folder on the disk for the tree's servers. It is null in a trial, which covers /sys instead: no program lies there. */
+  /** The folder for the tree's build servers. Null in a trial, which mounts over /sys instead: no program is there. */
   readonly kept: string | null;
   /** Root needs no user namespace. */
   readonly isRoot: boolean;
@@ -35,7 +35,7 @@ export function trialPlan(isRoot: boolean): ViewPlan {
   return { tree: '/', shown: [{ folder: 'tmp', path: isRoot ? '/tmp' : TRIAL_PATH }], kept: null, isRoot };
 }
 
-/** If `path` leads to the project through a symbolic link, gives the project's own path of the same place. */
+/** If `path` leads into the project through a symbolic link, gives the same place by the project's real path. */
 function ownPathOf(path: string, shown: readonly ShownFolder[]): string {
   const typed = shown.findLast((one) => isAtOrBelow(one.path, path));
   if (typed === undefined) return path;
@@ -65,7 +65,7 @@ export function holderArguments(plan: ViewPlan): string[] {
   return [...unshareOptions(plan), '/bin/sh', '-c', script, 'sh', ...argumentsOf(plan)];
 }
 
-/** @param named variables that the submitter has set, which keep their values */
+/** The variables that give a view its own build servers. @param named those that the submitter set: left alone */
 export const serverVariables = (named: readonly string[]): [string, string][] =>
   SERVER_VARIABLES.filter(([name]) => !named.includes(name));
 

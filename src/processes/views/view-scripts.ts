@@ -1,5 +1,6 @@
-// The shell scripts that lie in a view's own folder, and keep its commands from servers outside. Their variables begin
-// with `mw_`, since an assignment would also change an exported variable of the same name.
+// Builds the shell scripts in a view's private folder. They keep the view's commands from using build servers (such as
+// Gradle's) outside the view, which see other files at the same paths. The scripts' variables begin with `mw_`, since
+// an assignment would also change an exported variable of the same name.
 import { filled, quoted } from '../../util/index.ts';
 import {
   APPENDED_WORDS,
@@ -15,12 +16,12 @@ import END from './end.sh' with { type: 'text' };
 import ENTER from './enter.sh' with { type: 'text' };
 import WRAPPER from './wrapper.sh' with { type: 'text' };
 
-/** A loop beside a command must survive the signals for the command's process group, such as SIGUSR1. */
+/** A background loop beside a command must survive signals sent to the command's process group, such as SIGUSR1. */
 export const IGNORE_SIGNALS = "trap '' HUP INT QUIT PIPE ALRM TERM TSTP USR1 USR2";
 const PLACES = { own: `"$${VIEW_VARIABLE}"`, kept: '"$mw_kept"', port: '' };
 
 export interface ViewLayout {
-  /** The folder on the disk that the tree's servers may fill. */
+  /** The folder on the disk that the tree's build servers may fill. */
   readonly kept: string;
   readonly own: string;
   /** Each path of the view that leads into the tree, and the same place as it is outside. */
@@ -28,7 +29,7 @@ export interface ViewLayout {
   readonly hasOneAccount: boolean;
 }
 
-/** @returns shell lines that fill the current folder, which is the view's own */
+/** @returns shell lines that fill the current folder, the view's private one, with the scripts and wrappers */
 export function ownFolderScript({ kept, own, paths, hasOneAccount }: ViewLayout): string {
   const places = { kept: quoted(kept), own: quoted(own) };
   const needAccounts = hasOneAccount ? NEED_ACCOUNTS : [];

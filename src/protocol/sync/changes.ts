@@ -21,7 +21,7 @@ const fitsIntoMessage = (list: readonly string[]): boolean => list.join('').leng
 export const leftThereSchema = z.object({ path: shownPath, files: count, bytes: count });
 export type LeftThere = z.infer<typeof leftThereSchema>;
 
-/** Part of `job.ended`: sums up the change pack that waits at the executor. */
+/** Part of `job.ended` in protocols 1 and 2: sums up the "change pack", the archive of a job's changed files. */
 export const changePackSchema = z.object({
   /** New and changed files, links and folders, without products of earlier jobs. */
   changed: count,
@@ -40,7 +40,7 @@ export const changePackSchema = z.object({
   problem: z.string().max(CHANGE_PROBLEM_CHARS_MAX).nullable(),
   /** The manifest that the changes are relative to: the one that was placed last, maybe for a later job. */
   base: manifestHashSchema.optional(),
-  /** The job was cut off while other jobs ran in its tree. Their packs bring its changes, except ignored files. */
+  /** The job was interrupted while other jobs ran in its tree. Their packs carry its changes, except ignored files. */
   others_bring: z.literal(true).optional(),
 });
 export type ChangePack = z.infer<typeof changePackSchema>;
@@ -66,7 +66,7 @@ export const changesSchema = z.object({
   /** Changes that only `meshwork apply JOB` applies. */
   held_back: paths,
   left_there: z.array(leftThereSchema).max(LEFT_THERE_MAX),
-  /** How many entries each list lacks. Absent if all are complete. */
+  /** How many entries were cut from each list. Absent if all are complete. */
   more: z.object({ returned: count, deleted: count, conflicts: count, held_back: count, left_there: count }).optional(),
 });
 export type Changes = z.infer<typeof changesSchema>;

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { wrongWithFilePath } from './tree-path.ts';
 
-/** A file as a scan lists it. Paths and targets of links are bytes, one character each (see TreePath). */
+/** How a scan lists a file, symbolic link or folder. Paths and link targets have one character per byte (TreePath). */
 
 /** The permission bits, the sticky bit and setgid. On a folder, the last two give no program any rights. */
 export const FOLDER_MODE_BITS = 0o3777;
@@ -27,7 +27,7 @@ export const EXCLUSION_REASONS = [
 ] as const;
 export type ExclusionReason = (typeof EXCLUSION_REASONS)[number];
 
-/** A path below a project's root that leads nowhere else, and not into `.git`. */
+/** Whether a path stays below the project's root, and out of `.git`. */
 const isFilePath = (path: string): boolean => wrongWithFilePath(path) === null;
 export const filePathSchema = z.string().refine(isFilePath, 'is no path of a file in a project');
 export const contentHashSchema = z.string().regex(/^[0-9a-f]{64}$/);
@@ -48,7 +48,7 @@ const fileEntrySchema = z.object({
   top,
   /** The file is ignored, and is machine code or the state of a build tool. One such file of a `top` suffices. */
   isBuilt: z.literal(true).optional(),
-  /** The last change was written into the file in place, and is to arrive so. Nodes of protocol 3 ignore this. */
+  /** The file was last changed in place, and is to be written in place at the other end. Protocol 3 ignores this. */
   isRewritten: z.literal(true).optional(),
 });
 export type FileEntry = Readonly<z.infer<typeof fileEntrySchema>>;

@@ -1,11 +1,12 @@
-// The calls by which an origin reads and moves the repositories of a tree on an executor, and their answers.
+// The calls by which an origin reads and updates the git repositories of a tree on an executor, and their answers. A
+// repository's state is its refs, index and settings. A "mark" is a fingerprint of a state, a "delta" a change to it.
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { wrongWithFilePath } from './tree-path.ts';
 
 const REPOSITORIES_MAX = 4096;
 const WORDS_CHARS_MAX = 1000;
-/** Larger bodies go in pieces. */
+/** A call's body (the bytes beside its JSON) is sent in pieces if it is larger than this. */
 export const GIT_PIECE_BYTES = 2 * 1024 * 1024;
 /** In `MESHWORK_HOME/workspaces`, this folder notes the locks and temporary files that rounds have in repositories. */
 export const GIT_LEFTOVERS_FOLDER = 'git-locks';
@@ -42,7 +43,7 @@ const requestSchema = z.discriminatedUnion('kind', [
   /** The body is a delta with the settings. The answer says whether the folder exists. */
   z.object({ kind: z.literal('make'), repository, format }),
   z.object({ kind: z.literal('remove'), repository }),
-  /** The body is a list of objects, and the answer has those that the repository has. */
+  /** The body is a list of objects, and the answer lists those that exist in the repository. */
   z.object({ kind: z.literal('has'), repository }),
   /** The body is a PackOrder, and the answer's body the pack. */
   z.object({ kind: z.literal('pack'), repository }),
@@ -50,7 +51,7 @@ const requestSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('unpack'), repository }),
   /** The body is a file for `objects/pack`, which is stored as it is. */
   z.object({ kind: z.literal('store'), repository, name: z.string().regex(/^pack-[0-9a-f]+\.(?:pack|idx|promisor)$/) }),
-  /** The body is a delta, which is carried out if the repository still has the mark `from`. */
+  /** The body is a delta, which is applied if the repository still has the mark `from`. */
   z.object({ kind: z.literal('move'), repository, from: mark, endsRebase: z.boolean() }),
 ]);
 export type GitRequest = z.infer<typeof requestSchema>;
@@ -86,8 +87,8 @@ export const readAnswerSchema = z.object({
 export type ReadAnswer = z.infer<typeof readAnswerSchema>;
 
 /**
- * The answer is null if git was busy or had another state. `missed` has the values that git made of the delta, where
- * they differ. The mark is empty if something else changed meanwhile.
+ * The answer to `move`; null if git was busy or had another state. `missed` has the values that ended up other than the
+ * delta asked for. The mark is empty if something else changed meanwhile.
  */
 export const moveAnswerSchema = z.object({ mark, missed: gitDeltaSchema }).nullable();
 export type MoveAnswer = z.infer<typeof moveAnswerSchema>;

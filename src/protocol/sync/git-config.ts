@@ -27,13 +27,13 @@ const LIST_KEY = /\.(?:fetch|suffix)$/;
 const FIRST = ['core', 'extensions'];
 
 /**
- * Whether a setting describes the disk. `git init` detects these on each machine, so rounds do not carry them. Those
- * for modes and links do travel: files arrive as this disk shows them, and a commit there would record that.
+ * Whether a setting describes the file system. `git init` detects these on each machine, so rounds do not send them.
+ * `core.filemode` and `core.symlinks` are sent: files arrive as this disk shows them, and a commit would record that.
  */
 export const describesDisk = (key: string): boolean =>
   /^core\.(?:ignorecase|precomposeunicode|trustctime|checkstat)$/.test(key);
 
-/** Keeps the settings that may travel, with their values as they travel. */
+/** Keeps the settings that may be sent, with passwords removed from their values. */
 export function allowedValues(settings: readonly GitSetting[]): Map<string, string[]> {
   const kept = new Map<string, string[]>();
   for (const setting of settings.slice(0, SETTINGS_MAX)) {

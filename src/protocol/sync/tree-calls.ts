@@ -17,7 +17,7 @@ export const BODY_BYTES_MAX = 8 * MIB;
 /** A large file is carried in pieces of up to this size. */
 export const PIECE_BYTES = 4 * MIB;
 export const PATHS_PER_CALL_MAX = 4096;
-/** Limits for the files that come with a scan unasked. Of a larger file, only the changed chunks travel. */
+/** Limits for files sent along with a scan, to save a round trip. Of a larger file, only changed chunks are sent. */
 export const AHEAD_BYTES_MAX = 4 * MIB;
 export const AHEAD_FILE_BYTES_MAX = MIB;
 const REPOSITORIES_MAX = 4096;
@@ -37,14 +37,14 @@ const stagedName = z.string().regex(/^[0-9a-z-]{1,64}$/);
 const pieceSchema = z.object({ path: filePathSchema, offset: count, size: count });
 export type Piece = z.infer<typeof pieceSchema>;
 
-/** A placing is the order to write or delete one path. */
+/** A placing is a request to write or delete one path. */
 const placingSchema = z.object({
   path: filePathSchema,
   /** What the round saw at the path. If something else lies there by now, nothing is placed. */
   seen: entrySchema.optional(),
   /** Absent: the path is deleted. */
   entry: entrySchema.optional(),
-  /** How many bytes of the body hold the content, or a staged file's name. Absent if the file or its twin has it. */
+  /** How many bytes of the body hold the content, or a staged file's name. Absent if the file or a hard link has it. */
   content: z.union([count, stagedName]).optional(),
   /** The staged file has parts that the sender has not seen, so its hash has to be checked. */
   isUnchecked: z.literal(true).optional(),
@@ -58,7 +58,7 @@ export type Placed = boolean | string;
 /** A receipt has one character for each placing of a call (sync/endpoint/receipts.ts). Unknown ones mean `doubt`. */
 export const RECEIPT = { placed: 'y', unplaced: 'n', doubt: '?' } as const;
 
-/** The number of a round, and random digits that tell it from a round of that number after a restore. */
+/** A round's "count": its number, and random digits that tell it from a round of that number after a restore. */
 export const roundCountSchema = z.string().regex(/^\d{12}-[0-9a-f]{8}$/);
 const countsSchema = z.object({ last: roundCountSchema.nullable(), next: roundCountSchema });
 /** The last count that the tree confirmed to the origin, and the one that it is to have now. */
@@ -96,7 +96,7 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     prepared: some(anyPath),
     /** The names of the folders of dependencies that travel. Absent: none do. */
     installed: some(anyPath).optional(),
-    /** Folders of which the origin wants git's marks, beside those that the scan finds. */
+    /** Folders for which the origin wants fingerprints of git's state, besides those that the scan finds. */
     repositories,
     depth: z.enum(['thorough', 'watched', 'hinted']),
     /** The version of the tree's list that the origin has, so that a difference suffices as the answer. */
@@ -147,7 +147,7 @@ export type TreeCallOf<Op extends TreeCall['op']> = Extract<TreeCall, { op: Op }
 
 export const addressedCallSchema = z.object({ project: projectKeySchema, tree: treeNameSchema, call: treeCallSchema });
 
-/** The files in the body of a scan, with their sizes, and files that nobody has open for writing. */
+/** The files sent along with a scan, with their sizes, and (`closed`) files that nobody has open for writing. */
 const filesAheadSchema = z.object({ files: some(z.tuple([filePathSchema, count])), closed: some(filePathSchema) });
 export type FilesAhead = z.infer<typeof filesAheadSchema>;
 
@@ -176,7 +176,7 @@ export const TREE_ANSWERS = {
     count: roundCountSchema.nullable().optional(),
     receipts: some(z.string().max(PATHS_PER_CALL_MAX)).optional(),
     ahead: filesAheadSchema.optional(),
-    /** Only in a scan that was sent at a job's end: what it answers, see `TreeList.questionOf`. */
+    /** Only in a scan sent at a job's end: a hash of the request that it answers, see `TreeList.questionOf`. */
     question: contentHashSchema.optional(),
   }),
   count: roundCountSchema.nullable(),

@@ -18,7 +18,7 @@ const GIT_OBJECT =
   /^objects\/(?:[0-9a-f]{2}\/(?:[0-9a-f]{38}|[0-9a-f]{62})|pack\/(?:pack-[0-9a-f]+\.[a-z]+|multi-pack-index(?:-[0-9a-f]+\.[a-z]+)?)|info\/(?:packs|commit-graph|commit-graphs\/[a-z0-9.-]+))$/;
 /** No part begins with a dot (git-check-ref-format), and none is a lock. */
 const GIT_REF = /^(?:refs|reftable)(?:\/(?!\.)(?![^/]*\.lock(?:\/|$))[^/]+)+$/;
-/** The stashes below the newest are named in this log alone. Nodes of the first release refuse it. */
+/** Git lists all stashes but the newest only in this reflog. Nodes of the first release refuse this path. */
 export const STASH_LOG = 'logs/refs/stash';
 /** Folders that `git init` makes. They are sent even if they are empty, because git needs them. */
 const GIT_FOLDER = /^(?:objects|objects\/info|objects\/pack|refs|refs\/heads|refs\/tags|reftable|hooks|info|branches)$/;
@@ -29,7 +29,7 @@ const PROTECTED = new Set(
 );
 /** Workspaces of VS Code hold tasks, and mise runs what its settings say when a shell enters their folder. */
 const PROTECTED_PATH = /\.code-workspace$|(?:^|\/)\.?mise(?:\.[^/]+|\/config(?:\.[^/]+)?|\/conf\.d\/[^/]+)?\.toml$/;
-/** The same, but people also edit them by commands, such as formatters: a command that names one may change it. */
+/** Also protected, but formatters and the like edit these: a command that names such a file may change it. */
 const PROTECTED_UNLESS_NAMED =
   /^(?:\.(?:cursor|cursorrules|devcontainer|zed|gemini|codex|opencode|lefthook|pre-commit-config\.yaml)|(?:claude|agents|gemini)(?:\.local|\.override)?\.md|\.?lefthook(?:-local)?\.(?:ya?ml|toml|jsonc?))$/;
 
@@ -62,7 +62,7 @@ export function wrongWithKind(path: string, kind: 'file' | 'link' | 'folder'): s
 
 const NONE_NAMED: ReadonlySet<string> = new Set();
 
-/** Whether a job's change here waits for `meshwork apply`. Files like AGENTS.md don't if the command names them. */
+/** Whether a change to a path is held for `meshwork apply`. Files like AGENTS.md pass if the command names them. */
 export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean {
   // A quick test first. Protected names have a dot, or look like `.git` to HFS+ or NTFS.
   if (!path.includes('.') && !/git~1/i.test(path)) return false;
@@ -72,7 +72,7 @@ export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean 
   return parts.some((part) => PROTECTED_UNLESS_NAMED.test(part)) && !isWithin(path, namedByCommand);
 }
 
-/** Paths with the same key are one file where case is ignored or names are normalised (APFS, HFS+, ext4 casefold). */
+/** Paths with the same result are one file if case is ignored or names are normalised (APFS, HFS+, ext4 casefold). */
 export function foldedPath(path: string): string {
   if (/^[\0-\x7f]*$/.test(path)) return path.toLowerCase();
   if (!isUtf8(path)) return `\0${path}`;

@@ -4,7 +4,7 @@ import { RULES_CHARS_MAX } from './tree-session.ts';
 
 const PARTS_MAX = 16;
 export const RULED_REPOSITORIES_MAX = 1024;
-/** For each list of paths. A path counts one more than its length. */
+/** Size limit of each list of paths. A path counts as its length plus one. */
 export const RULED_PATHS_CHARS_MAX = 1024 * 1024;
 
 export const charsOf = (texts: readonly string[]): number => texts.reduce((sum, text) => sum + text.length + 1, 0);
@@ -22,10 +22,10 @@ export const treeRulesSchema = z.object({
   parts: z.array(z.object({ folder: path, kind: z.enum(['git', 'plain']) })).max(PARTS_MAX),
   /** `[ship] git`. */
   git: z.boolean(),
-  /** `--include`, `[ship] include` and `[ship] ignored`. */
+  /** `include` has the patterns of `--include` and `[ship] include`, and `asIs` those of `[ship] ignored`. */
   include: patterns,
   asIs: patterns,
-  /** `[ship] ignored`, if the node has another platform. Nothing ignored that it names travels. */
+  /** Replaces `asIs` if the executor has another platform. Ignored files that it matches are then not sent. */
   ofThisPlatform: patterns.optional(),
   exclude: patterns,
   typedExclude: patterns,
@@ -38,7 +38,7 @@ export const treeRulesSchema = z.object({
   tracked: paths,
   /** The secrets that the user decided to send. A folder ends with a slash. */
   sent: paths,
-  /** Only self-checking caches are left out. Absent before protocol 4, which left out every cache. */
+  /** Only caches that validate their entries, like `__pycache__`, are left out. Before protocol 4, all caches were. */
   sendsCaches: z.literal(true).optional(),
 });
 export type TreeRules = z.infer<typeof treeRulesSchema>;

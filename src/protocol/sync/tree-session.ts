@@ -5,7 +5,7 @@ import { manifestHashSchema, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';
 
 /**
- * Messages by which a job gets a tree at its executor. Files travel by the calls of `tree-calls.ts`.
+ * Messages by which a job gets a tree (`ws`: workspace) at its executor. Files travel by calls of `tree-calls.ts`.
  * ```
  * origin                                executor
  *   ws.tree (lease, project)           →   a tree is taken
@@ -65,7 +65,7 @@ export const ignoreRulesSchema = z
   });
 export type IgnoreRules = z.infer<typeof ignoreRulesSchema>;
 
-/** Something in a folder of dependencies. Texts have one character per byte. */
+/** A package or other entry in a folder of dependencies such as `node_modules`. Texts have one character per byte. */
 const installedPackageSchema = z.object({
   name: treePath,
   /** `generated`: a folder or file that is no package. `link`: it stands for a folder, as after `npm link`. */
@@ -167,12 +167,12 @@ const viewNeedsSchema = z.object({
 });
 export type ViewNeeds = z.infer<typeof viewNeedsSchema>;
 
-/** Changed files that may be sent unasked. `portable` is all but build folders. */
+/** Which changed files the executor may send along with a scan. `portable` is all but build folders. */
 export const wantedSchema = z.enum(['sources', 'portable', 'all']);
 export type Wanted = z.infer<typeof wantedSchema>;
 export const outputGlobsSchema = z.array(z.string().min(1).max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX).readonly();
 const callNumber = z.int().min(1).max(0xffff_ffff);
-/** When the command has ended, the executor repeats the tree's last `look` with these values, and answers as `call`. */
+/** When the command has ended, the executor repeats its last scan (`look`) with these values, as answer to `call`. */
 const lastLookSchema = z.object({ call: callNumber, outputs: outputGlobsSchema, wanted: wantedSchema });
 export type LastLook = z.infer<typeof lastLookSchema>;
 
@@ -182,7 +182,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     t: z.literal('ws.tree'),
     ...treeWishSchema.shape,
     is_private: z.boolean(),
-    /** The submitter's home. What is shown below it is also shown below that of the executor. */
+    /** The submitter's home. A project below it is also shown at the matching path below the executor's home. */
     home: z.string().max(PATH_CHARS_MAX).optional(),
     /** The project is compiled to machine code, so a tree at another place keeps a build of its own. */
     compiles: z.boolean().optional(),
@@ -194,7 +194,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
   attemptMessage('ws.taken', {
     tree: treeNameSchema,
     is_own_path: z.boolean(),
-    /** The names of the real files of those `programs` that the executor has, by their paths. */
+    /** For each of the requested `programs` that the executor has: its file name after resolving symlinks. */
     programs: z.record(z.string(), z.string()).optional(),
     /** Since version 4: the `cwd` that `ws.ready` is going to have, without notices, if nothing has to be prepared. */
     cwd: z.string().max(PATH_CHARS_MAX).optional(),

@@ -1,3 +1,4 @@
+// Patterns such as `git push`, by which settings name commands, and how a command's words are matched against them.
 import { err, ok, type Result } from '../../util/index.ts';
 
 /** `bound` acts on this machine's state, `heavy` is worth sending away, `light` is not, `other` is unknown. */
@@ -9,7 +10,7 @@ export interface CommandArg {
   readonly dynamic: boolean;
   /** The word as it was typed, if it names a program by a variable: `$CC`. */
   readonly written?: string;
-  /** What a shell may make of the word, with FILLED_IN marks. Absent if no shell reads the word. */
+  /** What a shell may make of the word, with FILLED_IN placeholders. Absent if no shell reads the word. */
   readonly paths?: readonly string[];
 }
 
@@ -59,7 +60,7 @@ export interface Operands {
   readonly options: ReadonlySet<string>;
 }
 
-/** Makes a table that can be asked with any word. An object would have an answer for `constructor`. */
+/** Makes a table that is safe to index with any word. A plain object would have a value for `constructor`. */
 export function lookup<T>(entries: Readonly<Record<string, T>>): ReadonlyMap<string, T> {
   return new Map(Object.entries(entries));
 }
@@ -190,7 +191,7 @@ export function baseName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
 
-/** The name that lists use: `python3.12` becomes `python`, `aarch64-linux-gnu-gcc` `gcc`, `git.exe` `git`. */
+/** A program's name in tables: `python3.12` becomes `python`, `aarch64-linux-gnu-gcc` `gcc`, `git.exe` `git`. */
 export function canonicalName(name: string): string {
   if (!/[\d.-]/.test(name)) return SAME_AS.get(name) ?? name;
   const bare = name.replace(/\.(?:exe|cmd|bat)$/i, '');

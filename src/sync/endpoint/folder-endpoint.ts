@@ -44,7 +44,7 @@ const COUNTED_MAX = 20_000;
 /** The prefix of staged files that are named after their content. The next round resumes them after an interruption. */
 const RESUMABLE = 'part-';
 const RESUMABLE_MS_MAX = HOUR_MS;
-/** Every reader consumes these bytes before it yields, so one buffer serves all. */
+/** A shared read buffer. Every user consumes its bytes before yielding, so one buffer serves all. */
 const reading = Buffer.allocUnsafeSlow(READ_BYTES);
 
 /** The file operations of a round on one copy of a project. `FolderEndpoint` is local, and `TreeClient` remote. */
@@ -57,11 +57,11 @@ export interface Endpoint {
   read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]>;
   /** The content-defined chunks of a large file; none if it can't be read. */
   chunks(path: string): Promise<readonly Chunk[]>;
-  /** Writes into a staged file from `offset` on: bytes of `body`, or pieces of own files. False if such a piece is gone. */
+  /** Writes into a staged file from `offset` on: bytes of `body`, or pieces of local files. False if one is gone. */
   stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean>;
   stagedBytes(name: string): Promise<number>;
   clear(paths: readonly string[]): Promise<void>;
-  /** @param id names the call's receipt */
+  /** Writes or deletes paths. `body` has their contents in order. @param id names the call's receipt */
   place(
     placings: readonly Placing[],
     body: Uint8Array,
@@ -95,7 +95,7 @@ export class FolderEndpoint implements Endpoint {
   readonly #replacedFiles: ReplacedFiles;
   readonly #inPlaceWriter: InPlaceWriter;
   readonly #staging: string;
-  /** Hashes of staged files that reuse pieces, as far as they are written. They are checked without being read again. */
+  /** Running hashes of staged files that reuse local pieces, so that those can be verified without a second read. */
   readonly #sums = new Map<string, { readonly sum: Hash; readonly size: number }>();
   #hasStaging = false;
   #stagedCount = 0;
@@ -322,7 +322,7 @@ export class FolderEndpoint implements Endpoint {
           const { content } = placing;
           const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
           this.receipts.at = placed.length;
-          // A placing with content is marked by the placer, at the moment when it begins to change the project.
+          // The placer itself marks the receipt of a placing with content, just before it changes the project.
           if (content === undefined) this.receipts.mark('doubt');
           const isDamaged = placing.isUnchecked === true && !(await this.#hasItsHash(placing));
           placed.push(isDamaged ? false : placer.place(placing, bytes));

@@ -10,7 +10,7 @@ import { timeUsOf } from '../scan/disk-facts.ts';
 const BLOCK_BYTES = 256 * KIB;
 const WRITE = constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
-/** A write that has begun. `ino`, `size` and `timeUs` are those of the file before it. */
+/** The journal entry of a write that has begun. `ino`, `size` and `timeUs` are the file's before the write. */
 interface Note extends Pick<Stats, 'ino' | 'size'> {
   readonly timeUs: number;
   /** The staged file with the new content from `offset` on. */
@@ -38,7 +38,7 @@ export class InPlaceWriter {
   }
 
   /**
-   * @param isAsSeen is asked just before the first byte is written
+   * @param isAsSeen says, just before the first byte is written, whether the file is still as the scan saw it
    * @param begin is called when the file is about to change
    * @param finish gets the written file
    * @returns false if the file was not as seen
@@ -135,7 +135,7 @@ function takeBack(where: Buffer, note: Note): void {
     if (!isCut) return;
     if (size > note.size) ftruncateSync(fd, note.size);
     for (const at of note.blocks) if (!oldAt(at).equals(readAt(fd, at, BLOCK_BYTES))) writeWhole(fd, oldAt(at), at);
-    // Half a microsecond more, since `node:fs` cuts times off.
+    // Half a microsecond more, since `node:fs` truncates timestamps.
     const seconds = (note.timeUs + 0.5) / 1_000_000;
     futimesSync(fd, seconds, seconds);
   });

@@ -39,7 +39,7 @@ function timesOf(root: string, source: string): string[] {
   );
 }
 
-/** Reads the uv records among these paths. A record that is outdated here will be outdated there, too. */
+/** Reads the uv records among these paths. A record that is outdated at the origin stays so in the tree. */
 export function readUvRecords(root: string, paths: readonly string[]): UvRecord[] {
   return paths.filter(isUvRecord).flatMap((path) => {
     const text = readByteText(`${root}/${path}`);
@@ -65,7 +65,7 @@ function ownTextOf(root: string, { text, source, times, ofPnpm }: UvRecord): str
     return text.replaceAll(`${ofPnpm.root}/`, '\0/').replaceAll(`${ofPnpm.root}"`, '\0"').split('\0').join(real);
   }
   const [changed = '', made = ''] = timesOf(root, source);
-  // The two times may be equal on the origin alone, so each is replaced under its own key.
+  // The two times may be equal at the origin but differ in the tree, so each is replaced under its own key.
   return text
     .replace(`"timestamp":${times[0]}`, `"timestamp":${changed}`)
     .replace(`"src":${times[1]}`, `"src":${made}`);
@@ -80,7 +80,7 @@ export async function writeUvRecords(
     const { path, ofPnpm } = record;
     const bytes = Buffer.from(ownTextOf(root, record), 'latin1');
     const old = (await endpoint.entriesAt([path])).get(path);
-    // pnpm has written a newer state there.
+    // pnpm has written a newer state in the tree.
     if (ofPnpm !== undefined && timeOf(old) > ofPnpm.timeUs) continue;
     const isAsLong = old?.kind === 'file' && old.size === bytes.length;
     const [content] = isAsLong ? await endpoint.read([{ path, offset: 0, size: old.size }]) : [];

@@ -19,16 +19,16 @@ export type Expendable =
   | 'on the shelf'
   /** A tool makes it again from what stays. */
   | 'remakeable'
-  /** The user has asked for it to go, as by `--clean`. */
+  /** The user has asked for it to be deleted, as by `--clean`. */
   | 'unwanted';
 
-/** Gives null if this may be the only copy. @param seen is absent for a path that is removed unread, with all below it */
+/** Why a path may be destroyed; null if it may be the only copy. `seen` is absent for a recursive, unread removal. */
 export type WhyExpendable = (path: string, seen?: Entry) => Expendable | null;
 
 /** The result of a refused placing, in place of a system error code. */
 const ONLY_COPY = 'it would destroy an only copy';
 
-/** Folders may always go, since a placing removes only empty ones. Without `seen`, all at and below the path goes. */
+/** Whether a placing loses nothing. It removes only empty folders. Without `seen`, the path is deleted recursively. */
 function mayGo({ path, seen, entry, content }: Placing, whyExpendable: WhyExpendable): boolean {
   if (seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry))) return true;
   // A file that gets neither content nor a hard link keeps its bytes, even if no scan has hashed them.

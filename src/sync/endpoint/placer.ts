@@ -63,11 +63,11 @@ export interface PlacerOptions {
   readonly staged: (name?: string) => string;
   /** No job runs in the tree, so nobody reads or writes what is placed. */
   readonly isQuiet: boolean;
-  /** A later time comes from a clock that is far ahead, and is clamped to this one. */
+  /** The latest allowed modification time. A later one comes from a clock that is far ahead, and is clamped. */
   readonly latestUs: number;
 }
 
-/** A path of the project that is about to change. `where` names it through its open folder, so through no link. */
+/** A path that is about to change (a "spot"). `where` reaches it through its open folder, so through no symlink. */
 interface TargetPath {
   readonly path: string;
   readonly where: Buffer;
@@ -108,7 +108,7 @@ export class Placer {
     if (prefix === null) return entry === undefined;
     if (unlocks) folders.unlock();
     const where = at(prefix, nameOf(path));
-    // No `lstat` is needed then, since creating the file fails if one exists.
+    // A new file in an idle tree needs no `lstat`, since creating the file fails if one exists.
     const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
     const spot = { path, where, seen, stat: isSurelyNew ? undefined : freshStat(where) };
     if (entry === undefined && spot.stat === undefined) return true;
@@ -203,7 +203,7 @@ export class Placer {
       const isParted = isShared
         ? ((spot.stat?.mode ?? 0) & 0o777) !== entry.mode
         : entry.twin === undefined && this.#isLinkedTo(spot, spot.seen.twin);
-      // The other names of a package's file are in the store of pnpm or uv, and in other projects.
+      // A package's file is hard-linked into the store of pnpm or uv and other projects, which must not change.
       const isStored = (spot.stat?.nlink ?? 1) > 1 && isNamedAsInstalled(spot.seen.top ?? '');
       if (!isParted && !isStored) return this.#setAttributes(spot, entry);
       ready = staged();
@@ -297,7 +297,7 @@ export class Placer {
     return isUnchanged && (owner === null || now.uid === owner.uid);
   }
 
-  /** Only its owner can give a file its time. */
+  /** Only a file's owner, or root, can set its modification time. */
   #mayStamp({ uid }: Stats): boolean {
     const own = this.#options.owner?.uid ?? process.geteuid?.();
     return own === uid || own === 0;
@@ -333,7 +333,7 @@ export class Placer {
     return name;
   }
 
-  /** Writes the content, gives the file its owner, bits and time, and closes it. */
+  /** Writes the content, sets the file's owner, permissions and time, and closes it. */
   #finish(fd: number, { where, stat }: TargetPath, entry: FileEntry, bytes: Uint8Array | null): Stats {
     return closing(fd, () => {
       if (bytes !== null) writeWithHoles(fd, bytes);
@@ -354,7 +354,7 @@ export class Placer {
 
   #stamp(fd: number, { mode, timeUs, top }: FileEntry): Stats {
     const wantedUs = Math.min(timeUs, this.#options.latestUs);
-    // Half a microsecond more, since `node:fs` cuts times off.
+    // Half a microsecond more, since `node:fs` truncates timestamps.
     const seconds = (wantedUs + 0.5) / US_PER_SECOND;
     futimesSync(fd, seconds, seconds);
     let stat = fstatSync(fd);
@@ -363,7 +363,7 @@ export class Placer {
       ifThere(() => fchmodSync(fd, mode), ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']);
       stat = fstatSync(fd);
     }
-    // On a disk that stores whole seconds, a source must not fall into the second of an older product.
+    // On a disk that stores whole seconds, round up: a source must not get the same time as an older product.
     if (top === undefined && stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs) {
       futimesSync(fd, Math.ceil(seconds), Math.ceil(seconds));
       stat = fstatSync(fd);

@@ -98,7 +98,7 @@ export class Receipts {
     this.#mayBeCut = false;
   }
 
-  /** Gives the receipts of these calls, and forgets all others. A call that never began has an empty one. */
+  /** Gives the receipts of these calls, and deletes all others. A call that never began has an empty one. */
   keep(ids: readonly string[]): string[] {
     this.complete();
     for (const id of this.#ids()) if (!ids.includes(id)) rmSync(join(this.#folder, id));

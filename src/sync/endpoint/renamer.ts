@@ -6,7 +6,7 @@ import { listNames } from '../files/byte-files.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { at, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 
-/** Renames files and folders of a project or a tree, through no link. @returns for each whether it was done */
+/** Renames files and folders of a project or a tree, following no symlink. @returns for each whether it was done */
 export function renameAll(
   root: string,
   owner: TreeOwner,
@@ -27,9 +27,9 @@ export function renameAll(
 }
 
 /**
- * Gives a file or folder a name at which nothing lies, and makes the folders above that name. Nothing is replaced.
+ * Renames a file or folder to an unused path, and makes that path's parent folders. Nothing is replaced.
  * @param source and @param target open the same root. They are two, since both folders must be open at once
- * @returns false if it can't be done, such as across disks. The round then deletes and copies, and tells of faults
+ * @returns false if it can't be done, such as across disks. The round then deletes and copies, and reports errors
  * @throws the system's error if the disk is full
  */
 function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Rename): boolean {
@@ -40,7 +40,7 @@ function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Renam
     const prefix = target.make(folderOf(to), () => undefined);
     const where = at(prefix, nameOf(to));
     if (lstatSync(where, { throwIfNoEntry: false }) !== undefined) {
-      // A disk that ignores case finds the very same file by its new spelling, but does not list it so.
+      // A disk that ignores case finds the very same file by its new spelling, but lists it by the old one.
       const isRespelled = foldedPath(from) === foldedPath(to) && folderOf(from) === folderOf(to);
       if (!isRespelled || listNames(prefix).includes(nameOf(to))) return false;
     }

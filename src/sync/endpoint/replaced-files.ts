@@ -38,7 +38,7 @@ export class ReplacedFiles {
   readonly #notes: StoredMap<Note>;
   #count = 0;
 
-  /** @param root bytes @param folder text */
+  /** @param root the endpoint's root, one character per byte @param folder where the files are kept, as plain text */
   constructor(root: string, folder: string) {
     this.#root = root;
     this.#folder = folder;
@@ -49,7 +49,7 @@ export class ReplacedFiles {
     return this.#notes.all.size === 0;
   }
 
-  /** Moves a file away. That is noted first, so that a crash is no deletion. @returns what to call once it is replaced */
+  /** Moves a file aside, noting that first so that a crash can't lose it. @returns what to call once it is replaced */
   move(path: string, where: Buffer, stat: Stats, hash: string | null, isReplaced: boolean): () => void {
     const note = { path, size: stat.size, mtimeMs: stat.mtimeMs, hash, isUnreplaced: isReplaced };
     const aside = this.#putAside(path, where, note, (to) => {
@@ -63,7 +63,7 @@ export class ReplacedFiles {
     };
   }
 
-  /** Gives a file a second name before another one is renamed over it, if the disk allows that. */
+  /** Keeps a hard link to a file before another one is renamed over it, if the disk allows that. */
   link(path: string, where: Buffer, stat: Stats, hash: string | null): void {
     const note = { path, size: stat.size, mtimeMs: stat.mtimeMs, hash, isUnreplaced: false };
     this.#putAside(path, where, note, (to) => ifThere(() => linkSync(where, to), NO_LINKS));
@@ -80,7 +80,7 @@ export class ReplacedFiles {
 
   /** Deletes the kept files that nobody has open. What was written to one meanwhile is put back into the project. */
   settle(folders: TreeFolders): void {
-    // A file beside its old place may lie in a folder that is locked.
+    // A file beside its old place may lie in a read-only folder.
     const reach = (aside: string): string => {
       const isBeside = aside.startsWith(`${this.#root}/`);
       if (isBeside && ifThere(() => folders.find(aside.slice(this.#root.length + 1)), UNSEEN) !== null)

@@ -24,7 +24,10 @@ export class TreeList {
     this.excluded = excluded;
   }
 
-  /** Equal at both nodes only if they mean the same scan, after the same calls. Parsing puts the rules' keys in order. */
+  /**
+   * A hash that identifies a scan request: it is equal at both nodes only if they mean the same scan, after the same
+   * calls. The rules are parsed first, since that puts their keys in a fixed order.
+   */
   questionOf(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): string {
     const { rules, outputs, prepared, installed, repositories } = call;
     const asked = [treeRulesSchema.safeParse(rules).data, outputs, prepared, installed, repositories];

@@ -1,3 +1,4 @@
+// Shell lines that copy dependencies or build folders from the tree of another git work tree, to save making them.
 import { join } from 'node:path';
 import { filled, quoteWord, textOfBytes } from '../../util/index.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';

@@ -45,7 +45,7 @@ const NOTICE_FOLDERS_MAX = 3;
 const LABEL_CHARS_MAX = 100;
 const REFUSAL_CHARS_MAX = 3500;
 const OUTCOME_CHARS_MAX = 200;
-/** Steps ask no questions and install no git hooks. */
+/** Variables that keep install steps from prompting and from installing git hooks. */
 const UNATTENDED = { CI: 'true', HUSKY: '0', COREPACK_ENABLE_DOWNLOAD_PROMPT: '0' };
 
 export interface DependencyInstallerOptions extends Pick<ThisNode, 'runner' | 'login' | 'user' | 'audit' | 'log'> {
@@ -92,7 +92,7 @@ export class DependencyInstaller {
     this.#reader = new InstallReader(options.files);
   }
 
-  /** Makes the dependencies that are not sent, except by steps for which nothing has changed since their last run. */
+  /** Runs the steps, such as `npm ci`, that make the dependencies that are not sent. Skips up-to-date steps. */
   async prepare(request: PrepareRequest): Prepared<Ready> {
     const { prepare, builds = [] } = request.wish;
     if (prepare.length + builds.length === 0) return ok({ notices: [], ms: 0 });
@@ -124,13 +124,14 @@ interface Context extends Omit<DependencyInstallerOptions, 'runner'>, PrepareReq
   readonly reader: InstallReader;
 }
 
+/** One pass over a job's install steps. A step's "stamp" is a hash of its inputs, kept in the tree's PrepareNote. */
 class Preparation {
   hasRun = false;
   readonly #context: Context;
   readonly #tree: string;
   readonly #env: Readonly<Record<string, string>>;
   #note = NO_NOTE;
-  /** What was last seen in the folders of the steps that are compared. */
+  /** The packages last seen in the tree, for each step whose result is compared with the origin's (`step.here`). */
   readonly #seen = new Map<PrepareStep, readonly InstalledPackage[]>();
 
   constructor(context: Context) {
@@ -204,7 +205,7 @@ class Preparation {
     return false;
   }
 
-  /** Runs what a fresh install still lacks. If that fails, the comparison says what differs. @returns notices */
+  /** Runs a command that completes a fresh install. If it fails, the comparison says what differs. @returns notices */
   async #amend(step: PrepareStep): Promise<readonly string[]> {
     const line = amendingLine(step, step.here?.packages ?? [], await this.#readInstalled(step));
     if (line === null || !checkExecPolicy({ kind: 'line', line }, this.#context.exec).ok) return [];
@@ -287,7 +288,7 @@ class Preparation {
     return ran.ok ? [copiedText([path], ran.value)] : [];
   }
 
-  /** A command that installs or builds leaves a torn state until it ends, so only trees without one are copied from. */
+  /** A command that installs or builds leaves files half-written until it ends, so only idle trees are copied from. */
   async #idleSiblings(): Promise<readonly SiblingTree[]> {
     const siblings = await this.#context.files.siblings(this.#context.openedTree.id, NOTE);
     return siblings.filter(({ isInUse }) => !isInUse);

@@ -4,7 +4,7 @@ import type { ExecutorFiles } from '../thread/executor-operations.ts';
 
 const REMEMBERED_MAX = 32;
 
-/** Has the sync thread list what is installed. That thread ends when it is idle, so its hashes are cached here. */
+/** Asks the sync thread for the installed packages. That thread ends when idle, so its hashes are cached here. */
 export class InstallReader {
   readonly #files: Pick<ExecutorFiles, 'readInstall'>;
   readonly #memories = new RecentMap<string, PackageMemory>(REMEMBERED_MAX);

@@ -28,10 +28,10 @@ const AS_PREPARATION = {
 type Step = Pick<RunRequest, 'job' | 'command' | 'cwd' | 'env' | 'umask' | 'user'> & { readonly timeoutMaxS: number };
 
 /**
- * Runs a step as a job of its own, so that the next daemon can end its processes if this one is killed.
- * @param run has as `timeoutMaxS` the node's `exec.timeout_max_s`
+ * Runs an install step such as `npm ci` as a job, so that the next daemon can end its processes if this one is killed.
+ * @param run the step; its `timeoutMaxS` is the node's `exec.timeout_max_s`
  * @param onProgress gets the last line of the output, made printable, a few times a second
- * @returns with `failure` how it failed and what it printed, or null if it succeeded
+ * @returns the result, and in `failure` how the step failed and what it printed; that is null after a success
  */
 export async function runPreparation(
   runner: Runner,

@@ -54,11 +54,11 @@ interface StampContext {
   readonly path: string;
   readonly digests: readonly (string | null)[];
   readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed'>;
-  /** The versions that managers give to the job, such as `node@22.1.0`. */
+  /** The tool versions that version managers give to the job, such as `node@22.1.0`. */
   readonly installed: readonly string[];
 }
 
-/** Hashes everything that decides what a step makes. If the hash differs from the last one, the step must run again. */
+/** A step's "stamp": a hash of all that decides what the step makes. If it has changed, the step must run again. */
 export async function stampOf(step: PrepareStep, context: StampContext): Promise<string> {
   const { root, path, digests, probe, installed } = context;
   // Tool versions are read after the node has started. Without them the same tools would give another stamp.

@@ -15,7 +15,7 @@ import type { TreeWish, ViewNeeds } from '../../protocol/sync/tree-session.ts';
 export interface ProjectPlace {
   readonly root: string;
   readonly cwd: string;
-  /** The real path of the project, which compilers write into their products, is the one at its origin. */
+  /** True if the project's real path, which compilers write into their products, is the same as at its origin. */
   readonly isOwnPath: boolean;
   /**
    * Changes a command so that it finds its project at `root`.
@@ -34,7 +34,7 @@ export interface ProjectPlace {
 export interface AskedPlace extends Pick<TreeWish, 'root' | 'folder' | 'typed' | 'parts'> {
   readonly home?: string | undefined;
   /**
-   * Builds stay in the tree, and record the path at which they were made. That must not be a link: later it may be
+   * Builds stay in the tree, and record the path at which they were made. That must not be a symlink: later it may be
    * gone, or lead to somebody's clone, in which the build would then run.
    */
   readonly keepsBuilds?: boolean;
@@ -52,13 +52,13 @@ const WITHOUT_VIEW: Omit<ProjectPlace, 'root' | 'cwd' | 'enter'> = {
 
 interface Machine {
   readonly views: PathViews;
-  /** The folders that must not be covered. */
+  /** The folders of this machine that a view must not hide by mounting over them. */
   readonly visible: readonly string[];
   /** The home of the account that runs commands. */
   readonly accountHome: string;
 }
 
-/** The places in this node's home that match those of the project in its submitter's, unless they would hide anything needed. */
+/** Maps the project's paths in the submitter's home (`from`) to this node's home, unless that hides needed files. */
 async function shownInHome(
   shown: readonly ShownFolder[],
   from: string,
@@ -78,8 +78,8 @@ async function shownInHome(
 }
 
 /**
- * Shows a project at the path that it has at its origin: by a view for the command alone, else by a link at that path,
- * else by other paths in the command's words.
+ * Shows a project at the path that it has at its origin: by a view for the command alone, else by a symlink there,
+ * else by replacing that path in the command line with the tree's real path.
  */
 export async function placeOf(
   { root, folder, typed, parts, home, keepsBuilds = false, shunsView = false }: AskedPlace,
@@ -143,7 +143,7 @@ const SCRIPT_BYTES_MAX = 1024;
 /** The program, such as sudo, because of which a command must run without a view; null if there is none. */
 export async function whatShunsView(wish: ViewNeeds & Pick<TreeWish, 'build_tree'>): Promise<string | null> {
   const { without_view: asked, containers, build_tree: buildTree } = wish;
-  // A build tree surely needs its own path, so it wins over a script that may never reach its line with sudo.
+  // A configured build folder surely needs its original path. That outweighs a script that may never reach its sudo.
   if (asked !== undefined && (asked.is_certain || buildTree === undefined)) return asked.program;
   if (containers !== true) return null;
   const docker = await whenThere(userFiles.readStart(SYSTEM_DOCKER, SCRIPT_BYTES_MAX), UNREADABLE);

@@ -81,7 +81,7 @@ export async function letGo(taken: TakenTree, isUnused: boolean, { files, log }:
 export class TreeSession {
   readonly from: NodeId;
   readonly key: LeaseKey;
-  /** What the origin has sent without waiting for `ws.ready`, by type. Null unless it does so and the session goes on. */
+  /** Handlers, by type, of messages that the origin sent ahead of `ws.ready`. Null if no message is being deferred. */
   held: Map<string, () => void> | null = null;
   #onFilled: () => void = () => undefined;
   #filled: TreeMessageOf<'ws.filled'> | null = null;
@@ -150,7 +150,7 @@ export class TreeSession {
     this.#onFilled();
   }
 
-  /** Passes on what was held. Unless the tree is ready by now, the lease has ended, and a start is refused. */
+  /** Delivers the deferred messages. Unless the tree is ready by now, the lease has ended, and a start is refused. */
   passOnHeld(): void {
     const { held } = this;
     this.held = null;
@@ -201,7 +201,7 @@ export class TreeSession {
 
     const cwd = folderWithin(openedTree.tree, folder, user);
     if (!cwd.ok) return { code: 'refused', message: cwd.error };
-    // An old origin runs no round that would fetch changes from a private tree, so the tree need not be kept for one.
+    // An origin of protocol 1 or 2 runs no round to fetch changes from a private tree, so the tree need not be kept.
     const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
     await files.begin(openedTree.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);
     const place = (taken.place = await this.#placeOf(asked, openedTree.tree));
@@ -229,7 +229,7 @@ export class TreeSession {
     return null;
   }
 
-  /** Shows the project at its own path, and tells the origin if that path does not answer here. */
+  /** Shows the project at its own path, and tells the origin if access to that path hangs here. */
   async #placeOf(asked: AskedPlace, tree: string): Promise<ProjectPlace> {
     const before = this.#progress;
     const place = await tellIfBlocked(
@@ -272,7 +272,7 @@ export class TreeSession {
   }
 }
 
-/** Answers `programs` of `ws.taken`. An origin that gets no shell of this account must not learn which paths exist. */
+/** Gives `programs` of `ws.taken`. An origin without shell access to this account must not learn which paths exist. */
 export async function programsOf(
   asked: readonly string[],
   { exec, user }: Pick<SessionOptions, 'exec'> & { readonly user: object | null },

@@ -10,7 +10,7 @@ import type { SessionNote, SessionOptions, TakenTree, Wish } from './tree-sessio
 import { letGo, TreeSession } from './tree-session.ts';
 import { serveChannel, type ServedChannel, type TreeLink } from '../thread/tree-channel.ts';
 
-/** Slots bound running sessions; this also counts those that are still letting go of their trees. */
+/** Slots already limit the running sessions. This limit also counts those that are still releasing their trees. */
 const SESSIONS_MAX = 1024;
 
 interface TreeSessionsOptions extends SessionOptions {
@@ -84,7 +84,7 @@ export class TreeSessions {
     session.passOnHeld();
   }
 
-  /** Keeps a message back until the attempt's tree is ready or has failed, if its origin has not waited for that. */
+  /** Defers a message sent ahead of `ws.ready` until the tree is ready or has failed. @returns true if it did so */
   holds(from: NodeId, message: AttemptKey & { readonly t: string }, passOn: () => void): boolean {
     const session = this.#sessions.get(attemptName(message));
     return session?.from === from && session.held?.set(message.t, passOn) !== undefined;
@@ -154,7 +154,7 @@ export class TreeSessions {
     if (note?.asked) taken.place = await placeOf(note.asked, taken.openedTree.tree, this.#options);
   }
 
-  /** Collects the change pack for an old origin. Others get null, and fetch the changes by a round. Never throws. */
+  /** Packs a job's changes for an origin of protocol 1 or 2. Others get null, and fetch by a round. Never throws. */
   async collect(key: AttemptKey, outcome: Outcome): Promise<ChangePack | null> {
     const taken = this.#inUse.get(attemptName(key));
     if (taken === null) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };
@@ -205,7 +205,7 @@ export class TreeSessions {
     session.passOnHeld();
   }
 
-  /** A session that is still being served is removed by `#open`, once its tree is free. */
+  /** Closes a session. One that is not ready yet is removed from the map by `#open`, once its tree is free. */
   #end(session: TreeSession, why: string): void {
     if (session.ready !== null) this.#sessions.delete(attemptName(session.key));
     session.close(why);

@@ -5,15 +5,16 @@ import type { RunnerRun } from '../../../protocol/runner.ts';
 import { optionLines } from '../../launch-description.ts';
 import BEGIN from './begin.sh' with { type: 'text' };
 
-/** The folder that a command makes before it begins. Making it succeeds once, on whatever machine. */
+/** The script makes this folder before it starts the command. `mkdir` succeeds only once, on whatever machine. */
 export const BEGUN = 'begun';
-/** The names of files that ask for a signal begin with this, and go on with the signal's name. */
+/** The runner asks the script to signal the command by making a file of this prefix plus the signal's name. */
 export const SIGNAL_PREFIX = 'signal.';
 const NAMES = { begun: BEGUN, signalPrefix: SIGNAL_PREFIX, ignoreSignals: IGNORE_SIGNALS };
 
 /**
- * The script that becomes the command on the other machine. It holds the variables, since the launcher would take some
- * for its own options, and since everybody on a login machine can read the arguments of a process.
+ * Builds the script that a cluster's machine runs, and that ends by `exec` of the command. The script itself sets the
+ * environment variables: the launcher would take some for its own options, and everybody on a login machine can read
+ * the arguments of a process.
  */
 export function jobScript(order: RunnerRun, { folder, command, env: given }: NonNullable<RunnerRun['launch']>): string {
   const env = { ...given, ...cookieOf(order) };
@@ -22,7 +23,7 @@ export function jobScript(order: RunnerRun, { folder, command, env: given }: Non
   const words = shellStart(command, { carried: droppedByShell(env) });
   return [
     filled(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),
-    // `command` keeps the shell alive if it has a variable read-only.
+    // The prefix `command` keeps the shell from exiting if a variable is read-only.
     ...['OLDPWD', ...unwanted].map((name) => `command unset ${name} 2>/dev/null`),
     ...Object.entries(env).flatMap(([name, value]) =>
       isName(name) ? `command export ${name}=${quoted(value)} 2>/dev/null` : [],

@@ -12,7 +12,7 @@ const MACHINE_LOST = /node fail|Timed out waiting for job step|step_launch_notif
 
 export interface LaunchedEnd {
   readonly outcome: Outcome;
-  /** A line for the command's stderr, if the cluster has ended it. */
+  /** A line for the command's stderr, if the cluster has ended the command. */
   readonly note?: string | undefined;
 }
 
