@@ -17,7 +17,7 @@ export interface FolderEntry {
   readonly kind: 'folder' | 'file' | 'link' | 'other';
 }
 
-/** Null if the folder is missing or unreadable. Each entry is asked for its type: some file systems list none. */
+/** Null if the folder is missing or unreadable. Each entry gets an `lstat`, since some file systems list no types. */
 export function listFolder(folder: string): FolderEntry[] | null {
   const names = orNull(() => readdirSync(pathOf(folder), 'latin1'));
   const entryOf = (name: string): FolderEntry[] => {
@@ -71,7 +71,7 @@ const orNull = <T>(read: () => T): T | null => ifThere(read, UNSEEN);
 
 const NOT_ASCII = /[^\0-\x7f]/;
 
-/** Node.js would encode all but ASCII as UTF-8, so such paths become Buffers. Strings are faster. */
+/** Node.js encodes string paths as UTF-8, so a path with non-ASCII bytes becomes a Buffer. Strings are faster. */
 export function nativePath(bytes: string): string | Buffer {
   return NOT_ASCII.test(bytes) ? Buffer.from(bytes, 'latin1') : bytes;
 }

@@ -9,8 +9,8 @@ import { TREE_ANSWERS } from '../../protocol/sync/tree-calls.ts';
 const LISTS_MAX = 64;
 
 /**
- * Keeps the chunks of the large files that were sent last, by the file's hash, so that no node has to cut the old
- * version again. A list is only a hint: a node checks the hash of each file that it has put together by one.
+ * Caches the chunk lists of the large files that were sent last, by file hash, so that no node has to split the old
+ * version into chunks again. A list is only a hint: a node checks the hash of each file that it assembles from one.
  */
 export class ChunkLists {
   readonly #folder: string;

@@ -5,7 +5,7 @@ import { hashOf } from './file-content.ts';
 export const CHUNK_BYTES_MIN = 64 * 1024;
 export const CHUNK_BYTES_AVERAGE = 256 * 1024;
 
-/** Stricter masks before the average size keep chunks close to it. The highest bits depend on the most bytes, 32. */
+/** A stricter mask before the average size keeps chunks near it. The hash's top bits depend on the most bytes, 32. */
 const AVERAGE_BITS = Math.log2(CHUNK_BYTES_AVERAGE);
 const MASK_BEFORE = highBits(AVERAGE_BITS + 2);
 const MASK_BEHIND = highBits(AVERAGE_BITS - 2);
@@ -50,7 +50,7 @@ type OnChunk = (chunk: Chunk, bytes: Uint8Array) => void;
 export class ContentChunks {
   readonly #chunks: Chunk[] = [];
   readonly #buffer = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES_MAX);
-  /** The chunk that followed each hash before. Checking for it takes a third of the time of finding a chunk's end. */
+  /** By hash, the chunk that came next earlier. Testing that guess takes a third of the time of `chunkEnd`. */
   readonly #following = new Map<string, Chunk>();
   readonly #onChunk: OnChunk | undefined;
   #size = 0;
@@ -88,7 +88,7 @@ export class ContentChunks {
       const likely = this.#following.get(last);
       const isLikely = likely !== undefined && likely.size <= rest.length && chunkOf(likely.size).hash === likely.hash;
       const chunk = isLikely ? likely : chunkOf(chunkEnd(rest, 0, rest.length));
-      // Long stretches of zeros are one chunk again and again.
+      // A long run of zeros yields the same chunk again and again, so guess that this chunk repeats.
       if (chunk.hash === last) this.#following.set(last, chunk);
       this.#chunks.push(chunk);
       this.#onChunk?.(chunk, rest.subarray(0, chunk.size));

@@ -68,7 +68,7 @@ export function withReadable<T>(where: Buffer, mode: number, use: () => T): T {
   }
 }
 
-/** Adds half a microsecond: `node:fs` cuts times off, and rounding errors must not turn a millisecond into another. */
+/** Converts ms to seconds, plus 0.5 µs: `node:fs` truncates times, so a rounding error could change the millisecond. */
 export const secondsOf = (ms: number): number => (ms + 0.0005) / 1000;
 
 /** Follows no link. Null if there is no regular file, or a larger one than `bytesMax`. */

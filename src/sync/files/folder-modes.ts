@@ -3,7 +3,7 @@ import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { listNames, lstatOrNull, pathOf } from './byte-files.ts';
 import type { TimeSlice } from './time-slice.ts';
 
-/** A folder's mode may keep its own owner out. Then a round unlocks the folder for as long as it works in it. */
+/** A folder is "locked" if its mode denies its owner access. A round adds the missing bits while it works in it. */
 
 export const OWNER_READS = 0o500;
 export const OWNER_ALL = 0o700;
@@ -39,8 +39,9 @@ export function unlock(folder: string | Buffer, stat: Stats, needed: number): ((
 }
 
 /**
- * If a folder is locked, gives its owner back the use of it and of all in it, for good. This is for the folders of a
- * tree whose modes do not travel, since no later round would unlock them. @param top one character per byte
+ * If a folder is locked, permanently restores its owner's access to it and to everything in it. This is for those
+ * folders of a tree whose modes are not synced, since no later round would unlock them.
+ * @param top the folder's path, one character per byte
  */
 export async function unlockForGood(top: string, slice: TimeSlice): Promise<void> {
   const first = lstatOrNull(top);

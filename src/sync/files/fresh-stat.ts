@@ -10,7 +10,7 @@ const DEVICES_KNOWN_MS = 2000;
 const ownDisks = new Map<number, boolean>();
 let knownUntilMs = 0;
 
-/** Whether a file or folder lies on a usual disk of this machine, and not on one of a network or of FUSE. */
+/** Whether a file or folder is on a local file system, and not on a network or FUSE file system. */
 export function isOnOwnDisk(where: string | Buffer, { dev }: Stats): boolean {
   if (performance.now() > knownUntilMs) {
     ownDisks.clear();
@@ -35,7 +35,7 @@ export function freshStat(where: string | Buffer): Stats | undefined {
   return lstatSync(where, IF_THERE);
 }
 
-/** NFS asks its server when a file is opened. FUSE does after a read, or before it denies a permission. */
+/** Refreshes a file's cached stats. NFS does so on `open`; FUSE after a read, or before it denies a permission. */
 function askServer(where: Buffer, { size }: Stats): void {
   const file = openRegular(where);
   if (file === null) return;

@@ -15,7 +15,7 @@ type Pair<V> = readonly [key: string, value: V | null];
  * large the map is. A line that a crash has cut off is dropped, with all that follows it.
  */
 export class StoredMap<V> {
-  /** Counts the changes. */
+  /** Grows with every change, so that callers can tell cheaply whether the map has changed. */
   revision = 0;
   readonly #path: string;
   readonly #values = new Map<string, V>();

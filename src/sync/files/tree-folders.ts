@@ -52,14 +52,14 @@ interface OpenFolder {
   readonly fd: number;
   readonly prefix: string;
   readonly where: Buffer;
-  /** Functions that take back the permissions which the owner was given, the latest first. */
+  /** Functions that restore the folder's mode after it was unlocked for its owner, the latest first. */
   readonly relocks: (() => void)[];
 }
 
 /**
- * Opens folders below a root without following links, since a job may have replaced any folder by one. The folders down
- * to the last one stay open, so visiting paths in sorted order opens each folder once. A folder that keeps its
- * owner out is unlocked until it is left.
+ * Opens folders below a root without following links, since a job may have replaced any folder by a link. The folders
+ * on the way to the one entered last stay open, so visiting paths in sorted order opens each folder once. A folder
+ * whose mode denies its owner access gets the missing permissions until it is left.
  */
 export class TreeFolders {
   readonly #stack: OpenFolder[] = [];
@@ -69,8 +69,8 @@ export class TreeFolders {
   readonly #isAlone: boolean;
 
   /**
-   * @param whose `ours`: the root is a tree, whose new folders belong to `owner`
-   * @param isAlone nobody else could swap a folder for a link meanwhile, so plain paths do, which take a third less time
+   * @param whose `ours`: a tree, whose new folders get `owner`. `theirs`: the user's project
+   * @param isAlone no other process can swap a folder for a link, so plain paths (a third faster) are safe
    * @throws the system's error
    */
   constructor(root: string, owner: TreeOwner, whose: 'ours' | 'theirs' = 'ours', isAlone = false) {
@@ -87,7 +87,7 @@ export class TreeFolders {
     }
   }
 
-  /** @returns the prefix for the folder's entries, until another is entered; null if it is missing, a file or a link */
+  /** Opens a folder. @returns its entries' path prefix, valid until another is entered; null if it is no real folder */
   enter(folder: string): string | null {
     return this.#enterEach(folder, null);
   }
@@ -235,7 +235,7 @@ export class Remover {
   readonly #trash: string;
   #next = 0;
 
-  /** @param trash used by this process alone, on the same file system @param leftovers of an earlier process */
+  /** @param trash private to this process, on the same file system @param leftovers what to do with old trash */
   constructor(trash: string, leftovers: 'removed' | 'kept' = 'removed') {
     mkdirSync(trash, { recursive: true, mode: OWNER_ALL });
     this.#trash = bytesOfText(`${trash}/`);

@@ -7,9 +7,9 @@ export type Version =
   | { readonly kind: 'file'; readonly mode: number; readonly content: Uint8Array | null }
   | { readonly kind: 'link'; readonly target: string };
 
-/** The size of one file's hunks as JSON. A change of kind has two parts, and both fit into one frame of 1 MiB. */
+/** The limit for one file's hunks as JSON. A file that becomes a link has two patches, and both fit a 1 MiB frame. */
 const HUNKS_BYTES_MAX = 448 * KIB;
-/** The search for the shortest patch takes the square of its changed lines. Beyond these, all between is replaced. */
+/** Finding the shortest patch takes quadratic time in the changed lines. Beyond this many, `oneHunk` is used. */
 const EDIT_LINES_MAX = 2000;
 const SEARCH_MS_MAX = 500;
 const CONTEXT_LINES = 3;
@@ -78,7 +78,7 @@ function hunksOf(old: string, now: string): string {
 
 const linesOf = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+/g) ?? [];
 
-/** Replaces all from the first line that differs to the last one. */
+/** Makes a single hunk that replaces everything from the first differing line to the last one. */
 function oneHunk(old: readonly string[], now: readonly string[]): string {
   const shorter = Math.min(old.length, now.length);
   let [head, tail] = [0, 0];

@@ -5,7 +5,7 @@ import { statOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 /** Where a work tree's repository lies (gitrepository-layout(5)): absolute, no links, one character per byte. */
 export interface GitPlaces {
   readonly own: string;
-  /** This git folder has the objects and refs. Only a linked work tree has another one as `own`. */
+  /** The git folder with the objects and refs. `own`, with HEAD and the index, differs only in a linked work tree. */
   readonly shared: string;
 }
 

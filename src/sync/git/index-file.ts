@@ -27,7 +27,7 @@ interface Entry {
   readonly pathEnd: number;
 }
 
-/** An index without stat data and extensions, so that the bytes of two are equal if the same is staged. */
+/** A git index without stat data and extensions, so that two indexes with the same staged content have equal bytes. */
 export interface GitIndex {
   readonly bytes: Buffer;
   readonly entries: readonly Entry[];
@@ -123,7 +123,7 @@ export function normalisedIndex(content: Uint8Array): Uint8Array | null {
 }
 
 /**
- * Tracked files are sent without a question, but an index entry that a node made is not the user's consent. Such paths
+ * Tracked files are sent without asking the user, so a node could obtain a secret by adding it to the index. Such paths
  * are noted in the git folder, so that the note lasts as long as the index does, wherever the project is moved.
  */
 
@@ -143,12 +143,12 @@ export function noteNodeEntries(places: GitPlaces, paths: readonly string[]): vo
   if (fresh.length > 0) appendFileSync(pathOf(nodeEntriesFile(places)), fresh.join(''), 'latin1');
 }
 
-/** Is called with each file on which an answer depends, and returns that file. */
+/** A callback that is told each file on which the result depends. It returns its argument. */
 type Reading = (file: string) => string;
 
 /**
- * Lists the paths that count as tracked. A noted one counts only while its file is just what the index has, since that
- * content goes along with the repository anyway.
+ * Lists the paths that count as tracked. A path that a node added (`noteNodeEntries`) counts only while its file equals
+ * the index entry, since that content is sent with the repository anyway.
  */
 export function trustedTrackedPaths(index: GitIndex, top: string, places: GitPlaces, reading: Reading): string[] {
   reading(nodeEntriesFile(places));

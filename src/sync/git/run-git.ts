@@ -12,7 +12,7 @@ const SHOWN_CHARS_MAX = 200;
 const NO_HOME = '/dev/null';
 
 const ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT_NO_LAZY_FETCH: '1', LC_ALL: 'C' };
-/** Don't add a setting that travels with the project: `git config --list` would show the value from here. */
+/** Turns off fsmonitor and hooks. Add no setting that is synced: `git config --list` would report this override. */
 const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
 /** Of the commands that are used here, these write refs or an index, and so run hooks. */
 const RUN_HOOKS = /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
@@ -22,7 +22,7 @@ export type GitResult = Result<{ readonly stdout: Buffer }, string>;
 export interface GitStreams {
   /** The input is bytes or an open file. Git may run as another account, which could not open that file by its name. */
   readonly input?: Uint8Array | number | undefined;
-  /** This open file gets the output in the place of `stdout`. */
+  /** A file descriptor that receives git's output, which is then not returned as `stdout`. */
   readonly output?: number;
   readonly timeoutMs?: number;
 }
@@ -69,7 +69,7 @@ function hooksOff(keys: readonly string[]): Result<string[], string> {
   return ok([...hooks].flatMap((hook) => ['-c', `${hook}.enabled=false`]));
 }
 
-/** Finds the owner of the work tree, as whom root runs git. It is null if this process is not root, or root owns the tree. */
+/** The work tree's owner, as whom root runs git. Null if this process is not root, or if root owns the work tree. */
 export function foreignOwner(top: string): { uid: number; gid: number; home: string } | null {
   const stats = statSync(top);
   if (process.getuid?.() !== 0 || stats.uid === 0) return null;

@@ -1,3 +1,4 @@
+// Tells other nodes that a project no longer exists here (`ws.gone`), so that they can delete their trees of it.
 import { dirname, join, resolve } from 'node:path';
 import { isAtOrBelow, MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
@@ -32,7 +33,7 @@ interface TemporaryProjectsOptions extends ThisNode {
 /** Projects that last only as long as the client that made them, such as those of `doctor --try`. No node keeps them. */
 export class TemporaryProjects {
   readonly #options: TemporaryProjectsOptions;
-  /** By the root that the client has named. */
+  /** The temporary projects that still exist, by the root that their client has named. */
   readonly #open = new Map<string, Project>();
   /** The projects that ended last. A node that was unreachable then is notified when it is back. */
   #over: readonly { readonly key: string; readonly node: NodeId }[] = [];
@@ -89,7 +90,7 @@ export class TemporaryProjects {
   }
 }
 
-/** Tells the nodes in reach of the git work trees that were removed here. They delete the trees that hold nothing unique. */
+/** Tells connected nodes which git work trees were removed here. They delete their copies that hold nothing unique. */
 export async function reportRemoved(registry: ProjectRegistry, node: Pick<ThisNode, 'link' | 'log'>): Promise<void> {
   try {
     for (const tree of registry.workTrees) {
@@ -109,9 +110,9 @@ export async function reportRemoved(registry: ProjectRegistry, node: Pick<ThisNo
 }
 
 /**
- * A work tree is also missing while its disk is not mounted, and git may even prune it then. So its disk must be
- * there, and either the very folder that held it is there, too, or git lists it no more.
- * @param note gets the work tree's place while it exists
+ * Whether a git work tree was really deleted. It is also missing while its disk is unmounted, and git may even prune it
+ * then. So its disk must be mounted, and either its parent folder is still the same one, or git no longer lists it.
+ * @param note is called with the work tree's device and its parent's inode, if the work tree still exists
  */
 export async function wasRemoved(
   { root, repository, place }: Pick<WorkTree, 'root' | 'repository' | 'place'>,

@@ -26,11 +26,12 @@ import { labelOf } from '../executor/dependency-installer.ts';
 
 /** A node whose install differed is asked again after this time, since somebody may have mended it there. */
 const DIFFERS_MS = 10 * 60_000;
-/** The lists of all installs of a project share one message. */
+/** The package lists of all install steps of a project must fit into one message. */
 const LISTS_BYTES_MAX = 0.8 * MIB;
 const SETTINGS_BYTES_MAX = MIB;
 const SHOWN_MAX = 5;
 
+/** What `Installs` needs to know of a job. `JobProject` in project-service.ts explains the fields. */
 interface Asking {
   readonly project: Project;
   readonly settings: ProjectSettings;
@@ -64,7 +65,7 @@ export class Installs {
     this.#reader = new InstallReader(files);
   }
 
-  /** Adds to each step the packages that it has installed here. @param env the submitter's whole environment */
+  /** Adds to each install step the packages that are installed here for it. @param env the submitter's environment */
   async compare(job: Asking, planned: readonly PrepareStep[], node: NodeId, env: Variables): Promise<Comparison> {
     const { project, settings, mustGo, item } = job;
     const outcomes = this.#outcomes.get(project.key) ?? new Map<NodeId, Outcome>();
@@ -115,8 +116,8 @@ const SETTINGS = ['.npmrc', '.yarnrc', '.yarnrc.yml', 'bunfig.toml', 'auth.json'
 const REFUSED = /\bE?40[13]\b|unauthori[sz]ed|forbidden|authenticat|credentials/i;
 
 /**
- * Adds to the first line of a failed install what it lacked there: variables, and files with passwords.
- * @param own the submitter's whole environment @param sent what the install got of it
+ * Appends to the first line of an install's error message which secret variables and password files the node lacked.
+ * @param own the submitter's whole environment @param sent the part of it that the install got
  */
 export async function withWithheld(
   failure: string,
@@ -167,7 +168,7 @@ const LIGHT_PROGRAMS: ReadonlyMap<string, RegExp> = new Map([
   ['node_modules', /^(?:tsc|eslint|jest)$/],
 ]);
 
-/** Recipes that may be mistaken for each other, because they use the same files. */
+/** Package managers that may be mistaken for each other, because they use the same files. */
 const RIVALS = RECIPES.filter(({ isForAllBelow }) => isForAllBelow);
 
 /** Plans what an executor must run first to have the same dependencies, except what the command itself installs. */
@@ -188,8 +189,8 @@ export async function planDependencyInstall(
 }
 
 /**
- * Whether a command waits for these steps. A light one does not, unless it runs a script or program of the project, or
- * names what the steps make: without them it would not do what it does here.
+ * Whether a command must wait for these install steps. One of class `light` need not, unless it runs a script or
+ * program of the project, or names what the steps install: without them it would behave differently than here.
  */
 export function needsDependencyInstall(
   command: Command,
@@ -210,14 +211,14 @@ export function needsDependencyInstall(
 export const installFingerprint = (node: NodeId, steps: readonly PrepareStep[]): string =>
   hashOf(Buffer.from(JSON.stringify([node, steps.map(({ folder, run }) => [folder, run])]))).slice(0, LIST_HASH_CHARS);
 
-/** Says beforehand what a node is going to run: the project may have come from others, and these commands with it. */
+/** Announces the install commands that a node will run, since they may come from a project that others wrote. */
 export function installNotice(nodeName: string, steps: readonly PrepareStep[], isOwnCommand: boolean): string {
   const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
   const why = isOwnCommand ? 'as [prepare] in .meshwork.toml says' : 'with the install scripts of the packages';
   return `${nodeName} will first run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}, ${why}`;
 }
 
-/** The notice for an interactive shell, which waits for no install, of what has not been run on its node. */
+/** Tells the user of an interactive shell, which does not wait for an install, which commands its node has not run. */
 export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]): string {
   const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
   return `${nodeName} has not installed the project's dependencies yet, and a shell does not wait for that: if you need them, run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}`;
@@ -263,7 +264,7 @@ const startOf = (root: string, path: string, bytesMax: number) =>
 /** @param path has one character per byte */
 const placeIn = (root: string, path: string): Buffer => Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1');
 
-/** The tool whose build folder may come from another work tree: it checks itself what in it is up to date. */
+/** Only cargo's build folder may be copied from another work tree, since cargo checks itself what is up to date. */
 const TOOL = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
 
 /** A cargo command's build folder, if this work tree has none. The executor may copy that of another work tree. */

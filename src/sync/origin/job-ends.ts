@@ -16,12 +16,12 @@ import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
 export const APPLY_PATIENCE_MS = 5000;
 export const RETRY_MS = 200;
-/** A round that lasted this long has had answers from its node, so the timeout starts again. */
+/** A round that lasted this long must have had answers from its node, so the wait for that node starts anew. */
 const TALKING_MS_MIN = 5000;
 /** An item of a batch that succeeds sooner than this after its start waits, so that several items share one round. */
 const LINGERS_MS = 1000;
 const WITHHELD_NAMES_MAX = 4;
-/** The fault of a round that was given up. Such a round reports `away`, although its node may be well. */
+/** Replaces the fault of a cancelled round. Such a round reports `away`, although its node may be reachable. */
 const GIVEN_UP = { code: 'busy', message: 'the job was cancelled on its way home' } as const;
 
 /** `changes` is set only by executors of protocols 1 and 2, which got the job's files as a manifest. */
@@ -112,13 +112,13 @@ export class JobEnds {
     }
   }
 
-  /** Called when the fate of a job is unknown. @returns notices for people, if it ran in a tree of that node */
+  /** Called when a job's outcome is unknown. @returns a notice for the user, if the job ran in a tree of that node */
   lost(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
     const known = this.#jobs.attemptsOf(job).findLast((one) => one.terms.node === node && one.returns);
     return known === undefined ? [] : [lostNotice(job, known.terms.nodeName, mayGoOn)];
   }
 
-  /** Shelves the changes of an attempt that ended after it had been given up. @returns a notice; null if it had no tree */
+  /** Shelves the changes of an attempt that ended after it was given up. @returns a notice; null if it had no tree */
   hold(key: Omit<JobEnd, 'outcome'>): string | null {
     const job = this.#jobs.get(key);
     if (job === null || job.stage === 'home' || job.stage === 'owed') return null;
@@ -127,7 +127,7 @@ export class JobEnds {
     void this.#patientRound({ terms: job.terms, why: 'end' }, APPLY_PATIENCE_MS, new AbortController().signal);
     const name = job.terms.nodeName;
     if (!job.isLive) return lateNotice(job.job, name);
-    // All changes of a live job come home, but its result does not wait for that round.
+    // A live job, such as a dev server, has all changes brought home, but its result does not wait for that round.
     return `what it changed last on ${name} may not be here yet, since its end came late: \`${ownCommand(`apply ${job.job}`)}\` brings the rest`;
   }
 
@@ -157,7 +157,7 @@ export class JobEnds {
     return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${ownCommand(`apply ${job}`)}\` brings it`;
   }
 
-  /** Forgets jobs whose trees would be gone by now, and frees the trees of second copies that lost. */
+  /** Forgets jobs whose trees have expired by now, and frees the trees of second copies that were stopped. */
   sweep(beforeMs: number): void {
     for (const job of this.#jobs.all) if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
     // If the round after such a copy failed, nothing else asks for another, and its node would keep the tree for ever.
@@ -190,7 +190,7 @@ export class JobEnds {
   }
 }
 
-/** Why the changes of a command that did not end by itself are held, to follow "since". */
+/** Why the changes of a command that did not end by itself are held. The text completes "… is held, since". */
 export function whyCut({ kind }: Outcome, isNodeDown = false): string {
   if (isNodeDown) return 'a node went down before it was done';
   return kind === 'timeout' ? 'it timed out' : kind === 'cancelled' ? 'it was cancelled' : 'how it ended is not known';
@@ -210,7 +210,7 @@ export function heldNotice(job: JobId, name: string, why: string): string {
   return `what it changed on ${name} is held, since ${why}: \`${ownCommand(`apply ${job}`)}\` applies it here`;
 }
 
-/** Says which secrets the command did without and how to send them, and which builds it may have missed. */
+/** Notices that name the secrets which the command did not get, with the remedy, and the builds it may have missed. */
 export function lackedNotices(
   job: Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'>,
   outcome: Outcome,

@@ -47,16 +47,17 @@ const LABEL_CHARS_MAX = 255;
 const REPOSITORY_KEY_CHARS = 32;
 /** How long a preparation may go on without a new line: as long as executors let a step run. */
 const STILL_PREPARING_MS_MAX = 35 * 60_000;
-/** An install that takes so long to fail, as without a network, is not tried again for each command. */
+/** An install that takes this long to fail, as without a network, is remembered, so that not every job retries it. */
 const COSTLY_FAILURE_MS = 20_000;
 /** Minimum time between two messages about progress that are passed on. */
 const PROGRESS_MS_MIN = 200;
-/** A round on guessed terms holds up the project's other rounds, so it waits no longer for `ws.taken`. */
+/** A round begun on a guess (`#guessOf`) blocks the project's other rounds, so it waits only so long for `ws.taken`. */
 const GUESS_MS_MAX = 2000;
-/** After more files than this, git there may refresh its index for longer than the origin waits for a start. */
+/** With more sent files the job awaits `ws.ready`, since git's index refresh there may outlast a start's timeout. */
 const HURRIED_FILES_MAX = 4096;
 const REMEMBERED_MAX = 1024;
 
+/** The executor's answer to `ws.tree`: which tree the job gets, and whether it appears at the project's own path. */
 type Taken = Omit<TreeMessageOf<'ws.taken'>, 't' | 'job' | 'attempt'>;
 export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
 
@@ -108,7 +109,7 @@ interface Start {
   readonly node: NodeId;
   readonly name: string;
   readonly link: TreeLink;
-  /** When the slot was asked for, and when it was granted. */
+  /** When the origin asked for the slot, and (`startedAtMs`) when the executor granted it. */
   readonly reservedAtMs: number;
   readonly startedAtMs: number;
   readonly over: AbortController;
@@ -129,11 +130,11 @@ interface Start {
 export class JobStarts {
   readonly #options: JobStartsOptions;
   readonly #starts = new Map<JobId, Start>();
-  /** The rounds under way that follow a preparation, by their trees. */
+  /** By tree, the round in progress that restores the sources which a dependency install has changed. */
   readonly #restoring = new Map<string, Promise<RoundOutcome>>();
   /** What each node last answered for a project's shared tree. */
   readonly #lastTaken = new RecentMap<string, Taken>(REMEMBERED_MAX);
-  /** Jobs that were started without waiting for `ws.ready`. If one comes again, it waits, and so learns what is wrong. */
+  /** Jobs started without waiting for `ws.ready`. If one is placed again, it waits, and so learns what is wrong. */
   readonly #hurried = new RecentMap<JobId, true>(REMEMBERED_MAX);
   readonly #recurring = new RepeatedNotices();
 
@@ -141,13 +142,13 @@ export class JobStarts {
     this.#options = options;
   }
 
-  /** Call this when a node is asked for a slot. Opening the channel for its calls takes a round trip, too. */
+  /** Opens the channel for a node's rounds. Call it when asking that node for a slot: both take a round trip. */
   prepareFor(node: NodeId): void {
     const link = this.#options.link(node);
     if (link !== null && !isBeforeProtocol4(link)) this.#options.rounds.channelOf(link);
   }
 
-  /** Without a link nothing happens: the scheduler learns of that by itself. */
+  /** Begins to get a job's tree ready. Does nothing if the link is down: the scheduler learns of that by itself. */
   begin(
     job: JobId,
     attempt: number,
@@ -245,8 +246,8 @@ export class JobStarts {
   }
 
   /**
-   * What `ws.taken` will probably say, so that the round's first call can travel with `ws.tree`. Null where a wrong guess
-   * would show: if it announces an install, or if the items of a batch share the round.
+   * Guesses the answer `ws.taken`, so that the round's first call can be sent together with `ws.tree`. Null if a wrong
+   * guess would have visible effects: if an install would be announced, or if the items of a batch share the round.
    */
   #guessOf(start: Start, project: JobProject): Taken | null {
     const { spec, link, node } = start;
@@ -282,7 +283,7 @@ export class JobStarts {
     start.stage = 'filling';
     const all = this.#termsOf(start, scanned, SHARED_TREE, link.ownPaths, null);
     if (all === null) return;
-    // The first release takes no ignored files. The second gives a job without them a tree of its own.
+    // A node of protocol 1 accepts no ignored files. One of protocol 2 gives a job without them a tree of its own.
     const terms = link.protocol === 1 || all.isSecondCopy ? { ...all, budget: null } : all;
     start.notices = [...start.notices, ...(await this.#roundsBeside(terms, scanned.item))];
     if (over.signal.aborted) return;
@@ -305,8 +306,8 @@ export class JobStarts {
   }
 
   /**
-   * Sets the terms of the job's rounds and its install steps.
-   * @returns null after failing the start for lack of steps
+   * Builds the terms of the job's rounds, and sets and announces its install steps.
+   * @returns null, after failing the start, if no steps can install the project's dependencies
    */
   #termsOf(start: Start, project: JobProject, tree: string, isOwnPath: boolean, to: Receiver | null): TreeTerms | null {
     const { node, name, spec } = start;
@@ -387,7 +388,7 @@ export class JobStarts {
       project.project.root,
       (text) => this.#progress(start, 'syncing', text),
     );
-    // The call has overtaken `ws.tree`, which travels on the other socket.
+    // The round's first call arrived before `ws.tree`, which uses another socket. `#askForTree` repeats the round.
     if (fault?.code === 'gone' && isGuessRight !== undefined) start.stage = 'taken';
     if (fault !== null && start.stage === 'filling') this.#fail(start, fault);
   }
@@ -453,7 +454,7 @@ export class JobStarts {
     this.#onReady(start, { cwd: ahead.starts_in, notices: [] });
   }
 
-  /** The fields of `ws.filled` that spare the job a wait for `ws.ready`, and one for the scan after its end. */
+  /** The fields of `ws.filled` that save two waits: for `ws.ready`, and for the tree's scan after the job's end. */
   #sentAhead(start: Start, project: JobProject, job: TreeJob, isAlone: boolean): Partial<TreeMessageOf<'ws.filled'>> {
     const { terms, outputs, returns } = job;
     const channel = this.#options.rounds.channelOf(start.link);
@@ -514,7 +515,7 @@ export class JobStarts {
     notify(key.job, [...survey.notices, ...recurring, ...unsynced, ...start.notices, ...notices], start.sent);
     start.comparison?.note(null);
     post({ kind: 'synced', ...key, cwd });
-    // Written last: it only speeds up the next job, and the command should not wait for the disk.
+    // The registry is written last: it only speeds up the next job, and this command should not wait for the disk.
     const git = survey.sharedGit ?? null;
     registry.sentTo(project, node, git?.isLinked === true ? git.folder : undefined);
     if (start.prepare.length > 0) registry.notePrepared(project, installFingerprint(node, start.prepare));
@@ -563,7 +564,7 @@ export class JobStarts {
   }
 }
 
-/** While rounds pause or git is busy, a job starts on the files that the tree has, and is told so. */
+/** Any fault but two prevents the start. If rounds pause or git is busy, the job runs on older files, with a notice. */
 const preventsStart = (fault: RoundFault | null): boolean =>
   fault !== null && !['rests', 'locked'].includes(fault.code);
 

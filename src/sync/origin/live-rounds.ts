@@ -13,9 +13,9 @@ const POLL_MS = 200;
 /** If scans are slow, the pause between two rounds is this many times what a round without changes takes. */
 const PAUSE_PER_DURATION = 30;
 const PAUSE_MS_MAX = 30_000;
-/** The quickest of so many rounds counts, since a busy machine or a thorough scan makes single ones slow. */
+/** The fastest of this many recent rounds sets the pause, since load or a thorough scan makes single rounds slow. */
 const DURATIONS_KEPT = 3;
-/** On a slow link the first round waits for so many round trips: a short job would end during it, and wait for it. */
+/** On a slow link the first tick is delayed by this many round trips, or a short job would have to wait for its end. */
 const FIRST_PAUSE_TRIPS = 6;
 
 export interface LiveRoundsOptions {
@@ -41,7 +41,7 @@ export class LiveRounds {
     this.#options = options;
   }
 
-  /** Called when a job may have begun to run. An idle daemon has no timer. */
+  /** Starts the timer; call it when a job may have begun to run. The timer stops itself, so an idle daemon has none. */
   wake(): void {
     if (!this.#isStopped) this.#timer ??= setInterval(() => this.#poll(), POLL_MS).unref();
   }

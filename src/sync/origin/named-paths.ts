@@ -12,7 +12,7 @@ import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { Survey } from '../thread/origin-interface.ts';
 import { fromOwnFolder, rootsOf } from './project-parts.ts';
 
-/** Of the paths that a command names, only so many count. Changes of the others wait for `meshwork apply`. */
+/** At most this many named paths count as the user's consent. Changes to further ones wait for `meshwork apply`. */
 const CONSENTED_MAX = 64;
 
 const REMOVERS: ReadonlySet<string> = new Set(['rm', 'rmdir', 'unlink']);
@@ -23,13 +23,13 @@ interface ConsentedPaths {
   readonly named: string[];
   /** The paths that an `rm` in the command names. */
   readonly removed: string[];
-  /** Folders that `rm -r` names in it: nothing is to stay in them. */
+  /** The folders that an `rm -r` in the command names. The user wants nothing in them to remain. */
   readonly cleared: string[];
 }
 
 /**
- * Finds the paths that a command names. Naming one consents to its change, except for paths such as `.vscode`. @param
- * commands how many commands `typed` has the words of: more than one for a group
+ * Finds the paths that a command names. Naming one consents to its change, except for paths such as `.vscode`.
+ * @param commands the number of commands whose words are in `typed`: more than one for a group
  */
 export function consentedPaths(typed: Typed, root: string, folderBytes: string, commands = 1): ConsentedPaths {
   const { touched, removals } = pathsInWords(typed, root, folderBytes);
@@ -57,7 +57,7 @@ export function withheldFrom(
   return [...missed.map((path) => escapeControls(textOfBytes(path))), ...undecided];
 }
 
-/** The command that lets secrets go along, for people to copy. @param names relative to the project's root */
+/** The command line that allows sending these secrets, for the user to copy. @param names relative to the root */
 export function sendCommand(names: readonly string[]): string {
   // A name may begin with a dash, which would look like an option.
   const words = names.map((name) => quoteWord(name.startsWith('-') ? `./${name}` : name));
@@ -86,7 +86,7 @@ function pathsInWords({ invocations, otherWords }: Typed, root: string, folder: 
   return { touched, removals };
 }
 
-// A command may also name paths in its project that no round carries.
+// The functions below detect a command that names paths of its project which no round syncs.
 
 interface Asked {
   readonly project: Project;

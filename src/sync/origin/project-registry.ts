@@ -1,5 +1,5 @@
-// What placement remembers about each project: which nodes have a tree of it (are `warm`), which node has its newest
-// products or container images, and which nodes have installed its dependencies (`prepared`).
+// What the scheduler remembers about each project: which nodes have a tree of it (are `warm`), which node has its
+// newest products or container images, and which nodes have installed its dependencies (`prepared`).
 import { z } from 'zod';
 import { isAtOrBelow, type Logger, messageOf, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
@@ -22,7 +22,7 @@ const factsSchema = z.strictObject({
   repository: z.string().max(PATH_CHARS_MAX).optional(),
   /** Where a linked work tree was last seen: its device, and the inode of the folder above it. */
   place: z.strictObject({ device: z.number(), parent: z.number() }).optional(),
-  /** The nodes that have a tree of the project, the latest last. Earlier releases noted what it held. */
+  /** The nodes that have a tree of the project, the latest last. Only earlier releases wrote `manifest`. */
   warm: z.array(z.strictObject({ node: nodeIdSchema, manifest: z.string().optional() })).max(NODES_MAX),
   /** The node with the newest ignored products of the project; null if they are here, or if there are none. */
   products_at: z
@@ -167,7 +167,7 @@ export class ProjectRegistry {
     this.#write();
   }
 
-  /** If the disk refuses the facts, they are kept in memory, and the log says so. */
+  /** If the file can't be written, the facts stay in memory, and a warning is logged. */
   #write(): void {
     try {
       writeJsonFile(this.#path, [...this.#projects.values()], { indent: 1, makesFolder: true });

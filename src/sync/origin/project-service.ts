@@ -60,7 +60,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 
 /** An older scan is repeated before the project's files are sent, unless scanning is slow. */
 const SCAN_AGE_MS_MAX = 1000;
-/** A scan may be this many times as old as it took: on a slow disk, newer ones would outlast the slot's lease. */
+/** A scan stays valid for this multiple of its duration: on a slow disk, rescanning could outlast the slot's lease. */
 const SCAN_AGE_PER_DURATION = 2;
 const NAMES_SHOWN_MAX = 5;
 
@@ -68,7 +68,7 @@ export interface ProjectServiceOptions extends ThisNode {
   readonly files: Pick<ProjectFiles, 'findProject' | 'survey'> & Pick<ExecutorFiles, 'readInstall'>;
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
-  /** What is known of a node that can take dependencies as they are installed; null for any other. */
+  /** Describes a node that can receive installed dependencies as files; null for any other node. */
   readonly receiverOf: (node: NodeId) => Receiver | null;
 }
 
@@ -95,18 +95,18 @@ export interface JobProject extends Scanned {
   readonly isLive: boolean;
   /** Whether the command waits for these steps of a preparation, or runs without them. */
   readonly awaits: (steps: readonly PrepareStep[]) => boolean;
-  /** The job leaves even if dependencies differ: the user named a node or asked for new ones, or it can't run here. */
+  /** The job is sent even if dependencies differ: the user named a node or gave `--clean`, or it can't run here. */
   readonly mustGo: boolean;
   readonly containers: Classification['containers'];
   readonly view?: ViewNeeds | undefined;
-  /** The versions of tools that the submitter's PATH finds, once they are known. Its dependencies were built for them. */
+  /** The versions of the tools in the submitter's PATH, once known. The project's dependencies were built for them. */
   readonly versions: Record<string, string>;
   /** This is set if the job is an item of a batch. */
   readonly item: Wish['item'];
   readonly scan: ScanRequest;
   /** The nodes that `survey.warm` is about. */
   readonly warm: readonly NodeId[];
-  /** The steps that would make all dependencies. `dependenciesTo` tells which of them a node runs. */
+  /** The steps that would install all dependencies. `dependenciesTo` tells which of them a given node runs. */
   readonly plan: Result<readonly PrepareStep[], PrepareRefusal>;
   /** Globs of outputs relative to the root; those of the settings come first. */
   readonly outputs: readonly string[];
@@ -130,8 +130,8 @@ export class ProjectService {
   }
 
   /**
-   * Scans a job's project and gives the scheduler its terms for placement; null if no files would be sent. @param
-   * outside finds what the job needs outside of these folders, for which automatic routing keeps it here
+   * Scans a job's project, and returns what the scheduler needs to place the job; null if no files would be sent.
+   * @param outside finds what the job needs outside the project's folders; then automatic routing keeps it here
    */
   async terms(
     job: JobId,
@@ -179,8 +179,7 @@ export class ProjectService {
     };
     const scanned = await this.#scanProject(asked, spec, submittedMs);
     if (!scanned.ok) return cannotBeSent(scanned.error);
-    // A job that must leave is sent the large folders that it would miss. Otherwise the budget holds in both
-    // directions.
+    // A job that must leave also gets the large ignored folders it would miss. Otherwise the budget applies both ways.
     const needsLarge = isNamed && scanned.value.survey.cold.alike.missed.length > 0;
     this.#jobs.set(job, needsLarge ? { ...scanned.value, budget: this.#budgetOf(sync, true) } : scanned.value);
     const terms = this.#termsOf(scanned.value, spec, classified.purpose, await this.installs.differences(asked));
@@ -221,7 +220,7 @@ export class ProjectService {
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
 
-  /** A text that changes with any source of a command's project; null if there is no project that can be scanned. */
+  /** A hash that changes whenever a source of the command's project does; null if no project can be scanned. */
   async stampOf({ cwd, sync }: JobSpec): Promise<string | null> {
     try {
       const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
@@ -245,7 +244,7 @@ export class ProjectService {
     this.#appliedAtMs.set(key, nowMs());
   }
 
-  /** How many jobs of the project have not finished, of those whose files may be sent. */
+  /** Counts the project's unfinished jobs whose files may be sent to another node. */
   jobsOf({ key }: Project): number {
     return [...this.#jobs.values()].filter(({ project }) => project.key === key).length;
   }
@@ -259,7 +258,7 @@ export class ProjectService {
     return { root, folder, settings: known.survey.settings };
   }
 
-  /** @param ranHere if true, the job may have made its project's newest products here */
+  /** Drops what is known of a job. @param ranHere the job ran on this machine, so it may have made newer products */
   async forget(job: JobId, ranHere = false): Promise<void> {
     this.#jobs.delete(job);
     const project = this.#makers.get(job);
@@ -298,7 +297,7 @@ export class ProjectService {
     return { project, ship: joined, secrets, filesMax, bytesMax, typedInclude, typedExclude };
   }
 
-  /** The limit for ignored files: none for a node that the user named, and null (no such file travels) with `--clean`. */
+  /** The limit for ignored files: unlimited if the user named a node, and null (none are synced) with `--clean`. */
   #budgetOf({ clean }: SyncSpec, isNamed: boolean): Budget | null {
     if (clean) return null;
     if (isNamed) return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
@@ -342,7 +341,7 @@ export class ProjectService {
   ): WorkspaceTerms {
     const { project, survey, warm, settings, sync } = scanned;
     const { registry, hasThisPlatform, link, receiverOf } = this.#options;
-    /** Whether the node has this platform and shows projects at their own paths, so that build folders pass to it. */
+    /** Whether the node has this platform and shows projects at their own paths, so that build folders work there. */
     const isAlike = (node: NodeId): boolean => hasThisPlatform(node) && link(node)?.ownPaths !== false;
     const productsAt = registry.productsAt(project);
     const lacksOf = (node: NodeId): Lacks => survey.warm[warm.indexOf(node)] ?? survey.cold;
@@ -413,7 +412,7 @@ export function dependenciesTo(
   receiver: Receiver | null,
   { survey, settings, sync, plan, versions }: Pick<JobProject, 'survey' | 'settings' | 'sync' | 'plan' | 'versions'>,
 ): Passage & { readonly prepare: JobProject['plan'] } {
-  // What the project's own command installs is not known, so it makes all dependencies.
+  // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it must install all.
   const getsNone = receiver === null || sync.clean || Array.isArray(settings.prepare.run);
   const to = getsNone ? null : { ...receiver, toolsHere: { ...receiver.toolsHere, ...versions } };
   const folders = survey.dependencies.map(({ folder }) => bytesOfText(folder));
@@ -469,7 +468,7 @@ function globBelow(at: { readonly root: string; readonly cwd: string; readonly f
   const given = isNot ? glob.slice(1) : glob;
   const below = (top: string): string | null =>
     given === top || given.startsWith(`${top}/`) ? `.${given.slice(top.length)}` : null;
-  // This is removed before the glob is parsed, because the name may contain characters that are special in globs.
+  // The prefix (cwd or root) is stripped before the glob is parsed, since it may contain special glob characters.
   const ofCwd = below(at.cwd);
   const ofRoot = ofCwd === null ? below(at.root) : null;
   const joined = ofRoot === null ? posix.join(literalGlob(at.folder), ofCwd ?? given) : posix.normalize(ofRoot);
@@ -486,7 +485,7 @@ function globBelow(at: { readonly root: string; readonly cwd: string; readonly f
   return whole;
 }
 
-/** What the command might miss on another node; it keeps the job here unless the user named a node. */
+/** Undecided secrets, or links that lead out of the project. Either keeps the job here unless the user named a node. */
 function whyHere({ undecided: secrets, outward, dependencies }: Survey, project: Project): StaysHere | null {
   if (secrets.length > 0)
     return { code: 'secrets', text: undecidedText(secrets.map((path) => fromOwnFolder(project, path))) };
@@ -506,7 +505,7 @@ function whyAtOwnPath(
   ]);
   const named = roots.find((root) => texts.some((text) => namesPath(text, root)));
   if (named !== undefined) return `the command names ${named}`;
-  // A build folder is not sent to a node with another path, which makes its own.
+  // A build folder is not sent to a node that has the project at another path. That node makes its own build.
   return buildTree === null || isBuildTreeBound ? null : `${buildTree} was made for ${roots[0]}`;
 }
 

@@ -8,7 +8,7 @@ import { GLOB_CHARS_MAX, LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX, OUTPUT_GLOBS_MAX 
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
 import { faultIn, type KnownSettings, readUserSettingsFile, shownValue } from '../../settings/toml-file.ts';
 
-/** The settings file in a project's root. It travels with the project. Only `meshwork apply` brings changes back. */
+/** The settings file in a project's root. It is sent to nodes, but their changes to it wait for `meshwork apply`. */
 export const PROJECT_SETTINGS_NAME = '.meshwork.toml';
 /** This bounds all lines of `prepare.run` together, because they are one step. */
 const RUN_CHARS_MAX = 8000;

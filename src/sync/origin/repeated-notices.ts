@@ -9,13 +9,13 @@ const KEPT_MAX = 256;
 export class RepeatedNotices {
   readonly #reported = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(KEPT_MAX);
 
-  /** The notices to show now, noted as reported. A command that names git gets all: they may explain its output. */
+  /** Returns the notices that are due, and marks them as shown. A git command gets all: they may explain its output. */
   dueFor(job: JobId, command: Command, project: string, notices: readonly string[], atMs: number): string[] {
     const isGit = /\bgit\b/.test(command.kind === 'line' ? command.line : command.argv.join(' '));
     return notices.filter((text) => {
       const name = `${project}\0${text}`;
       const reported = this.#reported.get(name);
-      // The job's files are being sent again, so the notice belongs to it still.
+      // This job's files are being sent a second time, so the job keeps the notice that it got the first time.
       if (reported?.job === job) return true;
       const isDue = reported === undefined || atMs - reported.atMs >= AGAIN_MS;
       if (isDue) this.#reported.set(name, { job, atMs });

@@ -25,12 +25,12 @@ import type { SecretDecisions } from './secret-decisions.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
-/** How long a node may be silent in the round before a start, and in others, which are tried again. */
+/** How long a node may be silent in a round before a job's start, and (the short limit) in rounds that are retried. */
 const PATIENCE_MS = 30_000;
 const SHORT_PATIENCE_MS = 2000;
 /** The last round of a job shorter than this trusts the file watcher, if other jobs are under way. */
 const SHORT_JOB_MS = 2000;
-/** For so long, the round before one item of a batch also serves the items that were submitted before it began. */
+/** For this long, the round before one item of a batch also counts for the items submitted before that round began. */
 const SERVES_MS = 1000;
 const SERVING_MAX = 256;
 const NOTICES_MAX = 16;
@@ -41,7 +41,7 @@ export interface RoundQueueOptions extends ThisNode {
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
   readonly projects: { jobsOf(project: Project): number; noteApplied(project: Project): void };
-  /** Passes a notice to all who follow a running job. */
+  /** Sends a notice to every client that follows a running job. */
   readonly tell: (job: JobId, notice: string) => void;
 }
 
@@ -59,7 +59,7 @@ export interface Wish {
     readonly onProgress: (progress: RoundProgress) => void;
     /** Called before the project's next round begins, so that the next round knows of the job. */
     readonly onFilled: (outcome: RoundOutcome) => void;
-    /** The terms are a guess. The round gets no answer before this has confirmed them, and else ends. */
+    /** Set if the terms are a guess. The round gets the node's answers only once this returns true; false aborts it. */
     readonly isGuessRight?: (() => Promise<boolean>) | undefined;
   };
   /** For `start` and `beside`: the job that is about to start is an item of a batch. The time is monotonic. */
@@ -75,7 +75,7 @@ interface Waiting extends Wish {
   isLingering: boolean;
 }
 
-/** A tree's last round before a start. */
+/** A tree's last round before a job's start. Further items of the same batch may start on it without a new round. */
 interface Serving extends Pick<Wish, 'why' | 'item'> {
   readonly beganMs: number;
   readonly outcome: RoundOutcome;
@@ -92,7 +92,7 @@ export class RoundQueue {
   readonly #serving = new RecentMap<string, Serving>(SERVING_MAX);
   /** For each tree, the notices of rounds that had no job to report to. The next job that starts there gets them. */
   readonly #unreported = new RecentMap<string, readonly string[]>(SERVING_MAX);
-  /** For each tree whose rounds rest, the notice that said so. */
+  /** For each tree whose rounds are paused, the notice that told its jobs so. */
   readonly #paused = new RecentMap<string, string>(SERVING_MAX);
   readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
 
@@ -141,7 +141,7 @@ export class RoundQueue {
     this.#working.delete(project.key);
   }
 
-  /** Dequeues the requests for the project's next round, after granting those that need no round. */
+  /** Dequeues the requests for the project's next round, after resolving those that need no round. */
   #takeDue(project: Project): Waiting[] {
     const all = [...this.#waiting].filter(
       (wish) => wish.terms.scan.project.key === project.key && !this.#grantIfServed(wish),
@@ -277,7 +277,7 @@ export class RoundQueue {
     };
   }
 
-  /** Tells running jobs the round's notices, and when rounds begin or cease to rest. A server never reaches its result. */
+  /** Tells running jobs the round's notices, and when rounds pause or resume. A server has no result to carry them. */
   #tellRunning(request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
     const [tree, why] = [treeIdOf(request), whyPaused(request, outcome)];
     const paused = why === null ? null : `no files go to or from ${request.nodeName} for now: ${why}`;
@@ -321,7 +321,7 @@ export class RoundQueue {
     const completed = outcome.hasPending ? [] : store.inTree(terms).filter(({ stage }) => stage === 'owed');
     for (const job of completed) store.update(job, { stage: 'home' });
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
-    // Automatic routing follows the products that stay on the node for their size.
+    // Automatic routing sends later jobs to the node that has products which were too large to come home.
     const products = outcome.overBudget.filter(bindsProject).map(({ path }) => path);
     registry.noteProducts(terms, products);
   }

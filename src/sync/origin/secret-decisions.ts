@@ -11,6 +11,7 @@ const FILES_MAX = 1024;
 const decisionSchema = z.enum(['send', 'skip']);
 const fileSchema = z.record(z.string(), z.record(z.string().max(TREE_PATH_BYTES_MAX), decisionSchema));
 
+/** The key under which a decision about an environment variable is stored, beside those about paths. */
 export const variableKey = (name: string): string => `$${name}`;
 const VARIABLE_KEY = /^\$[A-Za-z_]\w*$/;
 

@@ -6,13 +6,13 @@ import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import { writeJsonFile } from '../../platform/json-file.ts';
 
-/** How many files of the folder are read at a start: as many as jobs are kept (jobs.keep_max). */
+/** How many job files are read when the daemon starts: as many as the history keeps jobs (jobs.keep_max). */
 const JOBS_MAX = 10_000;
 
 /** An attempt that was started in a tree, with all that rounds need of it and have brought for it. */
 export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly terms: TreeTerms;
-  /** `home`: a full round has followed the job's end. `owed` (a stored name): some of its changes are still pending. */
+  /** `home`: a full round has followed the job's end. `owed`: some changes are still there. These names are on disk. */
   readonly stage: RoundJob['stage'] | 'home' | 'owed';
   /** This is false with `--no-return`. Then no round follows the job's start. */
   readonly returns: boolean;
@@ -20,9 +20,9 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly asked: readonly string[];
   /** The untracked secrets that the job did not get, for notices. */
   readonly withheld: readonly string[];
-  /** The build folders that it did not get, since they would not work on its node. */
+  /** The build folders that the job did not get, since they would not work on its node. */
   readonly boundHere: readonly string[];
-  /** Its command names one of those build folders. */
+  /** Whether the job's command names one of the folders in `boundHere`. */
   readonly namesBuild: boolean;
   /** The changes that came home while the job ran, and the notices of those rounds. */
   readonly changes: Changes;
@@ -79,8 +79,8 @@ export class TreeJobs {
   }
 
   /**
-   * Changes a job, unless it is forgotten.
-   * @param isWritten false for a change that a daemon after a restart would make again by itself
+   * Updates a job's record, unless the job has been forgotten.
+   * @param isWritten false skips the write to disk, for a change that a restarted daemon would make again by itself
    */
   update(key: AttemptKey, change: Partial<TreeJob>, isWritten = true): void {
     const known = this.get(key);

@@ -1,3 +1,4 @@
+// Lists the packages in `node_modules` with versions and hashes, so that installs on two nodes can be compared.
 import { createHash } from 'node:crypto';
 import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
@@ -16,10 +17,10 @@ import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-s
 
 /** After this many files, a scan skips the packages whose own folder has not changed. */
 const CHECKED_FILES_MAX = 20_000;
-/** Of a larger file only the beginning and the size count. */
+/** Of a larger file, only this many leading bytes and the size are hashed. */
 const HASHED_BYTES_MAX = 256 * KIB;
 const MANIFEST_BYTES_MAX = 32 * MIB;
-/** Folders that hold a `node_modules` for each package, to which the usual places link. */
+/** The package stores of pnpm and others. They have a `node_modules` for each package, which is reached by links. */
 const STORES = new Set(['.pnpm', '.store', '.bun']);
 /** What package managers, bundlers and editors keep in `node_modules` for themselves. */
 const SCRATCH =
@@ -57,7 +58,7 @@ export class NodeModules {
     this.#slice = slice;
   }
 
-  /** @param folder is relative to the root @param scope is `@scope/` within the folder of one */
+  /** Scans one `node_modules`. @param folder relative to the root @param scope `@scope/` inside a scope's folder */
   async read(folder: string, scope = ''): Promise<void> {
     const { root } = this.#context;
     for (const entry of listFolder(`${root}/${folder}`) ?? []) {
@@ -77,7 +78,7 @@ export class NodeModules {
     }
   }
 
-  /** All that was found, each name and version once. */
+  /** All packages that `read` has found, with one entry for each name and version. */
   packages(folder: string): InstalledPackage[] {
     const read = [...this.memory.values()].filter(({ found }) => found.files !== 0);
     const optional = withAllNeeded(
@@ -130,7 +131,7 @@ export class NodeModules {
     if (lstatOrNull(`${this.#context.root}/${inner}`)?.isDirectory() === true) await this.read(inner);
   }
 
-  /** A link into the project's own `node_modules` is the package manager's way to lay packages out. */
+  /** Records a linked package. A link into the project's own `node_modules` is only layout, and is skipped. */
   #readLink(path: string, name: string): void {
     const { root, shownRoot } = this.#context;
     const text = ifThere(() => readlinkSync(pathOf(`${root}/${path}`), 'latin1'), [...UNSEEN, 'EINVAL']) ?? '';
@@ -139,7 +140,7 @@ export class NodeModules {
     if (!isLayout) this.#links.push(linkTo(name, target, this.#context));
   }
 
-  /** Some versions of npm install what a package of another platform needs, although they leave that package out. */
+  /** Finds dependencies of another platform's packages. Some versions of npm install them without those packages. */
   #strays(folder: string): string[] {
     const at = posix.join(this.#context.root, folder);
     const own = Object.keys(readManifest(`${at}/package.json`)?.optionalDependencies ?? {});
@@ -162,7 +163,7 @@ function filesIn(place: string, folder: string): string[] {
 
 type Contents = Pick<InstalledPackage, 'hash' | 'is_native'>;
 
-/** Hashes the files that are no machine code, and tells whether there are others. */
+/** Hashes a package's files except native binaries, and reports whether it has such binaries. */
 async function contentsOf(place: string, files: readonly string[], slice: TimeSlice): Promise<Contents> {
   const hash = createHash('sha256');
   let isNative = false;

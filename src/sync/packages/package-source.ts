@@ -8,12 +8,13 @@ const PRINT_CHARS = 10;
 /** Where an install lies, for the readers of installed packages. Paths are bytes. */
 export interface PackageContext {
   readonly root: string;
-  /** The root as commands see it, and so as links and records name it. */
+  /** The root's path as commands see it, which is the path that links and install records contain. */
   readonly shownRoot: string;
   /** The lockfile's folder, relative to the root. */
   readonly folder: string;
 }
 
+/** A short fingerprint (hash) of a JSON value. */
 export const printOf = (value: unknown): string =>
   hash('sha256', JSON.stringify(value), 'base64url').slice(0, PRINT_CHARS);
 

@@ -1,3 +1,4 @@
+// Lists the packages of a Python virtual environment, so that installs on two nodes can be compared.
 import { posix } from 'node:path';
 import { parse, TomlError } from 'smol-toml';
 import { z } from 'zod';
@@ -8,7 +9,7 @@ import { listFolder, readBytes } from '../files/byte-files.ts';
 import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-source.ts';
 
 const TEXT_BYTES_MAX = 32 * MIB;
-/** A new environment has these or not, depending on the tool and the version of Python. */
+/** Whether a new virtual environment has these packages depends on tool and Python version, so they are left out. */
 const SEEDS = new Set(['pip', 'setuptools', 'wheel']);
 /** The variables of environment markers (PEP 508) that differ between machines. */
 const MARKER = /\b(?:sys_platform|platform_\w+|os_name|python_(?:full_)?version|implementation_\w+)\b/;
@@ -43,7 +44,7 @@ export function pythonPackages(venv: string, inputs: readonly string[], context:
   }));
   const listed = inputs.flatMap((input) => textOf(`${context.root}/${input}`).split('\n'));
   const marked = listed.filter((line) => MARKER.test(line));
-  // What an extra of some package would need says nothing of why a package is installed.
+  // Requirements of a package's extras (optional features) are skipped: they don't tell why a package is installed.
   const needs = read.map(({ requires }) => requires.filter((line) => !/\bextra\s*==/.test(line)));
   const optional = withAllNeeded(
     [...marked, ...needs.flat().filter((line) => MARKER.test(line))].map(nameIn),

@@ -50,7 +50,7 @@ function npmScripts(folder: string, env: Readonly<Record<string, string>>) {
   const programs = (env['PATH'] ?? '').split(':').map((entry) => bytesOfText(`${entry}/npm`));
   const program = resolveLinks(programs.find((path) => path.startsWith('/') && lstatOrNull(path) !== null) ?? '') ?? '';
   const own = program.endsWith('/npm-cli.js') ? readManifest(posix.join(program, '../../package.json')) : null;
-  // This is NaN behind the shim of a version manager.
+  // npm's major version. It is NaN if `npm` in the PATH is a wrapper script of a version manager.
   const major = Number.parseInt(own?.version ?? '', 10);
 
   function scriptOf({ name, version }: InstalledPackage): NonNullable<InstalledPackage['script']> {

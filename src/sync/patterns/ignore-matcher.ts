@@ -9,7 +9,7 @@ const PLAIN_END_CHARS_MAX = 16;
 
 interface FolderRules {
   readonly isIgnored: boolean;
-  /** The ignore files that hold in the folder, the strongest first. */
+  /** The ignore files that apply in the folder, the one with the highest precedence first. */
   readonly files: readonly RuleFile[];
 }
 
@@ -25,8 +25,10 @@ export class Patterns {
   #madeOf: { readonly above: Patterns | null; readonly own: string } | null = null;
 
   /**
-   * The rules of `above` and, stronger than those, a folder's own `texts`. To keep scopes the same objects, it returns
-   * `above` if the texts are empty, and `before` if that says the same. @param foldsCase git's core.ignoreCase
+   * Combines the rules of `above` with a folder's own ignore files (`texts`), which take precedence. So that callers
+   * can compare by identity, it returns `above` if the texts are empty, and the earlier result `before` if nothing
+   * changed.
+   * @param foldsCase git's core.ignoreCase
    */
   static below(
     above: Patterns | null,
@@ -54,7 +56,7 @@ export class Patterns {
     return this;
   }
 
-  /** Also true for all that lies in a folder that matches. */
+  /** Whether the rules match (ignore) the path, or any folder above it. */
   match(path: string, isFolder: boolean): boolean {
     const folded = this.#fold(path);
     const folder = folderOf(folded);
@@ -155,7 +157,7 @@ class RuleFile {
 
 /**
  * Compares two texts of a folder's ignore file at a path below it. The result is negative if the later text is looser
- * there, and positive if it is stricter. Taking a path back by `!` is looser than saying nothing of it.
+ * there, and positive if it is stricter. Re-including a path with `!` is looser than having no rule for it.
  */
 export function ignoreChange(
   folder: string,

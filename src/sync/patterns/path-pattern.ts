@@ -1,5 +1,5 @@
 /**
- * Matches patterns that may come from another node in bounded time, where a regular expression could backtrack for
+ * Matches glob patterns in bounded time. They may come from another node, and a regular expression could backtrack for
  * years. Only the last `*` or `**` is ever tried again: everything before it was matched as early as possible.
  */
 const ANY_DEPTH = '**';
@@ -116,7 +116,7 @@ export function mayMatchBelow({ parts }: PathPattern, folder: readonly string[])
 const matchesName = (tokens: readonly Token[], name: string): boolean =>
   matchesAll(tokens, name, ANY_CHARACTERS, matchesCharacter);
 
-/** Matches the names of a path, or the characters of a name. `star` fits any number of them, any other step one. */
+/** Matches a path's names, or a name's characters. The step `star` matches any number of them, any other step one. */
 function matchesAll<Step, Star>(
   steps: readonly (Step | Star)[],
   subject: ArrayLike<string>,

@@ -13,7 +13,7 @@ export interface Agreement {
   readonly format: ObjectFormat;
 }
 
-/** Only this file knows the keys. Each key of a state is stored by itself, so that `git add` writes one short line. */
+/** A stored value; only this file knows the keys. Each key of a state is an entry, so `git add` appends little. */
 export type GitAgreed = string | readonly (readonly [repository: string, agreement: Agreement])[];
 
 const AGREEMENTS = '/';
@@ -49,8 +49,7 @@ export class AgreedStates {
   set(repository: string, agreement: Agreement | null, state: GitState = NO_STATE): void {
     const delta = deltaOf(this.stateOf(repository), state);
     const old = this.#agreements.get(repository);
-    // A crash may leave only some of the keys written. So clear the fingerprints first: none may stand for such a
-    // mixture.
+    // A crash may leave only some keys written. So clear the fingerprints first, or they would vouch for a mixed state.
     if (delta.length > 0 && old !== undefined) this.#note(repository, { ...old, here: null, there: null });
     for (const [key, value] of delta) this.#stored.set(`${repository}\0${key}`, value);
     this.#note(repository, agreement);

@@ -60,7 +60,7 @@ export interface ExchangeContext {
   /** For a notice that stays true from round to round, so that not every round repeats it. */
   readonly notifyOnce: (notice: string) => void;
   readonly shelve: (change: GitChange, waits: 'held' | 'another branch' | null) => void;
-  /** Lists the topmost paths in the project that hold what has not gone to the tree, with the reason. */
+  /** Lists the project's topmost paths whose contents were never sent to the tree, each with the reason. */
   readonly withheld: () => ReadonlyMap<string, string>;
 }
 
@@ -73,7 +73,7 @@ export interface CommittedFile {
 /** An endpoint that lacks the repository has no fingerprint. */
 type Fingerprints = Readonly<Record<'here' | 'there', GitFingerprints[string] | undefined>>;
 
-/** Syncs one git repository in a round. Call `open`, then `before` and `after` placing files; stop at the first failure. */
+/** Syncs one repository in a round. Call `open`, `before` (files are placed next) and `after`; stop at a failure. */
 export class Exchange {
   readonly folder: string;
   hasMovedHere = false;
@@ -147,6 +147,7 @@ export class Exchange {
     return branchOf(this.#here.state) === null && branchOf(this.#there.state) !== null;
   }
 
+  /** Of these paths, those that the node's commits changed, each as its HEAD has it; null if it was deleted. */
   async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     const states = this.#states();
     if (states === null) return new Map();
@@ -173,6 +174,7 @@ export class Exchange {
     return this.#there.state;
   }
 
+  /** Runs before files are placed: fetches the node's objects and new stashes, or shelves its changes if `isHeld`. */
   async before(isHeld: boolean, isOnOtherBranch: boolean): Promise<void> {
     this.#isHeld = isHeld;
     this.#isOnOtherBranch = isOnOtherBranch && !isHeld;
@@ -190,6 +192,7 @@ export class Exchange {
     else if (this.#fingerprints.here?.busy === null) await this.#bringNewStashes(this.#here, this.#there);
   }
 
+  /** Runs after files are placed: makes a missing repository, applies the node's changes here, and sends the result. */
   async after(): Promise<void> {
     const { mode } = this.#context;
     if (this.#here === null) await this.#makeHere();
@@ -204,7 +207,7 @@ export class Exchange {
     if (this.isSettled) await this.#send(this.#here, this.#there);
   }
 
-  /** If git has moved there since the files were scanned, its state does not fit the files that come. */
+  /** False if git is busy here, or if its state there changed after the scan and no longer fits the scanned files. */
   get #canComeHome(): boolean {
     return (this.#fingerprints.here?.busy ?? null) === null && this.#there?.mark === this.#fingerprints.there?.mark;
   }
@@ -218,7 +221,7 @@ export class Exchange {
     return { agreed: this.#agreed, here: this.#here.state, there: this.#there.state };
   }
 
-  /** Sends all objects again. Nothing there is removed, since it may hold commits that have not come home. */
+  /** Repairs the repository there by resending all objects. Nothing is removed: it may have commits not yet here. */
   async #mend(): Promise<void> {
     const { nodeName, notify } = this.#context;
     await this.#node.sendAllObjects(this.#repository);
@@ -271,7 +274,7 @@ export class Exchange {
     notify(`${this.#name} on ${nodeName} has what git must not take, and that stays there`, others);
   }
 
-  /** @param markHere is the fingerprint here, if the repository here is in that state, too */
+  /** Stores a state as agreed. @param markHere the fingerprint here, if the repository here has that state, too */
   #agree({ mark, identity, format, state }: NodeSnapshot, markHere = ''): void {
     this.#agreed = state;
     this.#context.agreed.set(this.folder, { here: markHere || null, there: mark || null, identity, format }, state);
@@ -292,7 +295,7 @@ export class Exchange {
     if (this.#here !== null) await this.#makeThere(this.#here);
   }
 
-  /** Handles a repository deleted there. It stays here; only an emptied submodule loses its `.git` file, giving true. */
+  /** A repository deleted there stays here. Only an emptied submodule loses its `.git` file; then this returns true. */
   #followDeletion(): boolean {
     const { nodeName, notify } = this.#context;
     const { top, places, files } = this.#repository;
@@ -398,10 +401,11 @@ export class Exchange {
     this.#context.shelve(change, waits);
   }
 
+  /** Puts the node's changes in git on the shelf instead of applying them here. */
   async #hold(here: Snapshot, there: NodeSnapshot): Promise<void> {
     const isCheckedOut = ([key]: [string, string]): boolean => isIndex(key) || key === 'HEAD';
     const old = this.#agreed.size > 0 ? this.#agreed : new Map([...here.state].filter(isCheckedOut));
-    // What is the same here need not wait, as after a round whose last answer was lost.
+    // Values that are already the same here need not be held. That happens after a round whose last answer was lost.
     const alike = deltaOf(old, there.state).filter(([key, value]) => (here.state.get(key) ?? null) === value);
     await this.#shelve(withDelta(old, alike), this.#withoutRefused(here.state, there.state), 'held');
     this.#agree(there);

@@ -82,15 +82,15 @@ export class GitEndpoint {
     return Promise.resolve([...paths].filter((path) => wrongWithFilePath(path) === null));
   }
 
-  /** Lets commands that only read the index, like `git diff-index`, find files unchanged that a round has placed. */
+  /** Refreshes the index, so that commands like `git diff-index` don't report files that a round placed as modified. */
   async refresh(folders: readonly string[]): Promise<void> {
     // A failure can be ignored: the next `git status` does the same, and the round reports why git fails.
     for (const repository of this.repositories.among(folders)) await refreshIndex(repository).catch(describeFailure);
   }
 
   /**
-   * Answers an origin's calls, one at a time. Bodies pass through two files, so their size does not matter. A failure
-   * of git is an answer, too. @throws if the call has no known form
+   * Answers an origin's calls, one at a time. Request and answer bodies are buffered in two files, so their size does
+   * not matter. A failure of git is returned as an answer. @throws if the call does not match its schema
    */
   async serve(args: unknown, body: Uint8Array): Promise<Served> {
     const { request, at, id, after } = gitCallSchema.parse(args);
@@ -166,7 +166,7 @@ export class GitEndpoint {
     if (moved === null) return null;
     const asked = new Set(changes.map(([key]) => key));
     const unlike = deltaOf(withDelta(from.state, changes), this.#remember(repository, moved).state);
-    // Git moves refs or fails. If one differs now, a job has moved it since.
+    // Git either updates a ref or fails. So if a ref differs from the request now, a job has changed it since.
     const missed = unlike.filter(([key]) => asked.has(key) && !isRef(key) && key !== 'HEAD');
     return { mark: missed.length === unlike.length ? moved.mark : '', missed };
   }

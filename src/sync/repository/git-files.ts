@@ -43,7 +43,7 @@ export async function withFile<T>(file: string | Buffer, flags: string, use: (fd
   return closingAsync(openSync(file, flags, 0o600), use);
 }
 
-/** Reads as much of a file of `bytes` as one call carries. */
+/** Reads the piece at offset `at` of a file whose size is `bytes`. A piece is as much as one call can carry. */
 export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
   const piece = Buffer.alloc(Math.max(Math.min(GIT_PIECE_BYTES, bytes - at), 0));
   if (readSync(fd, piece, 0, piece.length, at) < piece.length) throw new GitFailure('a pack changed while it was read');
@@ -54,7 +54,7 @@ export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
 export class StatCache<T> {
   readonly #known = new Map<string, { readonly stats: string; readonly made: T }>();
 
-  /** Returns null if the path is missing. A value cached for another `question` is computed anew. */
+  /** Returns the cached value or calls `make`; null if the path is missing. `question` is an extra cache key. */
   of(path: string, make: () => T, question = ''): T | null {
     const startedMs = Date.now();
     const found = statOrNull(path);
@@ -102,8 +102,8 @@ export class GitFiles {
   }
 
   /**
-   * Takes git's lock of a file. The lock appears with its content in one step, since that tells it from a lock of git.
-   * @returns what to call once the lock is gone, or null if git is at work
+   * Creates `path.lock`, as git does. It appears atomically with its content, which distinguishes it from git's locks.
+   * @returns a function to call once the lock is gone, or null if the lock is taken already
    */
   lock(path: string, content: string): (() => void) | null {
     const [lock, draft] = [`${path}.lock`, `${path}.meshwork-${randomUUID()}.lock`];
@@ -146,11 +146,12 @@ export class GitFiles {
     } else if (resolveLinks(path) !== path) throw new GitFailure(`${shownPath(path)} is reached through a link`);
   }
 
+  /** Gives a file to the repository's owner, if this process is root and works in another user's repository. */
   handOver(path: string): void {
     if (this.#owner !== null) lchownSync(pathOf(path), this.#owner.uid, this.#owner.gid);
   }
 
-  /** Lends a free name in a git folder, where git can reach it under any account. */
+  /** Calls `use` with a temporary path in a git folder, which git can reach under any account, and then removes it. */
   async withTemporary<T>(folder: string, use: (path: string) => T | Promise<T>): Promise<T> {
     const path = `${folder}/meshwork-${randomUUID()}`;
     const forget = noteLeftovers([{ path }, { path: `${path}.lock` }]);
@@ -172,9 +173,9 @@ const LOCK_BYTES_MAX = 256 * 1024 * 1024;
 
 interface Leftover {
   readonly path: string;
-  /** It is missing if the name is random. */
+  /** The hash of the file's content, which proves it to be ours. It is absent if a random name proves that. */
   readonly sha1?: string;
-  /** The same process of git holds this lock, too, and leaves it empty. */
+  /** A second lock file, which the same git process holds and leaves empty. */
   readonly along?: string;
 }
 
@@ -184,7 +185,7 @@ export function keepNotesOfLeftovers(workspaces: string): void {
   notes = join(workspaces, GIT_LEFTOVERS_FOLDER);
 }
 
-/** @returns what to call once these files are gone */
+/** Notes files that are about to be made, for cleanup after a crash. @returns a function to call once they are gone */
 export function noteLeftovers(files: readonly Leftover[]): () => void {
   if (notes === null || files.length === 0) return () => undefined;
   const note = join(notes, randomUUID());

@@ -12,12 +12,12 @@ export type GitCall = (args: unknown, body?: Uint8Array) => Promise<{ value: unk
 
 /** This is enough for an index of two million files. */
 const JSON_BYTES_MAX = 256 * 1024 * 1024;
-/** So many calls that only bring data may be under way while the next one is sent. */
+/** At most this many calls that only upload data may be unanswered while the next one is sent. */
 const UNANSWERED_MAX = 3;
 
 type Answer = { readonly bytes: number; readonly piece: Uint8Array };
 
-/** Carries the error of a lost link past the handling of git's failures: it ends the whole round. */
+/** Wraps the error of a lost link, so that it is not handled as a failure of git but ends the whole round. */
 export class LinkLost extends Error {}
 
 /** The origin's client for git calls. It cuts bodies into pieces, and validates each answer. */
@@ -43,7 +43,7 @@ export class GitLink {
     return this.#parse(answer, parseJson(Buffer.concat(pieces).toString('utf8')));
   }
 
-  /** It may return before the node has answered. Then the next `ask` fails if this has failed, and is not carried out. */
+  /** Uploads a file, and may return before the answer. If the upload fails, the next `ask` fails without running. */
   sendFile(request: GitRequest, file: string | Buffer): Promise<void> {
     return withFile(file, 'r', async (fd) => void (await this.#send(request, fd, UNANSWERED_MAX)));
   }
@@ -65,7 +65,7 @@ export class GitLink {
       const after = this.#unanswered.at(-1)?.id;
       const answer = this.#once({ request: isLast ? request : { kind: 'put' }, at, id, after }, piece);
       this.#unanswered.push({ id, answer });
-      // A failure is thrown when the call's turn comes.
+      // `#waitForAllBut` throws a failure later. Until then the rejection must not count as unhandled.
       void Promise.allSettled([answer]);
       await this.#waitForAllBut(isLast ? openMax : UNANSWERED_MAX);
       if (isLast) return { answer };

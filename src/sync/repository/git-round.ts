@@ -27,7 +27,7 @@ const REPEAT_MS = 60 * 60_000;
 export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'notify' | 'shelve' | 'withheld'> {
   readonly here: GitEndpoint;
   readonly there: GitCall;
-  /** The node takes a call before it has answered the last one. */
+  /** Whether the node accepts a call before it has answered the previous one. */
   readonly isPipelined?: boolean;
   /** All packs that the node sends in this round may have this size together. */
   readonly bytesMax: number;
@@ -49,7 +49,7 @@ export class GitRound {
   /** The exchanges that have not failed, each with the name under which its failures are remembered. */
   readonly #running = new Map<Exchange, string>();
 
-  /** Makes no call and starts no process if all marks are as agreed. */
+  /** Begins git's part of a round. If all fingerprints are as agreed, it calls no node and starts no process. */
   static async open(options: GitRoundOptions): Promise<GitRound> {
     const { repositories, withoutOldShelfRef } = options.here;
     for (const repository of repositories.among(Object.keys(options.fingerprints.here))) {
@@ -88,7 +88,7 @@ export class GitRound {
     return this.#exchanges.find(({ folder }) => folder === '')?.isOnOtherBranch(sourcesChangedThere) ?? false;
   }
 
-  /** Those of the paths that the root's repository tracks; none if git has moved at neither endpoint. */
+  /** Those of the paths that the root's repository tracks; none if git's state has changed at neither endpoint. */
   tracked(paths: readonly string[]): string[] {
     return this.#exchanges.find(({ folder }) => folder === '')?.tracked(paths) ?? [];
   }
@@ -161,7 +161,7 @@ export class GitRound {
     return this.#each((exchange) => exchange.before(isHeld, isOnOtherBranch && exchange.folder === ''));
   }
 
-  /** After files are placed, this makes missing repositories and moves git on both sides. */
+  /** Runs after files are placed: creates missing repositories, and updates refs and the index at both endpoints. */
   async after(): Promise<{ isSettled: boolean; hasMovedHere: boolean }> {
     await this.#each((exchange) => exchange.after());
     const isSettled = this.#exchanges.every((exchange) => exchange.isSettled);

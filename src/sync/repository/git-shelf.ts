@@ -65,7 +65,7 @@ export function namesOfGitChange({ repository, keys }: GitChange): string[] {
 /** `carryOut` returns the change as it really was applied or undone, or null if git was busy or failed. */
 type PreparedGitChange = { carryOut(): Promise<GitChange | null> };
 
-/** Decides how a change from the shelf fits what is here now, or says why it is refused. Nothing is moved yet. */
+/** Plans how to apply or undo a shelved change in the repository as it is now, or says why not. It changes nothing. */
 export async function prepareGitChange(
   here: GitEndpoint,
   change: GitChange,

@@ -32,9 +32,9 @@ import { digestOf, noteLeftovers, stampOf } from './git-files.ts';
 import { type Repository, ROOT_REFS, type Snapshot } from './repository.ts';
 import { END_OF_EXCLUDES, UNDER_WAY } from './state-reader.ts';
 
-/** A new repository there gets more refs than this in one file. */
+/** If a new repository there gets more refs than this, they are written to `packed-refs` instead of a file each. */
 const LOOSE_REFS_MAX = 32;
-/** Git is started for each setting and for each symbolic ref. */
+/** The limit for changed settings and symbolic refs together, since each one needs its own git process. */
 const SINGLE_CHANGES_MAX = 1000;
 const REFRESH = ['update-index', '-q', '--unmerged', '--ignore-submodules', '--refresh'];
 /** For a new index, git reads all files of the project. */
@@ -43,10 +43,10 @@ const REFRESH_TIMEOUT_MS = 10 * 60_000;
 const isSymbolic = (value: string | null | undefined): boolean => value?.startsWith(SYMBOLIC) === true;
 
 /**
- * Changes a repository under git's own lock of the index, if it is still as it was read. The new index is made in a
- * copy beforehand, so that the lock is short and commands of people seldom meet it.
- * @param who is named in the logs of refs
- * @returns the state afterwards, in which git may have left out what it refuses, or null if git was busy or had moved
+ * Applies a delta while holding `index.lock`, if the repository is still in the state `from`. The new index is built in
+ * a copy beforehand, so that the lock is held briefly and the user's git commands seldom run into it.
+ * @param who is named in the reflog
+ * @returns the new state, which lacks any change that git refused; null if git was busy or the state had changed
  */
 export async function move(
   repository: Repository,
@@ -82,7 +82,7 @@ export async function refreshIndex(repository: Repository): Promise<void> {
   const index = indexOf(repository);
   const before = stampOf(lstatOrNull(index));
   if (before === '' || repository.scan().busy === 'locked') return;
-  // The filters that must not run are known once the settings were read.
+  // Reading the settings tells `Repository` which git filters it has to switch off.
   if (repository.isHere) await repository.read();
   await repository.files.withTemporary(repository.places.own, async (copy) => {
     copyIndex(repository, copy);
@@ -94,7 +94,7 @@ export async function refreshIndex(repository: Repository): Promise<void> {
   });
 }
 
-/** Forgets a rebase or bisect, in a private tree that is being overwritten. */
+/** Deletes git's record of an unfinished rebase or bisect, in a private tree that is being overwritten. */
 export function endRebase({ files, places }: Repository): void {
   const names = listNames(places.own).filter((name) => UNDER_WAY.includes(name) || /^BISECT_|^REBASE_HEAD$/.test(name));
   for (const name of [...names, 'refs/bisect']) files.remove(`${places.own}/${name}`);
@@ -178,7 +178,7 @@ async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta,
     return { path: `${places.shared}/${ref}.lock`, sha1: digestOf(`${id}\n`), ...along };
   });
   const forget = noteLeftovers(locks);
-  // The ref a/b can only come when a is gone.
+  // Deletions run first, since git can't create the ref `a/b` while the ref `a` exists.
   for (const input of [deleted.join(''), updated.join('')]) if (input !== '') await repository.run(update, { input });
   forget();
   const log = stashes.map((line, at) => `${firstWord(stashes[at - 1] ?? zeroOf(from))} ${line}\n`);
@@ -188,7 +188,7 @@ async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta,
     if (value !== null && isSymbolic(value)) await repository.run(['symbolic-ref', ref, value.slice(SYMBOLIC.length)]);
 }
 
-/** For reftables, which have no file for the stash. It adds before it drops, so that none is missing at any moment. */
+/** Writes the stash list with reftables, which have no file for it. It adds before it drops, so no stash is lost. */
 async function writeStashes(repository: Repository, old: string[], wanted: string[]): Promise<void> {
   let kept = 0;
   const dropped = old.flatMap((line, at) => (firstWord(line) === firstWord(wanted[kept] ?? '') && ++kept ? [] : [at]));
@@ -229,8 +229,8 @@ async function writeFiles(repository: Repository, to: GitState, delta: GitDelta)
 }
 
 /**
- * Git refuses a setting with several values of which only the last one travels. It then stays as it is. So does an
- * address with a password here, since no state has that password, and `undo` could not bring it back.
+ * Writes one setting, except in two cases. Git refuses if it has several values of which only the last is synced. And a
+ * URL with a password stays here, since no state contains that password, so `undo` could not restore it.
  */
 async function writeSetting(repository: Repository, key: string, old: string | undefined, value: string | null) {
   if (!isUtf8(key + (value ?? ''))) return;

@@ -22,7 +22,7 @@ import type { GitLink } from './git-link.ts';
 import { type Needs, needsOf, packFiles, packLooseObjects, receive, writePack } from './packs.ts';
 import type { Repositories, Repository, Snapshot } from './repository.ts';
 
-/** With more blobs than this, first ask which the receiver has: after a checkout it has most in another branch. */
+/** With more blobs than this, first ask which ones the receiver has: after a checkout, most are in another branch. */
 const BLOBS_UNASKED_MAX = 32;
 const COMMITS_ASKED_MAX = 256;
 
@@ -49,7 +49,7 @@ export class NodeRepository {
   }
 
   /**
-   * Keys that may not come home keep their agreed values, and are listed in `refused`.
+   * Reads the state there. Keys that may not come home keep their agreed values, and are listed in `refused`.
    * @param takesAll is for a tree that is overwritten: none of its state comes home, and all of it is to be replaced
    */
   async read(agreed: NodeSnapshot | null, takesAll: boolean): Promise<NodeReading> {
@@ -83,7 +83,7 @@ export class NodeRepository {
     await this.#link.ask({ kind: 'remove', repository: this.#folder }, null, z.null());
   }
 
-  /** Brings the objects for what changed there. Returns the commits at which the history here ends now. */
+  /** Fetches the objects for what changed there. Returns the shallow commits, at which the history here now ends. */
   async fetch(into: Repository, { agreed, here, there }: GitStates): Promise<string[]> {
     const needs = needsOf(here, there, deltaOf(agreed, there));
     const all = [...needs.tips, ...needs.blobs];
@@ -106,7 +106,7 @@ export class NodeRepository {
     }
   }
 
-  /** Sends objects and state. Returns the state that git made of it there, or null if git was busy or had moved. */
+  /** Sends objects and state. Returns the resulting state there; null if git was busy or the state had changed. */
   async move(from: Repository, there: NodeSnapshot, to: GitState, overwrites: boolean): Promise<NodeSnapshot | null> {
     const delta = deltaOf(there.state, to);
     if (isEmpty(there.state)) await this.sendAllObjects(from);
@@ -119,7 +119,7 @@ export class NodeRepository {
     return { ...there, mark: answer.mark, state: withDelta(to, kept) };
   }
 
-  /** Packs go as they are with their indexes, so neither side has to read a large history. */
+  /** Sends every object. Packs are sent unchanged with their indexes, so neither side has to read a large history. */
   async sendAllObjects(from: Repository): Promise<void> {
     const repository = this.#folder;
     // Loose objects go first, since `git gc` writes a pack before it deletes them.

@@ -32,7 +32,7 @@ const PACK_HEADER_BYTES = 12;
 const ALTERNATES_MAX = 32;
 /** Deltas that exist are reused, and no new ones are searched. */
 const PACK = ['pack-objects', '--stdout', '-q', '--window=0', '--delta-base-offset'];
-/** These flaws do no harm, and old commits of well-known projects have them. */
+/** These `git fsck` errors do no harm, and old commits of well-known projects have them. */
 const HARMLESS = `zeroPaddedFilemode zeroPaddedDate badDate badTimezone badEmail badName missingEmail missingTaggerEntry
   missingNameBeforeEmail missingSpaceBeforeDate missingSpaceBeforeEmail`.split(/\s+/);
 const STRICT = `--strict=${HARMLESS.map((flaw) => `${flaw}=ignore`).join(',')}`;
@@ -46,14 +46,14 @@ export interface Needs {
   readonly blobs: string[];
   readonly tips: string[];
   readonly known: string[];
-  /** The commits at which the history ends: that which the receiver has, and that which it gets. */
+  /** The shallow commits, at which history is cut off: in the receiver's state (`has`), and in the new one (`gets`). */
   readonly shallow: Readonly<Record<'has' | 'gets', ReadonlySet<string>>>;
 }
 
 /** Finds what a repository in the state `has` needs for the values of `delta`. */
 export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
   const shallow = { has: new Set(linesOf(has.get(SHALLOW))), gets: new Set(linesOf(gets.get(SHALLOW))) };
-  // A history that grows at its old end lies below commits that the receiver has.
+  // When a shallow history is deepened, the new commits are ancestors of known ones, so nothing counts as known.
   const isDeepened = delta.some(([key]) => key === SHALLOW) && [...shallow.has].some((id) => !shallow.gets.has(id));
   const all = isDeepened ? deltaOf(NO_STATE, gets) : delta.filter(([key, value]) => has.get(key) !== value);
   const known = new Set(isDeepened ? [] : tipsOf(has));
@@ -66,13 +66,13 @@ export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
   return { delta: all, blobs: [...blobs], tips: [...tips], known: [...known], shallow };
 }
 
-/** Names for git what `wanted` reaches and `known` does not, as far as the repository has these objects. */
+/** Builds git's revision list for what `wanted` reaches and `known` does not, without objects that are missing. */
 const revisions = (present: ReadonlyMap<string, string>, wanted: string[], known: string[]): string[] => [
   ...wanted.filter((id) => present.has(id)),
   ...known.filter((id) => present.has(id)).map((id) => `^${id}`),
 ];
 
-/** Objects that this repository lacks are left out, as in a partial clone. */
+/** Writes the requested pack to `file`. Objects that this repository lacks, as in a partial clone, are left out. */
 export async function writePack(repository: Repository, { wanted, known }: PackOrder, file: string): Promise<void> {
   const types = await repository.typesOf([...wanted, ...known]);
   const input = revisions(types, wanted, known);
@@ -121,7 +121,7 @@ export function packFiles(repository: Repository): Map<string, string> {
   return files;
 }
 
-/** Here git checks each object. There it does not, since an executor trusts its origin. */
+/** Imports a pack. On the origin git checks each object; on an executor it does not, since that trusts its origin. */
 export async function readPack(repository: Repository, file: string, env: Record<string, string> = {}): Promise<void> {
   await withFile(file, 'r', async (input) => {
     const header = Buffer.alloc(PACK_HEADER_BYTES);
@@ -136,9 +136,9 @@ export async function readPack(repository: Repository, file: string, env: Record
 }
 
 /**
- * Stores a node's pack here, and checks that all which its state names is there, whole and of the right type.
+ * Stores a node's pack here, and checks that every object of the node's state exists, complete and of the right type.
  * @param file is null if no object was lacking
- * @returns the commits at which the history here ends now
+ * @returns the shallow commits, at which the history here now ends
  */
 export async function receive(repository: Repository, file: string | null, needs: Needs): Promise<string[]> {
   const { files, places } = repository;
@@ -189,8 +189,8 @@ function checkTypes({ delta, blobs, tips }: Needs, types: ReadonlyMap<string, st
 }
 
 /**
- * Keeps the objects of these values from `git gc`, in a log of refs: so `git log --all` shows none of them. Git forgets
- * such lines after 30 days. Only reftables need a ref for a log, and there it names a tree.
+ * Protects the objects of these values from `git gc` by listing them in a reflog, which `git log --all` does not show.
+ * Git expires such entries after 30 days. Only with reftables does a reflog need a ref; it points to a git tree object.
  */
 export async function pin(repository: Repository, values: GitDelta): Promise<void> {
   const types = [...(await repository.typesOf(values.flatMap(([key, value]) => objectsOf(key, value))))];
@@ -208,7 +208,7 @@ export async function pin(repository: Repository, values: GitDelta): Promise<voi
   repository.files.write(shelfLogOf(repository), readShelfLog(repository) + textOf(added));
 }
 
-/** An earlier release made a ref for the shelf's log. It names a tree, of which `git gc` before 2.47 complains. */
+/** Removes the shelf's ref of an earlier release. It points to a git tree object, so `git gc` before 2.47 complains. */
 export async function removeShelfRef(repository: Repository): Promise<void> {
   const { files, places } = repository;
   if (repository.hasReftables) return;

@@ -19,7 +19,7 @@ import {
 import { isText, mergeEnds, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import type { Repository } from './repository.ts';
 
-/** Each commit takes about seven processes. */
+/** The limit exists because replaying one commit takes about seven git processes. */
 const REPLAYED_COMMITS_MAX = 100;
 
 /** Decides what changes here, and the notices to show afterwards. The repository must have the objects of all states. */
@@ -70,7 +70,7 @@ async function mergeEntries(repository: Repository, values: readonly (string | n
   return merged === null ? null : plainEntry(mode, await repository.writeObject('blob', merged));
 }
 
-/** Merges like the files of a round, so that they still equal what is staged. */
+/** Merges texts the same way as a round merges files, so that the merged file still equals what is staged. */
 async function mergeTexts(repository: Repository, texts: readonly Buffer[]): Promise<Uint8Array | null> {
   const [ours, old, theirs] = texts;
   if (ours === undefined || old === undefined || theirs === undefined || !texts.every(isText)) return null;
@@ -121,7 +121,7 @@ async function replay(replays: Replays, agreed: string | null, ours: string, the
   return tip;
 }
 
-/** Lets the tags that come home follow their commits. A signed tag can't, since its signature covers the commit. */
+/** Points the node's tags at the replayed commits. A signed tag stays, since its signature covers the old commit. */
 async function withTagsMoved({ repository, notices, newIds }: Replays, delta: GitDelta): Promise<GitDelta> {
   if (newIds.size === 0) return delta;
   const moved = new Map(delta);

@@ -22,7 +22,7 @@ import { foldersAbove } from '../rules/round/path-states.ts';
 
 /** The settings that are fixed when a repository is made. */
 const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
-/** Git sets these by itself, so nobody misses them here. */
+/** Git sets these by itself, so the user is not told that they don't come home from a tree. */
 const SET_BY_GIT = /^(?:core\.(?:logallrefupdates|worktree)|extensions\..*|submodule\.active|index\.sparse|lfs\..*)$/;
 const MAKES_PARTIAL = /^(?:extensions\.partialclone|remote\..*\.promisor)$/s;
 const NAME_A_BRANCH = ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'];
@@ -92,7 +92,7 @@ export class Repository {
     return this.#reader.scan();
   }
 
-  /** Starts git only if the settings here or reftables have changed, or for an index of a rare form. */
+  /** Reads the state. Starts git only if the settings here or reftables have changed, or for a rare index format. */
   async read(): Promise<Snapshot> {
     const scan = this.scan();
     if (this.#last?.mark === scan.mark) return this.#last;
@@ -108,14 +108,14 @@ export class Repository {
     if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
     if (scan.index !== null) addIndex(state, scan.index.value ?? (await this.#convertIndex(scan)));
     const snapshot = { mark: scan.mark, state, format: scan.format };
-    // Git's answers may be newer than the mark. Then the mark must not stand for this state.
+    // The state may have changed since the fingerprint (`mark`) was taken. Then the snapshot gets no fingerprint.
     const hasAsked = scan.index?.value === null || this.isHere || this.hasReftables;
     if (hasAsked && this.scan().mark !== scan.mark) return { ...snapshot, mark: '' };
     this.#last = snapshot;
     return snapshot;
   }
 
-  /** Arguments and the output are bytes, one character each. */
+  /** Runs git and returns its stdout. Arguments and output are strings with one character per byte. */
   async run(args: readonly string[], options: RunOptions = {}): Promise<string> {
     const ran = await this.attempt(args, options);
     if (!ran.ok) throw new GitFailure(ran.error);
@@ -129,7 +129,7 @@ export class Repository {
     if (odd !== undefined) throw new GitFailure(`${shownPath(odd)} is not UTF-8, so git can't be told about it`);
     const text = Array.isArray(input) ? textOf(input) : input;
     const bytes = typeof text === 'string' ? Buffer.from(text, 'latin1') : text;
-    // No repository further up may take the place of one that is damaged.
+    // If this repository is damaged, git must not fall back on one in a parent folder.
     const named = { ...ENVIRONMENT, GIT_CEILING_DIRECTORIES: posix.dirname(this.top), ...env };
     const more = Object.fromEntries(Object.entries(named).map(([name, value]) => [name, textOfBytes(value)]));
     return this.#git.run(all.map(textOfBytes), more, { ...streams, input: bytes });
@@ -187,8 +187,8 @@ export class Repository {
   }
 
   /**
-   * These options keep git from starting programs. Here that includes filters: a node can choose one by
-   * `.gitattributes`, or change the script that it runs.
+   * Options that keep git from starting programs. In the user's repository that includes filters: a node could select
+   * one through `.gitattributes`, or change the script that a filter runs.
    */
   #guards(): string[] {
     const settings = this.isHere ? [...this.settingsFiles.all().value, ...(this.#listed?.value ?? [])] : [];
@@ -264,12 +264,12 @@ export class Repositories {
     this.#options = options;
   }
 
-  /** The root has no links and one character per byte. It is null if it is missing. */
+  /** The endpoint's root folder with links resolved, one character per byte; null if the folder is missing. */
   get root(): string | null {
     return resolveLinks(bytesOfText(this.#options.root));
   }
 
-  /** Returns null unless it is a real folder of the project. */
+  /** The folder's absolute path; null unless it is a real folder of the project, reached through no link. */
   pathOfFolder(folder: string): string | null {
     const root = isRepositoryFolder(folder) ? this.root : null;
     if (root === null || folder === '') return root;
@@ -297,6 +297,7 @@ export class Repositories {
     return folders.flatMap((folder) => this.find(folder) ?? []);
   }
 
+  /** The repositories in the folders above the root. */
   around(): Repository[] {
     return foldersAbove(this.root ?? '').flatMap((top) => {
       const places = gitPlacesOf(top);

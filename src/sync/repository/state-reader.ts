@@ -24,12 +24,13 @@ import { digestOf, type GitFiles, StatCache, type Parsed } from './git-files.ts'
 import { GIT_CONFIG_BYTES_MAX, type GitSetting, parseGitConfig } from '../../protocol/sync/git-config.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 
+/** Entries of a git folder that show an unfinished rebase, cherry-pick, revert or bisect. */
 export const UNDER_WAY = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
 /** The prefix of the mark of a repository there whose HEAD names a missing commit. */
 export const DAMAGED = 'damaged ';
 /** In `info/exclude` there, this line ends the patterns that the user ignores in all repositories. */
 export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.excludesFile\n';
-/** These belong to one work tree, to one machine or to the shelf. */
+/** These refs are not synced, since they belong to one work tree, to one machine or to the shelf. */
 const REFS_THAT_STAY = /^refs\/(?:meshwork|bisect|worktree|rewritten|prefetch)(?:\/|$)/;
 export const isRefThatTravels = (ref: string): boolean => isRef(ref) && !REFS_THAT_STAY.test(ref) && isRefName(ref);
 const REF_VALUE = /^(?:[0-9a-f]{40}|[0-9a-f]{64}|ref: refs\/[^\n]+)$/;
@@ -142,7 +143,10 @@ export class StateReader {
     return { value: read.value, digest: digestOf(read.value.bytes.subarray(-OBJECT_BYTES[format])) };
   }
 
-  /** Git renames refs into place, which changes their folder. Only branches are also written by hand. */
+  /**
+   * Git renames refs into place, which changes their folder's stats, so folders can be cached.
+   * Folders of branches are always read, since branches are also written by hand.
+   */
   #refsBelow(folder: string): Parsed<RefFolder>[] {
     const read = (): Parsed<RefFolder> => this.#refFolder(folder);
     const isOfBranches = /^refs\/heads(?:\/|$)/.test(folder);
@@ -219,7 +223,7 @@ const FILES_MAX = 100;
 const LINKS_IN_A_ROW_MAX = 16;
 const INCLUDE = /^include(?:if\..*)?\.path$/s;
 const NAMES_PROGRAM = /^(?:core\.fsmonitor|hook\..*\.command)$/s;
-/** If the hooks lie in the top folder itself, only these names count, not the whole project. */
+/** If the hooks folder is the work tree's top folder, only these names count as hooks, not the whole project. */
 const USUAL_HOOKS = `applypatch-msg pre-applypatch post-applypatch pre-commit pre-merge-commit prepare-commit-msg
   commit-msg post-commit pre-rebase post-checkout post-merge pre-push reference-transaction pre-auto-gc post-rewrite
   post-index-change`.split(/\s+/);
@@ -271,7 +275,7 @@ export class SettingsFiles {
     return [`${this.#userFolder}/ignore`, ...named.map(({ value }) => this.#resolve(this.#top, value))];
   }
 
-  /** Lists what git runs or takes settings from, with all that links lead to. */
+  /** Lists the paths that git runs or reads settings from, and the targets of any links among them. */
   pathsThatRun(): string[] {
     const { own, shared } = this.#places;
     const { value: settings, files } = this.all();
@@ -316,7 +320,7 @@ export class SettingsFiles {
   }
 }
 
-/** Lists the path as it is named and as it really lies, and so each link on the way to a file that may be missing. */
+/** Lists the path as given and with its folder resolved, and likewise each link target. The last may be missing. */
 function withTargets(path: string, depth: number): string[] {
   const real = `${realFolder(folderOf(path))}/${nameOf(path)}`;
   const target = ifThere(() => readlinkSync(pathOf(real), 'latin1'), UNREADABLE);

@@ -81,7 +81,7 @@ export async function mergeFile(
   return text && { entry: { ...mine, size: text.length, hash: hashOf(text), timeUs }, text };
 }
 
-/** Keeps both ends if both sides appended, and else asks `git merge-file`. A file that is new on both sides has no base. */
+/** If both sides only appended, keeps both additions; else runs `git merge-file`. A file new on both has no `base`. */
 async function mergeTexts(
   store: ProjectStore,
   kind: 'lines' | 'ends',

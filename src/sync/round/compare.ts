@@ -30,7 +30,7 @@ const GIT_POLL_MS = 50;
 export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
-/** Each pair's last scope without differences, with its inputs, so that an idle round need not compare every path. */
+/** Each pair's last `scopeOf` result without differences, and its inputs, so an idle round need not compare paths. */
 const scopes = new WeakMap<Pair, { readonly inputs: readonly unknown[]; readonly scope: Scope }>();
 
 export interface RoundParts {
@@ -120,7 +120,7 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
   }
 }
 
-/** A mirror stands in for a node of an old release, which knows no modes of folders. So these are not compared. */
+/** Drops the modes of folders if the tree is a mirror: the local stand-in for an old node, which does not know them. */
 function asCompared<Scan extends { readonly entries: Entries }>({ isMirror }: RoundRequest, snapshot: Scan): Scan {
   if (isMirror !== true) return snapshot;
   const entries = new Map(snapshot.entries);
@@ -197,7 +197,7 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
     const isChangedThere = !isSame(there.entries.get(path), old);
     // A version there that is in doubt must be held back, even if it equals the outdated agreed one.
     if (isChangedThere && isInDoubt(path) && there.entries.has(path)) pair.agreed.set(path, null);
-    // A file that is written here all the time goes there as it is when it is read.
+    // A file that keeps changing here is sent as it is when read. It is postponed only if it changed there, too.
     if (isChangedThere && here.unsteady.has(path)) unsteady.add(path);
     if (isChangedThere || !isSame(here.entries.get(path), old)) changed.add(path);
   }
@@ -269,8 +269,8 @@ function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
 }
 
 /**
- * Picks the files to hash here. A new one, or a large one that changed only here, is hashed while it is sent, unless it
- * may be renamed, or is large and the tree has a file of its size.
+ * Picks the files to hash here. A new file, or a large one that changed only here, is instead hashed while it is sent,
+ * unless it may be the result of a rename, or is large and the tree has a file of the same size.
  */
 function toHashHere({ agreed, here, there, changed }: Scope): string[] {
   let sizes: ReadonlySet<number> | null = null;

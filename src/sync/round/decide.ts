@@ -129,7 +129,7 @@ async function heldChangesOf(
   return heldChanges(states, { ...rules, committed: await git.matchingUserCommits(heldEntries, cameHome) });
 }
 
-/** Finds the sources in git-lfs here that are pointers there, or gone without having moved. */
+/** Finds git-lfs files that have content here, but that the node turned into pointers or deleted (not just moved). */
 async function lostByLfs({ store }: RoundParts, states: Compared, fetcher: Fetcher): Promise<Set<string>> {
   const { here, there } = states;
   const isLikePointer = (entry: MaybeEntry): boolean => entry?.kind === 'file' && mayBeLfsPointer(entry.size);
@@ -152,7 +152,7 @@ export async function holdRulesOf(
 ): Promise<HoldRules> {
   const { fullSinceMs, mayHoldMore, deletions } = pair.facts;
   const [root, sinceMs] = [bytesOfText(store.project.root), startOf(jobs)];
-  // The system reports no write through `mmap`, so a round that relied on reports may have missed an older file.
+  // File watchers see no write through `mmap`, so a round that trusted the watcher may have missed an older change.
   const wasOverlooked = (path: string): boolean =>
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
   // Hooks count even if their repository does not travel, and protected links even if the scan leaves them out.
@@ -183,7 +183,7 @@ export function provenanceOf({ made }: ProjectStore, { here }: Compared, path: s
   return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
 }
 
-/** Picks who wins a conflict. A local edit never loses. Of two nodes the later wins; a second copy beats the first. */
+/** Picks who wins a conflict. A local edit always does, and so does a second copy. Else (null) the later one wins. */
 function winnerOf({ request, store }: RoundParts, states: Compared): (path: string) => SideName | null {
   return (path) => {
     const made = provenanceOf(store, states, path);
@@ -249,7 +249,7 @@ async function openFiles(
   return { here, there };
 }
 
-/** Of a build folder that lost, only what differs from the winner is kept. */
+/** The losers of conflicts that go on the shelf. Of a build folder, only files that differ from the winner's do. */
 function shelvedLosers({ plan, losers }: Reconciled, units: AtomicUnits): Loser[] {
   return losers.filter(
     ({ path, entry }) =>
@@ -286,6 +286,7 @@ function wantedOf(
   return [...wanted.values()].filter(({ path }) => !postponed.has(path));
 }
 
+/** Gives sources in the plan later file times, so that build tools don't take outdated products for up to date. */
 function raise(
   parts: RoundParts,
   { states, jobs }: Situation,
@@ -341,7 +342,7 @@ async function checkContents(
   // A file that could not be fetched counts as dangerous.
   const unread = new Set(wanted.length === 0 ? [] : await fetcher.fetch(wanted));
   const textThere = (path: string): string => Buffer.from(fetcher.bytesOf(path) ?? []).toString('latin1');
-  // Dependencies go with a folder that the command removes.
+  // Dependencies in a folder that the command removes with `rm -r` are deleted too, so they can't be exposed.
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
   const stays = (why: string, path: string): boolean => why !== 'dependency' || !isWithin(path, cleared);
   const withheld = ruleFiles.length === 0 ? [] : pathsWhere(withheldIn(scan, agreed), stays);
@@ -356,7 +357,7 @@ async function checkContents(
     // Outside of git the file would make its folder a project, in which the rules of the folders above don't hold.
     const beginsProject = name === IGNORE_FILE && store.project.kind === 'plain' && folder !== '' && !here.has(path);
     const changeAt = ignoreChange(folder, before, after);
-    // A folder of dependencies that becomes ignored goes whole, whatever the names in it.
+    // A dependency folder that becomes ignored is sent whole, even files in it whose names look like secrets.
     const opens = (above: string, change = changeAt(above, true)): boolean =>
       change < 0 || (change > 0 && (isDependencyFolder(above) || identifyingLockfiles(above).length > 0));
     const isExposed = (one: string): boolean =>

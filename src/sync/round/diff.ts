@@ -12,7 +12,7 @@ import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { ProjectStore } from './project-store.ts';
 import { Report } from './report.ts';
 
-/** An answer ends with the file that passes this size, so that it fits into a frame of the control socket. */
+/** The patches are returned in pages of about this size, so that each fits into a frame of the control socket. */
 const PAGE_BYTES = 64 * KIB;
 const GIT_LINES_MAX = 100;
 
@@ -75,7 +75,7 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
 
 type Shown = ShelfFile & Pick<DiffFile, 'state'>;
 
-/** Changes of one file that follow each other are shown as one. Of ignored files, only those that wait are shown. */
+/** Successive changes of one file are shown as one. Of ignored files, only held or conflicting ones are shown. */
 function shownFiles(sets: readonly ShelfSet[]): Shown[] {
   const shown: Shown[] = [];
   const last = new Map<string, number>();

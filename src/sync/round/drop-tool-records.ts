@@ -36,7 +36,7 @@ export async function dropToolRecords(
   await clearOn(tree, [...(await notInUse(tree, theirs.files)), ...theirs.folders], () => 'remakeable');
   await clearOn(store.endpoint, await notInUse(store.endpoint, mine.files), () => 'remakeable');
 
-  // A tool's folder may hold other files. So only those as new as the replaced build go, and the shelf keeps them.
+  // A tool's folder may hold other files. So only those as new as the replaced build are deleted, after being shelved.
   const built = mine.replaced.filter((path) => store.made.get(path)?.hash !== fileOf(states.here.get(path))?.hash);
   if (built.length === 0 || mine.folders.length === 0) return;
   const builtUs = built.reduce((oldest, path) => Math.min(oldest, timeOf(states.here.get(path))), Infinity);
@@ -57,7 +57,7 @@ async function notInUse(endpoint: Endpoint, files: readonly string[]): Promise<s
   return files.filter((path) => !used.has(recordOf(path)));
 }
 
-/** Lists folders that no scan enters. No link is followed. */
+/** Lists recursively the contents of folders that scans skip. No link is followed. */
 async function entriesBelow({ store }: RoundParts, folders: readonly string[]): Promise<Map<string, Entry>> {
   const root = bytesOfText(store.project.root);
   const pathsIn = (folder: string): string[] =>

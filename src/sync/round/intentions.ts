@@ -21,7 +21,7 @@ import type { ScanCall, ScanThere, TreeClient } from './tree-client.ts';
 /** Whether a placing happened; null if that is unknown. */
 type Outcome = boolean | null;
 
-/** The tree or the set for which a call is made, and what is to be stored of each path once it is placed. */
+/** The tree or shelf set that a call serves, and what is to be stored about each path once it is placed. */
 export interface Purpose extends Omit<Intention, 'intents'> {
   readonly resultOf?: (placing: Placing) => Pick<Intent, 'agreed' | 'made' | 'turns'>;
 }
@@ -141,7 +141,7 @@ function storeNextCount(pair: Pair): Counts {
   return { last, next };
 }
 
-/** Stores a count that the tree has confirmed after its round, unless a later round has done so. */
+/** Stores the round counter that the tree confirmed after a round's end, unless a later round has done so. */
 export function confirmCount(pair: Pair, count: string | null): void {
   if (count !== pair.facts.nextCount) return;
   pair.update({ count, nextCount: undefined });
@@ -167,8 +167,8 @@ export async function scanThere(parts: Parts, call: ScanCall, isAgain = false): 
 }
 
 /**
- * Takes the scan that the node made by itself when a job ended. Null if there is none, or if anything is unusual: an
- * interrupted round, another tree or count, or a time far from `nowMs`, since the scan is old or the clocks differ.
+ * Returns the scan that the node sent unasked when a job ended. Null if there is none, or if anything is unusual: an
+ * interrupted round, another tree or round counter, or a time far from `nowMs` (an old scan, or clocks that differ).
  */
 export async function scanSentAhead({ pair, tree }: Parts, call: ScanCall, nowMs: number): Promise<ScanThere | null> {
   const { count, nextCount } = pair.facts;

@@ -71,7 +71,7 @@ function listsWithout({ entries, excluded }: Lists, folders: readonly string[]):
 }
 
 /**
- * Before a job starts in an idle tree, removes dependencies there that were installed and are now sent, or the reverse.
+ * Before a job starts in an idle tree, removes dependency folders there that switch between synced and installed.
  * @returns whether there was such a folder
  */
 export async function clearOtherInstalls(parts: Parts, here: ScanHere, there: ScanThere): Promise<boolean> {
@@ -87,7 +87,7 @@ export async function clearOtherInstalls(parts: Parts, here: ScanHere, there: Sc
   return true;
 }
 
-/** Sends the records by which uv and pnpm there accept the sent packages as up to date, if they do so here. */
+/** Sends the state files of uv and pnpm, so that they take the sent packages as up to date if they do so here. */
 export function sendUvRecords({ request, tree }: Parts, here: ScanHere): Promise<void> {
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);

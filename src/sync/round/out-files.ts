@@ -33,8 +33,8 @@ interface Outputs {
 }
 
 /**
- * Brings the files that `--out` names and that the round did not sync: they are unportable, over the budget, or
- * dependencies. They replace what is here, and don't enter the agreed state.
+ * Brings the files that `--out` names and that the round did not sync: builds that work only there ("unportable"),
+ * files over the size budget, or dependencies. They replace what is here, and don't enter the agreed state.
  */
 export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfWriter: ShelfWriter): Promise<Outputs> {
   const { store, report } = parts;

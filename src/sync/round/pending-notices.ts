@@ -79,7 +79,7 @@ function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): vo
 /** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Routing sends later jobs to them. */
 export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
   const earlier = request.newerThere.filter((path) => report.leftThere.every((one) => one.path !== path));
-  // Their size is no longer known. A count of 2 makes `bindsProject` treat each as a folder.
+  // The size of the earlier products is no longer known. `files: 2` makes `bindsProject` treat each as a folder.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
   return all.filter(({ path }) => scans.there.excluded.get(path) === 'ignore_file');
 }

@@ -17,17 +17,17 @@ export const BATCH_BYTES = MIB;
 /** Calls that are under way at once, so that neither side waits for the other. */
 const CALLS_AHEAD_MAX = 4;
 export const PIECES_AHEAD_MAX = 2;
-/** A broken link loses the pieces under way, so a piece above BATCH_BYTES is at most this share of the bytes so far. */
+/** A lost connection wastes pieces in flight, so one above BATCH_BYTES is at most this share of the bytes sent. */
 const PIECE_SHARE = 1 / 8;
 /** The most bytes that an endpoint copies from its own files in one call. */
 const REUSED_BYTES_MAX = 32 * MIB;
-/** The chunks of a smaller file are not kept, since a node cuts it again in a moment. */
+/** The chunk list of a smaller file is not cached, since a node can compute it again quickly. */
 const LISTED_BYTES_MIN = 8 * MIB;
 
 const pieceBytesAfter = (carried: number): number =>
   Math.min(PIECE_BYTES, Math.max(1, Math.floor((carried * PIECE_SHARE) / BATCH_BYTES)) * BATCH_BYTES);
 
-/** Keeps a few calls under way, and hands their answers on in their order. */
+/** Keeps a few calls in flight, and passes their answers to the callbacks in the order of the calls. */
 export class Pipeline {
   readonly #waiting: (() => Promise<void>)[] = [];
   readonly #aheadMax: number;
@@ -62,8 +62,8 @@ export interface LargeCopy extends Piece {
 
 /**
  * Copies a large piece of a file into a staged file at the receiver. Chunks that the receiver has are not sent, nor is
- * what an interrupted round has staged. @returns null if a file changed meanwhile; else the piece's hash, if all of it
- * was sent
+ * what an interrupted round has staged.
+ * @returns null if a file changed meanwhile; else the piece's hash, which is null unless this call sent all of it
  */
 export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: string | null } | null> {
   const { from, to, name, onBytes } = copy;
@@ -90,9 +90,10 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
 }
 
 /**
- * Sends a whole open file into a new staged file. It is read once: each piece is hashed, cut and sent while the
- * receiver writes the last. @param had the chunks of the receiver's file at `path` @returns null if that file or this
- * one has become shorter; else the hash of what was read
+ * Sends a whole open file into a new staged file. It is read once: each piece is hashed, chunked and sent while the
+ * receiver writes the previous one.
+ * @param had the chunks of the receiver's file at `path`
+ * @returns the hash of what was read; null if the sender's or the receiver's file has become shorter
  */
 export async function sendLarge(
   { to, name, path, size, onBytes }: Omit<LargeCopy, 'like'>,

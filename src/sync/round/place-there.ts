@@ -20,7 +20,7 @@ import type { Compared, RoundParts } from './compare.ts';
 import { likeOf } from './fetcher.ts';
 import { type IntendedCall, intendedCall } from './intentions.ts';
 
-/** A file that is being written is read again this often, in the hope of a quiet moment. */
+/** A file that changes while it is read is read up to this many times, to get a consistent copy. */
 const READS_MAX = 3;
 /** A buffer that all calls share. That is safe, since a call copies its body before any other code runs. */
 let body: Buffer | null = null;
@@ -100,7 +100,7 @@ export class Sender {
         const call = placeOn(tree, { ...intended, placings, body: bytes, areClocksApart }, whyExpendable);
         // If this round ends before the answer, the next one asks for the receipt.
         void Promise.allSettled([call]);
-        // Writing these while the node is busy saves time at the end of the round.
+        // Flushing the content store and the hash cache while the node is busy saves time at the end of the round.
         for (const stored of [store.contents, store.scanner]) stored.flush();
         await calls.add(call, (placed) => this.#agree(intended, placings, placed));
       }
@@ -193,6 +193,7 @@ export class Sender {
     return { path, seen, entry: { ...entry, size: twin.size, timeUs: twin.timeUs, hash: twin.hash } };
   }
 
+  /** Makes a placing with content, which it reads into `into`. Null if the file is unreadable or does not fit. */
   #with(step: StepWithContent, open: OpenPath, into: Buffer, startedMs: number): Placing | null {
     const { path, entry, seen, offset, size } = step;
     const { scanner, contents } = this.#parts.store;
@@ -244,7 +245,7 @@ export class Sender {
     for (const [at, { path, content, seen, isUnchecked }] of placings.entries()) {
       const result = placed[at] ?? false;
       if (result !== true) this.unplaced.set(path, result);
-      // The list may be damaged, or the file there may have changed unseen. The next try asks the node for its chunks.
+      // The cached chunk list may be damaged, or the file there changed unnoticed. The next try asks the node for one.
       if (result !== true && isUnchecked) this.#parts.store.chunkLists.drop(fileOf(seen)?.hash);
       if (content !== undefined) this.progress.files += 1;
     }

@@ -41,16 +41,16 @@ export interface Intent {
   /** The agreed entry after the placing, if that is not `entry`. */
   readonly agreed?: Entry | null | undefined;
   readonly made?: Provenance | null | undefined;
-  /** For `undo` and `apply`: the record that replaces this path's one in the shelf's set. The name is stored. */
+  /** For `undo` and `apply`: the path's new record in the shelf's set. The field's name is in stored files. */
   readonly turns?: ShelfFile | undefined;
 }
 
-/** A logged call that places files (`intentions.ts`). One that places here names the tree or shelf set it serves. */
+/** A logged call that places files (`intentions.ts`). A call that changes the project names its tree or shelf set. */
 export interface Intention {
   readonly intents: readonly Intent[];
   readonly pair?: readonly [node: string, tree: string];
   readonly set?: string;
-  /** The tree's node spoke a protocol before 4. */
+  /** The tree's node spoke a protocol before 4, and so keeps no receipt of what it has placed. */
   readonly hasNoReceipt?: boolean;
 }
 
@@ -65,6 +65,7 @@ export class ProjectStore {
   readonly contents: ContentStore;
   readonly chunkLists: ChunkLists;
   readonly shelf: Shelf;
+  /** By path, the files here whose content came from a node. */
   readonly made: StoredMap<Provenance>;
   readonly intentions: StoredMap<Intention>;
   /** The repositories of the last scan; null before the first one. */
@@ -104,7 +105,7 @@ export class ProjectStore {
     return !existsSync(join(this.folder, PROJECT_FILE));
   }
 
-  /** Keeps the project's states from being swept as unused. */
+  /** Marks the store as used now, so that the cleanup of unused projects spares it. */
   touch(): void {
     utimesSync(join(this.folder, PROJECT_FILE), new Date(), new Date());
   }
@@ -156,7 +157,7 @@ export interface PairFacts {
   readonly nextCount?: string | undefined;
   /** Set from the moment that unequal round counts show a restore from a backup, until a full round has ended. */
   readonly isRestored?: boolean | undefined;
-  /** The unreported notice of that restore. The next command gets it, since nobody may wait for the backup's jobs. */
+  /** The notice of that restore, kept for the next command, since the jobs in a backup may have no client any more. */
   readonly untold?: string | undefined;
   readonly atMs: number;
   /** When a round that postponed nothing last scanned each endpoint, by that endpoint's clock. */
@@ -165,9 +166,9 @@ export interface PairFacts {
   readonly fullSinceMs: number;
   /** The jobs of the last full round that had any. Changes that are still pending are attributed to them. */
   readonly lastJobs: readonly string[];
-  /** That round trusted the file watcher, so the tree may hold changes of these jobs that it missed. */
+  /** The last full round trusted the file watcher, so it may have missed changes that `lastJobs` made in the tree. */
   readonly mayHoldMore: boolean;
-  /** Changes of git there are pending: they were to come home, and could not yet. */
+  /** The tree has changes in git, such as commits, that should have come home but could not yet. */
   readonly owesGit: boolean;
   /** Why rounds with this tree are paused, as a message; null if they are not. */
   readonly rests: string | null;

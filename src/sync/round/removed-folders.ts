@@ -20,8 +20,8 @@ type Plan = ReadonlyMap<string, MaybeEntry>;
 type Lists = Pick<Scan, 'entries' | 'excluded'>;
 
 /**
- * Splits the unsynced paths in removed folders into those to delete and those to keep.
- * @param goes picks more to delete
+ * Splits the unsynced paths in removed folders into those to delete (`going`) and those to keep (`staying`).
+ * @param goes selects the paths to delete in addition to the DERIVED caches
  */
 function leftovers({ entries, excluded }: Lists, plan: Plan, goes: (path: string, why: string) => boolean) {
   const removed = new Set(
@@ -37,7 +37,7 @@ function leftovers({ entries, excluded }: Lists, plan: Plan, goes: (path: string
   return { going, staying: [...staying, ...unsynced] };
 }
 
-/** Clears removed folders here. Caches and dependencies go only if an `rm -r` in the command names their folder. */
+/** Clears removed folders here. Dependencies and non-DERIVED caches are deleted only if `rm -r` names the folder. */
 export async function clearRemovedHere({ store, report, request }: RoundParts, { scans, jobs }: Situation, plan: Plan) {
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
   const isOld = (path: string): boolean =>

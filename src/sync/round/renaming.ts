@@ -36,8 +36,8 @@ import type { ShelfWriter } from './shelf-writer.ts';
 /**
  * Repeats one endpoint's renames on the other, so that a renamed folder is not sent again and keeps its unsynced files.
  * A folder is renamed before the plan is made, and the round scans again. A file is renamed in place of a planned
- * deletion and copy. A rename that is skipped here still arrives, as that deletion and copy. `pair` is the stored state
- * of project and tree, and an entry's `top` is its topmost ignored folder.
+ * deletion and copy. A rename that this file skips is still synced, as a deletion and a copy. `pair` is the stored
+ * state of project and tree, and an entry's `top` is its topmost ignored folder.
  */
 
 /** The version of the protocol from which a node renames files in its trees. */
@@ -154,7 +154,7 @@ function withoutExposedPaths(
   const mayMove = (moved: Moved<ExclusionReason>): boolean => {
     if (moved.value !== 'cache' && moved.value !== 'dependency') return staysExcluded(here, parts.request.scan, moved);
     if (on === 'here') return staysIgnored(moved);
-    // A virtual environment works at one path only, so it had better be made anew.
+    // A Python virtual environment works at one path only, so it is not moved unless a job is running.
     return leavesOut(here, moved.to) && !(isEnvironment(moved.from) && there.running.length === 0);
   };
   const doubted = new Set(movedBy(found, scans[on].excluded).flatMap((moved) => (mayMove(moved) ? [] : moved.by)));
@@ -177,7 +177,7 @@ function withoutExposedPaths(
   });
 }
 
-/** Picks the renames in which no path would be held back, counting files that the folder has only here. */
+/** Keeps only the renames in which no path would be held. Files that exist only here count, too. */
 async function withoutHeldPaths(parts: RoundParts, situation: Situation, found: readonly Rename[]): Promise<Rename[]> {
   if (found.length === 0) return [];
   const { states, scans } = situation;
@@ -193,7 +193,7 @@ async function withoutHeldPaths(parts: RoundParts, situation: Situation, found: 
     ...heldOf(arriving, new Set(moved.map(({ to }) => to)), { verdict: null }),
   ];
   const touched = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
-  // The contents of sources that get a name with a dot are checked, so they have to come as copies.
+  // A source that gets a dot name may be a tool's settings. Its content must be checked, so it is copied instead.
   const getsDotName = (to: string): boolean => fromDotName(to) !== null && states.ignoredRootOf(to) === null;
   return found.filter(({ from, to }) => !touched.has(from) && !touched.has(to) && !getsDotName(to));
 }

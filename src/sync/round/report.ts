@@ -32,6 +32,7 @@ export class Report {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
   };
 
+  /** Adds a notice about these paths, unless there are none. `notice` builds its text from their names. */
   notifyOf(paths: readonly string[], notice: (names: string) => string, shownMax?: number): void {
     if (paths.length > 0) this.notify(notice(namesOfPaths(paths, shownMax)));
   }
@@ -77,7 +78,7 @@ export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
 
 export const quoted = (words: string): string => `\`${ownCommand(words)}\``;
 
-/** The command that takes the versions which lost conflicts at these paths, or at the first few of them. */
+/** The `meshwork apply` command that restores the losing versions of conflicts at these paths, or at the first few. */
 export function applyLosers(job: string, paths: readonly string[]): string {
   const words = paths.slice(0, ADVISED_PATHS_MAX).map((path) => pathWord(textOfBytes(path)));
   return quoted(`apply ${job} ${words.join(' ')}`);

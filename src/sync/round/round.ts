@@ -31,7 +31,7 @@ import { ShelfWriter } from './shelf-writer.ts';
 import { holdsOnlyCopies, startNoticesOf, reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
-/** If files change under a round that somebody waits for, it begins again, this often at most. */
+/** If files change during a round that somebody waits for, its steps are repeated, up to this many passes in all. */
 const PASSES_MAX = 3;
 /** After folders were renamed, a pass scans again, and may find renames within them. It does so this often at most. */
 const RENAMINGS_MAX = 3;
@@ -42,9 +42,9 @@ type Result = {
 };
 
 /**
- * Runs one round: scans both endpoints, plans, writes the shelf, brings git's objects and stashes, places files here
- * and then there, moves git's refs, and stores the agreed state. It may be cut off at any moment: the next round
- * resumes. @param onCounted gets the tree's answer to `count`, if that comes after the round's end
+ * Runs one round: scans both endpoints, plans, writes the shelf, fetches git's objects and stashes, places files here
+ * and then there, moves git's refs, and stores the agreed state. If it is interrupted, the next round resumes its work.
+ * @param onCounted gets the round counter that the tree confirms, if that answer comes after the round's end
  */
 export async function runRound(
   store: ProjectStore,
@@ -193,7 +193,7 @@ class Round {
     });
   }
 
-  /** Hashes the new files here that only get a later time, so that the step which writes knows their content to stay. */
+  /** Hashes new files here that only get a later time, so that the placing step sees that their content is the same. */
   async #hashRaised({ states }: Situation, { plan, postponed }: Decided): Promise<void> {
     const files = [...plan].flatMap(([path, entry]) => {
       const mine = fileOf(states.here.get(path));
@@ -242,6 +242,7 @@ class Round {
     return { unplaced: new Map([...raced, ...unplaced]), sent: [...renamed, ...sent] };
   }
 
+  /** Stores in `pair` what later rounds must know of this one, such as its times and the changes still pending. */
   #remember(situation: Situation, decided: Decided, sent: readonly string[], isGitSettled: boolean): void {
     const { scans, states, jobs, verdict } = situation;
     const { request, pair } = this.#parts;
@@ -312,7 +313,7 @@ class Round {
     this.result.overBudget = staying.map((one) => ({ ...one, path: textOfBytes(one.path) }));
   }
 
-  /** Has both endpoints tidy up. Git's index is refreshed only where no git command is likely to run into its lock. */
+  /** Lets both endpoints clean up. Git's index is refreshed only when no git command is likely to run into its lock. */
   async #finish({ scans, states }: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
     const { request, store, pair, tree } = this.#parts;
     const { running, hasPending } = this.result;
@@ -353,7 +354,7 @@ function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jo
   throw new RoundError('rests', `${why}: ${then}`);
 }
 
-/** Finds files that were sent earlier and are excluded now, to delete them before a job starts. A job's secrets stay. */
+/** Finds files sent earlier but excluded now, to delete there before a job starts. Secrets that a job made stay. */
 function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuiet: boolean): Map<string, Entry> {
   const { agreed, there } = states;
   const isFromHere = (path: string): boolean => (store.made.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;

@@ -1,7 +1,7 @@
 // Keeps a project's stored contents within `workspaces.shelf_bytes_max`. The shelf holds "sets": the changes of one
-// round, for one reason. What is most valuable stays: the newest round's sets, then held sets, then texts for merges,
-// then sets that only serve `undo` (`isOnlyRecord`), newer ones first. A held set has the only copy of its files. So a
-// notice warns of it (it is `named`) once held sets fill half of the shelf, and only a later command can push it out.
+// round, for one reason. They are kept in this order: the newest round's sets, held sets, base texts for merges, then
+// sets that only serve `undo` (`isOnlyRecord`), newer ones first. A held set has the only copy of its files. So once
+// held sets fill half of the shelf, the user is warned (the set is then `named`), and only a later command evicts it.
 import { formatSize, messageOf, systemCodeOf } from '../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { fileOf } from '../rules/round/path-states.ts';
@@ -73,7 +73,7 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
       return void gone.push(set);
     }
     count += 1;
-    // A set that is too large by itself goes with the next command, and does not push the small ones out meanwhile.
+    // A set that alone exceeds the limit is evicted by the next command. Until then it does not count against others.
     keep(hashes, costOf(hashes) <= bytesMax);
     const isAtRisk = !fits || count > SETS_MAX || (!isOnlyRecord(set) && keptBytes > bytesMax * SHARE_BEFORE_NAMING);
     if (!isAtRisk || set.named !== undefined || (isOnlyRecord(set) && !isNewest(set))) return;
@@ -100,7 +100,7 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   return [...report.notices];
 }
 
-/** `undo` and `apply` replace a large file only while it is unchanged. So its other version can be stored as a difference. */
+/** Stores the shelved version of a large file as a delta: `undo` and `apply` need the file here unchanged anyway. */
 async function keepDifferences({ shelf, contents, endpoint }: ProjectStore): Promise<void> {
   const users = new Map<string, number>();
   for (const [, set] of shelf.all) for (const hash of hashesOf(set)) users.set(hash, (users.get(hash) ?? 0) + 1);

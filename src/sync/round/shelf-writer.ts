@@ -20,7 +20,7 @@ const CONFLICT_COPIES_MAX = 1000;
 
 /** Puts the sets of one round on the shelf, one for each reason, and writes the notices about them. */
 export class ShelfWriter {
-  /** Whose version lost the conflict at each path. The loss of a job's first copy is not reported. */
+  /** Whose version lost the conflict at each path. `first copy`, a job beaten by its duplicate, is not reported. */
   readonly losses = new Map<string, SideName | 'first copy'>();
   readonly #parts: RoundParts;
   readonly #atMs: number;
@@ -48,7 +48,7 @@ export class ShelfWriter {
     if (files.length > 0) this.#change(why, (set) => ({ ...set, files: [...set.files, ...files] }));
   }
 
-  /** Ends the record of what came home. Another pass of the round may replace the same files, and makes its own. */
+  /** Closes the set `came home`. Another pass of the round may replace the same files, and so starts a new set. */
   endRecord(): void {
     const id = this.#sets.get('came home')?.id;
     if (id !== undefined) this.#parts.store.shelf.joinWithEarlier(id);
@@ -59,6 +59,7 @@ export class ShelfWriter {
     this.#change(why, (set) => ({ ...set, git: [...set.git, { change, isApplied: why === 'came home' }] }));
   }
 
+  /** Takes paths out of the set `came home`, because their changes could not be made after all. */
   removeFromRecord(paths: ReadonlySet<string>): void {
     if (paths.size === 0 || !this.#sets.has('came home')) return;
     this.#change('came home', (set) => ({ ...set, files: set.files.filter(({ path }) => !paths.has(path)) }));
@@ -77,7 +78,7 @@ export class ShelfWriter {
   #jobsOf(why: ShelfSet['why']): readonly string[] {
     const { request, pair } = this.#parts;
     const ended = request.jobs.filter(({ stage }) => stage !== 'running');
-    // Advice and `undo` take the first job. Of those that run, the newest has the fewest changes of others under its id.
+    // Notices and `undo` use the first job. Running jobs are newest first: that id covers the fewest changes of others.
     const running = request.jobs.filter(({ stage }) => stage === 'running').toReversed();
     const lists = [[...ended, ...running].map(({ job }) => job), pair.facts.lastJobs, request.starting];
     return (why === 'no job' ? lists.toReversed() : lists).find(({ length }) => length > 0) ?? [];
@@ -161,7 +162,7 @@ export class ShelfWriter {
   }
 }
 
-/** Removes a job's copies in `conflicts` with its last set of conflicts. Those of old releases have no set, and stay. */
+/** Removes `conflicts/JOB` once the job's last conflict set is gone. Copies from old releases have no set, and stay. */
 export function removeCopies(shelf: Shelf, { why, jobs: [job] }: ShelfSet, conflicts: string): void {
   if (why !== 'conflict' || job === undefined) return;
   if (shelf.of(job).every(([, set]) => set.why !== why || set.isGone))

@@ -113,7 +113,7 @@ function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned:
   return mine?.kind === 'link' || store.made.get(path)?.hash !== fileOf(mine)?.hash;
 }
 
-/** Reads these paths from the node's commits. Those reach their branch, so only changes beyond them are held. */
+/** Reads these paths from the node's commits. The commits come home to their branch, so only later edits are held. */
 async function committedOf(
   { store }: RoundParts,
   git: GitRound,
@@ -134,20 +134,20 @@ async function committedOf(
   return entries;
 }
 
-/** A secret has narrower permissions there, and keeps its own here. */
+/** Restores a secret's real mode here. Rounds compare and send secrets with SECRET_MODE, for their owner only. */
 function withRealMode({ scans: { here } }: Situation, path: string, entry: MaybeEntry): MaybeEntry {
   const real = here.secrets.has(path) ? fileOf(here.entries.get(path)) : undefined;
   const isNarrowed = entry?.kind === 'file' && entry.mode === SECRET_MODE;
   return real !== undefined && isNarrowed ? { ...entry, mode: real.mode } : entry;
 }
 
-/** Places the plan here. A path is agreed as the tree has it as soon as it is placed. @returns what was not placed */
+/** Places the plan here. Once a path is placed, the tree's version is its agreed one. @returns what was not placed */
 export async function placeHere(parts: RoundParts, situation: Situation, decided: Decided, atMs: number) {
   const { plan, fetcher } = decided;
   const { store, pair, report, request } = parts;
   const { states, scans } = situation;
   await clearRemovedHere(parts, situation, plan);
-  // A new file has no hash yet, so only the very same entry tells that it stays as it is.
+  // A new file has no hash yet, so only object identity shows that the plan leaves it as it is.
   const changing = pathsWhere(plan, (entry, path) => entry !== states.here.get(path));
   const real = (entries: ReadonlyMap<string, MaybeEntry>): ReadonlyMap<string, MaybeEntry> =>
     new Map(changing.map((path) => [path, withRealMode(situation, path, entries.get(path))]));
@@ -185,7 +185,7 @@ export async function removeEmptied(
 
 // Before a round overwrites or deletes a file, it must name a reason why no data is lost (`endpoint/only-copy.ts`).
 // These functions find that reason in what is really stored, not in the plan, so that a faulty rule loses nothing. A
-// "set" is one group of changes on the shelf, and `seen` is the version that is about to go.
+// "set" is one group of changes on the shelf, and `seen` is the version that is about to be replaced.
 
 const keyOf = (path: string, entry: Entry | undefined): string =>
   `${path}\0${entry?.kind === 'link' ? `-> ${entry.target}` : fileOf(entry)?.hash}`;
@@ -194,8 +194,8 @@ const isKept = ({ contents }: ProjectStore, seen: Entry | undefined): boolean =>
   seen?.kind === 'link' || (seen?.kind === 'file' && seen.hash !== null && contents.has(seen.hash));
 
 /**
- * Allows replacing a file if a set on the shelf names its content at that path, and the content is stored. @param
- * intended are files that the placing's intention will add to a set
+ * Allows replacing a file if a set on the shelf names its content at that path, and the content is stored.
+ * @param intended files that the placing's intention will add to a set
  */
 export function expendableByShelf(store: ProjectStore, intended: readonly ShelfFile[] = []): WhyExpendable {
   let named: ReadonlySet<string> | undefined;
@@ -210,7 +210,7 @@ export function expendableByShelf(store: ProjectStore, intended: readonly ShelfF
   };
 }
 
-/** Also allows replacing agreed and merged files. It serves both endpoints, once the round's sets are on the shelf. */
+/** Like `expendableByShelf`, but also allows agreed and merged files. Use it for both endpoints, after `shelve`. */
 export function expendableInRound(
   { store, pair }: RoundParts,
   { merged, waits }: Pick<Decided, 'merged' | 'waits'>,
@@ -227,7 +227,7 @@ export function expendableInRound(
 }
 
 // A "placing" writes or deletes one path of the project, if that is still as the scan saw it (`seen`). `whyExpendable`
-// must name a reason why the old content may go, and an intention is stored beforehand.
+// must name a reason why the old content may be destroyed, and an intention is stored beforehand.
 
 interface PlaceHereOptions {
   readonly plan: ReadonlyMap<string, MaybeEntry>;
