@@ -1,7 +1,7 @@
 // Byte strings hold one character (U+0000 to U+00FF) per byte, for paths that may not be UTF-8.
 const ASCII = /^[\0-\x7f]*$/;
 
-/** Decodes UTF-8 for people. Bytes that are not UTF-8 become U+FFFD, as in the WHATWG decoder. */
+/** Decodes a UTF-8 byte string for display. Invalid bytes become U+FFFD, as in the WHATWG decoder. */
 export const textOfBytes = (bytes: string): string => decoded(bytes, () => '\uFFFD');
 
 /** Decodes UTF-8. Each invalid byte becomes a lone surrogate (U+DC80 to U+DCFF), as in Python's `surrogateescape`. */

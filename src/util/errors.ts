@@ -1,4 +1,4 @@
-/** Codes for callers. The `message` is for people: what is wrong, what was changed (usually nothing), what to do. */
+/** Codes for programs. An error's `message` tells people what is wrong, what changed (mostly nothing), what to do. */
 export type ErrorCode =
   // input
   | 'bad_argument'

@@ -15,7 +15,7 @@ export type InviteId = Branded<'InviteId'>;
 
 /** How much of a node's id messages show. */
 export const ID_CHARS_SHOWN = 8;
-/** How much of a job's id is shown: enough to tell jobs of one millisecond apart, and commands accept it. */
+/** How many characters of a job's id are shown. They tell jobs of one millisecond apart, and commands accept them. */
 export const JOB_ID_CHARS = 14;
 export const NODE_NAME_CHARS_MAX = 63;
 export const NODE_ID_PREFIX_CHARS_MIN = 4;

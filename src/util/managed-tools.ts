@@ -1,5 +1,6 @@
-// How version managers group programs. A node lists each version that they have among its tools, as `node@22.1.0`.
-/** The programs that have one version, by the name of their family. Any other program is a family of its own. */
+// How version managers, such as asdf and mise, group programs into "families" that are installed together. A node
+// reports each version that these managers have installed as one of its tools, with a name such as `node@22.1.0`.
+/** The programs that share a version number, by the name of their family. Any other program is a family by itself. */
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
   ['node', ['node']],
   ['python', ['python3', 'python']],
@@ -34,7 +35,7 @@ export const installedName = (family: string, version: string): string => `${fam
 export const managedVersions = (tools: Readonly<Record<string, string>>, family: string): string[] =>
   Object.values(tools).filter((version) => tools[installedName(family, version)] === version);
 
-/** The family that asdf and mise mean by a name. */
+/** Turns the name of an asdf or mise plugin, such as `nodejs`, into the name of its family. */
 export const toolOfPlugin = (plugin: string): string => PLUGINS.get(plugin) ?? plugin;
 
 /** Whether one of these installed versions, such as `node@22.1.0`, brings the tool. */

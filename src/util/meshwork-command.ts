@@ -3,15 +3,15 @@ import { JOB_ID_CHARS } from './ids.ts';
 
 let ownHome: string | null = null;
 
-/** Sets the MESHWORK_HOME that suggested commands must name. `folder` is quoted; null: the usual one. */
+/** Sets the MESHWORK_HOME that suggested commands name. `folder` is already shell-quoted, or null for the default. */
 export function nameOwnHome(folder: string | null): void {
   ownHome = folder;
 }
 
-/** The value of `nameOwnHome`, to be passed on to another thread. */
+/** Returns what `nameOwnHome` has set, so that it can be passed on to another thread. */
 export const namedOwnHome = (): string | null => ownHome;
 
-/** A command to suggest to people at this node: `words` follow `meshwork`, then `--home` if it needs that. */
+/** Builds `meshwork WORDS` for a message, with `--home` if this node does not use the default MESHWORK_HOME. */
 export const ownCommand = (words: string): string =>
   `meshwork ${ownHome === null ? words : words.replace(/ -- |$/, (end) => ` --home ${ownHome}${end}`)}`;
 

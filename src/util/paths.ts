@@ -8,12 +8,12 @@ export function literalGlob(path: string): string {
   return escaped.startsWith('!') ? `\\${escaped}` : escaped;
 }
 
-/** The start of the name of each folder of shims. By it they are known in any PATH, whichever node made them. */
+/** Every folder of shims has a name with this prefix, so it is recognised in any PATH, whichever node made it. */
 export const SHIM_FOLDER_PREFIX = 'meshwork-shims-';
 
 export const isShimFolder = (entry: string): boolean => entry.includes(`/${SHIM_FOLDER_PREFIX}`);
 
-/** Removes the shims from PATH for a command that meshwork starts. It has its slot, so it gets the real programs. */
+/** Removes the shims from a job's PATH. The job has a slot already, so it must run the real programs. */
 export function withoutShims<Value extends string | undefined>(
   variables: Readonly<Record<string, Value>>,
 ): Record<string, Value | string> {

@@ -2,7 +2,7 @@
 import { ownCommand } from './meshwork-command.ts';
 import { isOlderVersion, VERSION } from './version.ts';
 
-/** All of these call themselves 0.1.0, so their protocol tells them apart. Each also lacks what those below it lack. */
+/** These all report version 0.1.0, so only the protocol tells them apart. Each also lacks what later ones lack. */
 const EARLIER_RELEASES = [
   { protocol: 1, commit: '7c0b640', lacks: '`drain`, ignored files' },
   { protocol: 2, commit: 'c745746f', lacks: 'merged edits, `--live`, ports, `attach`' },
@@ -23,7 +23,7 @@ interface LinkedNode {
   readonly protocol?: number | null;
 }
 
-/** Null unless the node is older than this one. `found` follows its name, and `remedy` is the command of `advice`. */
+/** Describes an older node; else null. `found` is shown after its name, and `remedy` is the command in `advice`. */
 export function olderNode(node: LinkedNode): Record<'found' | 'advice' | 'remedy', string> | null {
   const { name, version, protocol } = node;
   const release = earlierRelease(protocol);

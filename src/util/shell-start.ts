@@ -1,3 +1,4 @@
+// Wraps a command in a small /bin/sh script, so that setup lines can run in its process before it starts.
 import FIND_PROGRAM from './find-program.sh' with { type: 'text' };
 import FIND_SHELL from './find-shell.sh' with { type: 'text' };
 import { filled, quoted } from './shell-text.ts';
@@ -6,7 +7,7 @@ type Command =
   | { readonly kind: 'line'; readonly line: string }
   | { readonly kind: 'argv'; readonly argv: readonly string[] };
 
-/** System Integrity Protection of macOS takes these from Apple's own programs, such as /bin/sh, /bin/bash and env. */
+/** Matches the variables of macOS's dynamic loader, which the system strips when it starts /bin/sh, bash or env. */
 export const isOfMacLoader = (name: string): boolean => /^DYLD_\w+$/.test(name);
 
 /** Variables that a shell may drop, as NAME=VALUE. Dash drops those with unusual names, such as exported functions. */

@@ -8,7 +8,7 @@ export const quoted = (text: string): string => `'${text.replaceAll("'", String.
 export const quoteWord = (text: string): string => (/^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text));
 
 /**
- * Makes the text of a shell file ready to run: each `@name@` becomes its value, which the caller has quoted if it is a
+ * Fills in a shell script template: each `@name@` becomes its value, which the caller must have quoted if it is a
  * word. Lines of comment are dropped, since scripts are given on command lines and show in lists of processes.
  */
 export const filled = (script: string, values: Readonly<Record<string, string | number>> = {}): string =>

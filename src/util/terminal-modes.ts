@@ -50,7 +50,7 @@ export class TerminalModes {
     return plain + this.names.map((name) => MODES.get(name)?.[1]).join('');
   }
 
-  /** @param output has one character per byte */
+  /** Updates the modes from the next piece of the program's output. @param output has one character per byte */
   read(output: string): void {
     const text = this.#unfinished + output;
     for (const [, numbers, letter, keypad] of text.matchAll(SEQUENCE)) {

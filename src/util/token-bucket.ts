@@ -19,7 +19,7 @@ export class TokenBucket {
     return this.#tokens >= 1;
   }
 
-  /** A full bucket can be forgotten, since a new one is equal. */
+  /** Whether the bucket is full. The caller may then discard it, since a new bucket would behave the same. */
   isFull(nowMs: number): boolean {
     this.#refill(nowMs);
     return this.#tokens >= this.#burst;
@@ -31,6 +31,7 @@ export class TokenBucket {
     this.#tokens = Math.max(0, this.#tokens - 1);
   }
 
+  /** Takes a token if there is one. Returns false if the rate is exceeded. */
   take(nowMs: number): boolean {
     if (!this.has(nowMs)) return false;
     this.charge(nowMs);

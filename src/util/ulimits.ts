@@ -1,10 +1,11 @@
+// Carries the resource limits (`ulimit`) of the submitter's shell over to a command that runs on another node.
 import { KIB, MIB } from './units.ts';
 
 /** Stands for no limit, since JSON has no infinity. */
 export const UNLIMITED = Number.MAX_SAFE_INTEGER;
 /** The unit of file sizes in `ulimit` of sh(1), in bytes. */
 const BLOCK = 512;
-/** The same as a shell finds it out. Bash counts 1,024 bytes, except in its POSIX mode from version 4 on; macOS has 3.2. */
+/** Shell code that sets `mw_block` to that unit. Bash uses 1,024, except in POSIX mode from version 4 (macOS: 3.2). */
 const BLOCK_OF_SHELL = `case \${BASH_VERSION-}:\${SHELLOPTS-} in :* | [!3]*:posix*) mw_block=${BLOCK};; *) mw_block=${KIB};; esac; `;
 /** The default stack size of macOS, in bytes. */
 const MACS_STACK = 8176 * KIB;
@@ -40,7 +41,7 @@ export type Limits = Readonly<Record<string, { readonly soft: number; readonly h
 export type CarriedLimits = Record<string, { soft: number; hard?: number | undefined }>;
 
 /**
- * Chooses the limits that somebody has set, as opposed to the machine's defaults.
+ * Picks from this process's limits (`own`) those that the user has set, as opposed to the machine's defaults.
  * @param parent the parent's limits. They have the soft limit of open files, which Node.js has raised in `own`
  * @param session the limits with which the session began. If null, a limit counts as set if soft and hard are equal
  */

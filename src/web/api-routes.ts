@@ -8,7 +8,7 @@ import { NO_IO } from '../client/job-session.ts';
 import { Feed, rowOf, shownDeep } from './feed.ts';
 import type { Output, Requests, Act } from './api-types.ts';
 
-/** If more output is new to a page than this, it gets only the end. */
+/** The most output in one answer. If the page has missed more, it gets only the end. */
 const OUTPUT_BYTES_MAX = 256 * KIB;
 const INVITE_MS = 600_000;
 const PATHS_SHOWN_MAX = 8;
@@ -106,7 +106,7 @@ function variablesOf(activated: NonNullable<JobRecord['again']>['activated']): R
 }
 
 /**
- * Takes the command and its folder from this node's own record, since another node's could name any.
+ * Submits a job again. The command and folder come from this node's record, since another node could forge them.
  * @param seen the digest of the record that the page has shown
  */
 async function runAgain(api: ApiClient, id: string, seen: string): Promise<string> {

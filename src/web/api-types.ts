@@ -1,4 +1,4 @@
-// The messages between the server of `meshwork ui` and its page. Texts of other nodes come with controls escaped.
+// The messages between the server of `meshwork ui` and its page. The server escapes control characters in texts.
 import type { Check } from '../protocol/doctor.ts';
 import type { DiffReport, NodeReport } from '../protocol/control-socket.ts';
 import type { JobRecord } from '../protocol/job-record.ts';
@@ -16,36 +16,37 @@ export interface Row {
   readonly nodeName: string;
   readonly project: string;
   readonly result: Result;
-  /** For people: how it ended, or what it waits for. */
+  /** A text for display: how the job ended, or what it waits for. */
   readonly text: string;
   readonly submittedMs: number;
   /** When the command itself began; null if it has not. */
   readonly startMs: number | null;
   readonly endMs: number | null;
-  /** It takes no slot, so no job waits for it. */
+  /** The job takes no slot, so no other job waits for it. */
   readonly slotless?: true;
   /** Its place in the queue of its origin, with the nodes that could run it. */
   readonly queue?: { readonly position: number; readonly nodes: readonly string[] };
-  /** It is a job of a split run, whose batch and command these are. */
+  /** Set if the job is part of a split test suite: `run` is the suite's batch, and `command` the suite's command. */
   readonly split?: { readonly run: string; readonly command: string };
-  /** It has conflicts, or changes that were held back. */
+  /** The job has conflicts, or changes that were held back. */
   readonly needsLook?: true;
-  /** It has failed, and not by a mistyped name or because its user ended it. */
+  /** The job belongs in the banner of failures: it failed, and not by a mistyped name or because its user ended it. */
   readonly isFailure?: true;
 }
 
 export type Machine = NodeReport & { readonly isOnBattery: boolean };
 
+/** The answer to the page's poll: the jobs that changed since its last poll, and the state of all nodes. */
 export interface Changes {
-  /** The page names this in its next question. */
+  /** The page sends this with its next request, and then gets only what has changed since. */
   readonly version: number;
   /** There are more changed rows than one answer holds. */
   readonly hasMore: boolean;
-  /** Rows of earlier answers are void, as after this node has joined another mesh. */
+  /** The page must discard the rows of earlier answers, for example after this node has joined another mesh. */
   readonly isNew: boolean;
   readonly rows: readonly Row[];
   readonly gone: readonly string[];
-  /** By node, all of the last hour, if they have changed. */
+  /** The load samples of the whole last hour, by node id. Only nodes with new samples are included. */
   readonly samples: Readonly<Record<string, readonly LoadSample[]>>;
   readonly self: string;
   readonly machines: readonly Machine[];
@@ -59,7 +60,7 @@ export interface Output {
   readonly base64: string;
   readonly attempt: number;
   readonly nextOffset: number;
-  /** Bytes before these were left out. */
+  /** Some output before these bytes was skipped. */
   readonly isCut: boolean;
   readonly hasEnded: boolean;
 }
@@ -73,7 +74,7 @@ export interface Act {
   readonly path?: string | undefined;
 }
 
-/** The requests of the page, each with its question and its answer. */
+/** The requests of the page by name, each as a pair of its parameters and its response. */
 export interface Requests {
   readonly changes: [{ readonly version: number }, Changes];
   readonly job: [{ readonly job: string }, { readonly record: JobRecord; readonly row: Row; readonly digest: string }];

@@ -87,7 +87,7 @@ export class Feed {
     };
   }
 
-  /** Updates a row from a record that the page has fetched. `watch` does not report a job again after `apply`. */
+  /** Updates a row from a record that the page fetched. The daemon's `watch` does not repeat a job after `apply`. */
   note(record: JobRecord): void {
     if (this.#rows.has(record.job)) this.#keep(record, record.origin_id, Date.now());
   }
@@ -104,7 +104,7 @@ export class Feed {
     );
   }
 
-  /** @returns why the daemon does not answer; null if it does */
+  /** Fetches the status, and the jobs of each node. @returns why the daemon does not answer; null if it does */
   async #refresh(): Promise<string | null> {
     try {
       const api = await this.#api();
@@ -172,7 +172,7 @@ export class Feed {
     this.#forgetOldest();
   }
 
-  /** The origin's record wins. The executor's counts until the origin has reported, or while the origin is away. */
+  /** Stores a record from node `by`. The origin's wins; the executor's counts until then, or if the origin is away. */
   #keep(record: JobRecord, by: string, nowMs: number): void {
     const known = this.#rows.get(record.job);
     // No member can take over another's job by naming its id. Only this node's own record may change a job's origin.
@@ -197,7 +197,7 @@ export class Feed {
     this.#rows.set(job, { row, isOfOrigin, version: ++this.#version });
   }
 
-  /** Ids begin with the time, so they sort by age. Pages keep to the same bound by themselves. */
+  /** Drops the oldest ended jobs beyond ROWS_MAX; ids sort by age. Pages apply the same limit themselves. */
   #forgetOldest(): void {
     if (this.#rows.size <= ROWS_MAX) return;
     const ended = [...this.#rows].flatMap(([id, { row }]) => (row?.endMs === null ? [] : id));
@@ -214,7 +214,7 @@ const ENDED_BY_USER: ReadonlySet<number | null> = new Set([130, 141]);
 const NO_SUCH_COMMAND = 127;
 const NO_SUCH_NAME: ReadonlySet<string> = new Set(['unknown_node', 'ambiguous_node', 'no_capable_node', 'cwd_missing']);
 
-/** A shell's exit code is only that of its last command, which its user has seen. */
+/** Whether a failure needs no banner: a mistyped name, or a shell, whose last exit code its user has already seen. */
 const isHarmless = ({ return_code: code, error, command }: JobRecord): boolean =>
   error === null ? code === NO_SUCH_COMMAND || command === 'shell' : NO_SUCH_NAME.has(error.code);
 

@@ -12,7 +12,7 @@ const HOST = '127.0.0.1';
 const SECRET_BYTES = 24;
 const QUESTION_BYTES_MAX = 4096;
 const CONNECTIONS_MAX = 512;
-/** Connections that have not shown the cookie. Any account can open them, so the oldest gives way to a new one. */
+/** The most connections that have not authenticated. Any local user can open them, so the oldest is closed first. */
 const STRANGERS_MAX = 256;
 
 const HEADERS = {
@@ -45,11 +45,11 @@ function isSecret(given: unknown, secret: string | null): boolean {
 }
 
 /**
- * Serves the page to the one browser that brings the token of its address. That browser gets a cookie and a key, and
+ * Serves the page only to the first browser that presents the token in its URL. It gets a cookie and a key, and
  * needs both: browsers send a cookie to every port of localhost, while only pages of this port can read the key.
  */
 export class PageServer {
-  /** Resolves once the address has been used. */
+  /** Resolves once a browser has used the one-time token. */
   readonly whenEntered: Promise<unknown>;
   readonly #server: Server;
   readonly #answers: ReadonlyMap<string, Answer>;
@@ -101,7 +101,7 @@ export class PageServer {
     const refuse = (status: number, text: string): void => send(status, 'text/plain; charset=utf-8', text);
     const { method, url = '', headers } = request;
     const { host = '', origin } = headers;
-    // A foreign site can point its own name at 127.0.0.1. The port is not checked, since `ssh -L` may change it.
+    // The host check stops DNS rebinding by other sites. The port is not checked, since `ssh -L` may change it.
     if (!/^(?:127\.0\.0\.1|localhost)(?::\d{1,5})?$/.test(host))
       return refuse(403, 'This page is only for localhost.\n');
     if (origin !== undefined && origin !== `http://${host}`) return refuse(403, 'This page answers no other page.\n');
@@ -110,7 +110,7 @@ export class PageServer {
     if (method === 'GET' && path === '/' && isSecret(new URLSearchParams(query).get('token'), this.#token)) {
       this.#token = null;
       this.#server.emit('entered');
-      // With Strict, Firefox would not send it at a reload, since the browser came here from a file. Lax gives the
+      // With SameSite=Strict, Firefox would omit the cookie on a reload, as the visit began at a file. Lax gives the
       // links of other sites only the page without its key.
       const cookie = { 'set-cookie': `${name}=${this.#cookie}; HttpOnly; SameSite=Lax; Path=/` };
       return send(200, 'text/html; charset=utf-8', pageWith(this.#key), cookie);

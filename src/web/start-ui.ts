@@ -21,7 +21,7 @@ const NOT_WRITABLE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'EROFS', 'ENOSPC',
 interface UiOptions {
   readonly connect: Connect;
   readonly examine: Examine;
-  /** The files of the page. */
+  /** The folder with the built files of the page. */
   readonly folder: string;
   /** The port of localhost for the page. With 0, the system chooses a free one. */
   readonly port: number;
@@ -47,7 +47,7 @@ export async function startUi(options: UiOptions) {
     /** Has the user's browser open the page. @param onFailure gets why that did not work */
     open(onFailure: (why: string) => void): void {
       // Other accounts can read a browser's arguments, so the address goes into a file that only the user can read.
-      // A snap, as Ubuntu's browsers are, sees neither /tmp nor the hidden folders of the home.
+      // It lies in the home directory, since snap browsers, as on Ubuntu, can read neither /tmp nor hidden folders.
       const made = (parent: string): string => mkdtempSync(join(parent, 'meshwork-ui-'));
       folder = ifThere(() => made(homedir()), NOT_WRITABLE) ?? made(tmpdir());
       const file = join(folder, 'open.html');

@@ -26,16 +26,16 @@ import type { ScanHere } from '../scan/scan-types.ts';
 import type { ProjectStore } from './project-store.ts';
 
 const NOTHING: Entries = new Map();
-/** Dependencies are many small files. Making one there takes about as long as sending this many bytes. */
+/** Dependencies are many small files. Creating one on a node takes about as long as sending this many bytes. */
 const FILE_COST_BYTES = 4 * KIB;
-/** `bin/python` of a virtual environment leads to its interpreter by at most so many links within it. */
+/** The most symbolic links that are followed from a virtual environment's `bin/python` to its interpreter. */
 const INTERPRETER_LINKS_MAX = 4;
-/** Settings and tests may name local servers, so placement reads them. Templates and lockfiles are skipped. */
+/** Settings and tests may name local servers, which affects where a job runs. Templates and lockfiles are skipped. */
 const SETTINGS =
   /(?:^|\/)\.env[^/]*$|\.(?:env|json|ya?ml|toml|ini|cfg|conf|properties)$|(?:config|settings|conftest)\.\w+$/;
 const TEST = /(?:^|\/)test_[^/]*$|[._](?:test|spec)\.\w+$/;
 const NO_SETTINGS = /\.(?:example|sample|template|md)\b|(?:^|\/)(?:package\.json$|\.git|\.vscode\/)|lock\.\w+$/;
-/** A limit, since each of these files is checked before every job. */
+/** The most settings and test files that a survey lists, since each of them is checked before every job. */
 const SETTINGS_MAX = 64;
 /** Caches the summary of each scan, since a batch of jobs asks for it again and again. */
 const summaries = new WeakMap<Entries, Summary>();
@@ -46,7 +46,7 @@ interface Summary {
   readonly settings: readonly string[];
   readonly compiles: boolean;
   readonly installed: readonly Installed[];
-  /** Caches what a node lacks, by its agreed state. */
+  /** Caches what each node lacks. The key is the agreed state with that node. */
   readonly last: WeakMap<Entries, { readonly inputs: string; readonly lacks: Lacks }>;
 }
 
@@ -185,7 +185,7 @@ function lackOf(snapshot: ScanHere, agreed: Entries, changed: readonly string[],
   return { bytes: Math.max(0, bytes), missed };
 }
 
-/** What a command would miss of a group: the folder, or the largest single file. Logs and the like don't count. */
+/** What a command would miss if this set is not sent: its folder, or its largest loose file. Logs don't count. */
 function missedOf({ name, paths, bytes }: IgnoredFileSet, entries: Entries): LeftThere[] {
   const files = paths.filter((path) => entries.get(path)?.kind === 'file');
   const all =

@@ -39,7 +39,7 @@ export class RoundError extends Error {
 export type ScanCall = Omit<TreeCallOf<'look'>, 'op' | 'version'>;
 type Answer<Op extends TreeCall['op']> = { readonly value: TreeAnswer<Op>; readonly body: Uint8Array };
 
-/** These calls change files or see later versions, so the files that came with the scan are not used after them. */
+/** These calls change files or may see newer versions, so they invalidate the contents that came with the scan. */
 const OUTDATING = new Set<TreeCall['op']>(['read', 'place', 'rename', 'clear', 'uv']);
 
 export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
@@ -49,19 +49,19 @@ export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
 
 /** The endpoint for a tree on another node. Every answer is validated. All methods throw a RoundError on failure. */
 export class TreeClient implements Endpoint {
-  /** Goes to the daemon with each call. */
+  /** The round's progress, which is reported to the daemon with each call. */
   progress: RoundProgress | null = null;
-  /** The answer to `count`; null if the round has not counted so, or if the answer was lost. */
+  /** The tree's answer to `count`. The field is null until `count` is called; a lost answer resolves to null. */
   counted: Promise<string | null> | null = null;
   #hasScanAhead: boolean;
-  /** What came with the last scan, so that `hash`, `read` and `writing` need no call for it. */
+  /** File contents, and (`#closed`) files not open for writing, that came with the last scan. They save calls. */
   #contents = new Map<string, Uint8Array>();
   #closed = new Set<string>();
   readonly #ask: Ask;
   readonly #request: RoundRequest;
   readonly #known: { list: TreeList | null };
 
-  /** @param known keeps the tree's list from round to round */
+  /** @param known caches the tree's file list between rounds, so that a scan need only send the difference */
   constructor(ask: Ask, request: RoundRequest, known: { list: TreeList | null }) {
     this.#known = known;
     this.#ask = ask;
@@ -82,7 +82,7 @@ export class TreeClient implements Endpoint {
     return seen;
   }
 
-  /** The scan that the node made at a job's end, if it is the answer to this call. It can be had once. */
+  /** Returns the scan that the node sent unasked at a job's end, if it matches `call`. It is given out only once. */
   async scanSentAhead(call: ScanCall): Promise<ScanThere | null> {
     const known = this.#known.list;
     if (!this.#hasScanAhead || known === null) return null;
@@ -92,7 +92,7 @@ export class TreeClient implements Endpoint {
     return data?.question === known.questionOf(call) ? this.#take({ value: data, body }, known) : null;
   }
 
-  /** Counts the round without waiting for the answer. If that is lost, the next round counts again. */
+  /** Advances the tree's round counter without waiting. If the answer is lost, the next round counts again. */
   count(counts: Counts): void {
     this.counted = this.#call({ op: 'count', counts }).then(
       ({ value }) => value,
@@ -100,6 +100,7 @@ export class TreeClient implements Endpoint {
     );
   }
 
+  /** Applies a scan's answer to the known file list, and keeps the file contents that came with it. */
   #take({ value, body }: Answer<'look'>, known: TreeList | null): ScanThere {
     const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;
     const entries = last.changedBy(value.entries);
@@ -111,7 +112,7 @@ export class TreeClient implements Endpoint {
     return { ...value, entries, excluded: value.out === null ? last.excluded : new Map(value.out) };
   }
 
-  /** These pieces, if all of them came with the scan. */
+  /** Returns the bytes of these pieces if all of them came with the scan, and otherwise null. */
   #sentAhead(pieces: readonly Piece[]): Uint8Array[] | null {
     const found = pieces.flatMap(({ path, offset, size }) => {
       const bytes = this.#contents.get(path);
@@ -135,6 +136,7 @@ export class TreeClient implements Endpoint {
     return hashed;
   }
 
+  /** Returns those of the paths that a program there has open for writing. */
   async writing(paths: readonly string[]): Promise<readonly string[]> {
     return paths.every((path) => this.#closed.has(path)) ? [] : (await this.#call({ op: 'writing', paths })).value;
   }
@@ -155,6 +157,7 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'chunks', path })).value as readonly Chunk[];
   }
 
+  /** Appends to a temporary ("staged") file there, in which a content is assembled before it is placed. */
   async stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean> {
     return (await this.#call({ op: 'stage', name, offset, parts }, body)).value;
   }
@@ -163,6 +166,7 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'staged', name })).value;
   }
 
+  /** Counts the files written since `sinceMs` at and below each of these paths, which scans leave out. */
   async written(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
     if (paths.length === 0) return [];
     return this.#oneForEach(paths, (await this.#call({ op: 'written', paths, sinceMs })).value);
@@ -205,7 +209,7 @@ export class TreeClient implements Endpoint {
   }
 
   /**
-   * Nothing of the round depends on the answer, and a lost call is like a link that was cut just before. A node of
+   * Ends the round. Nothing depends on the answer, and a lost call is like a link that was cut just before. A node of
    * protocol 4 carries the call out before it starts a job (`after_call` of `ws.filled`), so it is not waited for.
    */
   async finish(call: Omit<TreeCallOf<'finish'>, 'op'>): Promise<void> {

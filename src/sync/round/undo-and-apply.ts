@@ -51,7 +51,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
   await settleHere(store);
   const sets = store.shelf.of(job);
   let isAnyDue = false;
-  // A file may lose several conflicts while a shell runs. The last loser is meant; earlier versions stay on the shelf.
+  // A file may lose several conflicts while a shell runs. `apply` takes the last loser; the others stay on the shelf.
   const conflicts = isUndo ? [] : sets.filter(([, { why }]) => why === 'conflict');
   const lastLoss = new Map(conflicts.flatMap(([id, set]) => dueFiles(taking, set).map((file) => [unitName(file), id])));
   for (const [id, set] of isUndo ? sets.toReversed() : sets) {
@@ -62,7 +62,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
       for (const path of shownPaths(files)) report.held.add(path);
       continue;
     }
-    // A write that a crash has cut off is taken back first.
+    // First roll back any write that a crash has interrupted.
     await store.endpoint.finish();
     const scanned = await store.scanner.scan(request.scan, 'thorough');
     if (!scanned.ok) return scanned;
@@ -225,7 +225,7 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
   reportLeft(taking, states, untaken, failed);
 }
 
-/** Writes a content from the shelf to a new file. It may be kept as its difference to the file at `path`. */
+/** Copies a content from the shelf to the new file `to`. The shelf may have only its difference to `path`. */
 async function copyKept(store: ProjectStore, path: string, hash: string, to: string): Promise<boolean> {
   const { contents, endpoint } = store;
   if (contents.copyTo(hash, to)) return true;
@@ -235,7 +235,7 @@ async function copyKept(store: ProjectStore, path: string, hash: string, to: str
   });
 }
 
-/** Here wins every conflict. A path is `stuck` if it would not get what is wanted, not even by a merge. */
+/** The version here wins every conflict. A path is `stuck` if the wanted change can't be made, even by a merge. */
 async function reconcileAndMerge(
   { store, isUndo }: TakeContext,
   states: States,

@@ -3,13 +3,13 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
-/** How a package manager's folders, which are not sent, are made at the executor. Paths are bytes as in TreePath. */
+/** How an executor installs a package manager's folders when they are not sent. Paths are bytes as in TreePath. */
 export interface DependencyRecipe {
   /** The package manager. The executor needs it, and installs again when its version changes. */
   readonly tool: string;
   /** The program that the tool runs on, whose version matters too; null if there is none. */
   readonly runtime: string | null;
-  /** The folders that the tool makes, by the last parts of their paths. */
+  /** The folders (with `makesFiles`, the files) that the tool makes, by the last parts of their paths. */
   readonly makes: readonly string[];
   /** The folder's name is a common one, so it counts as dependencies only if a lockfile lies beside it. */
   readonly onlyBesideLock?: true;
@@ -34,9 +34,9 @@ export interface DependencyRecipe {
   readonly header?: string;
   /** A file that lists what was installed, if more than `inputs` decides that. A new list means a new install. */
   readonly list?: string;
-  /** The folder may also come from a build, so a command may run without it if there is no lockfile. */
+  /** The folder may be build output, so a job is not refused if no lockfile says how to make the folder. */
   readonly isProduct?: true;
-  /** Pattern of .gitignore(5) for projects without git. With a slash in front it holds only beside a lockfile. */
+  /** What a project without git ignores, as a .gitignore pattern. With a leading slash, only beside a lockfile. */
   readonly leftOut?: string;
 }
 
@@ -49,7 +49,7 @@ const JAVASCRIPT = {
 } as const;
 const YARN = { ...JAVASCRIPT, tool: 'yarn', locks: ['yarn.lock'], installs: ['', 'install'] } as const;
 const YARN_2 = { ...YARN, inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'], run: 'yarn install --immutable' };
-/** The project's imports decide what is in `vendor`, too, so its list is compared. */
+/** The project's imports also decide what is in `vendor`, so a change of its `modules.txt` causes a new install. */
 const GO = { tool: 'go', runtime: null, makes: ['vendor'], copy: 'works', list: 'modules.txt' } as const;
 /** A virtual environment of Python holds its own absolute path. */
 const PYTHON = { runtime: 'python3', makes: ['.venv'], copy: 'is removed', leftOut: '.venv/' } as const;
@@ -252,6 +252,7 @@ export function isMadeFile(path: string): boolean {
   return FOLDER_NAMES.has(nameOf(path)) && makersOf(path).some(({ makesFiles }) => makesFiles);
 }
 
+/** The recipes that can make this path, judged by its name alone. */
 export function makersOf(path: string): readonly DependencyRecipe[] {
   return RECIPES.filter((recipe) => madePart(recipe, path) !== undefined);
 }
@@ -260,7 +261,7 @@ export function madePart({ makes }: DependencyRecipe, path: string): string | un
   return makes.find((part) => path === part || path.endsWith(`/${part}`));
 }
 
-/** The recipe to which a step belongs. For a project's own command, its tool decides. */
+/** Finds the recipe of an install step. For a command from the project's settings, the tool that it runs decides. */
 export function recipeOf({ tool, makes }: Pick<PrepareStep, 'tool' | 'makes'>): DependencyRecipe | undefined {
   const own = RECIPES.filter((recipe) => recipe.tool === tool);
   // Recipes whose result works at one path only come later in the table, and one of them decides for the whole step.
@@ -273,7 +274,7 @@ const LEFT_OUT_ANYWHERE = new Set(
   RECIPES.flatMap(({ leftOut }) => (leftOut?.startsWith('/') === false ? leftOut : [])),
 );
 
-/** What counts as ignored in a project without git. `!NAME/` in a `.meshworkignore` overrides it. */
+/** What a project without git ignores, and (below) excludes. `!NAME/` in a `.meshworkignore` overrides it. */
 export const PLAIN_IGNORED = [...LEFT_OUT_ANYWHERE, ...OTHER_CACHE_PATTERNS, ''].join('\n');
 export const PLAIN_EXCLUDES = [...SELF_CHECKING_PATTERNS, ...OTHERS_LEFT_OUT, ''].join('\n');
 

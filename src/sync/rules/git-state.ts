@@ -3,7 +3,7 @@ import { allowedValues, describesDisk } from '../../protocol/sync/git-config.ts'
 import { foldersAbove } from './round/path-states.ts';
 
 /**
- * The pure rules for syncing git work on states: all of a repository but its objects, as a map of byte strings.
+ * The pure rules for syncing git. A `GitState` is all of a repository but its objects, as a map of byte strings:
  * - `HEAD` and `refs/…`: an object, or `ref: refs/…`
  * - `index:PATH`: `MODE OBJECT STAGE FLAGS` for each stage, joined by commas. The flags are `a` (assume-unchanged),
  *   `s` (skip-worktree) and `i` (intent-to-add)
@@ -31,7 +31,7 @@ export const NO_STATE: GitState = new Map();
 const OTHER_HEADS = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD'];
 const MERGE_FILES = [...OTHER_HEADS, 'MERGE_MSG', 'MERGE_MODE', 'MERGE_AUTOSTASH', 'SQUASH_MSG'];
 export const OWN_FILES = [...MERGE_FILES, 'ORIG_HEAD', 'FETCH_HEAD', 'info/sparse-checkout'];
-/** Linked work trees share these. */
+/** All work trees of a repository share these files, while each has its own copy of `OWN_FILES`. */
 export const SHARED_FILES = ['shallow', 'info/exclude', 'info/attributes'];
 const GIT_FILES: ReadonlySet<string> = new Set([...OWN_FILES, ...SHARED_FILES].map((name) => FILE + name));
 export const GIT_FILE_BYTES_MAX = 4 * 1024 * 1024;
@@ -43,7 +43,7 @@ const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
 /** See git-check-ref-format(1). */
 // oxlint-disable-next-line no-control-regex -- that is what must not be there
 const WRONG_IN_REF = /[\0-\x20\x7f~^:?*[\\]|\.\.|@\{|\/[./]|\.lock(?:\/|$)|[./]$/;
-/** These describe the repository's form or its files, or let git go without objects. */
+/** Settings that never come home: they describe the repository's format or disk, or allow missing objects. */
 const SETTING_OF_HERE =
   /^config:(?:core\.(?:filemode|symlinks|bare|repositoryformatversion)|extensions\..*|remote\..*\.(?:promisor|partialclonefilter))$/s;
 
@@ -77,7 +77,7 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
   return changed;
 }
 
-/** Whether a key travels only outwards. What a job makes of such a key stays in its tree. */
+/** Whether a key is only sent from the origin to the tree. A job's change to such a key stays in the tree. */
 export const onlyGoesThere = (key: string): boolean =>
   isRef(key) ? !REF_THAT_COMES_HOME.test(key) : key === 'excludes' || SETTING_OF_HERE.test(key);
 
@@ -159,13 +159,13 @@ export function isEmpty(state: GitState): boolean {
   return tipsOf(state).length === 0;
 }
 
-/** Returns null if HEAD is detached. */
+/** Returns the ref of the branch that is checked out, or null if HEAD is detached. */
 export function branchOf(state: GitState): string | null {
   const head = state.get('HEAD') ?? '';
   return head.startsWith(SYMBOLIC) ? head.slice(SYMBOLIC.length) : null;
 }
 
-/** Returns null on a branch that has no commit yet. */
+/** Returns the commit that HEAD points to, or null on a branch that has no commit yet. */
 export function commitOf(state: GitState): string | null {
   const value = state.get(branchOf(state) ?? 'HEAD');
   return value === undefined || value.startsWith(SYMBOLIC) ? null : value;
@@ -192,6 +192,7 @@ export interface GitStates {
   readonly there: GitState;
 }
 
+/** Whether a key is HEAD, the stash or a local branch. */
 export const isOfHistory = (key: string): boolean => key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES);
 
 /** Whether the endpoints work on different branches, so that the node's files don't belong in the folder here. */
@@ -209,11 +210,12 @@ export function withoutUncommitted({ agreed, there }: GitStates, lastCommit: Git
   );
 }
 
+/** Refs of the node that can't keep their names here. `keepApart` stores them under other names. */
 type Aside = [ref: string, value: string][];
 
 interface Reconciling extends GitStates {
   readonly nodeName: string;
-  /** HEAD, the index and a merge under way stay as they are here. */
+  /** The endpoints are on different branches, so HEAD, the index and a merge under way stay as they are here. */
   readonly isOnOtherBranch: boolean;
   /** These branches must not move, since a work tree here has them checked out. */
   readonly taken: ReadonlySet<string>;
@@ -224,7 +226,7 @@ interface Reconciling extends GitStates {
   notify(notice: string): void;
 }
 
-/** Decides what changes here, so that both sides can have the same state. */
+/** Merges the node's changes of git's state with those here. Returns the delta to apply to the repository here. */
 export async function reconcileGit(given: Reconciling): Promise<GitDelta> {
   const { agreed, here, there, isOnOtherBranch } = given;
   const decided = new Map<string, string | null>();
@@ -271,7 +273,7 @@ async function decide(given: Reconciling, key: string, theirs: string | null, as
   return joined ?? mine;
 }
 
-/** A stash that one side dropped is gone. New ones of both sides stay, the node's on top. */
+/** Merges the stash lists. A stash that either side dropped is removed. New ones are kept, the node's on top. */
 export function mergedStashes(agreed: string | null, here: string | null, there: string | null): string | null {
   const [old, mine, theirs] = [agreed, here, there].map((text) => new Set(linesOf(text).map(firstWord)));
   const kept = linesOf(here).filter((line) => theirs?.has(firstWord(line)) || !old?.has(firstWord(line)));

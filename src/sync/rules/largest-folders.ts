@@ -24,7 +24,7 @@ export function largestFolders(files: Iterable<Weighed>): Weighed[] {
     const weight: number = parts.reduce((rest, part) => rest - part.weight, largest.weight);
     const own = weight > 0 ? [{ path: largest.path, weight, below: new Map() }] : [];
     const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...parts, ...own];
-    // A folder of many small parts says more by its own name.
+    // Stop splitting when the list gets long: one folder's name says more than its many small subfolders.
     if (largest !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
     shown = next.toSorted((one, other) => other.weight - one.weight || (one.path < other.path ? -1 : 1));
     largest = shown.find(({ below }) => below.size > 0);

@@ -35,7 +35,7 @@ export function isMachineCode(head: string): boolean {
 const BUILD_STATE =
   /(?:^|\/)(?:CMakeCache\.txt|\.ninja_(?:log|deps)|config\.(?:status|cache)|\.rustc_info\.json|meson-private\/coredata\.dat|\.sconsign\.dblite|c4che\/_cache\.py|XCBuildData\/build\.db|project\.assets\.json)$/;
 
-/** The first lines of makefiles and scripts that CMake and configure write. They may lie singly among the sources. */
+/** The first lines of makefiles and scripts that CMake and configure generate. These may lie among the sources. */
 const GENERATED =
   /^(?:# CMAKE generated file|# CMake generated Testfile|# Install script for directory: |(?:#.*\n){0,3}#.* Generated from \S+ by configure\.)/;
 

@@ -1,3 +1,4 @@
+// Rules for products (ignored files) that a job left on its node, so that only that node has their newest version.
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { isCacheName } from './tool-caches.ts';
@@ -6,7 +7,7 @@ import { isCacheName } from './tool-caches.ts';
 const PASSING_FILE = /^\.|~$|\.(?:log|tmp|temp|bak|swp|pid|cache|tsbuildinfo)(?:\.\d+)?$/i;
 const PASSING_FOLDERS: ReadonlySet<string> = new Set(['log', 'logs', 'tmp', 'temp', '.nyc_output', '.idea', '.vscode']);
 
-/** Whether products that stayed on a node make automatic routing send the next jobs there. Logs and caches don't. */
+/** Whether a product that stayed on a node ties the project's next jobs to that node. Logs and caches don't. */
 export function bindsProject({ path, files }: LeftThere): boolean {
   const name = nameOf(path);
   if (PASSING_FOLDERS.has(name.toLowerCase()) || isCacheName(name)) return false;

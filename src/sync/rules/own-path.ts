@@ -1,11 +1,11 @@
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
-/** The rules for showing a project at its origin's path on an executor. These system folders are never covered. */
+/** An executor shows a tree at its project's own path (the origin's), but never on top of these system folders. */
 const SYSTEM = /^\/(?:bin|boot|dev|etc|lib(?:32|64|x32)?|proc|run|sbin|sys|usr)(?:\/|$)/;
 /** Folders that hold the folders of users and services. None of them is a project. */
 const SHARED = new Set(['/', '/home', '/media', '/mnt', '/opt', '/root', '/srv', '/tmp', '/var', '/Users', '/Volumes']);
 const SYSTEM_OF_VAR = /^\/var\/(?:(?:cache|lib|lock|log|mail|run|spool)(?:\/|$)|tmp\/?$)/;
 
-/** Why this node can't show a project at its own path; null if it can. `kept`: folders that must stay visible. */
+/** Returns why this node can't show a project at `path`, or null if it can. The `kept` folders must stay visible. */
 export function whyNotShown(path: string, kept: readonly string[]): string | null {
   const hasDots = path.split('/').some((part) => part === '.' || part === '..');
   if (!path.startsWith('/') || path.includes('\0') || hasDots) return 'its path is not absolute';
@@ -36,7 +36,7 @@ export function shownFolders(
 /** Folders where programs and libraries have the same place on every machine. */
 const PROGRAMS = /^\/(?:bin|lib\w*|opt|sbin|usr)\//;
 
-/** Whether an absolute link (bytes) works on other nodes, too: it leads to programs, or into the project at `root`. */
+/** Whether a symbolic link's absolute target (bytes) works on other nodes: it is in PROGRAMS, or in the project. */
 export const meansTheSame = (target: string, root: string): boolean =>
   !target.split('/').includes('..') && (PROGRAMS.test(target) || target === root || target.startsWith(`${root}/`));
 
@@ -44,7 +44,7 @@ export const meansTheSame = (target: string, root: string): boolean =>
 const BEFORE = String.raw`(^|[^\w./-]|(?<![\w./-])-[A-Za-z])`;
 const AFTER = String.raw`(?=$|/|[^\w.-])`;
 
-/** Replaces the project's path at its origin by its path here, for systems that can't show it at its own path. */
+/** Replaces the origin's path `root` in a text by the tree's path, for executors that can't provide a view. */
 export function translated(text: string, root: string, tree: string): string {
   if (!text.includes(root)) return text;
   const named = new RegExp(`${BEFORE}${root.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`)}${AFTER}`, 'g');

@@ -1,3 +1,5 @@
+// Compares the packages that an executor has installed (there) with those at the origin (here). It describes the
+// differences to the user, and builds the command that removes those that it can.
 import { namesOf, quoteWord, textOfBytes } from '../../util/index.ts';
 import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-session.ts';
 
@@ -14,7 +16,7 @@ export interface Difference {
   readonly there: InstalledPackage | undefined;
 }
 
-/** Install scripts write what suits their machine, so for their packages only the file count or machine code matters. */
+/** The lenient comparison. Install scripts write per-machine files, so only their count or machine code matters. */
 function isAlike(here: InstalledPackage, there: InstalledPackage): boolean {
   if (here.script === undefined && here.kind !== 'generated') return here.hash === there.hash;
   if (here.is_native || there.is_native) return here.is_native === there.is_native;
@@ -97,8 +99,8 @@ function skippedScripts(here: Packages, there: Packages): string[] {
 }
 
 /**
- * A list of requirements need not pin versions, so those here are taken. A package that it does not name is not
- * fetched: here it may be from another index, and a stranger may own its name in the public one.
+ * Builds the pip command that installs the origin's versions, which requirements need not pin. A package that they
+ * don't name is not fetched: the origin's may be from another index, and a stranger may own its name in the public one.
  */
 function pipLine(environment: string, differences: readonly Difference[]): string | null {
   const wanted = differences.flatMap(({ name, here, there }) => {

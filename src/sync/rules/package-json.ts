@@ -1,9 +1,9 @@
 /** Scripts that package managers run when they install. */
 const INSTALL_SCRIPT = /^(?:pre|post)?(?:install|prepare|prepublish|dependencies)$/;
-/** An install script that runs other scripts of the package. */
+/** Matches an install script that may run other scripts of the package. */
 const RUNS_SCRIPTS = /\b(?:npm|pnpm|yarn|bun|run-[sp]|node --run)\b/;
 
-/** The part of a package.json that affects an install: all but the scripts it does not run. Bad JSON stays whole. */
+/** Drops from a package.json the scripts that no install runs, so that editing them causes none. Bad JSON is kept. */
 export function installPartOf(text: string): string {
   try {
     const { scripts, ...rest } = JSON.parse(text) as { readonly scripts?: Readonly<Record<string, unknown>> };

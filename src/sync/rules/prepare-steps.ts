@@ -1,3 +1,4 @@
+// Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a project's dependencies.
 import { err, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { PREPARE_INPUTS_MAX, PREPARE_STEPS_MAX, type PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { type Typed, walkCommand } from '../../commands/rules/command-walk.ts';
@@ -19,7 +20,7 @@ export interface DependencyFacts {
 
 /** `[prepare]` of .meshwork.toml, with paths as bytes. */
 export interface PrepareSettings {
-  /** With null the lockfiles decide, and with false nothing is prepared. */
+  /** The shell lines that install the dependencies. With null the lockfiles decide; with false nothing is run. */
   readonly run: readonly string[] | false | null;
   readonly inputs: readonly string[];
   readonly makes: readonly string[];
@@ -32,7 +33,7 @@ export interface PrepareRefusal {
 
 const SHOWN_FOLDERS_MAX = 5;
 
-/** Plans the steps that make the dependencies: that of the settings, else one per install, outer folders first. */
+/** Returns the step from `[prepare] run` if that is set, and otherwise one step per install, outer folders first. */
 export function prepareSteps(
   facts: DependencyFacts,
   settings: PrepareSettings,
@@ -101,7 +102,7 @@ function stepFor(folder: string, files: Names, { used, lists }: DependencyFacts)
   }
 }
 
-/** The recipe `used` here, or the first that fits the files beside the lockfile; none if two for JavaScript do. */
+/** Picks the recipe `used` here, else the first that fits `names`. Returns null if several for JavaScript fit. */
 function recipeAmong(
   locked: readonly DependencyRecipe[],
   names: ReadonlySet<string>,

@@ -15,7 +15,7 @@ export interface Installed {
   readonly interpreter: { readonly path: string; readonly name: string } | null;
 }
 
-/** A node of this platform that takes part in rounds. */
+/** A node with the origin's platform, which may be sent dependencies. `isOwnPath`: it sees the origin's paths. */
 export interface Receiver {
   readonly isOwnPath: boolean;
   /** The versions of tools, by their names. */
@@ -25,7 +25,7 @@ export interface Receiver {
   readonly programs: Readonly<Record<string, string>> | null;
 }
 
-/** The most capable receiver. What it can't take, no node can. */
+/** An ideal receiver. If a folder can't be sent to this one, it can't be sent to any node. */
 export const BEST_RECEIVER: Receiver = { isOwnPath: true, toolsHere: {}, toolsThere: {}, programs: null };
 
 /** Which dependencies travel to one node. */
@@ -43,9 +43,11 @@ const NAMES = [...new Set(RECIPES.flatMap(({ makes, makesFiles }) => (makesFiles
 /** Whether a topmost ignored folder holds dependencies, as far as its name tells. */
 export const isNamedAsInstalled = (top: string): boolean => makersOf(top).length > 0 && !isBuildFolder(top);
 
+/** Whether a folder is a virtual environment of Python, judged by its name. */
 export const isEnvironment = (folder: string): boolean => makersOf(folder).some(({ copy }) => copy === 'is removed');
 
 /**
+ * Chooses the dependency folders to send to a node. If one of an install's folders won't work there, none is sent.
  * @param folders all dependencies here, listed or not @param lockfiles as in `DependencyFacts.files`
  * @param receiver is null for a node that gets none
  */
@@ -92,7 +94,7 @@ function unlikeRuntime({ toolsHere, toolsThere }: Receiver, folder: string): str
   return runtimes.find((tool) => !offered(tool).some((version) => compatible(tool, toolsHere[tool] ?? '', version)));
 }
 
-/** Names the install that makes a folder. One install of an npm-style workspace remakes the folders of all packages. */
+/** Returns a key for the install that makes a folder. All packages of an npm-style workspace share one install. */
 function installOf(folder: string, lockfiles: ReadonlySet<string>): string {
   const locks = makersOf(folder).flatMap((recipe) => (recipe.isForAllBelow ? recipe.locks : []));
   for (let at = folder; at !== '';) {
@@ -111,13 +113,13 @@ export function codeFolderOf(directUrl: string): string | undefined {
   return url?.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
-/** The same, if the package is installed as editable. */
+/** Like `codeFolderOf`, but only for a package that is installed as editable. */
 export const editableFolderOf = (directUrl: string): string | undefined =>
   /"editable":\s*true/.test(directUrl) ? codeFolderOf(directUrl) : undefined;
 
 /** pnpm 11 and later install anew before each script, unless this file names the real path of the project. */
 export const PNPM_STATE = 'node_modules/.pnpm-workspace-state-v1.json';
 
-/** pnpm's record names its store. With that of another machine, pnpm would refuse to install; without one it goes on. */
+/** Records of uv and pnpm that must not travel. pnpm's names its store, and a foreign one makes `install` fail. */
 export const isOfOneMachine = (path: string): boolean =>
   isUvRecord(path) || path.endsWith('node_modules/.modules.yaml');

@@ -5,7 +5,7 @@ import type { AttemptKey, LeaseId } from '../../util/index.ts';
 /** `syncing`: a project's files are sent. `preparing`: their dependencies are installed at the executor. */
 export type SyncPhase = 'syncing' | 'preparing';
 
-/** Names an attempt, its slot and its transfer of files. If it could not start, it is tried again with a new lease. */
+/** Identifies an attempt with its slot and file transfer. An attempt that could not start gets a new lease. */
 export interface LeaseKey extends AttemptKey {
   readonly lease: LeaseId;
 }
@@ -18,7 +18,7 @@ export type SyncInput =
   /** `final`: the node is not asked again for this job. A lost link is reported by `link_down` instead. */
   | (LeaseKey & { readonly kind: 'sync_failed'; readonly reason: Reason; readonly final: boolean });
 
-/** News of the project files that are sent for a lease. Ignored if there is no such lease. */
+/** Tells the executor's state machine how the file transfer for a lease goes. Ignored if there is no such lease. */
 export type LeaseInput =
   /** The files are on their way, so the lease lasts for at least `ttlMs` from now. */
   | (LeaseKey & { readonly kind: 'renew'; readonly ttlMs: number })

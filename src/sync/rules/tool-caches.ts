@@ -5,7 +5,7 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
  * travel. All others travel like any product.
  */
 
-/** These check each entry against the files from which it was made, and say nothing of products outside of them. */
+/** Caches that validate each entry against its input files, and record nothing about products outside the cache. */
 const SELF_CHECKING: ReadonlySet<string> = new Set([
   '__pycache__',
   '.eslintcache',
@@ -17,14 +17,14 @@ const SELF_CHECKING: ReadonlySet<string> = new Set([
   'install-state.gz',
   '.DS_Store',
 ]);
-/** These may hold a tool's record of what it has built or tested, or the only copy of a download. */
+/** Caches that may hold a tool's record of what it has built or tested, or the only copy of a download. */
 const OTHERS: ReadonlySet<string> = new Set(['.cache', '.gradle', '.parcel-cache', '.pytest_cache', '.vite']);
 
 /** An ignored cache of this kind is not sent unless an option names it. Vite has a product in `dist/.vite`. */
 export const isSelfChecking = (path: string): boolean =>
   path.endsWith('.pyc') || SELF_CHECKING.has(nameOf(path)) || path.endsWith('node_modules/.vite');
 
-/** Releases before protocol 4 leave out all of these. Two installs do not differ by them. */
+/** Matches both kinds of cache. Releases before protocol 4 send neither, and comparisons of installs skip both. */
 export const isCacheName = (path: string): boolean => isSelfChecking(path) || OTHERS.has(nameOf(path));
 
 export const isToolCache = (path: string): boolean => path.split('/').some(isCacheName);
@@ -45,7 +45,7 @@ export function recordOf(path: string): string | null {
   return found === null ? null : path.slice(0, found.index + found[0].length);
 }
 
-/** pytest's record is about sources, so it holds wherever the products are. */
+/** Whether a record describes products. That of pytest describes sources, so it is valid even without products. */
 export const isAboutProducts = (record: string): boolean => nameOf(record) !== '.pytest_cache';
 
 /** The folders in which tools of any kind keep their records within a folder of dependencies. */

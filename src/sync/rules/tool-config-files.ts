@@ -1,5 +1,5 @@
 /**
- * Decides whether a source with a dot name may configure ("steer") a tool, so that a job's change to it is held back.
+ * Decides whether a dotfile, or a file in a dot folder, may configure ("steer") a tool. Jobs' changes to it are held.
  * No list of such names stays complete, so each is suspected, and classified by its name or content.
  */
 
@@ -23,7 +23,7 @@ const DATA_NAME = /stamp|\.(?:log|[ct]sv|jsonl|ndjson|out|lock|sum|pid|done|d)$/
 const STEERING_LINE =
   /^[ \t]*(?:#!|\[[A-Za-z][^\n]*\][ \t\r]*$|[{(]|--?[a-z]|(?:export |set )?[A-Za-z][\w.-]* ?(?:=|:\s))/m;
 
-/** The path in lower case from its first name that has a dot in front and is not known as harmless; else null. */
+/** Returns the path in lower case, from its first part that begins with a dot and is not HARMLESS; null if none. */
 export function fromDotName(path: string): string | null {
   if (!path.startsWith('.') && !path.includes('/.')) return null;
   const names = path.toLowerCase().split('/');

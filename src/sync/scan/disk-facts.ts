@@ -1,9 +1,10 @@
+// Reads the facts of the file system that scans rely on: whether a file has changed, its exact time, and its identity.
 import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { listNames, lstatOrNull, nativePath, temporaryName } from '../files/byte-files.ts';
 
-/** The bits of a double after its first one. */
+/** The number of fraction bits in a double. It gives the rounding error of `mtimeMs`. */
 const MANTISSA_BITS = 52;
 
 /** The fields of `stat` by which a change of a file or folder is detected. */
@@ -36,9 +37,9 @@ export const inodeOf = (path: string, stat: Stats): string =>
 /** Cached, since a `stat` of /proc counts all processes. */
 let procStat: Stats | null = null;
 
-/** Tells a folder from another that takes its place. The device's number is left out: it may change at a restart. */
+/** An id that tells a folder from a later one at its path. It omits the device number, which a reboot may change. */
 export function identityOf(stat: Stats): string {
-  // Where Linux refuses statx(2), Node.js gives the time of the last change for that of birth, even for /proc.
+  // When Linux refuses statx(2), Node.js reports the ctime as the birth time. Equal times of /proc reveal that.
   const proc = system.hasProc ? (procStat ??= lstatOrNull('/proc')) : null;
   const hasBirth = stat.birthtimeMs > 0 && (proc === null || proc.birthtimeMs !== proc.ctimeMs);
   return hasBirth ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;

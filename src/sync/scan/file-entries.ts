@@ -16,7 +16,7 @@ import { closing } from '../../platform/descriptors.ts';
 import { READ_FLAGS } from '../files/file-content.ts';
 
 const MODE_MASK = 0o777;
-/** The files of packages that may be machine code are these, and those that are executable. */
+/** Among installed dependencies, only files with these extensions and executables are checked for machine code. */
 const LIBRARY = /\.(?:node|so|so\.[\d.]+|dylib|bundle|dll|a|o)$/;
 const EXECUTABLE = 0o111;
 const head = Buffer.alloc(HEAD_BYTES);
@@ -34,25 +34,25 @@ export interface HashedFile {
   readonly readMs?: number;
 }
 
-/** What an entry says besides the facts of the file itself. */
+/** The fields of an entry that don't come from the file's `stat` or hash. */
 type EntryFlags = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
 
 /** Makes the entries of files from the walker's `stat` results and the cached hashes. */
 export class FileEntries {
   readonly entries = new SnapshotMap<Entry>();
-  /** A file has got a second name, which the system does not report for its first one. */
+  /** This scan has found a new hard link. The file watcher does not report that for the file's first path. */
   hasNewLink = false;
   readonly #root: string;
   readonly #all: ReadonlyMap<string, ScannedPath>;
   readonly #memory: HashCache;
-  /** The inodes of the files that have several names. */
+  /** The inodes of the files that have several hard links. */
   readonly #linked = new Map<ScannedPath, string>();
   readonly #ignoredRoots = new Map<string, { readonly files: Set<ScannedPath>; built: ScannedPath | undefined }>();
   readonly #changedRoots = new Set<string>();
   /** The files whose last change was written in place. */
   readonly #rewritten = new Set<string>();
   #noted: string[] = [];
-  /** Hashes of files that were read in the tick of their last change. They hold only until the next scan. */
+  /** Hashes of files read in the clock tick of their last change. A write may have followed, so a scan drops them. */
   readonly #doubted = new Map<string, string>();
   #scanMs = Date.now();
   /** Files that were written in one tick share their time, so its microseconds are found out once. */
@@ -82,11 +82,11 @@ export class FileEntries {
     });
   }
 
-  /** Records a file. @param isInstalled it belongs to dependencies, whose hard links only save room and are ignored */
+  /** Makes a file's entry. @param isInstalled it is a dependency, whose hard links only save room and are ignored */
   see(seen: ScannedPath, stat: Stats, top: string | undefined, isInstalled: boolean): void {
     const { path } = seen;
     const known = this.#memory.get(path);
-    // A new mode or a new link leaves the noted time as it is.
+    // The cached time stays valid after chmod or a new hard link, which change only the ctime.
     const timeUs = known?.mtimeMs === stat.mtimeMs && known.ino === stat.ino ? known.timeUs : this.#timeOf(path, stat);
     const hash = known !== null && isSameStamp(known, stat) ? known.hash : null;
     const inode = stat.nlink > 1 && !isInstalled ? inodeOf(`${this.#root}/${path}`, stat) : undefined;
@@ -127,6 +127,7 @@ export class FileEntries {
     for (const path of this.#rewritten) if (!this.#all.has(path)) this.#rewritten.delete(path);
   }
 
+  /** Caches the hash of a file that a round has just read or written, for later scans. */
   note(path: string, { hash, timeUs, readMs = this.#scanMs }: HashedFile, stat: Stats): void {
     const { mtimeMs, ctimeMs } = stat;
     // If the file's time is older than its reading, any write gives it a new one; only on a disk that stores whole

@@ -6,13 +6,13 @@ import { system } from '../../platform/system/this-system.ts';
 import { below, nameOf } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readByteText } from '../files/byte-files.ts';
 
-/** This is far below the 16,384 reports at which Linux drops further ones. Node.js does not tell when that happens. */
+/** After more events, everything counts as changed. Linux drops events beyond 16,384, and Node.js does not say so. */
 const REPORTS_MAX = 4096;
 /** Linux limits the watches of each user, and editors need some, too. So all projects together take at most half. */
 const WATCHES_MAX = Math.min(131_072, Number(readByteText('/proc/sys/fs/inotify/max_user_watches') ?? Infinity) / 2);
 const IN_GIT = /(?:^|\/)\.git\//;
 
-/** All watches of a thread share one queue, so those of another project can fill it. */
+/** Counted per thread, since all its watches share one event queue, which another project can fill. */
 let reportsOfThread = 0;
 let watchesOfThread = 0;
 
@@ -30,7 +30,7 @@ export class FolderWatch {
 
   /**
    * Watches a folder. Call it before the folder is listed.
-   * @param isNew another folder may have taken its place @returns true if a new watch began
+   * @param isNew the folder may have been replaced, so its watch is renewed @returns true if a new watch began
    */
   add(folder: string, isNew: boolean): boolean {
     const recursive = system.watchesRecursively;
@@ -56,13 +56,13 @@ export class FolderWatch {
     this.#watchers.get(folder)?.close();
     if (!this.#watchers.delete(folder)) return;
     watchesOfThread -= 1;
-    // The end of a watch takes a place in the queue.
+    // Removing a watch also puts an event into the queue.
     reportsOfThread += 1;
   }
 
-  /** The paths at or below which something has changed since the last call. If reports may be missing, that is ''. */
+  /** Returns the paths at or below which something changed since the last call; '' (the root) if events may be lost. */
   async take(): Promise<ReadonlySet<string>> {
-    // The event loop reads the queue between two such moments.
+    // Between two `setImmediate` callbacks the event loop polls for I/O, which delivers the pending events.
     await setImmediate();
     await setImmediate();
     const reported = this.#reported;

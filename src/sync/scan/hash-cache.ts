@@ -4,7 +4,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Stamp } from './disk-facts.ts';
 
-/** Outdated rows, and rows of files that are gone, are dropped once there are this many more of them than of others. */
+/** The log is compacted when its outdated rows, or those of deleted files, outnumber the others by this many. */
 const OUTDATED_MIN = 1024;
 const ROWS_PER_BLOCK_MAX = 1024;
 const NUMBERS_PER_ROW = 6;

@@ -29,7 +29,7 @@ import { isTracked, PathSet, type Repository, type Scope, tracksBelow } from './
 export const IGNORE_FILE = '.meshworkignore';
 /** What macOS leaves in folders that it shows, and beside files on disks of other systems. */
 const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
-/** pnpm makes its store in a project that is a mount of its own, as a tree is in its view. No ignore file expects that. */
+/** pnpm puts its store into a project that is a mount point, as a tree is in its view. Ignore files don't list it. */
 const PNPM_STORE = '.pnpm-store';
 const LOCKS_WITH_EXCLUDES = [...new Set(RECIPES.flatMap(({ locks }) => locks))].filter(excludesBeside);
 const NO_RULES: OwnRules = { names: [], gitignore: '', meshworkignore: '', repository: null, fault: null };
@@ -37,7 +37,7 @@ const NO_RULES: OwnRules = { names: [], gitignore: '', meshworkignore: '', repos
 /** What the rules say about a path. */
 export interface Verdict {
   readonly excluded: ExclusionReason | null;
-  /** The topmost ignored folder above the path, or the path itself if that alone is ignored. It is null for a source. */
+  /** The topmost ignored folder above the path, or the path itself if only that is ignored. Null for a source. */
   readonly top: string | null;
   /** This is like `top`, but it is also set for what travels as a source although git ignores it. */
   readonly ignored: string | null;
@@ -97,7 +97,7 @@ export const patternsOf = (lines: readonly string[]): Patterns | null =>
  * the user's decisions, including options, `.meshworkignore`, git's index, and git's ignore files.
  */
 export class PathClassifier {
-  /** The scope in which the root lies. */
+  /** The initial scope, outside the root folder, in which no ignore file applies yet. */
   readonly outermost: Scope = {
     request: Symbol('request'),
     isAboveParts: true,
@@ -122,10 +122,10 @@ export class PathClassifier {
   readonly #sent: PathSet;
   readonly #outputs: OutputGlobs;
   readonly #prepared: ReadonlySet<string>;
-  /** Null: all dependencies are listed. */
+  /** The names of the dependency folders whose files are listed. Null, as at the origin, means all of them. */
   readonly #installed: readonly string[] | null;
 
-  /** @param asked is absent for the user's own folder */
+  /** @param asked is given for a tree on an executor, and absent for the user's own folder */
   constructor(root: string, rules: ClassifierRules, asked?: Asked) {
     this.rules = rules;
     this.#root = root;
@@ -143,12 +143,12 @@ export class PathClassifier {
     return this.rules.parts.find((part) => part.folder === folder)?.kind;
   }
 
-  /** This is asked for every tracked file, and mostly there is no rule that could leave one out. */
+  /** Whether a rule excludes a file that git tracks. It runs for every such file, so the cheap test comes first. */
   leavesOutTracked(scope: Scope, path: string): boolean {
     return (this.#exclude !== null || scope.meshworkignore !== null) && this.file(scope, path, false).excluded !== null;
   }
 
-  /** Whether a repository stays behind. Git's own ignore files don't apply to `.git`. */
+  /** Whether the rules keep this `.git` from being synced. Git's own ignore files don't apply to `.git`. */
   leavesOutGit(scope: Scope, dotGit: string): boolean {
     if (this.#whyExcluded(scope, dotGit, true) !== null) return true;
     return scope.meshworkignore?.match(dotGit, true) === true && !this.#isIncluded(scope, dotGit, true);
@@ -220,7 +220,7 @@ export class PathClassifier {
     return { excluded, top, ignored, isDependency, isEntered, mayInclude, isSent, isInstalled, overrules };
   }
 
-  /** Classifies a folder again by its contents, and makes the scope within it. @param before that of the last scan */
+  /** Reclassifies a folder by its contents, and makes its inner scope. @param before its scope in the last scan */
   enter(
     scope: Scope,
     path: string,
@@ -262,7 +262,7 @@ export class PathClassifier {
     return find;
   }
 
-  /** What a folder's own content shows: that git ignores all of it, or that a tool has marked it as its own. */
+  /** Detects from a folder's contents that git ignores all of it, or that a tool's marker file lies in it. */
   #shownBy(inner: Scope, path: string, { names, gitignore, repository }: OwnRules): 'ignored' | ExclusionReason | null {
     if (inner.repository === null) {
       const mark = MADE_FOLDER_MARKS.find((name) => names.includes(name));
@@ -309,7 +309,7 @@ export class PathClassifier {
     return scope.mayInclude && this.#includes.some((patterns) => patterns.match(path, isFolder));
   }
 
-  /** Dependencies are searched only for patterns that begin with their path, and only sources for bare names. */
+  /** Whether an include pattern may match below. In dependencies it must name their path; a bare name finds sources. */
   #mayIncludeBelow(folder: string, holdsSources: boolean): boolean {
     return [...this.rules.include, ...this.rules.asIs].some((pattern) => {
       const plain = pattern.replace(/^\//, '');
@@ -335,7 +335,7 @@ export class PathClassifier {
 const isMadeAgain = (excluded: ExclusionReason | null): boolean => excluded === 'dependency' || excluded === 'cache';
 const mayBeOutput = (excluded: ExclusionReason | null): boolean => isMadeAgain(excluded) || excluded === 'ignore_file';
 
-/** Within dependencies only patterns count that name their folder: `dist/` or `*.md` would break packages. */
+/** Whether the patterns exclude a path. In dependencies they must name that folder: `dist/` would break packages. */
 function leavesOut(patterns: Patterns | null, scope: Scope, path: string, isFolder: boolean): boolean {
   const { isInstalled, ignored } = scope;
   if (patterns?.match(path, isFolder) !== true) return false;

@@ -29,7 +29,7 @@ export class PathSet {
   }
 }
 
-/** A folder at which git's rules start afresh. The object is reused as long as nothing in it changes. */
+/** What a scan knows of one repository. Outer ignore rules end here. The object is reused while it is unchanged. */
 export interface Repository {
   readonly folder: string;
   /** Patterns that hold besides the .gitignore files, which win over them. */
@@ -40,7 +40,7 @@ export interface Repository {
   /** It has a `.git` that rounds can sync. */
   readonly syncsGit: boolean;
   readonly notices: readonly string[];
-  /** These notices are the same for every job. */
+  /** Notices that are the same for every job, such as that git's filters are in use. */
   readonly recurring: readonly string[];
 }
 

@@ -1,3 +1,4 @@
+// Finds the project that a command's directory belongs to, and refuses folders that must never be synced whole.
 import { createHash } from 'node:crypto';
 import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
@@ -9,7 +10,7 @@ const KEY_CHARS = 32;
 const FIRST_PERSON_UID = 1000;
 const NO_LOGIN = /\/(nologin|false|sync)$/;
 
-/** `/` and all home directories are never projects: many people keep a repository for their settings right there. */
+/** Lists `/` and all home directories. They are never projects, though many people keep a dotfiles repository there. */
 export function homeFolders(more: readonly string[]): ReadonlySet<string> {
   // passwd(5): name:password:uid:gid:gecos:home:shell. An empty shell means /bin/sh.
   const accounts = textOfBytes(readByteText('/etc/passwd') ?? '')
@@ -99,7 +100,7 @@ function isGitTop(folder: string): boolean {
   return readByteText(dotGit)?.startsWith('gitdir:') === true;
 }
 
-/** It is also null for a path that isn't UTF-8, since roots are handled as text. */
+/** Resolves symbolic links. Returns null if that fails or the result isn't UTF-8, since roots are handled as text. */
 function realpathOrNull(path: string): string | null {
   const bytes = resolveLinks(bytesOfText(path));
   return bytes !== null && isUtf8(bytes) ? textOfBytes(bytes) : null;

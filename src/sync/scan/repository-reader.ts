@@ -20,7 +20,7 @@ import { SettingsFiles } from '../repository/state-reader.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
 import { NO_GIT, PathSet, type Repository } from './path-set.ts';
 
-/** If git could not be asked, it is tried again after this time. One that hangs costs a minute each time. */
+/** If running git failed, it is retried only after this time, since a git that hangs costs a minute each time. */
 const RETRY_MS = 300_000;
 const TRUE = /^(?:true|yes|on|1)$/i;
 
@@ -66,7 +66,7 @@ interface Settings {
   readonly all: readonly GitSetting[];
   /** The file with the user's own ignore patterns. */
   readonly excludesFile: string;
-  /** Why git could not be asked for them; else null. */
+  /** Why `git config` failed, so that the settings were parsed from the files instead; null if it worked. */
   readonly failure: string | null;
   readonly inputs: InputStamps;
 }
@@ -138,7 +138,7 @@ export class RepositoryReader {
     return this.#keep({ excludes, foldsCase, syncsGit, notices, recurring }, fromRoot);
   }
 
-  /** Returns the last repository again if it is equal. Git rewrites its index often without a change of its paths. */
+  /** Reuses the previous object if nothing differs. Git often rewrites its index without changing any path in it. */
   #keep(found: Partial<Repository>, paths: readonly string[] = []): Repository {
     const next = { ...NO_GIT, folder: this.#folder, ...found };
     const last = this.#last;
@@ -160,7 +160,7 @@ function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
 const valueOf = (settings: readonly GitSetting[], wanted: string): string | undefined =>
   settings.findLast(({ key }) => key.toLowerCase() === wanted)?.value;
 
-/** Asks git, which alone knows which conditional includes hold. The files only tell when to ask again. */
+/** Runs `git config`, since only git knows which conditional includes apply. The files tell when to rerun it. */
 async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
   const { top, places } = tree;
   const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
@@ -181,7 +181,7 @@ async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
 /** An ignore file that holds from the folder `depth` names below the top of the work tree. */
 type OuterIgnoreFile = readonly [depth: number, text: string];
 
-/** The weakest come first: the user's own patterns, info/exclude, and .gitignore files above the folder. */
+/** Reads, by rising precedence, the user's global patterns, info/exclude, and .gitignore files above the folder. */
 function outerIgnoreFiles({ tree, excludesFile }: Settings, inputs: InputStamps): OuterIgnoreFile[] {
   const { top, places, names } = tree;
   const atTop = [excludesFile, `${places.shared}/info/exclude`];

@@ -5,8 +5,8 @@ import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 /**
  * How far a scan trusts the file watcher. `thorough` checks every file. `watched` checks only what the watcher has
  * reported since the last scan, on systems that report at once; elsewhere it is thorough. `hinted` also trusts reports
- * that may come late, as on macOS. Installed dependencies are many and seldom change, so for them each depth trusts as
- * much as the next one.
+ * that may come late, as on macOS. Installed dependencies are many and seldom change, so they are scanned one level
+ * less strictly: `thorough` acts like `watched` for them, and `watched` like `hinted`.
  */
 export type ScanDepth = 'thorough' | 'watched' | 'hinted';
 

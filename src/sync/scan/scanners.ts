@@ -26,7 +26,7 @@ import { type ScanRules, type Walked, Walker } from './walker.ts';
 /** File watchers miss some changes. So a thorough scan is repeated after this many times its own duration. */
 const TRUSTED_FOR_DURATIONS = 100;
 const TRUSTED_MS_MIN = 5000;
-/** The same for installed dependencies. */
+/** Installed dependencies are checked in full again after this time, whatever the file watcher reports. */
 const INSTALLED_TRUSTED_MS = 10 * 60_000;
 
 export interface RulesThere extends Asked {
@@ -41,7 +41,7 @@ interface ScannerOptions {
   readonly memory: string;
 }
 
-/** Calls `make` only if an argument differs from that of the last call. */
+/** Memoizes the last call: `make` runs again only if an argument has changed. */
 function lastOf<A extends readonly unknown[], R>(make: (...args: A) => R, isSame = Object.is): (...args: A) => R {
   let last: { readonly args: A; readonly result: R } | null = null;
   return (...args) => {
@@ -57,8 +57,8 @@ type ScopeIn = (folder: string) => Scope;
 type Scanned<Seen> = Result<Seen, ScanRefusal>;
 
 /**
- * Scans one folder repeatedly, and caches the hashes of its files across restarts of the daemon.
- * The scanner of both endpoints. It decides how far to trust the file watcher, and has the `Walker` list the folder.
+ * Scans one folder repeatedly, a project or a tree, and caches the hashes of its files across restarts of the daemon.
+ * It decides how far to trust the file watcher, and lets the `Walker` list the folder.
  */
 export class Scanner<Rules, Seen extends Scan> {
   readonly #root: string;
@@ -113,7 +113,7 @@ export class Scanner<Rules, Seen extends Scan> {
     this.#walker.files.flush();
   }
 
-  /** Ends the watching. The next scan is thorough. */
+  /** Stops the file watcher. The next scan then checks every file. */
   rest(): void {
     this.#watch?.end();
     this.#watch = null;

@@ -22,7 +22,7 @@ const INTERPRETER = /(?:^\/bin|\/node_gyp_bins)\/(?:python|pypy|graalpy)[^/]*$/;
 /** The files by which Python finds code that is installed as editable. */
 const LEADS_TO_CODE = /\/site-packages\/(?:[^/]+\.pth|[^/]+\.dist-info\/direct_url\.json)$/;
 
-/** What a notice may have to say about a path. `decided`: it is tracked, so git's version travels despite the decision. */
+/** Why a path may need a notice. `decided`: the user decided on a tracked file, but git's copy travels anyway. */
 export type Remark =
   | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
   | { readonly notice: string; readonly isOutward?: true };
@@ -48,7 +48,7 @@ export class SecretFilter {
     this.#asIs = patternsOf(ship.ignored.map(bytesOfText));
   }
 
-  /** @param target is null unless the path is a link */
+  /** Decides whether a file or link that the ignore rules classified is sent. @param target is null unless a link */
   check(scope: Scope, path: string, verdict: Verdict, target: string | null): Outcome {
     const outcome = this.#checkSecret(scope, path, verdict);
     if (outcome.excluded !== null) return outcome;
@@ -91,7 +91,7 @@ export class SecretFilter {
         ? { excluded: 'secret', top: null, remark: 'decided' }
         : { ...verdict, remark: 'decided' };
     }
-    // Packages bring keys for their tests and certificates. A person's own settings lie at the top, as `pip.conf` does.
+    // Packages ship test keys and certificates, which are no secrets. A user's settings (`pip.conf`) lie at the top.
     const isOfPackage = scope.isInstalled && folderOf(path) !== scope.ignored && !mayHoldLogin(path);
     if (own === null && decision !== 'skip' && isOfPackage) return verdict;
     if (own === null && !this.#isSecret(path, verdict.ignored !== null)) return verdict;

@@ -62,7 +62,7 @@ export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): 
   return { lockfiles: lockfiles.toSorted(), buildTree: bound.toSorted()[0] ?? null };
 }
 
-/** The tracked paths that the executor needs to know of, and the notices about git that hold for every job. */
+/** Lists the tracked paths that the executor would not take for sources, and the git notices for every job. */
 function trackedIn(classifier: PathClassifier, repositories: readonly Repository[], scopes: Scopes) {
   const scopeIn = classifier.scopeFinder(scopes);
   const tracked: string[] = [];

@@ -68,13 +68,13 @@ export interface Walked {
   readonly scopes: ReadonlyMap<string, Scope>;
 }
 
-/** Why an ignored folder is left out as a whole. `holds` checks whether that is still so. */
+/** Why an ignored folder is left out as a whole. `holds` checks whether that reason still applies. */
 interface Fault {
   readonly reason: 'unreadable' | 'too_many';
   readonly holds: () => boolean;
 }
 
-/** There is one of these for each file, so it holds nothing that can be derived. */
+/** What the walker remembers of one path. There is one for each file, so it stores nothing that can be derived. */
 interface Item extends ScannedPath {
   /** The scope in which the item was classified; null if it has to be classified again. */
   scope: Scope | null;
@@ -89,7 +89,7 @@ interface Folder {
   children: readonly Item[];
   ignoredFiles: number;
   inner: Scope | null;
-  /** The fault may be gone if anything in `around` has changed. */
+  /** Why the folder is left out whole. It is tried again after `untilMs`, or when anything in `around` changes. */
   fault: (Fault & { readonly around: object; readonly untilMs: number }) | null;
 }
 
@@ -97,7 +97,7 @@ interface Folder {
 interface Inherited {
   /** Paths that the file watcher did not report count as unchanged. */
   readonly trusts: boolean;
-  /** This folder or one above it was reported, so its watch may belong to another folder. */
+  /** The watcher reported this folder or one above it, so it may have been replaced, and needs a new watch. */
   readonly isReported: boolean;
   /** The count of files in the topmost ignored folder; null outside of one. */
   readonly tally: { files: number; fault: Fault | null } | null;
@@ -208,7 +208,7 @@ export class Walker {
   async #seeFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
     const { path } = item;
     const isLockedByRound = this.#lockedByRounds.all.has(path);
-    // The user has opened the folder, so a later lock is the user's own.
+    // The user has unlocked the folder. If it is locked again later, the user did that, and not a round.
     if (isLockedByRound && !isLocked(stat, OWNER_READS) && !isUnlockedForNow(stat)) this.noteFolder(path, OWNER_READS);
     const mustUnlock = (walk.secretFilter === null || isLockedByRound) && isLocked(stat, OWNER_READS);
     const relock = mustUnlock ? unlock(this.#nativeOf(item), stat, OWNER_READS) : null;
@@ -310,7 +310,7 @@ export class Walker {
     }
   }
 
-  /** @returns the stat of a folder, which is left to the caller */
+  /** Checks an item and updates its entry. For a folder it only returns the stat, and the caller descends. */
   #seeUnlessFolder(walk: Walk, item: Item, scope: Scope, inherited: Inherited): Stats | null {
     try {
       const stat = this.#touch(item, freshStat);
@@ -367,6 +367,7 @@ export class Walker {
     if (item.path !== '') this.files.set(item, excluded === null ? entry : null);
   }
 
+  /** Records whether the item is excluded, and the remark from which notices about it are made. */
   #settle(item: Item, { excluded, remark }: Outcome, isDependency = false): void {
     item.excluded = excluded;
     this.#remarks.set(item.path, isDependency ? 'dependency' : (remark ?? null));
@@ -376,7 +377,7 @@ export class Walker {
     return nativePath(path === '' ? this.#root : `${this.#root}/${path}`);
   }
 
-  /** Makes a call that hangs if the item is a dead mount. */
+  /** Makes a file system call, and notes the path first, so that the daemon can name it if a dead mount hangs. */
   #touch<T>({ path }: Item, call: (native: string | Buffer) => T): T {
     const whole = path === '' ? this.#root : `${this.#root}/${path}`;
     return workspaceTrail.touching(whole, () => call(nativePath(whole)));

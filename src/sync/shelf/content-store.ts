@@ -15,7 +15,7 @@ const PACK_BYTES_MAX = 32 * MIB;
 /** Beyond this size of all packs, texts that might only serve a merge are not kept any more. */
 const TEXTS_BYTES_MAX = 1024 * MIB;
 const PACK = /^pack-(\d+)$/;
-/** The name of a large content while it is being copied. */
+/** The name of the temporary file into which a large content is copied before it is renamed. */
 const COPY = 'copy';
 const DIFFERENCE = '.difference';
 const LARGE = /^([0-9a-f]{64})(?:\.difference)?$/;
@@ -23,7 +23,7 @@ const LARGE = /^([0-9a-f]{64})(?:\.difference)?$/;
 type Place = readonly [pack: number, offset: number, size: number];
 
 /**
- * Contents of a project's files by their hash: agreed texts, which merges need, and all that the shelf names. Small
+ * Stores file contents by their hash: agreed texts, which merges need, and all versions that the shelf refers to. Small
  * ones are appended to packs, since a first sync brings thousands; large ones are files of their own.
  */
 export class ContentStore {
@@ -35,7 +35,7 @@ export class ContentStore {
   #pack = 0;
   /** The contents that the next `flush` appends to the newest pack, by their hash. */
   #unwritten = new Map<string, Uint8Array>();
-  /** Packs that a power cut might still shorten. */
+  /** Packs that have not been fsynced since they were written, so that a power cut might still truncate them. */
   readonly #unsynced = new Set<string>();
 
   constructor(folder: string) {
@@ -71,7 +71,7 @@ export class ContentStore {
     return this.#index.all.has(hash) || statSync(join(this.#folder, hash), { throwIfNoEntry: false }) !== undefined;
   }
 
-  /** Keeps at most TEXT_BYTES_MAX. The bytes must stay as they are until `flush`. */
+  /** Stores a content of at most TEXT_BYTES_MAX. The caller must not change `bytes` until `flush` has run. */
   keep(hash: string, bytes: Uint8Array): void {
     if (!this.#index.all.has(hash)) this.#add(hash, bytes);
   }
@@ -132,7 +132,7 @@ export class ContentStore {
     this.#largeBytes.delete(name);
   }
 
-  /** @param isNeeded the user's only copy of something is among the contents, so they must outlast a power cut */
+  /** Writes the pending contents. @param isNeeded one may be the user's only copy, so they are also fsynced */
   flush(isNeeded = false): void {
     const contents = this.#unwritten;
     this.#unwritten = new Map();

@@ -14,7 +14,7 @@ import { TimeSlice } from '../files/time-slice.ts';
 const HEADER_BYTES = 12;
 const NOT_IN_BASE = -1;
 
-/** @returns false, with nothing written, if more than half of the file is not in the base */
+/** Writes the difference of `whole` to `base`. @returns false, writing nothing, if over half of the file is new */
 export async function writeDifference(whole: string, base: readonly Chunk[], to: string): Promise<boolean> {
   const offsets = offsetsOf(base);
   const [from, cutter, slice] = [openSync(whole, 'r'), new ContentChunks(base), new TimeSlice()];
@@ -38,7 +38,7 @@ export async function writeDifference(whole: string, base: readonly Chunk[], to:
   });
 }
 
-/** Puts the file together again. The caller checks its hash, since the base may have changed. */
+/** Rebuilds the file from its difference and the base. The caller checks its hash, as the base may have changed. */
 export async function applyDifference(difference: string, baseFd: number, to: string): Promise<void> {
   const [from, buffer, slice] = [openSync(difference, 'r'), Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX), new TimeSlice()];
   const write = async (fd: number): Promise<void> => {

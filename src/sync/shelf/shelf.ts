@@ -7,18 +7,18 @@ import type { GitChange } from '../repository/git-shelf.ts';
 
 /** Beyond this many sets, the oldest are dropped. A live job may add one a second. */
 export const SETS_MAX = 10_000;
-/** A set grows by later rounds of its jobs up to this number of files. Each time, all of it is written again. */
+/** Later rounds of the same jobs are joined into a set only up to this size, since each join rewrites all of it. */
 const JOINED_FILES_MAX = 256;
 
 export interface ShelfFile {
   readonly path: string;
   readonly before?: Entry | undefined;
   readonly after?: Entry | undefined;
-  /** `after` is in effect here. */
+  /** Whether the project has the change. `before` and `after` are the file's versions without it and with it. */
   readonly isApplied: boolean;
   /** An `apply` or `undo` was interrupted, and may have changed this file. So neither version is a base for a merge. */
   readonly isInDoubt?: true;
-  /** The unit that it is applied and undone with, and whether that is a build folder. */
+  /** The build folder or database that the file belongs to. All files of a unit are applied and undone together. */
   readonly unit?: { readonly name: string; readonly kind: 'build' | 'database' } | undefined;
 }
 
@@ -26,7 +26,7 @@ export interface ShelfFile {
 export interface ShelfSet {
   /** The jobs that ran in the tree. If there were several, nobody knows which of them made what. */
   readonly jobs: readonly string[];
-  /** The batch of which the first of them is an item. Its name finds the set, too. */
+  /** The batch that the first of the jobs belongs to. `undo` and `apply` also find the set by this name. */
   readonly batch?: string | undefined;
   readonly nodeName: string;
   readonly why: 'came home' | 'conflict' | HoldReason;
@@ -51,11 +51,12 @@ export class Shelf {
     for (const id of this.#sets.all.keys()) this.#lastId = Math.max(this.#lastId, Number(id));
   }
 
-  /** All sets come with their ids, the oldest first. */
+  /** Lists all sets with their ids, the oldest first. */
   get all(): (readonly [string, ShelfSet])[] {
     return [...this.#sets.all];
   }
 
+  /** Lists the sets of a job or a batch, with their ids. */
   of(job: string): (readonly [string, ShelfSet])[] {
     return this.all.filter(([, { jobs, batch }]) => jobs.includes(job) || batch === job);
   }
@@ -122,7 +123,7 @@ export class Shelf {
     if (set !== undefined) this.put(this.#sets.all.size > 2 * SETS_MAX ? null : goneOf(set), id);
   }
 
-  /** Drops the sets from before that moment, and removes the markers of those twice as old. @returns all of these sets */
+  /** Drops the sets older than `momentMs`, and the markers of those twice as old. @returns all of these sets */
   letGoBefore(momentMs: number, nowMs: number): ShelfSet[] {
     const old = this.all.filter(([, { atMs }]) => atMs < momentMs);
     for (const [id, set] of old) {

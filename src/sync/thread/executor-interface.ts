@@ -6,7 +6,7 @@ import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure } from '../.
 export interface Project {
   /** The path is absolute, and has no symbolic links. */
   readonly root: string;
-  /** Names the project to executors: half a SHA-256. Each git work tree is a project of its own. */
+  /** Identifies the project to executors: half a SHA-256 of its path. Each git work tree is a separate project. */
   readonly key: string;
   readonly kind: 'git' | 'plain';
   /** Folders that `--sync` joined, the command's one first. Nothing else below the root belongs to the project then. */
@@ -49,11 +49,11 @@ export interface ProjectFacts {
   readonly undecided: readonly string[];
   /** Secrets in ignored folders that travel without them. Nobody is asked about these. Paths are bytes. */
   readonly withheldInside: readonly string[];
-  /** Tracked files with a decision, named for people. Git's version of them goes along with the repository. */
+  /** Tracked files with a `send` or `skip` decision, for messages. Git's copy of them travels with the repository. */
   readonly tracked: readonly string[];
-  /** Links that are not sent because they lead out of the project, named for people. */
+  /** Symbolic links that are not sent because they lead out of the project. The paths are escaped for messages. */
   readonly outward: readonly string[];
-  /** Each path is relative to the root, as text, such as `packages/a/.venv`. */
+  /** The dependency folders. Each path is relative to the root, as text, such as `packages/a/.venv`. */
   readonly dependencies: readonly { readonly folder: string }[];
   /** Files that decide how dependencies are made, such as lockfiles. Paths are relative to the root, as text. */
   readonly lockfiles: readonly string[];
@@ -82,7 +82,7 @@ export interface OpenRequest extends AttemptKey {
   readonly project: string;
   readonly label: string;
   readonly root: string;
-  /** See `TreeWish`. */
+  /** Identifies the git repository, so that the trees of its other work trees can be found (`siblings`). */
   readonly repository?: string | undefined;
   readonly isPrivate: boolean;
 }
@@ -136,22 +136,22 @@ export interface InstallRequest {
 
 export interface ReadPackage {
   readonly found: InstalledPackage;
-  /** When its own folder last changed, and a hash of when its files did. */
+  /** `changedMs` is when the package's folder last changed, and `times` a hash of the times of its files. */
   readonly changedMs: number;
   readonly times: string;
   readonly isOfPlatform: boolean;
-  /** The names of its dependencies, and of the optional ones among them. */
+  /** `needs` names the package's dependencies, and `wants` the optional ones among them. */
   readonly needs: readonly string[];
   readonly wants: readonly string[];
 }
-/** By their paths. */
+/** The packages that the last read of an install found, by their paths. The next read uses them as a cache. */
 export type PackageMemory = readonly (readonly [string, ReadPackage])[];
 
 export interface ReadInstall {
   readonly packages: InstalledPackage[];
   /** The step's line, with the options that make it install the same elsewhere. */
   readonly run: string;
-  /** A hash of the packages and patches, and one that also covers the step's inputs. They are '' for a tree. */
+  /** `print` hashes the packages and patches; `changed` also covers the inputs' times. Both are '' for a tree. */
   readonly print: string;
   readonly changed: string;
   readonly memory: PackageMemory;

@@ -15,7 +15,7 @@ import type { Tree } from '../trees/tree.ts';
 import { TreeRegistry, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
 
 export const KEY_CHARS_SHOWN = 8;
-/** So many trees keep their lists in memory and their folders watched although no command uses them. */
+/** At most this many trees that no command uses keep their file lists in memory and their folders watched. */
 const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
 
@@ -25,7 +25,7 @@ const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as con
  * The trees are below `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`.
  */
 export interface ExecutorFiles extends Pick<ExecutorOperations, keyof ExecutorOperations> {
-  /** Writes the change pack of an old origin's job. @param isCut it did not end by itself */
+  /** Packs a job's changes for an origin of protocol 1 or 2. @param isCut the job did not end by itself */
   collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack>;
 }
 
@@ -47,7 +47,7 @@ export class ExecutorOperations {
     this.room = new TreeQuota(this.trees, settings.quotaBytes);
   }
 
-  /** Takes the project's tree, which it may share with other commands, or a private copy. */
+  /** Leases the project's shared tree, which other commands may use too, or a private copy for one attempt. */
   open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
     // The origin's first call follows its request at once, and must find the shared tree.
     const { origin, project, isPrivate } = request;
@@ -90,7 +90,7 @@ export class ExecutorOperations {
     return frameOf(await answer().catch(faultOf), isFar);
   }
 
-  /** Answers the `last_look` of a command that has released its tree. @param id of the opened tree */
+  /** Scans a tree right after its command ended, which saves the origin a call (`last_look`). @param id from `open` */
   async scanAhead(id: string, look: LastLook, isFar: boolean): Promise<Uint8Array> {
     const scanned = this.#inTurn(id.slice(0, id.lastIndexOf('/')), (server) => server.scanAhead(look));
     return frameOf(await scanned.catch(faultOf), isFar);
@@ -104,13 +104,14 @@ export class ExecutorOperations {
     });
   }
 
+  /** Whether the tree was newly created, and no round has scanned it yet. */
   async isUnseen(id: string): Promise<boolean> {
     return this.treeOf(id).isUnseen;
   }
 
-  /** Notes that the command may run from now on. @param note for `reopen` @param returns its changes are to go home */
+  /** Notes that the command may run from now on. `reopen` gives `note` back. `returns`: changes are to go home. */
   async begin(id: string, note: string, returns: boolean): Promise<void> {
-    // This is queued, since a placing that is under way assumes that no command runs.
+    // This waits in the tree's queue, since a call that is writing files assumes that no command runs.
     await this.queue.take(this.treeOf(id).id, async () => this.treeOf(id).begin(attemptOf(id), note, returns));
   }
 

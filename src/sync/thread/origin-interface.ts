@@ -1,3 +1,4 @@
+// The requests and answers of the origin's file operations, which the daemon calls in its sync thread (`ProjectFiles`).
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobInTree } from '../rules/round/held-changes.ts';
@@ -10,7 +11,7 @@ export interface SurveyRequest {
   readonly scan: ScanRequest;
   /** Other jobs of the project are under way, so the scan may trust the file watcher. */
   readonly isBusy: boolean;
-  /** With null no ignored files travel. */
+  /** The limits for ignored files. With null, none of them travel. */
   readonly budget: Budget | null;
   /** The nodes that have a tree of the project. */
   readonly warm: readonly NodeId[];
@@ -28,14 +29,14 @@ export interface Lack {
 export interface Lacks extends Readonly<Record<'alike' | 'unlike', Lack>> {
   /** The additional bytes to send for each of the `installed` folders. */
   readonly installedBytes: ReadonlyMap<string, number>;
-  /** Why the node's tree takes no files now, for people; null if it does. */
+  /** A message that says why rounds with the node's tree are paused; null if they are not. */
   readonly rests: string | null;
 }
 
 export interface Survey extends ProjectFacts {
   /** With `wantsStamp`: a hash of the names, sizes and times of all sources. */
   readonly stamp?: string;
-  /** The user's home as the project's path spells it. That path is a real one, and the home may be reached by a link. */
+  /** The user's home directory, with symbolic links resolved if the project's real path needs that to lie below it. */
   readonly home: string;
   /** The folders with linked work trees of the project's repository, which are not sent. They are texts, from the root. */
   readonly workTrees: readonly string[];
@@ -49,7 +50,7 @@ export interface Survey extends ProjectFacts {
   readonly settings: readonly string[];
   /** Whether the project has a build folder, or sources from which machine code is made. */
   readonly compiles: boolean;
-  /** Those of the dependencies that can be sent as they are. */
+  /** The dependency folders that can be sent as they are installed here. */
   readonly installed: readonly Installed[];
   /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
   readonly isBuildTreeBound: boolean;
@@ -66,7 +67,7 @@ export interface RoundProgress {
 }
 
 /**
- * Carries a call to the tree's node, and its answer back. It rejects if the node is out of reach. An empty call takes
+ * Sends a call to the tree's node, and returns its answer. It rejects if the node is unreachable. An empty call fetches
  * the answer that `RoundRequest.hasScanAhead` announces.
  */
 export type Ask = (call: Uint8Array, progress: RoundProgress | null) => Promise<Uint8Array>;
@@ -90,17 +91,18 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly isPreparing?: boolean | undefined;
 }
 
-/** A tree of a project on another node, and what a job asks of its rounds. */
+/** Identifies a project's tree on another node, and gives the options that a job sets for the rounds with it. */
 export interface TreeTerms {
   readonly scan: ScanRequest;
   readonly node: NodeId;
   readonly nodeName: string;
   /** The tree's name at its node. */
   readonly tree: string;
+  /** The node has this platform and sees the project at the same path, so build folders may travel. */
   readonly isSamePlace: boolean;
   /** If `isSamePlace` is false and this is not set, only the project's path differs. */
   readonly isOtherPlatform?: boolean;
-  /** With null no ignored file travels, and `overwrite` removes all of them there. */
+  /** The limits for ignored files. With null none travel, and an `overwrite` round removes all of them there. */
   readonly budget: Budget | null;
   /** The dependencies that the node installs itself, as bytes. */
   readonly prepared: readonly string[];
@@ -114,7 +116,7 @@ export interface TreeTerms {
   readonly batch?: string | undefined;
 }
 
-/** Completes "the node …" with why builds don't pass between it and here. */
+/** Completes the sentence "the node …" with the reason why build folders don't travel to or from that node. */
 export const otherPlaceText = ({ isOtherPlatform }: TreeTerms): string =>
   isOtherPlatform === true ? 'has another platform' : 'has the project at another path';
 
@@ -149,7 +151,7 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly jobs: readonly RoundJob[];
   /** Dependencies were installed in the tree. Sources that the install has changed are made like those here again. */
   readonly followsInstall?: boolean;
-  /** The jobs that start after it. */
+  /** The jobs that start after this round. */
   readonly starting: readonly JobId[];
   /** The ignored folders, as bytes, of which the node is known to have the newest version. */
   readonly newerThere: readonly string[];
@@ -184,7 +186,7 @@ export interface RoundOutcome {
   readonly unmatched: readonly string[];
   /** Some changes of jobs remain there for a later round. */
   readonly hasPending: boolean;
-  /** Those of the jobs that the round took for running. */
+  /** The jobs of the request that the round treated as still running. */
   readonly running: readonly JobId[];
   readonly sent: { readonly files: number; readonly bytes: number };
 }

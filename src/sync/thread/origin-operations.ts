@@ -33,10 +33,10 @@ import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
 
-/** Projects that stay in memory and are watched although nothing is being done with them. */
+/** At most this many idle projects stay in memory and keep their file watchers. */
 const IDLE_STORES_MAX = 8;
 
-/** Mirrors stand in for executors of protocols 1 and 2. They count as part of their project's store. */
+/** Mirrors are local trees that stand in for executors of protocols 1 and 2. They are part of a project's store. */
 export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirrors');
 
 /** The origin's file operations on its own projects, in the sync thread. Methods reject as in `ExecutorFiles`. */
@@ -78,7 +78,7 @@ export class OriginOperations {
     });
   }
 
-  /** If this fails, or the project was forgotten or renamed meanwhile, the next round just counts once more. */
+  /** Saves the tree's confirmed round counter. If that fails, or the project is gone or renamed, a round recounts. */
   #confirm({ scan: { project }, node, tree }: RoundRequest, count: string | null): void {
     const confirm = async (): Promise<void> => {
       if (this.#stores.get(project.key)?.store.project.root !== project.root) return;
@@ -96,7 +96,7 @@ export class OriginOperations {
     });
   }
 
-  /** @param offset the index of the first file */
+  /** Lists a job's changes on the shelf, for `meshwork diff`. @param offset the index of the first file to list */
   diff({ job, project }: ShelvedJob, offset: number): Promise<DiffReport> {
     return this.#reading(project, (store) => diffOf(store, job, offset));
   }
@@ -218,7 +218,7 @@ export class OriginOperations {
     return this.#queue.take(project.key, () => this.#using(project, work));
   }
 
-  /** Work that changes nothing need not wait, unless the store has to be opened anew for it. */
+  /** Runs read-only work at once. It is queued only if the project's root has changed and the store must reopen. */
   #reading<T>(project: Project, work: (store: ProjectStore) => Promise<T>): Promise<T> {
     return this.#hasOtherRoot(project) ? this.enqueue(project, work) : this.#using(project, work);
   }
@@ -272,7 +272,7 @@ export class OriginOperations {
 
 const nameOf = ({ root, key }: Project): string => `${basename(root)}-${key.slice(0, KEY_CHARS_SHOWN)}`;
 
-/** What was undone does not wait: the user has seen it, and did not want it. */
+/** Whether a set waits for `apply`. Changes that came home and were undone don't: the user has rejected them. */
 const isWaiting = (set: ShelfSet): boolean => set.why !== 'came home' && !isOnlyRecord(set);
 
 const changesFiles = ({ why, jobs, files, git }: ShelfSet): boolean =>

@@ -14,13 +14,13 @@ import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-m
 /** Limit for calls that wait for the thread. A node's sessions and jobs need far fewer. */
 export const CALLS_OPEN_MAX = 4096;
 const IDLE_MS = 60 * MS_PER_SECOND;
-/** A thread that knows a large project stays so many times as long. People pause for minutes between commands. */
+/** After scanning a large project, the thread may idle this many times longer: people pause between commands. */
 const LARGE_IDLE_TIMES = 15;
 const STOP_MS_MAX = 2 * MS_PER_SECOND;
 const LOG_CHARS_MAX = 2000;
 /** Enough for a manifest of a million entries. If a project needs more, the thread ends, not the daemon. */
 const HEAP_MB_MAX = 1536;
-/** Three spaces of the size that the daemon's main thread has. */
+/** V8's young generation counts as three semi-spaces. Each gets the size that it has in the daemon's main thread. */
 const YOUNG_HEAP_MB_MAX = 12;
 /** A disk that does not answer must not keep the daemon from starting. */
 const LOCKS_WAIT_MS_MAX = 5000;
@@ -59,7 +59,7 @@ export class SyncThread<MoreFiles = object> {
     this.#options = options;
   }
 
-  /** Starts the thread if a daemon was killed while it held a lock of git. The thread removes such locks first. */
+  /** Removes git lock files that a killed daemon left behind. It only starts the thread, which does that first. */
   async removeOwnLocks(): Promise<void> {
     const { folder, log } = this.#options;
     const removing = async (): Promise<unknown> =>
@@ -142,7 +142,7 @@ export class SyncThread<MoreFiles = object> {
     worker.once('exit', () => exited.abort());
     worker.postMessage({ t: 'stop' }, []);
     await pause(patienceMs, exited.signal);
-    // A thread that waits for a folder which does not answer can't be ended.
+    // A thread that hangs in a system call, as on a dead mount, can't be terminated, so this wait is limited.
     await within(holdingThread(worker.terminate()), STOP_MS_MAX);
   }
 }

@@ -1,7 +1,7 @@
 import { err, type ErrorCode, MeshError, messageOf, ok, type Result, systemCodeOf } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 
-/** Both ends are of one build, so shapes are not checked. */
+/** A message between the daemon and its sync thread. Both run the same build, so messages are not validated. */
 export type ThreadMessage =
   | {
       readonly t: 'call';
@@ -22,7 +22,7 @@ type Run = (op: string, args: readonly unknown[]) => Promise<unknown>;
 export class ThreadCalls {
   readonly #post: Post;
   readonly #run: Run | undefined;
-  /** Each open call keeps the callback among its arguments. */
+  /** The calls that await an answer, each with its callback argument, which the other end may call meanwhile. */
   readonly #open = new Pending<number, Result<unknown, MeshError>, unknown>();
   #lastId = 0;
 
@@ -36,7 +36,7 @@ export class ThreadCalls {
     return this.#open.size;
   }
 
-  /** Byte arrays with a buffer to themselves are transferred, not copied, and so lost to the caller. */
+  /** Calls the other end. A byte array that fills its whole buffer is transferred, so the caller can't use it again. */
   async call(op: string | number, given: readonly unknown[]): Promise<unknown> {
     const id = ++this.#lastId;
     const callback = given.findIndex((arg) => typeof arg === 'function');
@@ -104,6 +104,6 @@ export interface ThreadSettings {
   readonly quotaBytes: number;
   /** The thread passes this to `nameOwnHome`, so that commands in its notices name the daemon's home. */
   readonly namedHome?: string | null;
-  /** The memory of the daemon's `workspaceTrail`. */
+  /** Shared memory in which the thread notes the path that it is accessing, in case it hangs (`workspaceTrail`). */
   readonly trail?: SharedArrayBuffer;
 }

@@ -25,13 +25,14 @@ export interface TreeLink {
 }
 
 const HEAD_BYTES = 8;
+/** The interval of the executor's keep-alive frames, and of the origin's check for silence. */
 const SIGN_MS = 400;
 /** A call fails after this time even if the executor keeps sending signs of life. */
 const CALL_MS_MAX = 10 * 60_000;
 /** An executor reads no further calls while so many are open, or while they and unsent answers have so many bytes. */
 const OPEN_CALLS_MAX = 64;
 const OPEN_BYTES_MAX = 32 * MIB;
-/** How many answers may be expected that no call has asked for. An older one is dropped, and its round asks. */
+/** The most unrequested answers that may be expected. The oldest is dropped, and its round makes a call instead. */
 const EXPECTED_MAX = 16;
 
 function writeFrame(stream: OutgoingStream, number: number, bytes: Uint8Array): void {
@@ -54,7 +55,7 @@ const CALL_FRAMES: FrameFormat<{ readonly number: number }> = {
 interface OpenCall {
   readonly sentAtMs: number;
   readonly patienceMs: number;
-  /** The call has left once the stream has sent so many bytes. */
+  /** The position in the stream at which the call ends: it is fully sent once this many bytes are. */
   readonly endsAt: number;
 }
 
@@ -67,7 +68,7 @@ export class TreeChannel {
   #lastNumber = 0;
   #writtenBytes = 0;
   #heardAtMs = 0;
-  /** A call was given up, and nothing has been heard since. */
+  /** A call has timed out, and the executor has sent nothing since. */
   #isSilent = false;
   #isClosed = false;
   #watch: NodeJS.Timeout | null = null;
@@ -104,7 +105,7 @@ export class TreeChannel {
     return this.#calls.entries().findLast(([, { endsAt }]) => endsAt > 0)?.[0];
   }
 
-  /** @param patienceMs how long the node may be silent @throws MeshError `job_unreachable` */
+  /** Sends a call and awaits its answer. `patienceMs` limits the node's silence. @throws MeshError `job_unreachable` */
   call(bytes: Uint8Array, patienceMs: number): Promise<Uint8Array> {
     this.#writtenBytes += HEAD_BYTES + bytes.length;
     const answered = this.#answerTo(++this.#lastNumber, patienceMs, this.#writtenBytes);
@@ -118,7 +119,7 @@ export class TreeChannel {
     return this.#lastNumber;
   }
 
-  /** Returns what waits for that answer, as `call` does; null if none is expected under this name. */
+  /** Returns a function that awaits the answer which `expect` registered under this name; null if there is none. */
   takeExpected(name: string, patienceMs: number): (() => Promise<Uint8Array>) | null {
     const expected = this.#expected.get(name);
     if (expected === undefined) return null;
@@ -137,7 +138,7 @@ export class TreeChannel {
     return answer.value;
   }
 
-  /** An answer frees the call's buffer for reuse. So an answer before the call was fully sent would leak other data. */
+  /** An answer frees the call's buffer for reuse. One that comes before the call is fully sent could leak data. */
   #onAnswer(number: number, bytes: Uint8Array): void {
     for (const expected of this.#expected.values()) if (expected.number === number) expected.answer = bytes;
     if ((this.#calls.aboutOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
@@ -172,7 +173,7 @@ export interface ServedChannel {
   close(): void;
 }
 
-/** The executor's end. */
+/** The executor's end of a channel. It passes each call to `serve`, and writes the answer back. */
 export function serveChannel(
   mux: StreamMux,
   { up, down }: TreeMessageOf<'ws.channel'>,

@@ -19,7 +19,7 @@ export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
     tree.writeNote(NOTE, [...new Set([...notedIn(tree), ...secrets])].slice(-SECRETS_MAX).join('\0'));
 }
 
-/** Consents to send those secrets of a project that came from its origin. There are none unless it lies in a tree. */
+/** If the project at `root` lies in a tree, returns `send` decisions for the secrets that its origin sent there. */
 export function sentSecrets(workspaces: string, root: string): ScanRequest['secrets'] {
   const trees = ifThere(() => realpathSync(join(workspaces, 'for')));
   const [origin, project, name, folder, ...above] = trees === null ? [] : relative(trees, root).split(sep);

@@ -12,7 +12,7 @@ import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 import { closingAsync } from '../../platform/descriptors.ts';
 
-/** Files of other nodes leave this much of the disk free, or a sixteenth of a small one. */
+/** Writing into trees must leave this much of the disk free, or a sixteenth of the disk if that is less. */
 const FREE_BYTES_MIN = 64 * MIB;
 const FREE_SHARE_MIN = 1 / 16;
 /** The projects of one origin are limited, since even a small project needs folders and records. */
@@ -20,7 +20,7 @@ const PROJECTS_MAX = 1024;
 /** An origin's trees are summed up again after this many bytes, not for each call. */
 const UNCOUNTED_BYTES_MAX = 64 * MIB;
 
-/** Keeps the trees of other nodes within their limits, by removing spare ones: those that hold nothing unique. */
+/** Enforces the disk quota of each origin by removing spare trees: those that are unused and hold nothing unique. */
 export class TreeQuota {
   readonly #trees: TreeRegistry;
   readonly #quotaBytes: number;
@@ -74,7 +74,7 @@ export class TreeQuota {
     }
   }
 
-  /** @returns the freed bytes; 0 if the tree is in use or gone by now */
+  /** Removes a tree. @returns the freed bytes; 0 if the tree is in use or gone by now */
   async remove(tree: Tree): Promise<number> {
     if (this.#trees.find(tree.id) !== tree || tree.leases.size > 0) return 0;
     await this.#trees.discard(tree);

@@ -113,7 +113,7 @@ export class TreeRegistry {
     return tree;
   }
 
-  /** Makes the tree's folder if it is missing. A job may have put a link or a file there, and nothing may go through that. */
+  /** Makes the tree's folder if it is missing. A symbolic link or file that a job put in its place is removed first. */
   makeRoot(tree: Tree): void {
     const { holder, root } = tree;
     for (const folder of [holder, root]) {
@@ -152,20 +152,20 @@ export class TreeRegistry {
     return null;
   }
 
-  /** Removes a tree and its records at once, then deletes their files with pauses. */
+  /** Moves a tree and its records to the trash at once, then deletes the files with pauses for other work. */
   discard(tree: Tree): Promise<void> {
     this.#forget(tree);
     return this.#remove(tree.origin, tree.project, [tree.name]);
   }
 
-  /** Removes trees that a lost thread had not finished making or deleting. */
+  /** Removes trees that a crashed sync thread had not finished making or deleting. */
   removeUnfinished(origin: NodeId, project: string): Promise<void> {
     const names = treeNamesIn(this.#folderOf(origin, project));
     const unfinished = names.filter((name) => this.find(`${origin}/${project}/${name}`) === null);
     return this.#remove(origin, project, unfinished);
   }
 
-  /** The folders of a project and of its origin go with their last tree. */
+  /** Deletes these trees. The folders of the project and of its origin are deleted with their last tree. */
   async #remove(origin: NodeId, project: string, names: readonly string[]): Promise<void> {
     const folder = this.#folderOf(origin, project);
     const trash = join(folder, 'trash');
@@ -198,7 +198,7 @@ export class TreeRegistry {
     return join(this.#top, origin, project);
   }
 
-  /** Makes a project's folder, and lets the owner pass through the folders from MESHWORK_HOME on. */
+  /** Makes a project's folder, and lets the account of commands traverse all folders from MESHWORK_HOME down to it. */
   #makeFolders(projectFolder: string): void {
     restorePlainPath(this.#top);
     mkdirSync(projectFolder, { recursive: true, mode: PRIVATE_FOLDER_MODE });

@@ -60,7 +60,7 @@ export class TreeServer {
   #lastLook: TreeCallOf<'look'> | null = null;
   /** A round has begun to write, and has not finished. A scan would remove its staged files. */
   #isWriting = false;
-  /** Files that went with a scan in the tick of their last change, so that their hashes do not last. */
+  /** Files sent with a scan in the clock tick of their last change. Their hashes don't last, so `#finish` rehashes. */
   #sentTooNew: readonly File[] = [];
 
   constructor(tree: Tree, around: Surroundings) {
@@ -74,7 +74,7 @@ export class TreeServer {
     this.#git = new GitEndpoint({ root, scratch: join(meta, 'git'), env: around.env, side: 'there' });
   }
 
-  /** Calls of one tree must not overlap. */
+  /** Carries out one call of the origin. The caller must not let calls for the same tree overlap. */
   async serve(call: TreeCall, body: Uint8Array): Promise<Result<Served, TreeFault>> {
     const { endpoint } = this;
     const plain = (value: unknown): Result<Served, TreeFault> => ok({ value, body: NO_BYTES });
@@ -137,7 +137,7 @@ export class TreeServer {
 
   /**
    * Repeats the last scan for the round after a job, before its origin asks. The origin may not take the answer, so this
-   * changes neither the list that both nodes keep, nor the count or the receipts.
+   * changes neither the file list that both nodes keep, nor the round counter, nor the receipts of placed files.
    */
   async scanAhead({ outputs, wanted }: LastLook): Promise<Result<Served, TreeFault>> {
     const [last, list] = [this.#lastLook, this.#sentList];
@@ -148,7 +148,7 @@ export class TreeServer {
     return this.#scan(call, list.questionOf(call));
   }
 
-  /** @param question is given for a scan that the origin has not asked for */
+  /** Scans the tree. @param question only for an unrequested scan: a hash of the call that it anticipates */
   async #scan(call: TreeCallOf<'look'>, question?: string): Promise<Result<Served, TreeFault>> {
     const tree = this.#tree;
     const nowMs = Date.now();

@@ -20,7 +20,7 @@ const recordSchema = z.looseObject({
   /** The tree's size at `measuredMs`, and what was written into it since. */
   bytes: z.number(),
   measuredMs: z.number(),
-  /** Products stay in the tree, for their size or by a rule, and its origin has no copy of them. */
+  /** Some products were not sent home, because of their size or a rule, so the tree has the only copy of them. */
   holdsOnlyCopies: z.boolean().optional(),
   /** `UID:GID` of the `exec.user` to whom the files were given. Absent: they are the daemon's, or it is unknown. */
   account: z.string().optional(),
@@ -31,7 +31,7 @@ type TreeRecord = z.infer<typeof recordSchema>;
 /** The first two releases delete a tree whose record lacks these, also if it has changes that have not come home. */
 const NEEDED_BY_EARLIER_RELEASES = { manifest: null, lease: null, wanted: null, rules: [], isGit: false };
 
-/** Earlier releases noted `wanted` until the files were in place. */
+/** The content of a lease file. In those of earlier releases, `wanted` is set until the files are in place. */
 const leaseSchema = z.object({ wanted: z.unknown().optional(), note: z.string().optional() });
 interface Lease {
   /** The tree was filled for the command, which may be running. */
@@ -47,6 +47,7 @@ export class Tree {
   readonly origin: NodeId;
   readonly project: string;
   readonly name: string;
+  /** `holder` is the folder `NAME` that contains the tree's root, and `meta` the folder `NAME.slot` of its records. */
   readonly holder: string;
   readonly meta: string;
   /** This thread has made the tree, and no round has scanned it since. */
@@ -137,16 +138,18 @@ export class Tree {
     return existsSync(this.#unsettled);
   }
 
+  /** Whether the tree may be removed: no command uses it, and it holds nothing that its origin lacks. */
   get isSpare(): boolean {
     return this.#leases.size === 0 && !this.isUnsettled && this.#record.holdsOnlyCopies !== true;
   }
 
+  /** Notes that the origin has all changes that jobs made in the tree. */
   settle(): void {
     this.#touchRested();
     rmSync(this.#unsettled, { force: true });
   }
 
-  /** Files that have not changed since this moment are as the origin sent or took them. */
+  /** When the tree was last in sync. The origin has every file that has not changed since then. */
   get restedMs(): number {
     const rested = statSync(join(this.meta, 'rested'), { throwIfNoEntry: false })?.mtimeMs;
     return rested ?? (this.isUnsettled || this.running.length > 0 ? 0 : Number.POSITIVE_INFINITY);
@@ -162,7 +165,7 @@ export class Tree {
     replaceRecord(this.#noteFile(name), text);
   }
 
-  /** The file is empty, so that it can be made even if the disk is full. */
+  /** The path of the marker file behind `isUnsettled`. It is empty, so that it can be made even on a full disk. */
   get #unsettled(): string {
     return join(this.meta, 'uncollected');
   }
@@ -179,14 +182,14 @@ export class Tree {
   }
 }
 
-/** Deletes the old file first: renaming over it makes ext4 flush the new one for milliseconds (auto_da_alloc). */
+/** Replaces a file, deleting the old one first: a rename over it makes ext4 flush for milliseconds (auto_da_alloc). */
 export function replaceRecord(path: string, content: string | Uint8Array): void {
   writeTemporary(path, content);
   rmSync(path, { force: true });
   renameSync(temporaryOf(path), path);
 }
 
-/** Null if the record is missing or damaged. After a crash in `replaceRecord`, only the temporary file is there. */
+/** Returns null if the record is missing or damaged. A crash in `replaceRecord` may leave only the temporary file. */
 export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
   const read = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'), UNSEEN);
   return schema.safeParse(parseJson(read(path) ?? read(temporaryOf(path)) ?? 'null')).data ?? null;

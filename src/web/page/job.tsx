@@ -1,3 +1,4 @@
+// The dialog that shows one job: its result, output, changed files and timing, with buttons to cancel, rerun or undo.
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatDuration, formatSize, messageOf } from '../../util/index.ts';
@@ -164,7 +165,7 @@ function Changes({ record, diff }: { readonly record: JobRecord; readonly diff: 
   );
 }
 
-/** Follows a job's record until it has finished, and its differences if its project is at this node. */
+/** Polls a job's record until it has finished, and fetches its diff if the job's project is at this node. */
 function useJob(id: string, self: string) {
   const [info, setInfo] = useState<Requests['job'][1] | null>(null);
   const [diff, setDiff] = useState<DiffReport | null>(null);
@@ -174,7 +175,7 @@ function useJob(id: string, self: string) {
     const answer = await ask('job', { job: id });
     setInfo(answer);
     const { state, notices, origin_id: origin, executed_on_id: node } = answer.record;
-    // Differences cost too much to fetch at every poll. A conflict or a held change always comes with a notice.
+    // The diff costs too much to fetch at every poll. A new conflict or held change always comes with a notice.
     const reason = JSON.stringify([round, state, notices]);
     if (origin === self && node !== null && node !== self && reason !== diffReason.current) {
       setDiff(await ask('diff', { job: id }));
@@ -242,7 +243,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
   );
 }
 
-/** When one of these is taken, the next conflict gets its button. */
+/** The most conflicts that get a "Take the version that lost" button. Once one is applied, the next gets its own. */
 const LOSERS_SHOWN_MAX = 10;
 
 /** A button may give way to another one between the two clicks of a double click, so only the first one counts. */
@@ -251,7 +252,7 @@ const onFirstClick =
   ({ detail: clicks }: MouseEvent): void =>
     void (clicks <= 1 && act());
 
-/** Shows what would run, and asks. "Run again" must not run at once, since it replaces "Cancel" when a job ends. */
+/** Asks to confirm "Run again". That button must not act at once, since it replaces "Cancel" when a job ends. */
 function Question({ record, run }: { readonly record: JobRecord; readonly run: () => unknown }): JSX.Element {
   const { command, again, executed_on: node } = record;
   return (
@@ -282,7 +283,7 @@ interface ButtonsProps {
 }
 
 function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps): JSX.Element {
-  // Null while the server is at work.
+  // The messages from the last action; null while the server carries one out.
   const [said, setSaid] = useState<readonly string[] | null>([]);
   const [isAsking, setAsking] = useState(false);
   const act = async (action: Act['action'], more: { readonly path?: string } = {}): Promise<void> => {

@@ -2,7 +2,7 @@ import type { Row } from '../api-types.ts';
 
 /** Lays out the jobs of one machine on the time line. Positions are in pixels from the left. */
 
-/** If more jobs than this run at once, the rest share the last track. */
+/** A track is one line of bars in a machine's lane. If more jobs than this run at once, the rest share the last. */
 const TRACKS_MAX = 8;
 const BAR_PX_MIN = 8;
 /** Neighbours that are narrower than this become one bar, so that a batch stays readable. */
@@ -19,7 +19,7 @@ export interface View {
 export interface Bar {
   readonly rows: Row[];
   readonly track: number;
-  /** From here to `left` its job waited, or its files were sent. */
+  /** Where the bar's waiting part begins. From there to `left`, the job waited or its files were being sent. */
   readonly waitsFrom: number;
   readonly left: number;
   right: number;
@@ -30,7 +30,7 @@ export interface Bar {
 export const pxOf = ({ fromMs, toMs, widthPx }: View, atMs: number): number =>
   Math.min(widthPx, Math.max(0, ((atMs - fromMs) / (toMs - fromMs)) * widthPx));
 
-/** A job that has not begun has its bar from its submission on. */
+/** When a job's bar begins: at its start, or at its submission if it has not started. */
 export const beginOf = ({ startMs, submittedMs }: Row): number => startMs ?? submittedMs;
 
 export function barsOf(rows: readonly Row[], view: View): Bar[] {
@@ -65,7 +65,7 @@ const STEPS_S = [
 ];
 const TICK_PX_MIN = 80;
 
-/** Round times of the local clock, far enough apart for their labels. */
+/** Chooses the ticks of the time axis: round times of the local clock, far enough apart for their labels. */
 export function ticksOf({ fromMs, toMs, widthPx }: View): { readonly stepMs: number; readonly atMs: number[] } {
   const stepMs = 1000 * (STEPS_S.find((s) => (s * 1000 * widthPx) / (toMs - fromMs) >= TICK_PX_MIN) ?? 604_800);
   const zoneMs = new Date(fromMs).getTimezoneOffset() * 60_000;

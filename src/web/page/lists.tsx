@@ -152,7 +152,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
     const rows = mesh.rows.filter(
       (row) => filter.only?.has(row.id) !== false && (words.length === 0 || matches(row, words)),
     );
-    // The row of a split run tells of all its jobs, so a search lists those that fit by themselves.
+    // A split test suite is folded into one row only in the unfiltered list. A search shows each matching job.
     return rows.length === mesh.rows.length ? withSplitRuns(rows, open) : rows;
   }, [mesh.rows, filter, open]);
   const toggle = (id: string): void =>
@@ -200,6 +200,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
   );
 }
 
+/** Shows how long commands ran on other machines, by day and project. */
 export function Gains({ rows }: { readonly rows: readonly Row[] }): JSX.Element {
   const gains = useMemo(() => offloadedTimesOf(rows), [rows]);
   const most = Math.max(1, ...gains.map(({ ms }) => ms));
@@ -249,7 +250,7 @@ const Finding = ({ check: { ok, node, name, found, remedy } }: { readonly check:
   </div>
 );
 
-/** @param changed the checks are made anew when this changes */
+/** Shows the checks of `meshwork doctor`. @param changed the checks run again whenever this text changes */
 export function Health({ changed }: { readonly changed: string }): JSX.Element {
   const [checks, setChecks] = useState<readonly Check[] | null>(null);
   const [round, setRound] = useState(0);

@@ -26,7 +26,7 @@ interface FailuresProps {
   readonly search: (text: string) => void;
 }
 
-/** The banner at the top of the page, which shows the latest failures until they are mended or dismissed. */
+/** The banner of recent failures. One is shown until its command succeeds, it is dismissed, or an hour has passed. */
 function Failures({ mesh: { rows, nowMs }, search }: FailuresProps): JSX.Element | null {
   const [dismissed, setDismissed] = useState(() => new Set(localStorage.getItem(DISMISSED)?.split(' ')));
   const all = failuresOf(rows, nowMs - HOUR_MS);

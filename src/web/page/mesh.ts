@@ -1,7 +1,8 @@
+// The page's state: it merges the server's updates into a `Mesh`, and derives from it what the lists show.
 import type { Changes, Result, Row } from '../api-types.ts';
 import { append } from '../../util/index.ts';
 
-/** The server keeps to the same bound. */
+/** The most jobs that the page keeps. The server has the same limit (`feed.ts`). */
 const ROWS_MAX = 20_000;
 
 /** All that the page knows of the mesh. */
@@ -54,7 +55,7 @@ export function blockersOf({ queue, origin }: Row, unfinished: readonly Row[]): 
       );
 }
 
-/** A shell mostly waits for its user, and nothing tells how much of its time was work. */
+/** Whether a job counts as work. An interactive shell does not, since it mostly waits for its user. */
 export const isWork = ({ command }: Row): boolean => command !== 'shell';
 
 /** The last failure of each command in each project, unless it has succeeded there since. The latest comes first. */
@@ -89,12 +90,12 @@ export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
   return [...gains.values()].sort((a, b) => b.dayMs - a.dayMs || b.ms - a.ms);
 }
 
-/** The first of these that a part has is the result of the whole. */
+/** A split test suite gets the first of these results that any of its jobs has, and otherwise `ok`. */
 const RESULTS: readonly Result[] = ['running', 'waiting', 'failed', 'cancelled'];
 
 export type ListedRow = Row & { readonly mark?: string; readonly isOpen?: boolean };
 
-/** Makes one row of the jobs of each split run. Those of the runs in `open` follow it. */
+/** Folds the jobs of each split test suite into one row. For suites in `open`, the jobs' rows follow that row. */
 export function withSplitRuns(rows: readonly Row[], open: ReadonlySet<string>): ListedRow[] {
   const runs = new Map<string, Row[]>();
   for (const row of rows) if (row.split !== undefined) append(runs, row.split.run, row);

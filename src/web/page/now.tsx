@@ -16,7 +16,7 @@ const NO_SAMPLES: readonly LoadSample[] = [];
 
 const slotsTaken = ({ jobs_running: all, jobs_slotless: beside }: Machine): number => (all ?? 0) - (beside ?? 0);
 
-/** The outline of a curve that is POINTS wide and 100 high. Each point is the highest of its samples. */
+/** Builds the SVG path of a load curve, POINTS wide and 100 high. Each point is the highest of its samples. */
 function outlineOf(samples: readonly LoadSample[], field: 1 | 2 | 3, most: number): string {
   const points = new Map<number, number>();
   const nowS = Date.now() / 1000;
@@ -50,7 +50,7 @@ function Curve({ label, value, samples, field, most }: CurveProps): JSX.Element 
   );
 }
 
-/** @param shells how many of the machine's jobs are shells */
+/** The CSS class and text of a machine's badge. @param shells how many of its jobs are interactive shells */
 export function stateOf(machine: Machine, nowMs: number, shells = 0): { readonly kind: string; readonly text: string } {
   const { reachable, state, age_ms: ageMs, slots, status } = machine;
   const since = ageMs === null ? '' : ` since ${clockText(nowMs - ageMs, nowMs)}`;

@@ -11,11 +11,11 @@ const FOLLOWS_PX = 40;
 
 /* oxlint-disable no-control-regex -- Escape sequences begin with a control character. */
 
-/** Titles, links and other strings for a terminal, and the sequences that move its cursor or change its modes. */
+/** Matches all escape sequences but colours: window titles, hyperlinks, cursor movements and mode changes. */
 const NOT_COLOUR =
   /\x1b[\]P^_X][^\x07\x1b\n]*(?:\x07|\x1b\\)?|\x1b\[(?![\d;]*m)[0-?]*[ -/]*[@-~]|\x1b[ -/]*[0-Z\\^-~]/g;
 
-/** Leaves the colours in a command's output. A line that was drawn over itself is shown as it was last. */
+/** Strips all escape sequences but colours. Of a line that was redrawn after a CR, only the last version is kept. */
 function withColoursAlone(output: string): string {
   const lines = output.replaceAll(NOT_COLOUR, '').split('\n');
   const lastDrawn = lines.map((line) => line.split('\r').findLast((part) => part !== '') ?? '');
@@ -32,7 +32,7 @@ const styleOf = ({ fg, bg, decorations }: Anser.AnserJsonEntry): Record<string, 
   opacity: decorations.includes('dim') ? '0.75' : '',
 });
 
-/** The end of the output of one attempt of a job, as it grows. */
+/** Shows the end of the output of one attempt of a job, and polls for more until it has ended. */
 export function Output({ job }: { readonly job: string }): JSX.Element {
   const [{ text, isCut, hasEnded }, setShown] = useState({ text: '', isCut: false, hasEnded: false });
   const reading = useRef<{ readonly decoder: TextDecoder; offset?: number }>({ decoder: new TextDecoder() });

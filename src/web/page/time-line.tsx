@@ -9,7 +9,7 @@ import { clockText, counted, dayText, inPixels, linkTo, Section, Sign, SIGNS, to
 
 const SPAN_MS_MIN = 500;
 const SPAN_MS_MAX = 14 * DAY_MS;
-/** Until somebody zooms, the shortest of these spans is shown that holds the jobs of the last hours. */
+/** Until the user zooms, the time line shows the shortest of these spans that covers all jobs of the last 6 hours. */
 const FITTING_MS = [1, 2, 5, 10, 20, 30, 60, 120, 180, 360].map((minutes) => minutes * 60_000);
 const TRACK_PX = 24;
 const LABEL_PX_MIN = 44;
@@ -37,7 +37,7 @@ function fittingMs({ rows, nowMs }: Mesh): number {
   return FITTING_MS.find((ms) => ms > ageMs) ?? longest;
 }
 
-/** What all lanes and bars get. */
+/** The props that all lanes and bars get: the visible range, and a function that zooms in on some jobs. */
 interface Zoomed {
   readonly view: View;
   readonly zoomTo: (rows: readonly Row[]) => void;
@@ -92,7 +92,7 @@ function AnyBar({ bar, view, zoomTo }: Zoomed & { readonly bar: Bar }): JSX.Elem
     'failed';
   const label = `${counted(rows.length, 'job')}${failed.length === 0 ? '' : `, ${failed.length} failed`}`;
   const marks = new Map(failed.map((row) => [Math.floor(pxOf(view, beginOf(row)) / MARK_PX), row]));
-  // The label begins behind the marks that would cover it.
+  // Indent the label past the markers of failed jobs that would cover it.
   const indent = [...marks.keys()].reduce(
     (free, at) => (at * MARK_PX - left < free + GROUP_LABEL_PX ? (at + 2) * MARK_PX - left : free),
     4,
@@ -191,7 +191,7 @@ function useMoving(view: View, setSpan: (span: Span) => void, axis: { readonly c
   const drag = useRef<{ readonly x: number; readonly toMs: number; hasMoved: boolean } | null>(null);
   const { fromMs, toMs, widthPx, nowMs } = view;
   const spanMs = toMs - fromMs;
-  /** @param at what stays in its place: 0 is the left edge, 1 the right one */
+  /** Scales the visible span. @param at the point that stays fixed: 0 is the left edge, 1 the right one */
   const zoom = (factor: number, at = toMs >= nowMs ? 1 : 0.5): void => {
     const { ms } = spanOf(spanMs * factor, toMs, nowMs);
     setSpan(spanOf(ms, toMs + (ms - spanMs) * (1 - at), nowMs));
@@ -211,7 +211,7 @@ function useMoving(view: View, setSpan: (span: Span) => void, axis: { readonly c
     onPointerMove(event: PointerEvent): void {
       const from = event.buttons === 0 ? null : drag.current;
       if (from === null || (!from.hasMoved && Math.abs(event.clientX - from.x) < DRAG_PX_MIN)) return;
-      // The click at the end of the drag then goes to no bar.
+      // Capturing the pointer keeps the click at the end of the drag from opening a bar.
       if (!from.hasMoved) (event.currentTarget as HTMLElement).setPointerCapture(event.pointerId);
       from.hasMoved = true;
       move(from.x - event.clientX, from.toMs);
@@ -272,7 +272,7 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
   const widthPx = useWidth(axis);
   const { rows, machines } = mesh;
   const ms = chosen?.ms ?? fittingMs(mesh);
-  // The clock goes on by whole pixels here, so that the lanes are laid out anew only when that shows.
+  // The present time is rounded to whole pixels, so that the lanes are laid out again only when that is visible.
   const pixelMs = ms / Math.max(1, widthPx);
   const nowMs = Math.ceil(mesh.nowMs / pixelMs) * pixelMs;
   const toMs = chosen?.toMs ?? nowMs;
@@ -284,7 +284,7 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
     // If zooming in would hardly separate the jobs, they are shown as a list.
     if (span.ms >= ms * 0.7) return list(some);
     setSpan(span);
-    // The bar that has the focus is about to go.
+    // The focused bar is about to be removed, so the time line itself takes the focus.
     axis.current?.closest<HTMLElement>('.time-line')?.focus({ preventScroll: true });
   };
   const tools = (

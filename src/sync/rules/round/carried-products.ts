@@ -39,14 +39,14 @@ interface ScannedProject extends ScannedEndpoint {
   isInstalled(top: string): boolean;
 }
 
-/** One round carries at most so much of ignored files. */
+/** Limits for the ignored files that one round transfers. */
 export interface Budget {
   readonly bytesMax: number;
   readonly filesMax: number;
 }
 
 interface ScopeRules {
-  /** Both sides have one platform and show the project at one real path, so build folders may pass between them. */
+  /** Both sides have the same platform and see the project at the same real path, so build folders may travel. */
   readonly isSamePlace: boolean;
   /** Without a budget, no ignored file travels. */
   readonly budget: Budget | null;
@@ -101,7 +101,7 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   const fileSets = ignoredFileSetsOf(states, changed).filter(({ name }) => !here.isInstalled(name));
   const overBudget = setsOverBudget(fileSets, rules.budget);
   const tooMuch = overBudget.flatMap(({ paths }) => paths);
-  // What was moved into a folder that stays there must not just vanish here.
+  // If a job moved a file into a folder that is over the budget, its old path must not be deleted here.
   for (const path of [...tooMuch, ...movedTo(states, tooMuch).keys()]) changed.delete(path);
   const folded = here.foldsNames === there.foldsNames ? [] : foldedPaths(states, here.foldsNames ? 'here' : 'there');
   const foldedSet = new Set(folded);
@@ -183,7 +183,7 @@ function differingPaths(agreed: Entries, here: Entries, there: Entries, unportab
   return paths;
 }
 
-/** The changed ignored paths by group, with the bytes that would have to be carried. */
+/** Sorts the changed ignored paths into sets, each with the number of bytes that would have to be transferred. */
 export function ignoredFileSetsOf(
   { agreed, here, there, ignoredRootOf }: Omit<States, 'builds' | 'changed'>,
   changed: Iterable<string>,
@@ -204,7 +204,7 @@ export function ignoredFileSetsOf(
   return [...fileSets.values()];
 }
 
-/** The smallest groups travel first, as long as the budget lasts. Deletions alone cost nothing. */
+/** Returns the sets that exceed the budget. The smallest sets get the budget first, and deletions cost nothing. */
 export function setsOverBudget(fileSets: readonly IgnoredFileSet[], budget: Budget | null): readonly IgnoredFileSet[] {
   if (budget === null) return fileSets;
   let { bytesMax: bytesLeft, filesMax: filesLeft } = budget;
@@ -229,7 +229,7 @@ function foldedPaths(states: States, folding: SideName): string[] {
   return lacked.filter((path) => (counts.get(foldedPath(path)) ?? 0) > 1);
 }
 
-/** Finds new folders that hold only files that don't travel. If they did travel, a deleted folder would come back. */
+/** Finds new folders in which no file travels. Syncing them would recreate a folder that the other side deleted. */
 function hollowFolders(states: States, staying: readonly string[], repositories: ReadonlySet<string>): Set<string> {
   const { agreed, here, there, changed } = states;
   const holding = new Set(staying.flatMap(foldersAbove));
@@ -304,6 +304,7 @@ export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: strin
  */
 
 interface UnsyncedRecords {
+  /** `clashing` has the records that both sides wrote. `holds` tells whether a file of a record must stay behind. */
   readonly clashing: ReadonlySet<string>;
   readonly holds: (path: string) => boolean;
 }
@@ -332,7 +333,7 @@ function unsyncedRecords(states: States, staying: readonly string[]): UnsyncedRe
   return { clashing, holds };
 }
 
-/** Finds the records to drop on one side, and folders that may hold some. @param dependencies those that don't travel */
+/** Finds the build records to delete on one side, and folders that may hold some. `dependencies` are unsent ones. */
 export function outdatedRecords(
   states: States & { readonly records: UnsyncedRecords },
   plan: ReadonlyMap<string, MaybeEntry>,

@@ -15,13 +15,13 @@ export const AHEAD_US_MAX = 5_000_000;
 export interface TimeRules {
   /** The time of each side's newest product that this round does not carry; 0 if there is none. */
   readonly staying: Readonly<Record<SideName, number>>;
-  /** This is AHEAD_US_MAX after now, by the clock that is ahead. */
+  /** Later times are disregarded. This is now plus AHEAD_US_MAX, by the clock of the endpoint that is ahead. */
   readonly limitUs: number;
   /** Whether the file on that side was written since the last round, and not brought with an old time by `mv` or `tar`. */
   readonly isWritten: (path: string, side: SideName) => boolean;
   /** Whether the file here was made by a person or a command here. */
   readonly isLocalEdit: (path: string) => boolean;
-  /** Paths whose change there is taken back, since it waits on the shelf. */
+  /** Paths whose change is reverted in the tree, since the change is held on the shelf. */
   readonly withdrawn: ReadonlySet<string>;
   /** Sources that an earlier round was to raise above all products, and could not. */
   readonly renewed: readonly string[];
@@ -29,7 +29,7 @@ export interface TimeRules {
   readonly arrived: readonly string[];
 }
 
-/** A file that one endpoint gets from the other in this round, and so has built without. */
+/** A file that the round takes from `side` (`both` after a merge). The other endpoint has built without it. */
 interface IncomingFile {
   readonly path: string;
   readonly side: SideName | 'both';
@@ -40,7 +40,7 @@ interface IncomingFile {
 }
 
 /**
- * Dates changed sources after the products that were built without them. Newer sources follow, to keep their order.
+ * Makes changed sources newer than the products built without them. Newer sources are raised too, to keep the order.
  * @returns the sources that were to be raised above all products
  */
 export function raiseSources(states: States, plan: Map<string, MaybeEntry>, rules: TimeRules): readonly string[] {
@@ -84,7 +84,7 @@ export function raiseSources(states: States, plan: Map<string, MaybeEntry>, rule
   return renewed;
 }
 
-/** When the newest product among `entries` was made before `limitUs`, or 0. */
+/** Returns the time of the newest product among `entries` that is older than `limitUs`, or 0 if there is none. */
 export function newestProduct(
   states: States,
   entries: Entries,
@@ -106,8 +106,8 @@ function raiseAlone(plan: Map<string, MaybeEntry>, path: string, topUs: number):
 }
 
 /**
- * An ignored file that was written here may be a source all the same, if sources beside it have its ending: `config.h`.
- * Unless it is raised, what a running job built from its old content would pass for up to date.
+ * Finds ignored files written here that may really be sources, since sources beside them share their extension. If such
+ * a file (`config.h`) were not raised, what a running job built from its old content would look up to date.
  */
 function ignoredSources({ here, ignoredRootOf }: States, incoming: readonly IncomingFile[]): string[] {
   const edits = pathsOf(incoming.filter(({ isLocalEdit, isWritten }) => isLocalEdit && isWritten));
@@ -136,7 +136,7 @@ function incomingFiles(states: States, plan: ReadonlyMap<string, MaybeEntry>, ru
   return incoming;
 }
 
-/** The times that sources will have after a round. Changing one changes the plan. */
+/** Reads and raises the times that sources will have after a round. It writes new times into the plan. */
 export class SourceTimes {
   readonly #states: States;
   readonly #plan: Map<string, MaybeEntry>;
@@ -158,7 +158,7 @@ export class SourceTimes {
     for (const [path, entry] of moved) this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? topUs });
   }
 
-  /** For each deleted source, finds the newest source with its folder and ending. Raising that one forces a relink. */
+  /** For each deleted source, finds the newest one with the same folder and extension. Raising it forces a relink. */
   beside(gone: readonly string[]): string[] {
     const kinds = new Set(gone.map(kindOf).filter((kind) => kind !== null));
     const newest = new Map<string, readonly [string, number]>();
@@ -188,7 +188,7 @@ export class SourceTimes {
   }
 }
 
-/** Files of one folder with one ending have the same kind. */
+/** Returns a key that files with the same folder and extension share, or null for a file without an extension. */
 function kindOf(path: string): string | null {
   const name = nameOf(path);
   const dot = name.lastIndexOf('.');

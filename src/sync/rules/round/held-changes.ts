@@ -41,6 +41,7 @@ export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | n
 }
 
 export interface HoldRules {
+  /** A reason that applies to the whole tree, not to single paths; null if there is none. */
   readonly verdict: ReturnType<typeof whyAllHeld> | 'rebase' | 'restored';
   /** Whether the agreed state of a path is unknown, so that it is unclear which endpoint changed it. */
   readonly isInDoubt?: (path: string) => boolean;
@@ -53,7 +54,7 @@ export interface HoldRules {
   readonly root: string;
   /** Paths that git's settings here name as hooks or as more settings, and those that protected links lead to. */
   readonly pathsThatRun: ReadonlySet<string>;
-  /** Protected paths that the jobs' commands name, and what their `rm` names. */
+  /** `named` has the protected paths that the jobs' commands name, and `removed` the paths that they give to `rm`. */
   readonly named: ReadonlySet<string>;
   readonly removed: ReadonlySet<string>;
   /** How many sources were deleted by earlier rounds since the oldest of the jobs began. */
@@ -129,13 +130,13 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
   return { waits, deleted: isMass ? [] : deleted };
 }
 
-/** The agreed files and links here that are sources, or were when they were agreed. */
+/** Counts the agreed files and links here that are sources, or were sources when they were agreed. */
 function sourcesIn({ agreed, here }: States): number {
   const isSource = ({ top }: Entry, path: string): boolean => top === undefined || agreed.get(path)?.top === undefined;
   return pathsWhere(here, (entry, path) => entry.kind !== 'folder' && agreed.has(path) && isSource(entry, path)).length;
 }
 
-/** Deleted sources, without those that were moved, that a command names, or that the jobs had made themselves. */
+/** The deletions that count towards a mass deletion: not moved sources, those named to `rm`, or the jobs' own. */
 function countedDeletions(
   { agreed, here, there, ignoredRootOf }: States,
   theirs: readonly string[],
@@ -233,7 +234,7 @@ function linksLeadingOut({ here, there }: States, coming: Set<string>, afterward
   if (fresh.length === 0) return new Set();
   const staying = pathsWhere(here, ({ kind }, path) => kind === 'link' && afterwards(path)?.kind === 'link');
   const links = [...fresh, ...staying];
-  // Some disks take other spellings for the same name.
+  // Some disks ignore case or Unicode form, so a link may be reached by another spelling of its name.
   const byName = new Map(links.map((path) => [foldedPath(path), path]));
   const respell = (path: string): string =>
     (afterwards(path) === undefined ? byName.get(foldedPath(path)) : null) ?? path;
@@ -244,7 +245,7 @@ function linksLeadingOut({ here, there }: States, coming: Set<string>, afterward
 /** Linux follows at most this many links in one path. */
 const LINKS_FOLLOWED_MAX = 40;
 
-/** Follows a link as the system would. Its `end` is '' unless that lies below the root. */
+/** Resolves a link as the kernel would. `passed` lists the links followed; `end` is '' unless below the root. */
 function follow(link: string, root: string, entryAt: EntryAt, respell = (path: string): string => path) {
   const passed: string[] = [];
   const at: string[] = [];

@@ -4,7 +4,7 @@ import { MIB, NEWLINE } from '../../../util/index.ts';
 import { fileOf, roleOf, type States } from './path-states.ts';
 
 export const TEXT_BYTES_MAX = MIB;
-/** A merged lockfile would describe an install that no package manager has made. */
+/** Lockfiles are never merged: the result would describe an install that no package manager has made. */
 const LOCKFILE = /(?:^|\/)(?:package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum|[^/]*\.lockb?)$/;
 const MADE_OF_LINES = /\.(?:txt|log|csv|tsv|jsonl|ndjson|out)$/;
 

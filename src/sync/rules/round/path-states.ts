@@ -11,7 +11,7 @@ export interface States {
   readonly agreed: Entries;
   readonly here: Entries;
   readonly there: Entries;
-  /** The paths at which the three differ and which this round may exchange. */
+  /** The paths at which the three states differ and which this round may exchange. */
   readonly changed: ReadonlySet<string>;
   /** Gives the topmost ignored folder above a path, or the path itself, by the rules here. A source has none. */
   readonly ignoredRootOf: (path: string) => string | null;
@@ -28,7 +28,7 @@ export function hasSameContent(one: MaybeEntry, other: MaybeEntry): boolean {
   return one?.kind === other?.kind;
 }
 
-/** Whether people would see no difference: times and hard links don't count. */
+/** Whether two entries have the same content and permissions. Unlike in `isSame`, times and hard links don't count. */
 export const isEquivalent = (one: MaybeEntry, other: MaybeEntry): boolean =>
   hasSameContent(one, other) && modeOf(one) === modeOf(other);
 
@@ -43,7 +43,7 @@ export function isSame(one: MaybeEntry, other: MaybeEntry): boolean {
   return hasSameFacts && hasSameContent(one, other);
 }
 
-/** Whether two files have one size and time, which is all that can be said before they are read. */
+/** Whether two files have the same size and time, which is all that can be compared without reading them. */
 export const seemsTheSame = (one: MaybeEntry, other: MaybeEntry): boolean =>
   one?.kind === 'file' && other?.kind === 'file' && one.size === other.size && one.timeUs === other.timeUs;
 
@@ -85,7 +85,7 @@ export function movedTo({ agreed, there, changed }: States, paths: Iterable<stri
   return moved;
 }
 
-/** The keys of a map that pass a test. It copies nothing else, which counts with the files of a large project. */
+/** Returns the keys whose entries pass a test. It does not copy the map, which would be slow in a large project. */
 export function pathsWhere<T>(map: ReadonlyMap<string, T>, test: (value: T, path: string) => boolean): string[] {
   const paths: string[] = [];
   map.forEach((value, path) => {
@@ -106,13 +106,14 @@ export function filesOf(side: ReadonlyMap<string, MaybeEntry>, paths: Iterable<s
   });
 }
 
-/** Math.max would overflow the stack with the files of a large project. */
+/** Returns the largest number, or 0. `Math.max(...numbers)` would overflow the stack in a large project. */
 export function largestOf(numbers: Iterable<number>): number {
   let largest = 0;
   for (const number of numbers) if (number > largest) largest = number;
   return largest;
 }
 
+/** The endings of the files that SQLite keeps beside a database. */
 export const BESIDE_DATABASE = ['-wal', '-shm', '-journal'];
 
 /** A unit is a build folder, or a database with the files beside it. A mix of two versions of it would be damaged. */
@@ -122,7 +123,7 @@ export interface AtomicUnit {
   readonly members: readonly string[];
 }
 
-/** Each unit under the paths of all its members. */
+/** Maps the path of each member to its unit. */
 export type AtomicUnits = ReadonlyMap<string, AtomicUnit>;
 
 /** The units that hold a changed path. */

@@ -9,7 +9,7 @@ import { foldersAbove, isLog, isSame, roleOf, withWholeUnits } from './path-stat
 /** Says whether the file there is new, or begins with the agreed content. */
 type HasGrown = (path: string) => boolean;
 
-/** Adds to the paths that can't be placed now all that depends on them: their units, and what is above or below them. */
+/** Returns the `stuck` paths, which can't be placed now, plus their units and dependent paths above or below. */
 export function postponedPaths(
   states: States,
   { plan }: Reconciled,
@@ -33,8 +33,8 @@ export function postponedPaths(
 }
 
 /**
- * A file that is open for writing is not replaced, and a unit is open if one of its files is. What is open there comes
- * home only if it has grown, and is a source or a log outside of units.
+ * Finds the paths that must wait since they, or a file of their unit, are open for writing. An open file is never
+ * replaced. One that is open there comes home only if it was appended to, and is a source or a log outside of units.
  */
 export function stuckWhileOpen(
   states: States,

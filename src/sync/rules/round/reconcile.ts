@@ -50,11 +50,11 @@ import {
 
 export interface ReconcileRules {
   readonly units: AtomicUnits;
-  /** The paths whose change there waits on the shelf, as `heldChanges` finds them. */
+  /** The paths whose change there is held on the shelf, as `heldChanges` finds them. */
   readonly waits: Pick<ReadonlySet<string>, 'has'>;
   /** The side that wins a conflict at this path regardless of times. With null, the later change wins. */
   readonly winnerAt: (path: string) => SideName | null;
-  /** The texts that have the changes of both sides. */
+  /** The results of merging the text files that both sides changed, by path. */
   readonly merged: ReadonlyMap<string, FileEntry>;
 }
 
@@ -168,7 +168,7 @@ function winnerOfUnit(states: States, { kind, members }: AtomicUnit, rules: Reco
   return !winners.has('there') && newest('here', written) > newest('there', writtenThere) ? 'here' : 'there';
 }
 
-/** A folder with new files here beats a file or link in its place there; new files there lose against one here. */
+/** Gives each planned path its parent folders. If a file has replaced one, here wins: see note 4 of the table. */
 function keepFoldersAbove(states: States, plan: Map<string, MaybeEntry>, losers: Loser[], rules: ReconcileRules): void {
   const { agreed, here, there } = states;
   const planned = (path: string): MaybeEntry => (plan.has(path) ? plan : agreed).get(path);

@@ -26,7 +26,7 @@ export interface Moved<V> extends Rename {
   readonly by: Rename;
 }
 
-/** Lists the items of a map by path that these renames move. */
+/** Lists the items that these renames move. The keys of `map` are paths. */
 export function movedBy<V>(renames: readonly Rename[], map: Iterable<readonly [string, V]>): Moved<V>[] {
   const byOldName = new Map(renames.map((rename) => [rename.from, rename]));
   const moved: Moved<V>[] = [];
@@ -63,8 +63,8 @@ function grouped(paths: Iterable<string>, keysOf: (path: string) => string | str
 export const stampOf = (entry: MaybeEntry): string => `${fileOf(entry)?.size} ${fileOf(entry)?.timeUs}`;
 
 /**
- * Finds the folders that one side has renamed while the other still has the old name. A new folder counts as a vanished
- * one if the names differ only in case, or if it has half of that one's files, at least one of them untouched. The
+ * Finds the folders that only one side has renamed. A new folder is taken for the new name of a vanished folder if
+ * the names differ only in case, or if it has half of the old folder's files, at least one of them untouched. The
  * renames don't lie within each other. @param fingerprintOf gives a fingerprint of a file that a rename keeps
  */
 export function renamedFolders(
