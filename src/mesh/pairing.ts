@@ -139,6 +139,7 @@ export async function joinMesh(
 ) {
   const addresses = [...options.addresses, ...token.addresses];
   const failures: string[] = [];
+  // These are the roles that the joiner accepts. The invitation decides whether it becomes an admin.
   const wants: readonly Role[] = options.submitOnly ? ['submit', 'admin'] : ROLES;
   const proof = { inviter: token.inviter, joiner: identity.nodeId, invite: token.invite };
   for (const address of addresses) {

@@ -13,15 +13,15 @@ import { SyncWatch } from './sync-watch.ts';
 /**
  * The origin's side of all its jobs. It asks nodes for slots, has jobs wait, and follows each job to its outcome.
  *
- * ```
- * queued ⇄ reserving ────────→ starting → running → (finished)
- *   ↑↖          ↘ syncing ↗        ↙  ↘  ↑↓     ↘    ↑
- *   │ └────────────┘ not there    ↙   detached → cancelling
- *   └──── not_started, re-run ───┘
- * ```
- * O1, O5 `attempt-watch.ts` · O3, O4 `slot-search.ts` · O6 `sync-watch.ts` · O7 `reach-watch.ts`
- * O2 Every submitted job gets exactly one `finish` effect (JobTable.remove asserts this). After an unknown outcome, one
- *    `late` may follow.
+ * A job is `queued`, `reserving` a slot, `syncing` its files if it has any, `starting`, and `running`. It is queued again
+ * if a node refuses it or says that it did not start it, or for a re-run that the submitter has allowed. It is `detached`
+ * while the link to its executor is lost, and `cancelling` until the executor has ended it.
+ *
+ * The rules O1 to O7 hold for every job, and each is spelled out where it is kept: that no command runs twice (O1, O5) in
+ * `attempt-watch.ts`, those of leases and the queue (O3, O4) in `slot-search.ts`, of file transfers (O6) in
+ * `sync-watch.ts`, and of silent nodes (O7) in `reach-watch.ts`.
+ * O2 Every submitted job gets exactly one `finish` effect (JobTable.remove asserts this). If its outcome was unknown
+ *    then, and the executor reports it afterwards, one `late` effect follows.
  */
 export class Origin {
   readonly #shared: OriginState;
@@ -109,7 +109,10 @@ export class Origin {
     return effects;
   }
 
-  /** What becomes of a job on a silent node. A file transfer's time is an upper bound: it fails as the link closes. */
+  /**
+   * What will happen to a job if its node stays silent, and when at the latest. A job that has left the table has ended,
+   * and only waits for its changes. A file transfer fails as soon as the link is closed.
+   */
   #prospectOf(id: JobId, silentSinceMs: number): Prospect | null {
     const closedAtMs = silentSinceMs + LINK_CLOSED_MS_MAX;
     const job = this.#shared.table.get(id);
