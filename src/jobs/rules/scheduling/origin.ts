@@ -13,13 +13,13 @@ import { SyncWatch } from './sync-watch.ts';
 /**
  * The origin's side of all its jobs. It asks nodes for slots, has jobs wait, and follows each job to its outcome.
  *
- * A job is `queued`, `reserving` a slot, `syncing` its files if it has any, `starting`, and `running`. It is queued again
- * if a node refuses it or says that it did not start it, or for a re-run that the submitter has allowed. It is `detached`
- * while the link to its executor is lost, and `cancelling` until the executor has ended it.
+ * A job is `queued`, `reserving` a slot, `syncing` its files if it has any, `starting`, and `running`. It is queued
+ * again if a node refuses it or says that it did not start it, or for a re-run that the submitter has allowed. It is
+ * `detached` while the link to its executor is lost, and `cancelling` until the executor has ended it.
  *
- * The rules O1 to O7 hold for every job, and each is spelled out where it is kept: that no command runs twice (O1, O5) in
- * `attempt-watch.ts`, those of leases and the queue (O3, O4) in `slot-search.ts`, of file transfers (O6) in
- * `sync-watch.ts`, and of silent nodes (O7) in `reach-watch.ts`.
+ * The rules O1 to O7 hold for every job, and each is spelled out where it is kept: that no command runs twice (O1, O5)
+ * in `attempt-watch.ts`, those of leases and the queue (O3, O4) in `slot-search.ts`, of file transfers (O6) in `sync-
+ * watch.ts`, and of silent nodes (O7) in `reach-watch.ts`.
  * O2 Every submitted job gets exactly one `finish` effect (JobTable.remove asserts this). If its outcome was unknown
  *    then, and the executor reports it afterwards, one `late` effect follows.
  */
@@ -110,8 +110,8 @@ export class Origin {
   }
 
   /**
-   * What will happen to a job if its node stays silent, and when at the latest. A job that has left the table has ended,
-   * and only waits for its changes. A file transfer fails as soon as the link is closed.
+   * What will happen to a job if its node stays silent, and when at the latest. A job that has left the table has
+   * ended, and only waits for its changes. A file transfer fails as soon as the link is closed.
    */
   #prospectOf(id: JobId, silentSinceMs: number): Prospect | null {
     const closedAtMs = silentSinceMs + LINK_CLOSED_MS_MAX;
