@@ -157,8 +157,9 @@ export function partsOf(open: () => Promise<DaemonApi>): ToolParts {
   return {
     connection: new DaemonConnection(open),
     directory: new WorkingDirectory(OUTSIDE_GIT, '/nobody'),
-    files: new OutputFiles('/nonexistent/never'),
-    program: { home: homeAt('/nonexistent/never'), cliPath: '/nonexistent/cli.js' },
+    // Not even root can make this folder.
+    files: new OutputFiles('/dev/null/never'),
+    program: { home: homeAt('/dev/null/never'), cliPath: '/nonexistent/cli.js' },
     env: {},
     warn: () => undefined,
   };
