@@ -56,7 +56,7 @@ export interface DoctorReport {
   readonly admins: readonly string[];
   /** Hash of the last line that was written to the audit log. */
   readonly audit_last: string;
-  /** Which entries the audit log lacks, as a phrase to follow the log's name. Older daemons omit this. */
+  /** Says which entries are missing from the audit log. It is printed after the log's name. Older daemons omit it. */
   readonly audit_loss?: string | null;
   /** On a Mac: what to allow if connections to the local network fail. Older daemons don't tell. */
   readonly local_network?: string | null;

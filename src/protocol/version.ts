@@ -37,7 +37,7 @@ export function commonProtocol(theirs: ProtocolRange): number | null {
   return newest >= Math.max(theirs.oldest, PROTOCOLS.oldest) ? newest : null;
 }
 
-/** A phrase for people, shown after the other node's name: both ranges, and which side to update. */
+/** Says which protocols both nodes speak, and which node to update. Users read it after the other node's name. */
 export function mismatchText(theirs: ProtocolRange): string {
   const older =
     theirs.newest < PROTOCOLS.oldest

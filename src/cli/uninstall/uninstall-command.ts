@@ -40,7 +40,8 @@ async function uninstallCommand(context: CliContext, typed: UninstallOptions): P
   process.on('SIGINT', () => (interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort()));
   const options = { ...typed, interrupt: interrupt.signal };
   if (!hasNode(home)) return uninstall(context, options, null, () => storedFindings(home));
-  // The daemon gets the UNHEARD flags only if there is no service, which would keep them for later starts.
+  // A daemon that is started only for this should accept no links. But an installed service would keep the flags that
+  // say so for all later starts, so then none are given.
   const flags = (await installedService(home)) === null ? UNHEARD : [];
   const daemon = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
   if (typeof daemon === 'string') {

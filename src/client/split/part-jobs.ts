@@ -120,7 +120,7 @@ export interface Order {
   readonly text: string;
   readonly leavesFiles: boolean;
   readonly live: Write | null;
-  /** Overrides for the user's job spec. Without them, the job runs on this node. */
+  /** These fields replace those of the job that the user described. If they are absent, the job runs on this node. */
   readonly spec?: Partial<JobSpec>;
 }
 

@@ -59,7 +59,10 @@ function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable,
 /** After this many lookups, indexing the built-in patterns pays off. A coding agent's hook makes fewer lookups. */
 const LOOKUPS_BEFORE_INDEX = 32;
 
-/** The built-in patterns. `get` parses only those of one tool, but indexes all after LOOKUPS_BEFORE_INDEX calls. */
+/**
+ * Makes the table of the built-in patterns that classify commands. A lookup parses only the patterns of its tool, until
+ * there have been so many lookups that an index of all patterns is cheaper.
+ */
 function builtInTable(): PatternTable {
   let lookups = 0;
   let index: PatternTable | null = null;

@@ -27,7 +27,10 @@ export interface ExecutorServiceOptions extends ThisNode {
 export interface ExecutorJobs {
   /** The jobs whose ids begin with `prefix`. Each record is built from the job's newest attempt here. */
   records(prefix: string, endedSinceMs?: number): readonly JobRecord[];
-  /** When the record of a job with this id prefix was deleted, in wall-clock ms. @param only its mesh; null for any */
+  /**
+   * Returns the time at which the record of a job with this id prefix was deleted, or null if that is not known.
+   * @param only the job's mesh; null accepts every mesh
+   */
   droppedAt(prefix: string, only: MeshId | null): number | null;
   /** Ends the job's processes, whoever its origin is. @returns false if no attempt of it runs here */
   cancel(job: JobId): boolean;

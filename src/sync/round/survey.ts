@@ -46,7 +46,7 @@ interface Summary {
   readonly settings: readonly string[];
   readonly compiles: boolean;
   readonly installed: readonly Installed[];
-  /** Caches what each node lacks. The key is the agreed state with that node. */
+  /** Caches how much of the project each node has yet to receive. The key is the agreed state with that node. */
   readonly last: WeakMap<Entries, { readonly inputs: string; readonly lacks: Lacks }>;
 }
 

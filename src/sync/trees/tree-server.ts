@@ -60,7 +60,7 @@ export class TreeServer {
   #lastLook: TreeCallOf<'look'> | null = null;
   /** A round has begun to write, and has not finished. A scan would remove its staged files. */
   #isWriting = false;
-  /** Files sent with a scan in the clock tick of their last change. Their hashes don't last, so `#finish` rehashes. */
+  /** These files were sent too soon after a write to trust their hashes, so `#finish` hashes them again. */
   #sentTooNew: readonly File[] = [];
 
   constructor(tree: Tree, around: Surroundings) {

@@ -89,7 +89,7 @@ export class Ledger {
     this.facts = readFacts(tree) ?? { manifest: null, isBusy, sinceMs: 0, leftMs: 0, awaited: [] };
   }
 
-  /** Whether that attempt's change pack is still here. The origin asks for its deletion once it has a copy. */
+  /** Whether the archive of the files that this attempt changed is still here. It is deleted once the origin has it. */
   isPending(attempt: string | undefined): boolean {
     if (attempt === undefined) return false;
     const isPending = this.#isPending.get(attempt) ?? existsSync(packFileOf(this.#packs, attempt));

@@ -80,7 +80,7 @@ export class TrustMachine {
   readonly #peers = new Map<NodeId, Peer>();
   #trust: TrustSet;
   #persisting = false;
-  /** New statements, sent to peers once saved: those in the current write, and those that wait for the next. */
+  /** A new trust statement goes to peers only once it is saved. These are being saved now; the next list waits. */
   #unsentSaving: { entry: VerifiedStatement; from: NodeId | null }[] = [];
   #unsentNext: { entry: VerifiedStatement; from: NodeId | null }[] = [];
 
