@@ -12,7 +12,7 @@ import type { ConfigFlags } from '../settings/load-config.ts';
 import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
 import type { SystemService } from './system-service.ts';
 import { ensureHome, type Home, isUsualHome } from '../settings/home-paths.ts';
-import type { PeerFindings } from '../protocol/doctor.ts';
+import type { DoctorReport, PeerFindings } from '../protocol/doctor.ts';
 import { mayBeBarred } from '../platform/local-network-advice.ts';
 
 // The CLI may not import src/settings, so it gets these from here.
@@ -206,15 +206,22 @@ export async function processGone(pid: number): Promise<void> {
 const LINKS_MS_MAX = 8000;
 const LINKS_POLL_MS = 100;
 
+/** The daemon's report, once no peer `isPending` or after LINKS_MS_MAX. Only a dial shows why a peer has no link. */
+export async function reportAfterDials(
+  api: ApiClient,
+  isPending = (peer: PeerFindings): boolean => peer.dialling === true,
+): Promise<DoctorReport> {
+  for (const untilMs = performance.now() + LINKS_MS_MAX; ; await pause(LINKS_POLL_MS)) {
+    const report = await api.call('doctor', {});
+    if (!report.peers.some(isPending) || performance.now() > untilMs) return report;
+  }
+}
+
 /** Waits until a new daemon has dialled or linked each peer. @returns notices about the unreachable ones */
 export async function linkNotices(api: ApiClient): Promise<string[]> {
-  const isOpen = ({ state, reachable, dials }: PeerFindings): boolean =>
+  const isPending = ({ state, reachable, dials }: PeerFindings): boolean =>
     state !== 'left' && !reachable && (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
-  let report = await api.call('doctor', {});
-  for (const untilMs = performance.now() + LINKS_MS_MAX; report.peers.some(isOpen) && performance.now() < untilMs;) {
-    await pause(LINKS_POLL_MS);
-    report = await api.call('doctor', {});
-  }
+  const report = await reportAfterDials(api, isPending);
   const peers = report.peers.filter(({ state }) => state !== 'left');
   const unlinked = peers.filter(({ reachable }) => !reachable).map(({ name }) => name);
   // macOS may block only outgoing connections, so a peer can be linked although this node could not dial it.

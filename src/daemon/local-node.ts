@@ -278,6 +278,7 @@ function peerFindings(mesh: Mesh, id: NodeId, name: string): PeerFindings {
   const { watch, links } = mesh;
   const member = mesh.member(id);
   const link = links.get(id);
+  const dials = watch.answersOf(id);
   return {
     id,
     name,
@@ -285,7 +286,8 @@ function peerFindings(mesh: Mesh, id: NodeId, name: string): PeerFindings {
     ...(watch.hasStopped(id) ? { stopped: true as const } : {}),
     reachable: link !== null,
     elsewhere: links.addressesOf(id).some(({ host, ssh }) => ssh !== true && !isOwnHost(host)),
-    dials: watch.answersOf(id),
+    dials,
+    ...(dials.length === 0 && links.isDialling(id) ? { dialling: true as const } : {}),
     refused: mesh.refusalOf(id),
     version: member?.facts.version ?? null,
     protocol: link?.protocol ?? null,

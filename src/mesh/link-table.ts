@@ -79,6 +79,11 @@ export class LinkTable {
     return this.#links.get(id)?.peer ?? null;
   }
 
+  /** Whether the node has no link, and is dialled until it has one. */
+  isDialling(id: NodeId): boolean {
+    return this.#schedule.has(id) && !this.#links.has(id);
+  }
+
   speedOf(id: NodeId): LinkSpeed {
     return this.#links.get(id)?.link.speed ?? {};
   }

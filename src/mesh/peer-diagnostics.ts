@@ -51,9 +51,10 @@ export class PeerDiagnostics {
     return this.#stopped.has(peer);
   }
 
-  /** Forgets the clock and the load, which may change while there is no link. */
+  /** Forgets the clock and the load, which may change while there is no link, and the dials from before the loss. */
   linkDown(peer: NodeId, reason: string): void {
     if (STOP_REASONS.includes(reason)) this.#stopped.set(peer, true);
+    this.#dials.delete(peer);
     this.#clocks.delete(peer);
     this.#overloadedSince.delete(peer);
   }

@@ -30,6 +30,8 @@ export interface PeerFindings {
   /** The peer has an address that does not belong to this machine. */
   readonly elsewhere: boolean;
   readonly dials: readonly DialAnswer[];
+  /** Present only if the peer has no link, and the first dial since the loss or the daemon's start has not ended. */
+  readonly dialling?: true;
   /** Why the peer shares no protocol version with this node, or what this daemon refused. Follows the peer's name. */
   readonly refused: string | null;
   readonly version: string | null;

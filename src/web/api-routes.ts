@@ -1,7 +1,7 @@
 // The requests that the page of `meshwork ui` sends, and how its server answers them.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import { KIB, MeshError, namesOf, withoutShims } from '../util/index.ts';
+import { KIB, MeshError, namesOf, sharedRuns, withoutShims } from '../util/index.ts';
 import type { ApiClient, ApplyReport, Check, JobRecord } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
@@ -44,7 +44,8 @@ const checked =
 /** Answers the requests of the page. @param api gives the connection to the daemon */
 export function answersOf(api: Connect, examine: Examine): Readonly<Record<keyof Requests, Answer>> {
   const feed = new Feed(api);
-  let examining: Promise<readonly Check[]> | null = null;
+  // The page asks when a node comes or goes, so checks that began before would be out of date.
+  const freshChecks = sharedRuns(examine);
   return {
     changes: checked(z.object({ version: z.int() }), ({ version }) => feed.changes(version)),
     job: checked(z.object({ job }), async (question) => {
@@ -63,7 +64,7 @@ export function answersOf(api: Connect, examine: Examine): Readonly<Record<keyof
       const made = await (await api()).call('invite', { ttl_ms: INVITE_MS, admin: false });
       return shownDeep({ token: made.token, seconds: made.expires_in_s, notices: made.notices });
     },
-    health: async () => ({ checks: shownDeep(await (examining ??= examine()).finally(() => (examining = null))) }),
+    health: async () => ({ checks: shownDeep(await freshChecks()) }),
   };
 }
 

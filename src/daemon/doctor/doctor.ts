@@ -18,6 +18,7 @@ import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
 import { type ApiClient, connectDaemon } from '../../client/api-client.ts';
+import { reportAfterDials } from '../../client/daemon-control.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { tableOf } from '../../settings/toml-file.ts';
 
@@ -134,7 +135,7 @@ async function checkDaemon(home: Home): Promise<DaemonReport> {
   }
   const { pid, version } = api.daemon;
   try {
-    const report = await api.call('doctor', {});
+    const report = await reportAfterDials(api);
     const otherVersion = `has version ${version}, and this program has ${VERSION}: it was started before an upgrade`;
     const otherBuild = `runs another build than this program (pid ${pid}): it was started before an upgrade, or from elsewhere`;
     if (version === VERSION && report.program === programHash())

@@ -36,7 +36,8 @@ function linkFinding(peer: PeerFindings, advice: string | null): Finding {
   const silent = state === null ? 'nothing was heard of it since the daemon started' : `it is ${state}`;
   if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
   const reported = dials.slice(-ANSWERS_SHOWN_MAX).map(({ message }) => message);
-  const found = `no link, ${silent}: ${reported.length === 0 ? 'no address of it is known' : reported.join('; ')}`;
+  const untried = `no address of it ${peer.dialling === true ? 'has answered yet' : 'is known'}`;
+  const found = `no link, ${silent}: ${reported.join('; ') || untried}`;
   const kinds = new Set(dials.map(({ kind }) => kind));
   if (kinds.has('untrusted') || kinds.has('revoked'))
     return fault('link', `${found}. A new invitation lets this node in again`, ownCommand('leave'));

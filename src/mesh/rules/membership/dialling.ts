@@ -48,6 +48,10 @@ export class DialSchedule {
     this.#targets.delete(key);
   }
 
+  has(key: string): boolean {
+    return this.#targets.has(key);
+  }
+
   linked(key: string): void {
     const target = this.#targets.get(key);
     if (target !== undefined) this.#targets.set(key, { ...target, failures: 0, state: 'linked' });

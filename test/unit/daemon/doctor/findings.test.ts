@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { ApiClient } from '../../../../src/client/api-client.ts';
+import { reportAfterDials } from '../../../../src/client/daemon-control.ts';
 import { adminFinding, nodeVersionFinding } from '../../../../src/daemon/doctor/doctor.ts';
 import { multicastFinding, peerChecks } from '../../../../src/daemon/doctor/peers.ts';
 import { VERSION } from '../../../../src/util/version.ts';
@@ -33,6 +34,14 @@ async function faultsOf(peer: Partial<PeerFindings>, api = TAKES): Promise<strin
   return checks.flatMap(({ name, ok, found, remedy }) => (ok ? [] : [`${name}: ${found} → ${remedy}`]));
 }
 
+test('the report is asked for again while a peer that was just lost is being dialled', async () => {
+  const lost = { ...PEER, reachable: false };
+  const refused = { ...lost, dials: [{ address: '10.0.0.2:47470', kind: 'refused', message: 'nobody listens' }] };
+  const peers = [{ ...lost, dialling: true }, refused];
+  const api = { call: () => Promise.resolve({ peers: [peers.shift()] }) } as unknown as ApiClient;
+  expect((await reportAfterDials(api)).peers).toEqual([refused]);
+});
+
 describe('a peer', () => {
   test.each<[string, Partial<PeerFindings>, RegExp]>([
     ['an older version', { version: '0.0.9' }, /^version: has the older version 0\.0\.9.* → meshwork upgrade laptop$/],
@@ -46,6 +55,11 @@ describe('a peer', () => {
     ['a prerelease of this version', { version: `${VERSION}-rc.1` }, /^version: has the older version/],
     ['a clock that is late', { clock_ahead_ms: -90_000 }, /^clock: is 1 min 30 s behind this machine's/],
     ['no address', { reachable: false, state: null }, /^link: no link, nothing was heard.*no address of it is known/],
+    [
+      'a dial under way',
+      { reachable: false, dialling: true },
+      /^link: no link, it is unreachable: no address of it has/,
+    ],
     [
       'no answer, as when it sleeps,',
       {
