@@ -51,7 +51,7 @@ const reading = Buffer.allocUnsafeSlow(READ_BYTES);
 export interface Endpoint {
   /** Gives null for a file that is gone, shorter than it was, or unreadable. */
   hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]>;
-  /** Those of the files that a process has open for writing. */
+  /** Returns those of the paths that a process has open for writing. */
   writing(paths: readonly string[]): Promise<readonly string[]>;
   /** Gives null for a piece that the file no longer has. The pieces may total BODY_BYTES_MAX. */
   read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]>;

@@ -12,12 +12,12 @@ import type { Endpoint } from './folder-endpoint.ts';
 
 /** The reasons why a content may be destroyed without loss. */
 export type Expendable =
-  /** Both sides had it, and one of them has changed or deleted it since. */
+  /** Both endpoints had this content, and one of them has changed or deleted it since. */
   | 'agreed'
   /** The merged text that replaces it contains its changes. */
   | 'merged'
   | 'on the shelf'
-  /** A tool makes it again from what stays. */
+  /** A tool can make the content again from files that stay. */
   | 'remakeable'
   /** The user has asked for it to be deleted, as by `--clean`. */
   | 'unwanted';

@@ -46,7 +46,7 @@ const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | const
 const SET_GROUP_ID = 0o2000;
 /** Error codes that mean that somebody changed the path after the scan. */
 const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOOP'];
-/** After these errors a file is replaced, not written in place: it runs, is read-only, or its backup finds no room. */
+/** After these errors a file is replaced instead of rewritten: it is running, read-only, or too large to back up. */
 const NOT_IN_PLACE: readonly string[] = ['ETXTBSY', 'EACCES', 'EPERM', 'ENOSPC', 'EDQUOT'];
 
 export type ScanCache = Pick<Scanner<never, never>, 'known' | 'note' | 'noteFolder'>;
@@ -67,7 +67,7 @@ export interface PlacerOptions {
   readonly latestUs: number;
 }
 
-/** A path that is about to change (a "spot"). `where` reaches it through its open folder, so through no symlink. */
+/** A path that is about to change. `where` reaches it through its open folder, and so follows no symbolic link. */
 interface TargetPath {
   readonly path: string;
   readonly where: Buffer;
@@ -151,7 +151,7 @@ export class Placer {
     return timeUs === seen.timeUs || (stat.nlink > 1 && wanted?.kind === 'file' && timeUs === wanted.timeUs);
   }
 
-  /** Removes what lies at the spot. @returns a function to call once its replacement is in place */
+  /** Removes what lies at the path. @returns a function to call once its replacement is in place */
   #makeRoom({ path, where, stat, seen }: TargetPath, isReplaced: boolean): () => void {
     const { replacedFiles, isQuiet } = this.#options;
     if (stat?.isDirectory() === true) rmdirSync(where);
@@ -219,7 +219,7 @@ export class Placer {
     return isUntouched ? this.#note(spot.path, entry, stat) : true;
   }
 
-  /** Moves a finished file to the spot. @returns its `stat` from before anybody could write to it; null after a race */
+  /** Moves a finished file into place. @returns its `stat` from before anybody could write to it; null after a race */
   #moveIn(ready: string, spot: TargetPath, entry: FileEntry, made: Stats): Stats | null {
     const swapIn = (): void => this.#swapInWitnessed(ready, spot, entry);
     // Check for another disk first, so that the path is not left empty while the new file is copied.
@@ -275,8 +275,7 @@ export class Placer {
     const finish = (fd: number): void => {
       receipts.mark('placed');
       const stat = this.#stamp(fd, entry);
-      // The hash is cached only if it is verified, so that a concurrent write shows as an edit. An append is not
-      // verified.
+      // Only a verified hash is cached, so that a concurrent write shows as an edit. Appends are not verified.
       if (appends !== true && runAtOnce(hashing(fd)).hash === entry.hash) this.#note(spot.path, entry, stat);
     };
     const [isAsSeen, begin] = [(now: Stats) => this.#isOwn(now, spot), () => receipts.mark('doubt')];
@@ -290,7 +289,7 @@ export class Placer {
     return closing(open, () => this.#isOwn(open.stat, spot) && stamp());
   }
 
-  /** Whether the open file is the expected one. A job of another account could hard-link a file that it may not change. */
+  /** Whether the open file is the expected one. Another account's job could hard-link a file it may not change. */
   #isOwn(now: Stats, { stat }: TargetPath): boolean {
     const { owner } = this.#options;
     const isUnchanged = now.ino === stat?.ino && now.size === stat.size && now.mtimeMs === stat.mtimeMs;
@@ -378,7 +377,7 @@ export class Placer {
   }
 }
 
-/** Times of folders don't travel. But an ignored folder may be a target of `make`, so a write in it updates its time. */
+/** Folder times are not synced, but `make` may have an ignored folder as a target, so a write updates its time. */
 function touchFolderOf(where: Buffer): void {
   const now = new Date();
   ifThere(() => utimesSync(where.subarray(0, where.lastIndexOf('/') + 1), now, now), UNSEEN);

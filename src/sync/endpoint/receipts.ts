@@ -34,7 +34,7 @@ function stateOf(path: string): string {
 }
 
 export class Receipts {
-  /** The index of the current placing. */
+  /** Which placing of the call is being made. */
   at = 0;
   readonly #folder: string;
   /** A call may have been interrupted while it had a witness. */

@@ -9,7 +9,7 @@ import { hashOf } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
 
-/** If a replaced file has grown and is larger than this, it is put back beside the new one, not appended to it. */
+/** If a kept file has grown beyond this size, it is put back beside the new file, and nothing is appended to that. */
 const APPENDED_TO_BYTES_MAX = 64 * MIB;
 /** What link(2) and rename(2) answer if the two paths are on different file systems. */
 export const OTHER_DISK = 'EXDEV';
@@ -34,7 +34,7 @@ interface Note {
 export class ReplacedFiles {
   readonly #root: string;
   readonly #folder: string;
-  /** By the absolute path, as bytes, at which a file lies now. */
+  /** The key is the absolute path, as bytes, at which the kept file lies now. */
   readonly #notes: StoredMap<Note>;
   #count = 0;
 
@@ -58,7 +58,7 @@ export class ReplacedFiles {
     });
     return () => {
       this.#notes.set(aside, { ...note, isUnreplaced: false });
-      // Else a crash and a later deletion of the new file would bring the old one back.
+      // Without this flush, a crash and a later deletion of the new file would bring the old file back.
       this.#notes.flush();
     };
   }

@@ -5,7 +5,7 @@ import { hashOf } from './file-content.ts';
 export const CHUNK_BYTES_MIN = 64 * 1024;
 export const CHUNK_BYTES_AVERAGE = 256 * 1024;
 
-/** A stricter mask before the average size keeps chunks near it. The hash's top bits depend on the most bytes, 32. */
+/** A stricter mask before the average size keeps chunks near that size. Top bits depend on the most bytes (32). */
 const AVERAGE_BITS = Math.log2(CHUNK_BYTES_AVERAGE);
 const MASK_BEFORE = highBits(AVERAGE_BITS + 2);
 const MASK_BEHIND = highBits(AVERAGE_BITS - 2);
@@ -50,7 +50,7 @@ type OnChunk = (chunk: Chunk, bytes: Uint8Array) => void;
 export class ContentChunks {
   readonly #chunks: Chunk[] = [];
   readonly #buffer = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES_MAX);
-  /** By hash, the chunk that came next earlier. Testing that guess takes a third of the time of `chunkEnd`. */
+  /** The chunk after each hash in the earlier version. Testing this guess takes a third of the time of `chunkEnd`. */
   readonly #following = new Map<string, Chunk>();
   readonly #onChunk: OnChunk | undefined;
   #size = 0;

@@ -13,7 +13,7 @@ const MODE_BITS = 0o7777;
 /** The folders that are unlocked right now. A scan for one job may run while the round of another places files. */
 const unlocked = new Set<Stats>();
 
-/** Whether this process owns the folder, and lacks some of these permissions. Root is never locked out. */
+/** Whether this process owns the folder but lacks some of the `needed` permissions. Root is never locked out. */
 export const isLocked = ({ mode, uid }: Stats, needed: number): boolean =>
   (mode & needed) !== needed && uid !== 0 && uid === process.geteuid?.();
 

@@ -5,7 +5,7 @@ import { openRegular } from './file-content.ts';
 import { closing, readAt } from '../../platform/descriptors.ts';
 
 const IF_THERE = { throwIfNoEntry: false } as const;
-/** A new mount may get the device number of an old one, so what is known of devices is forgotten after this time. */
+/** A new mount may get the device number of an old one, so the cache of devices is cleared after this time. */
 const DEVICES_KNOWN_MS = 2000;
 const ownDisks = new Map<number, boolean>();
 let knownUntilMs = 0;

@@ -215,7 +215,7 @@ export class TreeFolders {
   }
 }
 
-/** The owner for something new beside `there`. Only root has to set one, since it works on other users' files. */
+/** The owner for a new file or folder beside `there`. Only root has to set one, since it works on others' files. */
 export function ownerFor(there: { readonly uid: number; readonly gid: number }): TreeOwner {
   return process.geteuid?.() === 0 ? { uid: there.uid, gid: there.gid } : null;
 }

@@ -32,7 +32,7 @@ export function unifiedDiff(path: string, before: Version | null, after: Version
   return `diff --git ${from} ${to}\n${modes}${indexLine(before, after, body)}${body}`;
 }
 
-/** Only patch(1) needs this line: to tell a link from a file, and by git's hash for no content to delete an empty file. */
+/** Only patch(1) needs this line: it tells links by the mode, and deletes an empty file only given git's empty hash. */
 function indexLine(before: Version | null, after: Version | null, body: string): string {
   if (before?.kind === 'link' && after?.kind === 'link') return `index 1111111..2222222 ${modeOf(after)}\n`;
   return after === null && body === '' ? 'index e69de29..0000000\n' : '';

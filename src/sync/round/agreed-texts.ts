@@ -19,10 +19,9 @@ import { createGit } from '../git/run-git.ts';
 import { isUnchanged, type Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { ProjectStore } from './project-store.ts';
 
-/** So many bytes of small files wait in memory before they are written. */
+/** At most this many bytes of small files wait in memory before they are written. */
 const UNWRITTEN_BYTES_MAX = 8 * TEXT_BYTES_MAX;
 
-/** Fills in the hashes that the entries at these paths lack. */
 export async function hashUnread(
   endpoint: Endpoint,
   entries: Map<string, Entry>,

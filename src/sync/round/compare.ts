@@ -142,7 +142,7 @@ export interface Compared extends Scope {
   readonly lacksAgreedState: boolean;
   /** Files that could not be read as the scan saw them. */
   readonly unsteady: Set<string>;
-  /** Files that begin with their agreed content, and have more. */
+  /** Files that were only appended to: they begin with their agreed content. */
   readonly grewHere: ReadonlySet<string>;
   readonly grewThere: ReadonlySet<string>;
   /** Whether the agreed state of a path is unknown, after an interrupted round or a restored backup. */
@@ -242,7 +242,7 @@ const endpointOf = (snapshot: ScanHere) => ({
 /** Starts an agreed state: the tree's files count as older versions from here, except those that jobs changed. */
 function beginAnew({ request, pair }: RoundParts, { here, there }: Scans): void {
   const [isKept, begun] = [request.kind !== 'overwrite', `${here.identity} ${there.identity}`];
-  // What a first round had placed when it was cut off stays agreed.
+  // If a first round was interrupted, the paths that it had placed stay agreed.
   const placed = new Map(isKept && pair.facts.begun === begun ? pair.agreed.all : []);
   pair.clear();
   pair.update({ begun });

@@ -1,8 +1,7 @@
-// The second step of a round: makes the plan, which says what each changed path is to hold afterwards. It finds the
-// changes to hold (`waits`), reconciles the rest, merges texts that conflict, postpones files that are open for
-// writing, fetches what comes home, and sets file times. The rules are in `../rules/round`; this file does their I/O. A
-// "unit" is a build folder or a database, whose files go together. A "second copy" is a batch's duplicate of a slow
-// job.
+// The second step of a round makes the plan, which says what each changed path is to hold afterwards. It finds the
+// changes to hold (`waits`), reconciles the rest, merges conflicting texts, postpones files open for writing, fetches
+// what comes home, and sets file times. The rules are in `../rules/round`; this file does their I/O. A "unit" is a
+// build folder or a database, whose files go together. A "second copy" is a batch's duplicate of a slow job.
 import { bytesOfText, KIB, unifiedText } from '../../util/index.ts';
 import { mergeKindOf } from '../rules/round/merge-kinds.ts';
 import { notOutward, postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
@@ -174,7 +173,7 @@ export async function holdRulesOf(
   };
 }
 
-/** When the oldest of these jobs began, in milliseconds. Without jobs, that is infinitely late. */
+/** When the oldest of these jobs began; Infinity if there are none. */
 export const startOf = (jobs: readonly RoundJob[]): number => Math.min(...jobs.map(({ sinceMs }) => sinceMs));
 
 /** How the file that is here now came from a node; undefined if it was made or edited on this machine. */

@@ -102,7 +102,7 @@ async function settle(store: ProjectStore, holder: ProjectStore | Pair, found: F
   }
 }
 
-/** Without a receipt, infers from the file whether it was placed: no if it is untouched, yes if it has the new content. */
+/** Without a receipt, the file shows whether it was placed: no if it is untouched, yes if it has the new content. */
 async function shownByFile({ contents }: ProjectStore, { endpoint, entries }: Found, intent: Intent): Promise<Outcome> {
   const { path, seen, entry } = intent;
   const now = entries.get(path);
@@ -121,8 +121,8 @@ async function shownByFile({ contents }: ProjectStore, { endpoint, entries }: Fo
   return text && hasLinesOf(text, planned) ? true : null;
 }
 
-// The tree's scan settles the open intentions. Both nodes also count their rounds, in order to detect that one was
-// restored from a backup: the next count is stored before it is sent, so the tree must have the last or the next.
+// The tree's scan concludes the open intentions. Both nodes also count their rounds, to detect that one was restored
+// from a backup. The next count is stored before it is sent, so the tree must have either the last count or the next.
 
 const COUNT_DIGITS = 12;
 

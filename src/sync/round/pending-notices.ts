@@ -1,7 +1,6 @@
 // Tells the user what a round did not sync, and why. A job that has ended learns which of its changes stayed on the
-// node; a job that starts learns which files it lacks. "Unportable" build folders work only on their own platform and
-// at their own path. "Folded" names collide on a disk that ignores case. `pair` is the stored state of project and
-// tree.
+// node; a starting job learns which files it is missing. "Unportable" build folders work only on their own platform and
+// path. "Folded" names collide on a disk that ignores case. `pair` is the stored state of project and tree.
 import { formatDuration } from '../../util/index.ts';
 import { bindsProject } from '../rules/newest-products.ts';
 import { leftThereOf, newestUnportable } from '../rules/round/carried-products.ts';
@@ -76,7 +75,7 @@ function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): vo
   report.notifyOf(news, (names) => `${names} ${only}: commands here need an install here`, BUILDS_NAMED_MAX);
 }
 
-/** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Routing sends later jobs to them. */
+/** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Later jobs go to that node. */
 export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
   const earlier = request.newerThere.filter((path) => report.leftThere.every((one) => one.path !== path));
   // The size of the earlier products is no longer known. `files: 2` makes `bindsProject` treat each as a folder.

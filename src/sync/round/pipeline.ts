@@ -14,10 +14,10 @@ import { TimeSlice } from '../files/time-slice.ts';
 
 /** A call carries about this much. A larger file is put together in a staged file before it is placed. */
 export const BATCH_BYTES = MIB;
-/** Calls that are under way at once, so that neither side waits for the other. */
+/** How many calls may be in flight at once, so that neither endpoint waits for the other. */
 const CALLS_AHEAD_MAX = 4;
 export const PIECES_AHEAD_MAX = 2;
-/** A lost connection wastes pieces in flight, so one above BATCH_BYTES is at most this share of the bytes sent. */
+/** A lost link wastes the pieces in flight. So pieces grow beyond BATCH_BYTES only to this share of the bytes sent. */
 const PIECE_SHARE = 1 / 8;
 /** The most bytes that an endpoint copies from its own files in one call. */
 const REUSED_BYTES_MAX = 32 * MIB;

@@ -29,7 +29,7 @@ export const SHELF_FILE = 'shelf';
 export interface Provenance {
   readonly hash: string;
   readonly atMs: number;
-  /** It came from the second copy of a job, and beats what the first copy leaves. */
+  /** The file came from a batch's duplicate of a slow job, and wins conflicts with what the first copy leaves. */
   readonly isSecondCopy?: true;
 }
 

@@ -51,9 +51,8 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
 }
 
 /**
- * Deletes, from folders that the round removes there, the dependencies that the node installed (`prepared`). An
- * `overwrite` round, which resets a tree that one job has to itself, deletes all but sockets, devices and the like
- * (`special`).
+ * Deletes the dependencies that the node installed (`prepared`) from folders that the round removes there. An
+ * `overwrite` round, which resets a private tree, deletes all but sockets, devices and the like (`special`).
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
 export async function clearRemovedThere({ tree, pair, report, request }: RoundParts, { scans }: Situation, plan: Plan) {

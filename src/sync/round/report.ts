@@ -23,7 +23,7 @@ export class Report {
   readonly advice: string[] = [];
   readonly #filled = new Set<string>();
   readonly #emptied = new Set<string>();
-  /** Whether each placed path existed before. One that came and went again is no change. */
+  /** Whether each placed path existed before. A path that was created and deleted again is not reported. */
   readonly #existed = new Map<string, boolean>();
   readonly #withNewMode = new Set<string>();
   readonly #placedByTop = new Map<string, Set<string>>();

@@ -33,7 +33,7 @@ import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change during a round that somebody waits for, its steps are repeated, up to this many passes in all. */
 const PASSES_MAX = 3;
-/** After folders were renamed, a pass scans again, and may find renames within them. It does so this often at most. */
+/** After renaming folders, a pass scans again and may find more renames within them. This limits the repeats. */
 const RENAMINGS_MAX = 3;
 const SPLIT_NAMES_MAX = 3;
 

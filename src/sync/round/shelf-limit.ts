@@ -100,7 +100,7 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   return [...report.notices];
 }
 
-/** Stores the shelved version of a large file as a delta: `undo` and `apply` need the file here unchanged anyway. */
+/** Stores a large version as its difference to the file here, which `undo` and `apply` need unchanged anyway. */
 async function keepDifferences({ shelf, contents, endpoint }: ProjectStore): Promise<void> {
   const users = new Map<string, number>();
   for (const [, set] of shelf.all) for (const hash of hashesOf(set)) users.set(hash, (users.get(hash) ?? 0) + 1);

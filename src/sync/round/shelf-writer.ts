@@ -78,7 +78,7 @@ export class ShelfWriter {
   #jobsOf(why: ShelfSet['why']): readonly string[] {
     const { request, pair } = this.#parts;
     const ended = request.jobs.filter(({ stage }) => stage !== 'running');
-    // Notices and `undo` use the first job. Running jobs are newest first: that id covers the fewest changes of others.
+    // Notices name the first job for `undo`. Of running jobs, the newest leads: it covers the fewest changes of others.
     const running = request.jobs.filter(({ stage }) => stage === 'running').toReversed();
     const lists = [[...ended, ...running].map(({ job }) => job), pair.facts.lastJobs, request.starting];
     return (why === 'no job' ? lists.toReversed() : lists).find(({ length }) => length > 0) ?? [];

@@ -1,7 +1,6 @@
 // The steps of a round that change this machine. `shelve` first saves all that would otherwise be lost: held changes
-// (`waits`), the versions that lost a conflict, and the files about to be replaced. `placeHere` then writes the plan
-// into the project. A "unit" is a build folder or a database, kept whole. An entry's `top` is its topmost ignored
-// folder.
+// (`waits`), the losers of conflicts, and the files about to be replaced. `placeHere` then writes the plan into the
+// project. A "unit" is a build folder or a database, kept whole. An entry's `top` is its topmost ignored folder.
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
   fileOf,

@@ -1,5 +1,5 @@
-// Before a job is given to a node, the scheduler needs to know what sending the project would cost. A "survey" is one
-// scan, summed up: the bytes that each node lacks, the build folders and the dependencies. A `warm` node has a tree of
+// Before a job is given to a node, the scheduler needs to know what sending the project would cost. A "survey" sums up
+// one scan: the bytes that each node is missing, the build folders and the dependencies. A `warm` node has a tree of
 // the project, and a `cold` one has none. An `alike` node has this platform and path, so it also gets build folders. An
 // entry's `top` is its topmost ignored folder.
 import { createHash } from 'node:crypto';

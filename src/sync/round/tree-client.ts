@@ -54,7 +54,7 @@ export class TreeClient implements Endpoint {
   /** The tree's answer to `count`. The field is null until `count` is called; a lost answer resolves to null. */
   counted: Promise<string | null> | null = null;
   #hasScanAhead: boolean;
-  /** File contents, and (`#closed`) files not open for writing, that came with the last scan. They save calls. */
+  /** These came with the last scan, and save calls: file contents, and the files that nobody has open for writing. */
   #contents = new Map<string, Uint8Array>();
   #closed = new Set<string>();
   readonly #ask: Ask;

@@ -188,7 +188,7 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
   const { plan } = reconciled;
   const differing = pathsWhere(plan, (entry, path) => !stuck.has(path) && !hasSameContent(entry, here.get(path)));
   const staged = new Map<string, string>();
-  // The reason for each path that stays as it is although nobody has changed it.
+  // Why each path could not be changed, if the cause is not an edit here.
   const failed = new Map<string, string>();
   for (const { path, entry } of filesOf(plan, differing)) {
     const name = store.endpoint.newStagedName();

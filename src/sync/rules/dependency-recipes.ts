@@ -268,7 +268,7 @@ export function recipeOf({ tool, makes }: Pick<PrepareStep, 'tool' | 'makes'>): 
   return own.findLast((recipe) => makes.some((path) => madePart(recipe, path) !== undefined)) ?? own[0];
 }
 
-/** Folders of other tools that are left out, besides caches. Products such as `dist` and `build` are sent. */
+/** Folders of other tools that a project without git leaves out, besides caches. `dist` and `build` are sent. */
 const OTHERS_LEFT_OUT = ['.terraform/', '.svn/', '.hg/'];
 const LEFT_OUT_ANYWHERE = new Set(
   RECIPES.flatMap(({ leftOut }) => (leftOut?.startsWith('/') === false ? leftOut : [])),

@@ -1,6 +1,6 @@
 /** Recognises files that work only on the platform, or at the path, where they were made. */
 
-/** So many of a file's first bytes are enough for `isMachineCode`. */
+/** How many of a file's first bytes `isMachineCode` needs. */
 export const HEAD_BYTES = 1024;
 
 const SIGNATURES: readonly string[] = [

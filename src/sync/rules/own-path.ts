@@ -40,7 +40,7 @@ const PROGRAMS = /^\/(?:bin|lib\w*|opt|sbin|usr)\//;
 export const meansTheSame = (target: string, root: string): boolean =>
   !target.split('/').includes('..') && (PROGRAMS.test(target) || target === root || target.startsWith(`${root}/`));
 
-/** What may stand before and after a path in a text. An option's letter may, too, as in `-I/home/ann/app`. */
+/** The characters that may surround a path in a text. An option's letter may precede it, as in `-I/home/ann/app`. */
 const BEFORE = String.raw`(^|[^\w./-]|(?<![\w./-])-[A-Za-z])`;
 const AFTER = String.raw`(?=$|/|[^\w.-])`;
 

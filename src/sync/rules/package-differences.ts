@@ -9,7 +9,7 @@ export const DIFFERENCES_START = 'dependencies there, made by';
 
 type Packages = readonly InstalledPackage[];
 
-/** One side lacks a package, or has it in another version or with other files. */
+/** A package that one endpoint is missing, or has in another version or with other files. */
 export interface Difference {
   readonly name: string;
   readonly here: InstalledPackage | undefined;
@@ -30,7 +30,7 @@ export const isUntouched = (here: InstalledPackage, there: InstalledPackage): bo
 const keyOf = ({ name, version }: InstalledPackage): string => `${name}\0${version}`;
 const byKey = (packages: Packages): Map<string, InstalledPackage> => new Map(packages.map((one) => [keyOf(one), one]));
 
-/** Compares the installed packages here and there, platform-specific ones aside. Generated and linked ones come first. */
+/** Compares the packages here and there, except platform-specific ones. Generated and linked ones come first. */
 export function differencesOf(here: Packages, there: Packages, areSame = isAlike): Difference[] {
   const [ours, theirs] = [byKey(here), byKey(there)];
   const onlyThere = new Map(there.filter((one) => !ours.has(keyOf(one))).map((one) => [one.name, one]));

@@ -102,7 +102,7 @@ function stepFor(folder: string, files: Names, { used, lists }: DependencyFacts)
   }
 }
 
-/** Picks the recipe `used` here, else the first that fits `names`. Returns null if several for JavaScript fit. */
+/** Picks the recipe that was `used` here, else the first that fits `names`; null if several JavaScript recipes fit. */
 function recipeAmong(
   locked: readonly DependencyRecipe[],
   names: ReadonlySet<string>,

@@ -3,7 +3,7 @@ import { below, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-pat
 import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
 import { isBuildFolder, makersOf, RECIPES } from './dependency-recipes.ts';
 
-/** Decides which dependencies go to a node as they are installed here. A recipe makes the others. Paths are bytes. */
+/** Decides which dependencies are sent to a node as installed here. The node installs the rest. Paths are bytes. */
 
 /** A folder of dependencies whose files a scan lists. */
 export interface Installed {
@@ -43,7 +43,7 @@ const NAMES = [...new Set(RECIPES.flatMap(({ makes, makesFiles }) => (makesFiles
 /** Whether a topmost ignored folder holds dependencies, as far as its name tells. */
 export const isNamedAsInstalled = (top: string): boolean => makersOf(top).length > 0 && !isBuildFolder(top);
 
-/** Whether a folder is a virtual environment of Python, judged by its name. */
+/** Only the folder's name is checked. */
 export const isEnvironment = (folder: string): boolean => makersOf(folder).some(({ copy }) => copy === 'is removed');
 
 /**
@@ -84,7 +84,7 @@ function whyNotAt(receiver: Receiver, { folder, hasMachineCode, needsOwnPath, in
   return other === undefined ? null : `holds machine code, and that node has another version of ${other}`;
 }
 
-/** `ldd` has the version of the C library: 1.x is musl, and 2.x is glibc, which runs what was built for an older one. */
+/** Names a runtime that differs there. `ldd` gives the C library: 1.x is musl, 2.x glibc, which runs older builds. */
 function unlikeRuntime({ toolsHere, toolsThere }: Receiver, folder: string): string | undefined {
   const [here, there] = [toolsHere, toolsThere].map(({ ldd }) => (ldd ? ldd.split('.').map(Number) : null));
   if (here && there && (here[0] !== there[0] || (here[1] ?? 0) > (there[1] ?? 0))) return 'the C library';
@@ -107,7 +107,7 @@ function installOf(folder: string, lockfiles: ReadonlySet<string>): string {
 /** uv's record of the files from which it has built a package. It holds only on the machine that wrote it. */
 export const isUvRecord = (path: string): boolean => path.endsWith('.dist-info/uv_cache.json');
 
-/** The path from which a package was installed, by its `direct_url.json` (PEP 610); undefined if it came from elsewhere. */
+/** The local path from which a package was installed, by its `direct_url.json` (PEP 610); undefined if it has none. */
 export function codeFolderOf(directUrl: string): string | undefined {
   const url = /"url":\s*"file:\/\/([^"]+)"/.exec(directUrl)?.[1];
   return url?.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));

@@ -32,20 +32,20 @@ export const isToolCache = (path: string): boolean => path.split('/').some(isCac
 export const SELF_CHECKING_PATTERNS: readonly string[] = [...SELF_CHECKING, '*.pyc'];
 export const OTHER_CACHE_PATTERNS: readonly string[] = [...OTHERS];
 
-/** A person's `gradle.properties` may lie in `.gradle`, too, so only what Gradle writes there is named. */
+/** A user's `gradle.properties` may lie in `.gradle`, too, so the pattern matches only what Gradle writes there. */
 const RECORD =
   /(?:^|\/)\.gradle(?=\/(?:\d[^/]*|buildOutputCleanup|configuration-cache|noVersion|vcs-1)\/|\/file-system\.probe$)|(?:^|\/)\.pytest_cache(?=\/v\/cache\/)|\.tsbuildinfo$/;
 
 /**
- * Names the record to which a file belongs, or gives null. A record says what a tool has built or tested. Without it the
- * tool does all its work again, while with an outdated one it skips work that is due.
+ * Names the record to which a file belongs, or gives null. A record says what a tool has built or tested. Without it
+ * the tool does all its work again, while with an outdated one it skips work that is due.
  */
 export function recordOf(path: string): string | null {
   const found = RECORD.exec(path);
   return found === null ? null : path.slice(0, found.index + found[0].length);
 }
 
-/** Whether a record describes products. That of pytest describes sources, so it is valid even without products. */
+/** Whether a record describes products. pytest's record describes sources, so it is valid even without products. */
 export const isAboutProducts = (record: string): boolean => nameOf(record) !== '.pytest_cache';
 
 /** The folders in which tools of any kind keep their records within a folder of dependencies. */

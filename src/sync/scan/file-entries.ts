@@ -1,7 +1,6 @@
-// Turns `stat` results into the entries of a scan without reading the files. A "stamp" is a file's inode, size and
-// times; a cached hash holds while the stamp is the same. A round that reads or writes a file `note`s its hash for
-// later scans. An entry's `top` is its topmost ignored folder, and its `twin` the first path of the same hard-linked
-// file.
+// Turns `stat` results into a scan's entries without reading the files. A cached hash holds while the file's "stamp"
+// (inode, size, times) is the same. A round that reads or writes a file passes its hash to `note`, for later scans. An
+// entry's `top` is its topmost ignored folder, and its `twin` the first path of the same hard-linked file.
 import { openSync, readSync, type Stats } from 'node:fs';
 import { HEAD_BYTES, isBoundContent, isBuildState } from '../rules/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
@@ -159,8 +158,8 @@ export class FileEntries {
   }
 
   /**
-   * Finds out whether the file was written in place since it was last read or placed. A new file often gets the number
-   * of the inode that it replaces, so its birth counts, too. Machine code is left out: a process that has it loaded would crash.
+   * Finds out whether the file was written in place since it was last read or placed. A new file often reuses the old
+   * inode number, so birth times count, too. Machine code is exempt: rewriting it would crash a process that uses it.
    */
   #trackRewrite(path: string, stat: Stats, known: Stamp | null): true | undefined {
     if (known?.ino !== stat.ino || stat.birthtimeMs > known.ctimeMs) this.#rewritten.delete(path);

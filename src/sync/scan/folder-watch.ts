@@ -16,7 +16,7 @@ const IN_GIT = /(?:^|\/)\.git\//;
 let reportsOfThread = 0;
 let watchesOfThread = 0;
 
-/** Collects the paths that the system reports as changed: on Linux by a watch for each folder, on macOS by one for all. */
+/** Collects the paths that the system reports as changed: Linux needs a watch for each folder, macOS one in all. */
 export class FolderWatch {
   readonly #root: string;
   readonly #watchers = new Map<string, FSWatcher>();
@@ -45,7 +45,7 @@ export class FolderWatch {
       if (before === undefined && ++watchesOfThread > WATCHES_MAX) this.end();
     } catch (error) {
       if (systemCodeOf(error) === '') throw error;
-      // The folder above reports it when one that is gone or unreadable comes back.
+      // If a missing or unreadable folder comes back, the watch of its parent reports that.
       if (UNSEEN.includes(systemCodeOf(error)) && folder !== '') this.remove(folder);
       else this.end();
     }

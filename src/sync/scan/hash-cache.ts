@@ -74,7 +74,7 @@ export class HashCache {
     this.#texts.push(path, hash ?? '');
   }
 
-  /** Forgets the paths that are not among `present`, once they have become many. */
+  /** Forgets the paths that are not in `present`, but only once they clearly outnumber those that are. */
   forgetOthers(present: ReadonlyMap<string, unknown>): void {
     if (this.#newest.size <= 2 * present.size + OUTDATED_MIN) return;
     for (const path of this.#newest.keys()) if (!present.has(path)) this.#newest.delete(path);

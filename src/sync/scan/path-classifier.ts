@@ -1,8 +1,7 @@
 // Gives each path one of three verdicts: a source (`src/a.c`), ignored by git but listed (`build/a.o`, whose `top` is
-// `build`), or excluded from syncing with a reason (a cache, or a match of `.meshworkignore`). A `Scope` has the rules
-// that hold in one folder; `enter` makes that of a subfolder. The "parts" of a project are its root, or the folders
-// that `--sync` joins. Dependencies are "installed" if their files are listed, and "prepared" if the node installs them
-// itself.
+// `build`), or excluded with a reason (a cache, or a match of `.meshworkignore`). A `Scope` has the rules of one
+// folder; `enter` makes the scope of a subfolder. The "parts" of a project are its root, or the folders that `--sync`
+// joins. Dependencies are "installed" if their files are listed, and "prepared" if the node installs them itself.
 import { isUtf8, unifiedText } from '../../util/index.ts';
 import {
   excludesBeside,
@@ -27,7 +26,7 @@ import { isAlike } from './snapshot-map.ts';
 import { isTracked, PathSet, type Repository, type Scope, tracksBelow } from './path-set.ts';
 
 export const IGNORE_FILE = '.meshworkignore';
-/** What macOS leaves in folders that it shows, and beside files on disks of other systems. */
+/** Files that macOS writes into folders that the Finder shows, and beside files on disks of other systems. */
 const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
 /** pnpm puts its store into a project that is a mount point, as a tree is in its view. Ignore files don't list it. */
 const PNPM_STORE = '.pnpm-store';
@@ -48,7 +47,7 @@ export interface Verdict {
 export interface FolderVerdict extends Verdict {
   /** Something in the folder may be listed, even if the folder is `excluded`. */
   readonly isEntered: boolean;
-  /** These three are passed on to the `Scope` within the folder. */
+  /** `enter` copies these three flags to the folder's inner scope. */
   readonly mayInclude: boolean;
   readonly isSent: boolean;
   readonly isInstalled: boolean;
@@ -62,7 +61,7 @@ export interface OwnRules {
   readonly gitignore: string;
   readonly meshworkignore: string;
   readonly repository: Repository | null;
-  /** Why the folder, an ignored one, can't be listed as a whole; else null. */
+  /** Why this ignored folder is left out as a whole; null if it can be listed. */
   readonly fault: ExclusionReason | null;
 }
 
@@ -320,7 +319,7 @@ export class PathClassifier {
     });
   }
 
-  /** Whether a link leads to the dependencies of another work tree. They are made anew on another node. */
+  /** Whether a link leads to dependencies outside of the project. Another node installs those itself. */
   #leadsToDependencies(link: string): boolean {
     const end = isDependencyFolder(link) ? resolveLinks(`${this.#root}/${link}`) : null;
     return end !== null && !end.startsWith(`${this.#root}/`) && lstatOrNull(end)?.isDirectory() === true;

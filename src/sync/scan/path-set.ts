@@ -37,7 +37,7 @@ export interface Repository {
   readonly foldsCase: boolean;
   /** The paths in git's index, from the project's root. */
   readonly tracked: PathSet;
-  /** It has a `.git` that rounds can sync. */
+  /** The repository has a `.git` that rounds can sync. */
   readonly syncsGit: boolean;
   readonly notices: readonly string[];
   /** Notices that are the same for every job, such as that git's filters are in use. */
@@ -47,7 +47,7 @@ export interface Repository {
 /** The defaults for a folder without a usable repository. */
 export const NO_GIT = { excludes: '', foldsCase: false, syncsGit: false, notices: [], recurring: [] } as const;
 
-/** The rules that hold in one folder. While this is the same object, the folder's names need not be classified again. */
+/** The rules that hold in one folder. While this object stays the same, no name in it is classified again. */
 export interface Scope {
   /** Identifies the options and settings under which the scope was made. */
   readonly request: symbol;

@@ -30,7 +30,7 @@ class InputStamps {
   readonly #beganMs = Date.now();
   #untilMs = Infinity;
 
-  /** Notes a file's stamp and returns its path. One that changed just now may change unseen, so the result expires. */
+  /** Notes a file's stamp and returns its path. A file changed just now may change unseen, so the result expires. */
   add(file: string): string {
     const stat = statOrNull(file);
     this.#stamps.set(file, stat);
@@ -91,7 +91,7 @@ export class RepositoryReader {
     return this.#settings?.tree.places.shared;
   }
 
-  /** Returns null if the folder is not the top of a work tree, unless it is the folder of a project in a work tree. */
+  /** Returns null if the folder is neither the top of a work tree nor the project's own folder. */
   async read(isProjectFolder: boolean): Promise<Repository | null> {
     const tree = workTreeOf(this.#absolute, isProjectFolder);
     if (tree === null) return isProjectFolder ? this.#keep({}) : null;
@@ -160,7 +160,7 @@ function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
 const valueOf = (settings: readonly GitSetting[], wanted: string): string | undefined =>
   settings.findLast(({ key }) => key.toLowerCase() === wanted)?.value;
 
-/** Runs `git config`, since only git knows which conditional includes apply. The files tell when to rerun it. */
+/** Runs `git config`, since only git knows which conditional includes apply. It runs again when its files change. */
 async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
   const { top, places } = tree;
   const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';

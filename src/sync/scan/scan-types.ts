@@ -15,7 +15,7 @@ export type ScanDepth = 'thorough' | 'watched' | 'hinted';
  * disk and nothing was noted, the next scan has the very same `entries` and `excluded`.
  */
 export interface Scan {
-  /** Differs if another folder has taken the root's place. It stays the same when the machine is started again. */
+  /** An id of the root folder. It changes if another folder takes the root's place, but not after a reboot. */
   readonly identity: string;
   readonly entries: Entries;
   /** Everything else that exists below the root, by its topmost path, except `.git` and meshwork's temporary files. */

@@ -41,7 +41,6 @@ interface ScannerOptions {
   readonly memory: string;
 }
 
-/** Memoizes the last call: `make` runs again only if an argument has changed. */
 function lastOf<A extends readonly unknown[], R>(make: (...args: A) => R, isSame = Object.is): (...args: A) => R {
   let last: { readonly args: A; readonly result: R } | null = null;
   return (...args) => {
@@ -104,7 +103,7 @@ export class Scanner<Rules, Seen extends Scan> {
     this.#walker.files.note(path, file, stat);
   }
 
-  /** Notes the mode that a round gives a folder here. If that locks the owner out, later scans enter all the same. */
+  /** Notes the mode that a round gives a folder here. Later scans enter it even if that mode locks the owner out. */
   noteFolder(path: string, mode: number): void {
     this.#walker.noteFolder(path, mode);
   }
@@ -113,7 +112,7 @@ export class Scanner<Rules, Seen extends Scan> {
     this.#walker.files.flush();
   }
 
-  /** Stops the file watcher. The next scan then checks every file. */
+  /** After this call, the next scan checks every file. */
   rest(): void {
     this.#watch?.end();
     this.#watch = null;

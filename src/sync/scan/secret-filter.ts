@@ -17,7 +17,7 @@ import { isTracked, type Scope } from './path-set.ts';
 
 /** A file that might be a secret and is larger than this counts as one without being read. */
 const SECRET_BYTES_MAX = 1024 * 1024;
-/** Links to Python: that of a virtual environment, which goes only to nodes that have it, and what node-gyp leaves behind. */
+/** Links to Python: a virtual environment's, which goes only to nodes with that Python, and those node-gyp leaves. */
 const INTERPRETER = /(?:^\/bin|\/node_gyp_bins)\/(?:python|pypy|graalpy)[^/]*$/;
 /** The files by which Python finds code that is installed as editable. */
 const LEADS_TO_CODE = /\/site-packages\/(?:[^/]+\.pth|[^/]+\.dist-info\/direct_url\.json)$/;

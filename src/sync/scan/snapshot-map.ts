@@ -1,4 +1,3 @@
-/** Shallow equality. */
 export function isAlike<V>(one: V, other: V): boolean {
   if (one === other) return true;
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false;
@@ -6,7 +5,7 @@ export function isAlike<V>(one: V, other: V): boolean {
   return Object.keys(one).length === Object.keys(other).length;
 }
 
-/** A map by path that yields immutable snapshots. Unchanged snapshots and values are reused, so `===` detects changes. */
+/** A map by path with immutable snapshots. Unchanged snapshots and values are reused, so `===` detects changes. */
 export class SnapshotMap<V> {
   #last: ReadonlyMap<string, V> = new Map();
   #changed = new Map<string, V>();

@@ -44,7 +44,7 @@ const KNOWN_BY_LOCK_FILE = new Set(
 );
 const NO_NAMES: readonly string[] = [];
 
-/** The most paths that one walk of this thread has listed. */
+/** The largest number of paths that any walk of this thread has listed. */
 export let largestWalk = 0;
 
 /** What differs between the user's folder and a tree on an executor. */
@@ -131,7 +131,7 @@ export class Walker {
   readonly #alwaysChecked = new Map<string, number>();
   /** The folders here that a round has locked. A folder that the user has locked is never entered. */
   readonly #lockedByRounds: StoredMap<true>;
-  /** The last walk was aborted, so the remembered items are incomplete. */
+  /** If this is set, the remembered items are incomplete. */
   #isBroken = false;
 
   constructor(root: string, memory: string) {
@@ -208,7 +208,7 @@ export class Walker {
   async #seeFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
     const { path } = item;
     const isLockedByRound = this.#lockedByRounds.all.has(path);
-    // The user has unlocked the folder. If it is locked again later, the user did that, and not a round.
+    // The user has unlocked the folder, so forget that a round locked it. A later lock is then the user's own.
     if (isLockedByRound && !isLocked(stat, OWNER_READS) && !isUnlockedForNow(stat)) this.noteFolder(path, OWNER_READS);
     const mustUnlock = (walk.secretFilter === null || isLockedByRound) && isLocked(stat, OWNER_READS);
     const relock = mustUnlock ? unlock(this.#nativeOf(item), stat, OWNER_READS) : null;
@@ -305,7 +305,7 @@ export class Walker {
       if (tally === null) continue;
       tally.files = filesBefore + ignoredFilesOf(item);
       if (tally.files > IGNORED_FILES_MAX) tally.fault ??= { reason: 'too_many', holds: () => true };
-      // Once the fault is known, the folder is walked again under another scope, for what must travel all the same.
+      // After a fault, the caller walks the folder again as an excluded one, to find the files that still travel.
       if (tally.fault !== null) return;
     }
   }

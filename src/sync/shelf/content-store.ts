@@ -12,7 +12,7 @@ import { flushPath } from '../../platform/replace-file.ts';
 import { applyDifference, writeDifference } from './difference.ts';
 
 const PACK_BYTES_MAX = 32 * MIB;
-/** Beyond this size of all packs, texts that might only serve a merge are not kept any more. */
+/** Once all packs together exceed this size, texts that only a later merge might need are no longer stored. */
 const TEXTS_BYTES_MAX = 1024 * MIB;
 const PACK = /^pack-(\d+)$/;
 /** The name of the temporary file into which a large content is copied before it is renamed. */
@@ -110,7 +110,7 @@ export class ContentStore {
     this.#dropLargeFile(hash);
   }
 
-  /** Writes a content that is kept as a difference to a new file. @returns false if it is not kept so */
+  /** Rebuilds a content from its stored difference, as a new file. @returns false if it has no stored difference */
   async copyFromDifference(hash: string, baseFd: number, path: string): Promise<boolean> {
     const isKept = this.#largeBytes.has(hash + DIFFERENCE);
     if (isKept) await applyDifference(join(this.#folder, hash + DIFFERENCE), baseFd, path);
@@ -132,7 +132,7 @@ export class ContentStore {
     this.#largeBytes.delete(name);
   }
 
-  /** Writes the pending contents. @param isNeeded one may be the user's only copy, so they are also fsynced */
+  /** Writes the pending contents. @param isNeeded also fsync them, since one may be the user's only copy */
   flush(isNeeded = false): void {
     const contents = this.#unwritten;
     this.#unwritten = new Map();
@@ -185,7 +185,7 @@ export class ContentStore {
     for (const name of this.#largeBytes.keys()) if (!isNeeded(LARGE.exec(name)?.[1] ?? '')) this.#dropLargeFile(name);
   }
 
-  /** Deletes what is not needed. Mostly needed packs are rewritten only if the store would exceed `bytesMax` otherwise. */
+  /** Deletes unneeded contents. A pack that is mostly needed is rewritten only to get below `bytesMax`. */
   keepOnly(isNeeded: (hash: string) => boolean, bytesMax = Number.POSITIVE_INFINITY): void {
     this.flush();
     this.dropLarge(isNeeded);

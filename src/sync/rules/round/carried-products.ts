@@ -52,7 +52,7 @@ interface ScopeRules {
   readonly budget: Budget | null;
 }
 
-/** Ignored files that travel all or none: a topmost ignored folder, or (name '') the ignored files among the sources. */
+/** Ignored files that travel all or none: a topmost ignored folder, or (name '') those that lie among the sources. */
 export interface IgnoredFileSet {
   readonly name: string;
   readonly paths: string[];
@@ -149,8 +149,8 @@ function buildOutputIn(folders: ReadonlySet<string>, agreed: Entries, here: Entr
 }
 
 /**
- * Makes `ignoredRootOf`. The origin's rules say what is ignored. Only in a folder that the origin lacks, such as a new
- * one with its own .gitignore, does the tree's scan count, and not for a path that was last synced as a source.
+ * The origin's rules say what is ignored. The tree's scan counts only in a folder that is missing here, such as a new
+ * one with its own .gitignore, and never for a path that was last synced as a source.
  */
 function classifier(agreed: Entries, here: ScannedProject, there: Entries): States['ignoredRootOf'] {
   return (path) => {
@@ -309,7 +309,7 @@ interface UnsyncedRecords {
   readonly holds: (path: string) => boolean;
 }
 
-/** Finds the records that do not travel in this round. @param staying the ignored paths that the round does not carry */
+/** Finds the records that do not travel in this round. @param staying the ignored paths that don't travel either */
 function unsyncedRecords(states: States, staying: readonly string[]): UnsyncedRecords {
   const { agreed, here, there, changed, ignoredRootOf } = states;
   const written = { here: new Set<string>(), there: new Set<string>() };

@@ -17,7 +17,7 @@ export interface TimeRules {
   readonly staying: Readonly<Record<SideName, number>>;
   /** Later times are disregarded. This is now plus AHEAD_US_MAX, by the clock of the endpoint that is ahead. */
   readonly limitUs: number;
-  /** Whether the file on that side was written since the last round, and not brought with an old time by `mv` or `tar`. */
+  /** Whether the file was written since the last round, and did not come with an old time from `mv` or `tar`. */
   readonly isWritten: (path: string, side: SideName) => boolean;
   /** Whether the file here was made by a person or a command here. */
   readonly isLocalEdit: (path: string) => boolean;
@@ -118,7 +118,7 @@ function ignoredSources({ here, ignoredRootOf }: States, incoming: readonly Inco
 
 const pathsOf = (files: readonly IncomingFile[]): string[] => files.map(({ path }) => path);
 
-/** The sources and products that one side gets from the other. A file that only got an old time is none of them. */
+/** The sources and products that one endpoint gets from the other, except files that only got an old time. */
 function incomingFiles(states: States, plan: ReadonlyMap<string, MaybeEntry>, rules: TimeRules): IncomingFile[] {
   const incoming: IncomingFile[] = [];
   for (const [path, entry] of plan) {

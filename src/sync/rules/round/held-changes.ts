@@ -136,7 +136,7 @@ function sourcesIn({ agreed, here }: States): number {
   return pathsWhere(here, (entry, path) => entry.kind !== 'folder' && agreed.has(path) && isSource(entry, path)).length;
 }
 
-/** The deletions that count towards a mass deletion: not moved sources, those named to `rm`, or the jobs' own. */
+/** The deletions that count towards a mass deletion. Moves, paths given to `rm` and files the jobs made don't. */
 function countedDeletions(
   { agreed, here, there, ignoredRootOf }: States,
   theirs: readonly string[],

@@ -66,7 +66,7 @@ export function foldersAbove(path: string): string[] {
   return folders;
 }
 
-/** The folders above any of these paths. A path that ends with a slash counts among them. */
+/** The folders above any of these paths. A path that ends with a slash is itself included, without the slash. */
 export const foldersAboveAll = (paths: Iterable<string>): Set<string> => new Set([...paths].flatMap(foldersAbove));
 
 /** Finds the deletions there that belong to a move to one of these paths. @returns each with the move's target */
