@@ -12,8 +12,8 @@ import { SPARE_MIRROR } from '../thread-interface.ts';
 import type { MirrorFiles } from './thread/mirror-operations.ts';
 
 /**
- * The services that work on mirrors needs. A mirror is a tree on this machine that stands in for an old executor's tree
- * in rounds (see ../index.ts). A project has one mirror per old executor.
+ * The services that the code for mirrors depends on. A mirror is a tree on this machine that stands in for an old
+ * executor's tree in rounds (see ../index.ts). A project has one mirror per old executor.
  */
 export interface Mirrors {
   readonly turns: KeyedQueue;

@@ -26,7 +26,7 @@ const shippedJobSchema = z.object({
   /** The manifest that the job's changes are relative to, if a later job placed another one in its tree. */
   base: manifestHashSchema.optional(),
   returns: z.boolean(),
-  /** These are as in TreeJob. */
+  /** The next six fields mean the same as in `TreeJob`. */
   withheld: texts,
   outputs: texts,
   asked: texts,
@@ -48,7 +48,7 @@ const shippedJobSchema = z.object({
 export type ShippedJob = z.infer<typeof shippedJobSchema>;
 
 /**
- * Keeps a JOB.json in `MESHWORK_HOME/workspaces/changes` for each job that was sent as a manifest, until its changes are
+ * Keeps a JOB.json in `MESHWORK_HOME/workspaces/changes` for each job sent as a manifest, until its changes are
  * in the project or on the shelf. JOB.ATTEMPT.pack beside it holds them once they have been fetched.
  */
 export class ShippedJobs {

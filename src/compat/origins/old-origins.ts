@@ -121,7 +121,7 @@ class FrameInbox {
   #usedBytes: number | null = null;
   /** Why nothing more will come; null while something may. */
   failure: TreeRefusal | null = null;
-  /** How long the sender was waited for, and how many bytes came then, since `#waitForMore` began to count. */
+  /** How long this node has waited for the sender, and how many bytes came, since `#waitForMore` last reset both. */
   #waitedMs = 0;
   #waitedBytes = 0;
   #wake: () => void = () => undefined;

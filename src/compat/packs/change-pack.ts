@@ -20,9 +20,9 @@ export interface ChangeList {
   readonly deleted: readonly TreePath[];
   /** The paths in `changed` that earlier jobs made and this job left alone. They are sent only on request. */
   readonly earlier: readonly TreePath[];
-  /** The highest ignored paths with changes; after other deletions, all that were sent. Not in the first release. */
+  /** The topmost ignored paths with changes, or all sent ones if sources were deleted. Not in the first release. */
   readonly ignored: readonly TreePath[];
-  /** Those of `changed` that the job left alone: only their times matter, since a product there is older than they are. */
+  /** Paths in `changed` that the job left alone. Only their times matter, since a product in the tree is older. */
   readonly touched?: readonly TreePath[];
 }
 

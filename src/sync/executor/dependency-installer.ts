@@ -74,11 +74,11 @@ interface Ready {
   readonly notices: readonly string[];
   readonly ms: number;
   readonly hasRun?: boolean;
-  /** Names, for people, what has changed in the dependencies since; null if nothing has. */
+  /** Names, for a message, the packages that have changed since the install; null if none has. */
   readonly changesSince?: () => Promise<string | null>;
 }
 
-/** Installs dependencies in a tree. Each step runs like any job on this node: with its policy, account and environment. */
+/** Installs dependencies in a tree. Each step runs like a job, with this node's policy, account and environment. */
 export class DependencyInstaller {
   /** The job ids of the running steps. Nobody has submitted these jobs. */
   readonly running = new Set<string>();
@@ -149,9 +149,9 @@ class Preparation {
     const note = parseNote(await files.readNote(openedTree.id, NOTE));
     if (note === null) log.warn('a note of what was prepared is damaged: it is prepared again', { tree: this.#tree });
     this.#note = note ?? NO_NOTE;
-    // This step was cancelled the last time, or ended with its daemon. A note that was copied names another folder.
+    // Find a step that was cancelled, or ended with its daemon. A note copied from another tree names that tree.
     const cutOff = note?.begun?.tree === this.#tree ? note.begun : null;
-    // The earlier daemon's runner ends the step, but may not be done yet. Two at once would spoil what they make.
+    // The earlier daemon's runner may still be ending that step. Two installs at once would corrupt their output.
     if (cutOff !== null && (await killTrees([{ job: cutOff.job, attempt: 1 }], new Map(), log)) > 0) {
       const message = 'an earlier preparation of this folder is still running there and cannot be ended';
       return err({ code: 'prepare_failed', message });
@@ -179,7 +179,7 @@ class Preparation {
     return names.length === 0 ? null : someOf(names);
   }
 
-  /** Lists what is installed in a step's folders; nothing if the origin has not said what it has. */
+  /** Lists the packages installed in a step's folders. The list is empty if the origin sent none to compare with. */
   async #readInstalled(step: PrepareStep): Promise<readonly InstalledPackage[]> {
     const { here, ...plain } = step;
     if (here === undefined) return [];
@@ -231,7 +231,7 @@ class Preparation {
       return err({ code: 'needs_prepare', message: `needs ${step.tool}, which this node has not` });
 
     let stale: readonly string[] = [];
-    // Package managers leave a package alone that has the right version, whatever its files are.
+    // Remove the folders first: package managers skip a package of the right version, even if its files differ.
     if (isMade) stale = known.made.filter((path) => makersOf(path).length > 0);
     else if (recipeOf(step)?.copy === 'works') {
       const source = await this.#madeElsewhere(step, stamp);
@@ -300,8 +300,8 @@ class Preparation {
     const [key, job] = [keyOf(step), makeJobId(Date.now(), randomBytes(16))];
     const folder = textOfBytes(step.folder);
     const cwd = join(place.root, folder);
-    // What the step makes may be incomplete from now on, so its entry is gone until it has succeeded. So is that of
-    // an earlier line for the same folders.
+    // The step's output may be incomplete from now on, so its entry is removed until the step has succeeded. Entries of
+    // earlier commands that made the same folders are removed, too.
     const entries = this.#note.entries.filter(
       (entry) => entry.key !== key && !entry.made.some((path) => step.makes.includes(path)),
     );

@@ -110,7 +110,7 @@ function plainLinesOf(output: HeadAndTail): string[] {
     .filter((line) => line !== '');
 }
 
-/** Warnings are left out unless there is nothing else: they seldom are the cause. */
+/** Warnings are left out unless there is no other output, since they are seldom the cause of a failure. */
 const WARNING = /^(?:npm |\[?)warn(?:ing)?\b/i;
 
 function shownLines(output: HeadAndTail): string[] {

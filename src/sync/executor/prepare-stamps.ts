@@ -18,7 +18,7 @@ const entrySchema = z.strictObject({
   stamp: z.string().max(64),
   /** The absolute path that commands saw the root at. A Python environment, for example, works at no other path. */
   tree: z.string(),
-  /** Those paths of `makes` that existed afterwards. If one is missing later, the step runs again. */
+  /** The paths of `makes` that existed after the step. If one is missing later, the step runs again. */
   made: z.array(z.string()).max(PREPARE_INPUTS_MAX),
   /** The fingerprint of the origin's install at that time, and a hash of the packages that the step left. */
   print: z.string().max(64).optional(),
@@ -61,7 +61,7 @@ interface StampContext {
 /** A step's "stamp": a hash of all that decides what the step makes. If it has changed, the step must run again. */
 export async function stampOf(step: PrepareStep, context: StampContext): Promise<string> {
   const { root, path, digests, probe, installed } = context;
-  // Tool versions are read after the node has started. Without them the same tools would give another stamp.
+  // Wait for the tool versions, which are read after the node starts. Without them the stamp would differ.
   await probe.whenProbed();
   const { os, arch, tools } = probe.facts();
   const recipe = recipeOf(step);

@@ -69,7 +69,7 @@ async function shownInHome(
     const rest = belowHome(own, from);
     if (rest === null) continue;
     const path = join(home, rest);
-    // A mount follows links.
+    // A mount follows symbolic links, so the checks below need the real path.
     const real = (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
     const overlaps = [...shown, ...found].some((one) => isAtOrBelow(one.path, real) || isAtOrBelow(real, one.path));
     if (!overlaps && whyNotShown(real, visible) === null) found.push({ folder, path, isInHome: true });
@@ -124,7 +124,7 @@ export async function placeOf(
     if (command.kind === 'line') return { ...command, line: here(command.line) };
     return { ...command, argv: command.argv.map(here) };
   };
-  // Such a command does not change which builds fit this tree: other commands see it through the view.
+  // If only this command avoids the view, `isOwnPath` stays true: other commands see the tree through the view.
   return { ...WITHOUT_VIEW, isOwnPath: view !== null, root: real, cwd: join(real, below), enter };
 }
 
@@ -136,7 +136,7 @@ export function cwdExpected(asked: AskedPlace, tree: string, ofRoot: ProjectPlac
   return isShown ? (typed ?? join(root, below)) : join(ifThere(() => realpathSync(tree)) ?? tree, below);
 }
 
-/** Distributions have a package that puts a script for podman at this path. */
+/** On some distributions, the program at this path is a script that runs podman. */
 const SYSTEM_DOCKER = '/usr/bin/docker';
 const SCRIPT_BYTES_MAX = 1024;
 

@@ -19,7 +19,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 const PROGRESS_MS_MIN = 200;
 const NOTICES_MAX = 16;
 const LINE_CHARS_MAX = 200;
-/** An origin that has a slot and does not fill the tree loses it after this time. */
+/** An origin loses its slot if it has not filled the tree within this time. */
 const FILL_MS_MAX = 6 * HOUR_MS;
 /** How long a lease lasts after each sign of life of its session. */
 const RENEW_MS = 4 * SYNC_SIGN_MS;
@@ -49,7 +49,7 @@ export interface SessionOptions extends ThisNode {
   readonly filler: (from: NodeId, open: WsOpen, link: TreeLink) => Filler;
 }
 
-/** What the next daemon needs to take over a running job's tree. `asked` is null if the first release started the job. */
+/** What the next daemon needs to adopt a running job's tree. `asked` is null if the first release started the job. */
 export interface SessionNote {
   readonly asked: AskedPlace | null;
   readonly old?: OldJob | undefined;
@@ -60,7 +60,7 @@ export interface TakenTree {
   readonly openedTree: OpenedTree;
   place: ProjectPlace | null;
   old?: OldJob | undefined;
-  /** Names what has changed in the dependencies that were prepared for the attempt. */
+  /** Names the packages that have changed since the dependencies were installed for the attempt. */
   changesSince?: (() => Promise<string | null>) | undefined;
   /** Sends the origin a scan of the tree, once the command has ended. */
   sendLastLook?: (() => void) | undefined;
@@ -178,8 +178,8 @@ export class TreeSession {
     if (!opened.ok) return opened.error;
     const openedTree = opened.value;
     const taken: TakenTree = (this.#taken = { openedTree, place: null, old });
-    // Whether the project is seen at its own path decides which of its files the origin sends. Until the round has
-    // ended, only the project's own folders are shown, which it never replaces.
+    // Which files the origin sends depends on whether the project appears at its own path. Until the round has ended,
+    // the view shows only the project's top folders, since a round never replaces those.
     for (const part of parts ?? []) folderWithin(openedTree.tree, part, user);
     const early = (taken.place = await this.#placeOf({ root, folder: '', parts, home }, openedTree.tree));
     if (wish.build_tree !== undefined && early.root !== root) {
@@ -272,7 +272,7 @@ export class TreeSession {
   }
 }
 
-/** Gives `programs` of `ws.taken`. An origin without shell access to this account must not learn which paths exist. */
+/** Builds `programs` of `ws.taken`. An origin without shell access to this account must not learn which paths exist. */
 export async function programsOf(
   asked: readonly string[],
   { exec, user }: Pick<SessionOptions, 'exec'> & { readonly user: object | null },

@@ -14,7 +14,7 @@ import { serveChannel, type ServedChannel, type TreeLink } from '../thread/tree-
 const SESSIONS_MAX = 1024;
 
 interface TreeSessionsOptions extends SessionOptions {
-  /** Whether the origin holds that lease for a job whose files are sent. Its rights were checked before. */
+  /** Whether the origin holds this lease for a job whose files are sent. The origin's rights were checked before. */
   readonly holdsLease: (from: NodeId, key: LeaseKey) => boolean;
 }
 
@@ -154,7 +154,7 @@ export class TreeSessions {
     if (note?.asked) taken.place = await placeOf(note.asked, taken.openedTree.tree, this.#options);
   }
 
-  /** Packs a job's changes for an origin of protocol 1 or 2. Others get null, and fetch by a round. Never throws. */
+  /** Packs a job's changes for an origin of protocol 1 or 2. Returns null for newer ones (rounds). Never throws. */
   async collect(key: AttemptKey, outcome: Outcome): Promise<ChangePack | null> {
     const taken = this.#inUse.get(attemptName(key));
     if (taken === null) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };

@@ -9,7 +9,7 @@ const ATTRIBUTES_FILE = '.gitattributes';
 const FILES_READ_MAX = 64;
 const NAMES_SHOWN_MAX = 3;
 
-/** Names the git filters (gitattributes(5)) that tracked files use here, such as git-lfs. Their programs don't travel. */
+/** Names the git filters (gitattributes(5)) that tracked files use here, such as git-lfs. Their programs stay here. */
 export function filtersInUse(settings: readonly GitSetting[], top: string, tracked: readonly string[]): string[] {
   const known = new Set(settings.flatMap(({ key }) => /^filter\.(.+)\.(?:clean|process)$/.exec(key)?.[1] ?? []));
   if (known.size === 0) return [];
@@ -29,7 +29,7 @@ export function filterNotice(filters: readonly string[]): string {
 
 const LFS_PATTERN = /^[^#\s]\S*(?=\s)(?=.*\sfilter=lfs\b)/gm;
 
-/** Makes a test of whether the `.gitattributes` on the way to a path give it to git-lfs. */
+/** Returns a function that tells whether the `.gitattributes` files above a path assign it to git-lfs. */
 export function lfsMatcher(root: string): (path: string) => boolean {
   const patterns = new Patterns();
   const read = new Set<string>();
@@ -43,7 +43,7 @@ export function lfsMatcher(root: string): (path: string) => boolean {
   };
 }
 
-/** A pointer has three lines, of which only the size of the content varies in length. */
+/** A git-lfs pointer file has three lines. Only the line with the content's size varies in length. */
 const POINTER_BYTES = { min: 126, max: 144 };
 const POINTER_START = 'version https://git-lfs.github.com/spec/';
 

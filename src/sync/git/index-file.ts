@@ -127,7 +127,7 @@ export function normalisedIndex(content: Uint8Array): Uint8Array | null {
  * are noted in the git folder, so that the note lasts as long as the index does, wherever the project is moved.
  */
 
-/** Beyond so many noted paths, the files are not read and all count as untracked. */
+/** If more paths than this are noted, their files are not read, and all of them count as untracked. */
 const COMPARED_MAX = 256;
 const SHA1_DIGITS = 40;
 
@@ -143,7 +143,7 @@ export function noteNodeEntries(places: GitPlaces, paths: readonly string[]): vo
   if (fresh.length > 0) appendFileSync(pathOf(nodeEntriesFile(places)), fresh.join(''), 'latin1');
 }
 
-/** A callback that is told each file on which the result depends. It returns its argument. */
+/** Called with each file on which the result depends. It returns its argument. */
 type Reading = (file: string) => string;
 
 /**

@@ -14,7 +14,7 @@ const NO_HOME = '/dev/null';
 const ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT_NO_LAZY_FETCH: '1', LC_ALL: 'C' };
 /** Turns off fsmonitor and hooks. Add no setting that is synced: `git config --list` would report this override. */
 const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
-/** Of the commands that are used here, these write refs or an index, and so run hooks. */
+/** The git commands in use that write refs or an index, and therefore run hooks. */
 const RUN_HOOKS = /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
 
 export type GitResult = Result<{ readonly stdout: Buffer }, string>;

@@ -16,7 +16,7 @@ import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { blockedPaths, userFiles } from '../../platform/user-files.ts';
 
 const OPEN_MAX = 256;
-/** A cancelled job has 5 s before it is killed. */
+/** How long to wait for a project's jobs to end. A cancelled job has 5 s before it is killed. */
 const JOBS_END_MS_MAX = 10_000;
 const POLL_MS = 100;
 /** `ws.gone` has no answer, and a node ignores it for a tree still in use. So it is sent after each of these delays. */
@@ -30,7 +30,7 @@ interface TemporaryProjectsOptions extends ThisNode {
   readonly jobs: TreeJobs;
 }
 
-/** Projects that last only as long as the client that made them, such as those of `doctor --try`. No node keeps them. */
+/** Projects that last only as long as the client that made them, as with `doctor --try`. No node keeps them. */
 export class TemporaryProjects {
   readonly #options: TemporaryProjectsOptions;
   /** The temporary projects that still exist, by the root that their client has named. */

@@ -46,7 +46,7 @@ export interface Comparison {
   readonly note: (difference: string | null) => void;
 }
 
-/** What came of the last comparison with a node. */
+/** The result of the last comparison with a node's install. */
 interface Outcome {
   readonly planned: readonly PrepareStep[];
   readonly steps: readonly PrepareStep[];
@@ -161,7 +161,7 @@ const MARKED_FOLDERS_MAX = 256;
 const STEPS_NAMED_MAX = 3;
 const STEP_CHARS_MAX = 200;
 const PYTHON_PROGRAM = /^(?:python|pip)[\d.]*$/;
-/** By the name of a folder of dependencies, the programs in it that have light commands, such as `pip list`. */
+/** For each kind of dependency folder, its programs that have commands of class `light`, such as `pip list`. */
 const LIGHT_PROGRAMS: ReadonlyMap<string, RegExp> = new Map([
   ['.venv', PYTHON_PROGRAM],
   ['venv', PYTHON_PROGRAM],
@@ -257,7 +257,7 @@ async function packageManagersOf(
   return used;
 }
 
-/** Returns null if the file can't be read. If the scan saw it, sending it will fail and say why. */
+/** Returns null if the file can't be read. If the scan listed the file, sending it will fail and report why. */
 const startOf = (root: string, path: string, bytesMax: number) =>
   whenThere(userFiles.readStart(placeIn(root, path), bytesMax), UNREADABLE);
 

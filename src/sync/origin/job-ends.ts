@@ -16,7 +16,7 @@ import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
 export const APPLY_PATIENCE_MS = 5000;
 export const RETRY_MS = 200;
-/** A round that lasted this long must have had answers from its node, so the wait for that node starts anew. */
+/** A round that lasted this long must have had answers from its node, so the timeout for that node starts again. */
 const TALKING_MS_MIN = 5000;
 /** An item of a batch that succeeds sooner than this after its start waits, so that several items share one round. */
 const LINGERS_MS = 1000;
@@ -160,7 +160,7 @@ export class JobEnds {
   /** Forgets jobs whose trees have expired by now, and frees the trees of second copies that were stopped. */
   sweep(beforeMs: number): void {
     for (const job of this.#jobs.all) if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
-    // If the round after such a copy failed, nothing else asks for another, and its node would keep the tree for ever.
+    // If the round after a stopped copy failed, no other code asks for one, and its node would keep the tree for ever.
     for (const { job, stage, terms } of this.#jobs.all)
       if (stage === 'cut' && terms.isSecondCopy && !this.#waiting.has(job))
         void this.#rounds.run({ terms, why: 'discard' });
@@ -177,7 +177,7 @@ export class JobEnds {
     }
   }
 
-  /** Repeats a round while its node is out of reach or git holds a lock. Gives up after `patienceMs` without progress. */
+  /** Repeats a round while its node is unreachable or git holds a lock. Stops after `patienceMs` without progress. */
   async #patientRound(wish: Wish, patienceMs: number, signal: AbortSignal): Promise<RoundOutcome> {
     for (let awaySinceMs: number | null = null; ; await pause(RETRY_MS, signal)) {
       const beganMs = nowMs();

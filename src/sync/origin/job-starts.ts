@@ -61,7 +61,7 @@ const REMEMBERED_MAX = 1024;
 type Taken = Omit<TreeMessageOf<'ws.taken'>, 't' | 'job' | 'attempt'>;
 export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
 
-/** Files that the executor lacked, and their bytes. */
+/** The number and total size of the files that had to be sent to the executor. */
 export type SentFiles = RoundOutcome['sent'];
 
 /** A start on an executor of protocol 1 or 2, which has no rounds. */
@@ -100,7 +100,7 @@ export interface JobStartsOptions extends ThisNode {
   readonly onStarted: () => void;
 }
 
-/** A starting job. Stages: `looking` (scan), `taken` (awaits a tree), `filling` (round), `ready` (awaits `ws.ready`). */
+/** A starting job. Stages: `looking` (scan), `taken` (awaits tree), `filling` (round), `ready` (awaits `ws.ready`). */
 interface Start {
   readonly key: LeaseKey;
   readonly spec: JobSpec;
@@ -126,7 +126,7 @@ interface Start {
   reported: { readonly detail: string; readonly atMs: number; readonly sinceMs: number };
 }
 
-/** Gets a tree ready for each job that an executor has granted a slot. It carries out the scheduler's `sync` effects. */
+/** Gets a tree ready for each job that has been granted a slot. This carries out the scheduler's `sync` effects. */
 export class JobStarts {
   readonly #options: JobStartsOptions;
   readonly #starts = new Map<JobId, Start>();
@@ -134,7 +134,7 @@ export class JobStarts {
   readonly #restoring = new Map<string, Promise<RoundOutcome>>();
   /** What each node last answered for a project's shared tree. */
   readonly #lastTaken = new RecentMap<string, Taken>(REMEMBERED_MAX);
-  /** Jobs started without waiting for `ws.ready`. If one is placed again, it waits, and so learns what is wrong. */
+  /** Jobs started without waiting for `ws.ready`. One that is placed again does wait, and so gets the error. */
   readonly #hurried = new RecentMap<JobId, true>(REMEMBERED_MAX);
   readonly #recurring = new RepeatedNotices();
 
@@ -189,7 +189,7 @@ export class JobStarts {
     void this.#failOnError(start, () => this.#askForTree(start));
   }
 
-  /** Gives the start up, unless it is for another lease. */
+  /** Aborts the job's start, unless that start belongs to another lease. */
   abort({ job, lease }: LeaseKey): void {
     const start = this.#starts.get(job);
     if (start?.key.lease === lease) this.#giveUp(start);
@@ -543,12 +543,12 @@ export class JobStarts {
     start.link.send({ t: 'ws.close', job, attempt });
   }
 
-  /** Ends the start and tells the scheduler, which may try this node again if the code is one of PASSING. */
+  /** Ends the start and tells the scheduler, which may try this node again if the code is in `PASSING`. */
   #fail(start: Start, { code, message }: RoundFault): void {
     if (this.#starts.get(start.key.job) !== start) return;
     this.#giveUp(start);
     this.#options.log.info('files were not sent', { job: start.key.job, node: start.node, code, why: message });
-    // The output of a package manager is shown whole. The message that brought it bounds its size.
+    // A package manager's output is shown in full. The schema of `ws.failed` already limits its size.
     const short = reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
     const reason = code === 'prepare_failed' ? ({ code: 'sync', text: message } as const) : short;
     this.#options.post({ kind: 'sync_failed', ...start.key, reason, final: !PASSING.has(code) });
@@ -564,7 +564,7 @@ export class JobStarts {
   }
 }
 
-/** Any fault but two prevents the start. If rounds pause or git is busy, the job runs on older files, with a notice. */
+/** Only two faults allow the start: if rounds pause or git is busy, the job runs on older files, with a notice. */
 const preventsStart = (fault: RoundFault | null): boolean =>
   fault !== null && !['rests', 'locked'].includes(fault.code);
 
@@ -578,5 +578,4 @@ const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
 const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;
 const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean => sync.clean || !sync.returns || isSecondCopy(spec);
 
-/** Failures that may be transient. */
 const PASSING = new Set<RoundFault['code']>(['busy', 'io', 'expired', 'unknown', 'away', 'gone', 'unstable']);

@@ -1,6 +1,5 @@
-// Keeps a tree in step while jobs run in it, so that a dev server there sees edits here. Each periodic round is a
-// "tick". The rounds of a batch trust the file watcher, so a thorough `closing` round follows the last. `terms` name
-// the tree.
+// Keeps a tree in sync while jobs run in it, so that a dev server there sees edits here. A periodic round is a "tick".
+// The rounds of a batch trust the file watcher, so a thorough `closing` round follows them. `terms` identify the tree.
 import type { JobId } from '../../util/index.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';

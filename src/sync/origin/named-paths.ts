@@ -1,5 +1,5 @@
-// A round holds a job's changes to "protected" files, which tools here obey, and deletions of most sources. It need not
-// if the user's command names the paths, as `rm -r src` does. This file finds the paths in a parsed command (`Typed`).
+// A round holds back a job's changes to "protected" files (which tools here obey), and deletions of most sources,
+// unless the user's command names the paths, as `rm -r src` does. This file finds them in a parsed command (`Typed`).
 import { join, relative, resolve, sep } from 'node:path';
 import { bytesOfText, escapeControls, isAtOrBelow, ownCommand, quoteWord, textOfBytes } from '../../util/index.ts';
 import { directoryAt, type Typed } from '../../commands/rules/command-walk.ts';

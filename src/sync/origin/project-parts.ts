@@ -5,7 +5,7 @@ import type { Project } from '../thread/executor-interface.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { readProjectSettings, type ProjectSettings } from './project-settings.ts';
 
-/** `--sync` may join several folders into a project. These functions rebase one folder's settings on the common root. */
+/** `--sync` may join several folders into a project. These functions adapt a folder's settings to the common root. */
 
 /** The project's folders as absolute paths, the command's own first. Without `--sync` that is just the root. */
 export const rootsOf = ({ root, parts }: Project): readonly string[] =>

@@ -109,7 +109,7 @@ export class ProjectRegistry {
     return this.#projects.get(key)?.prepared?.includes(fingerprint) === true;
   }
 
-  /** @param fingerprint see `installFingerprint` */
+  /** @param fingerprint the result of `installFingerprint` */
   notePrepared(project: Named, fingerprint: string): void {
     if (this.hasPrepared(project, fingerprint)) return;
     const facts = this.#factsOf(project);

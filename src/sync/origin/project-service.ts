@@ -1,7 +1,6 @@
-// Answers, for each submitted job, what its files mean for placement (its `terms`): how many bytes each node lacks, and
-// what keeps the job here, such as undecided secrets. The answers come from a "survey", a summary of one scan.
-// "Preparation" is a node's own install of the dependencies that are not sent. The `budget` limits the ignored files
-// that are sent.
+// Tells the scheduler what each job's files mean for placement (its `terms`): how many bytes each node needs, and what
+// keeps the job here, such as undecided secrets. The answers come from a "survey", a summary of one scan. "Preparation"
+// is a node's own install of the dependencies that are not sent. The `budget` limits the ignored files that are sent.
 import { join, posix, relative, resolve } from 'node:path';
 import {
   bytesOfText,
@@ -58,7 +57,7 @@ import { leadsUp, type ProjectSettings } from './project-settings.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
-/** An older scan is repeated before the project's files are sent, unless scanning is slow. */
+/** A scan older than this is repeated before the project's files are sent, unless scanning is slow. */
 const SCAN_AGE_MS_MAX = 1000;
 /** A scan stays valid for this multiple of its duration: on a slow disk, rescanning could outlast the slot's lease. */
 const SCAN_AGE_PER_DURATION = 2;
@@ -191,7 +190,7 @@ export class ProjectService {
     const known = this.#jobs.get(job);
     if (known === undefined) return null;
     const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * known.scanTookMs);
-    // A job may have changed a lockfile since, which decides what is prepared.
+    // Another job may have changed a lockfile since the scan, and lockfiles decide what a node installs.
     const appliedMs = known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
     const afterMs = Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
     if (known.scannedAtMs > afterMs) return ok(known);
@@ -287,7 +286,7 @@ export class ProjectService {
     if (areHere && registry.productsAt(project) === products) registry.setProductsAt(project, null);
   }
 
-  /** Builds the request for a scan from the settings and the globs that the user typed. @throws MeshError `bad_config` */
+  /** Builds a scan request from the settings and the globs that the user typed. @throws MeshError `bad_config` */
   scanRequest(project: Project, { ship }: ProjectSettings, typed?: SyncSpec): ScanRequest {
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
     const typedInclude = typed?.include.map((glob) => patternOf(project, glob)) ?? [];
@@ -305,7 +304,7 @@ export class ProjectService {
     return { bytesMax, filesMax };
   }
 
-  /** Plans the job's preparation from a scan that began after `afterMs`. @throws MeshError `bad_argument`, `limit` if globs are wrong */
+  /** Plans installs from a scan begun after `afterMs`. @throws MeshError `bad_argument`, `limit` for bad globs */
   async #scanProject(
     of: Omit<JobProject, keyof Scanned | 'scan' | 'warm' | 'plan' | 'outputs'>,
     spec: JobSpec,
@@ -345,7 +344,7 @@ export class ProjectService {
     const isAlike = (node: NodeId): boolean => hasThisPlatform(node) && link(node)?.ownPaths !== false;
     const productsAt = registry.productsAt(project);
     const lacksOf = (node: NodeId): Lacks => survey.warm[warm.indexOf(node)] ?? survey.cold;
-    /** Names ignored files that are too large for automatic routing to send, unless a node has newer ones; else null. */
+    /** Names ignored files too large for automatic routing to send, unless a node has newer ones; else null. */
     const lackedOf = ({ missed }: Lacks['alike']): string | null => {
       const all = missed.map(({ path, bytes }) => ({ path: textOfBytes(path), bytes }));
       const lacked = all.filter(({ path }) => !isInProduct(path, productsAt?.paths ?? []));
@@ -450,7 +449,7 @@ async function folderBelow(project: Project, cwd: string): Promise<string> {
   return bytesOfText(below);
 }
 
-/** The paths, relative to the root, that a command may mean: its directory, and each word, or what follows `=` in it. */
+/** The paths, relative to the root, that a command may mean: its directory, each word, and what follows a `=`. */
 export const namedPaths = ({ invocations }: Typed, root: string, cwd: string): string[] =>
   ['', ...invocations.flatMap(wordsWithoutTask)]
     .flatMap((word) => [word, word.slice(word.indexOf('=') + 1)])
@@ -485,7 +484,7 @@ function globBelow(at: { readonly root: string; readonly cwd: string; readonly f
   return whole;
 }
 
-/** Undecided secrets, or links that lead out of the project. Either keeps the job here unless the user named a node. */
+/** Reports undecided secrets, or links out of the project. Either keeps the job here unless the user named a node. */
 function whyHere({ undecided: secrets, outward, dependencies }: Survey, project: Project): StaysHere | null {
   if (secrets.length > 0)
     return { code: 'secrets', text: undecidedText(secrets.map((path) => fromOwnFolder(project, path))) };

@@ -10,7 +10,7 @@ import { faultIn, type KnownSettings, readUserSettingsFile, shownValue } from '.
 
 /** The settings file in a project's root. It is sent to nodes, but their changes to it wait for `meshwork apply`. */
 export const PROJECT_SETTINGS_NAME = '.meshwork.toml';
-/** This bounds all lines of `prepare.run` together, because they are one step. */
+/** The limit for all lines of `prepare.run` together, because they run as one step. */
 const RUN_CHARS_MAX = 8000;
 const RUN_LINES_MAX = 32;
 

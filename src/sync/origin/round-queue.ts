@@ -1,7 +1,7 @@
-// A project has one round at a time. Callers file a `Wish` for a round with a tree, which its `terms` name, and all
-// wishes for one tree share the next round. For batches, a recent round "serves" further items without a new one, and
-// ended items "linger" to share one. A job's `stage` is `running`, then `done`, `cut` or `lost`; after a full round it
-// is `home`, or `owed` while changes are still there. The fault `rests` means that rounds pause, as during a rebase.
+// A project has one round at a time. Callers queue a `Wish`, whose `terms` identify a tree, and all requests for
+// one tree share the next round. In a batch, further items may reuse a recent round, and ended items "linger" (wait
+// briefly) to share one. A job's `stage` is `running`, then `done`, `cut` or `lost`; after a full round it is `home`,
+// or `owed` while changes are still there. The fault `rests` means that rounds are paused, as during a rebase.
 import { attemptName, bytesOfText, type JobId, MeshError, messageOf, namesOf, RecentMap } from '../../util/index.ts';
 import { bindsProject } from '../rules/newest-products.ts';
 import type {
@@ -50,8 +50,8 @@ export interface Wish {
   readonly terms: TreeTerms;
   /**
    * `start`: a job is about to start. `end`: somebody waits for changes. `beside`: a job is about to start elsewhere.
-   * `tick`: jobs run. `closing`: the last round of a batch trusted the file watcher. `discard`: a second copy lost.
-   * `prepared`: the node has installed dependencies, and a job is about to start.
+   * `tick`: jobs run. `closing`: the last round of a batch trusted the file watcher. `discard`: the second copy of a
+   * job was stopped. `prepared`: the node has installed dependencies, and a job is about to start.
    */
   readonly why: 'start' | 'end' | 'beside' | 'tick' | 'closing' | 'discard' | 'prepared';
   readonly starting?: {
@@ -66,7 +66,7 @@ export interface Wish {
   readonly item?: { readonly batch: string; readonly submittedMs: number } | undefined;
   /** For `end`: how long the request may wait to share another's round, as long as enough jobs wait for a slot. */
   readonly lingersMs?: number;
-  /** Ends the round if no other wish shares it. */
+  /** Aborts the round, unless another request shares it. */
   readonly signal?: AbortSignal;
 }
 
@@ -92,7 +92,7 @@ export class RoundQueue {
   readonly #serving = new RecentMap<string, Serving>(SERVING_MAX);
   /** For each tree, the notices of rounds that had no job to report to. The next job that starts there gets them. */
   readonly #unreported = new RecentMap<string, readonly string[]>(SERVING_MAX);
-  /** For each tree whose rounds are paused, the notice that told its jobs so. */
+  /** For each tree whose rounds are paused, the notice about the pause that its jobs have got. */
   readonly #paused = new RecentMap<string, string>(SERVING_MAX);
   readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
 
@@ -100,7 +100,7 @@ export class RoundQueue {
     this.#options = options;
   }
 
-  /** Resolves after a round that began after this call, or for an item of a batch after its submission. Never rejects. */
+  /** Resolves after a round that began after this call (for a batch's item: after its submission). Never rejects. */
   run(wish: Wish): Promise<RoundOutcome> {
     const { terms, lingersMs = 0 } = wish;
     return new Promise((resolve) => {
@@ -336,7 +336,7 @@ function roundJobOf({ stage, ...all }: TreeJob): RoundJob {
   return { job, isLive, whyCut, sinceMs, named, removed, cleared, outputs, isPreparing, stage: shown };
 }
 
-/** Jobs that share a tree get what any of them includes, and lack only what all of them exclude. */
+/** Merges the scan requests of jobs that share a tree: it gets what any includes, and omits what all exclude. */
 function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
   const scans = all.map((terms) => terms.scan);
   const typedInclude = [...new Set(scans.flatMap((one) => one.typedInclude ?? []))];

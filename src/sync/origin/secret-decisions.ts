@@ -32,7 +32,7 @@ export class SecretDecisions {
     return Object.fromEntries(decided.filter(([key]) => !VARIABLE_KEY.test(key)));
   }
 
-  /** Decisions on variables, of the innermost project with decisions around `folder`. @throws MeshError `bad_config` */
+  /** Decisions about variables, from the innermost listed project around `folder`. @throws MeshError `bad_config` */
   variablesOf(folder: string): Readonly<Record<string, SecretDecision>> {
     const all = this.#read();
     const around = Object.keys(all).filter((root) => isAtOrBelow(root, folder));
@@ -41,7 +41,7 @@ export class SecretDecisions {
     return Object.fromEntries(decided.map(([key, decision]) => [key.slice(1), decision]));
   }
 
-  /** @param files paths, or variables as `variableKey` names them @param decision is null if the user is to be asked again */
+  /** @param files paths, or a `variableKey` for each variable @param decision null makes meshwork ask the user again */
   decide(root: string, files: readonly string[], decision: SecretDecision | null): void {
     const all = this.#read();
     const decided = { ...all[root] };

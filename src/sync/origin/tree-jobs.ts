@@ -16,7 +16,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly stage: RoundJob['stage'] | 'home' | 'owed';
   /** This is false with `--no-return`. Then no round follows the job's start. */
   readonly returns: boolean;
-  /** Those of `outputs` that the job itself named. The others are in the settings, and not every job makes them. */
+  /** The `outputs` that the job itself named. The others come from the settings, and not every job makes those. */
   readonly asked: readonly string[];
   /** The untracked secrets that the job did not get, for notices. */
   readonly withheld: readonly string[];

@@ -42,9 +42,9 @@ export function readManifest(file: string): z.infer<typeof manifestSchema> | nul
   return manifestSchema.safeParse(parseJson(text ?? 'null')).data ?? null;
 }
 
-/** Finds what lies in folders named `node_modules`, in the layout of any package manager. It follows no link in them. */
+/** Finds the packages in `node_modules` folders, in the layout of any package manager. It follows no link in them. */
 export class NodeModules {
-  /** What the next scan needs, to read only the packages that have changed. */
+  /** The cache for the next scan, which then reads only the packages that have changed. */
   readonly memory = new Map<string, ReadPackage>();
   readonly #links: InstalledPackage[] = [];
   readonly #context: PackageContext;

@@ -64,7 +64,7 @@ function packageOf(info: string, context: PackageContext): InstalledPackage {
   // What follows a `+` names the build, as in `2.1.0+cpu`.
   const { name, version: whole } = idOf(info);
   const version = whole.replace(/\+.*/, '');
-  // Only what was installed from a path or URL has this file (PEP 610). Its version says little of its content.
+  // Only a package installed from a path or URL has this file (PEP 610). Its version says little about its content.
   const source = textOf(`${info}/direct_url.json`);
   if (source === '') return { name, version, hash: '' };
   const path = editableFolderOf(source);
@@ -113,10 +113,10 @@ export function uvOptions(environments: readonly string[], context: PackageConte
   ];
 }
 
-/** @returns null if the lockfile is broken, which uv will say */
+/** @returns null if the lockfile is broken; uv reports that itself */
 function lockIn(file: string): z.infer<typeof lockSchema> | null {
   try {
-    // The long lists of files to download would take most of the time.
+    // Drop the long lists of files to download, since parsing them would take most of the time.
     return lockSchema.safeParse(parse(textOf(file).replaceAll(/^ {4}\{ url = .*\n/gm, ''))).data ?? null;
   } catch (error) {
     if (error instanceof TomlError) return null;

@@ -41,7 +41,7 @@ export async function readInstall(request: InstallRequest, before: PackageMemory
 
 /** From this version on, npm runs only the install scripts that somebody has approved. */
 const APPROVING_NPM = 12;
-/** Such a name needs no quotes in a shell line. */
+/** A package name that matches needs no quotes in a shell line. */
 const PACKAGE_NAME = /^[\w@][\w./-]*$/;
 
 /** Which install scripts npm runs in a folder, by its version and settings. @param folder is absolute, as bytes */

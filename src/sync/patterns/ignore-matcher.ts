@@ -174,7 +174,7 @@ export function ignoreChange(
   };
 }
 
-/** Whether the later text of an ignore file has the earlier patterns in their order, and adds none that begins with `!`. */
+/** Whether an ignore file's new text keeps the old patterns in their order, and adds none that begins with `!`. */
 export function onlyIgnoresMore(before: string, after: string): boolean {
   const old = patternLines(before);
   let found = 0;

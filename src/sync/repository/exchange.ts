@@ -129,7 +129,7 @@ export class Exchange {
     return states !== null && this.#context.mode !== 'overwrite' && areSplit(states, sourcesChangedThere);
   }
 
-  /** Those of the paths that are in the index at either endpoint or were in it, or that lie in a submodule. */
+  /** Returns the given paths that are or were in the index at either endpoint, or that lie in a submodule. */
   tracked(paths: readonly string[]): string[] {
     const states = Object.values<GitState>({ ...this.#states() });
     const isInIndex = (path: string): boolean => states.some((state) => state.has(INDEX + path));
@@ -147,7 +147,7 @@ export class Exchange {
     return branchOf(this.#here.state) === null && branchOf(this.#there.state) !== null;
   }
 
-  /** Of these paths, those that the node's commits changed, each as its HEAD has it; null if it was deleted. */
+  /** For each given path that the node's commits changed, returns its file in the node's HEAD, or null if deleted. */
   async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     const states = this.#states();
     if (states === null) return new Map();
@@ -178,7 +178,7 @@ export class Exchange {
   async before(isHeld: boolean, isOnOtherBranch: boolean): Promise<void> {
     this.#isHeld = isHeld;
     this.#isOnOtherBranch = isOnOtherBranch && !isHeld;
-    // The root's folder is always there, so its new repository is made while the files travel.
+    // The root folder always exists in the tree, so its new repository can be made while the files are sent.
     const isNew = this.folder === '' && this.#fingerprints.there === undefined && !this.#wasDeletedThere;
     if (isNew && this.#here !== null && this.#node.isPipelined)
       void Promise.allSettled([(this.#making = this.#node.make(this.#here))]);
@@ -428,7 +428,7 @@ export class Exchange {
     const { nodeName, notify, shelve } = this.#context;
     const repository = this.#repository;
     const here = await repository.read();
-    // The files were placed for the branch that was checked out then.
+    // Stop if HEAD has changed here, since the files were placed for the branch that was checked out before.
     if (here.state.get('HEAD') !== read.state.get('HEAD')) return;
     const states = { agreed: this.#agreed, here: here.state, there: this.#withoutRefused(here.state, there.state) };
     const { delta, notices } = await reconcile(repository, states, nodeName, this.#isOnOtherBranch);

@@ -34,7 +34,7 @@ const REMEMBERED_MAX = 1024;
 const STATES_KEPT_MAX = 3;
 const WORDS_CHARS_MAX = 400;
 const NO_BODY = new Uint8Array(0);
-/** Scripts write into these folders without making them. */
+/** A new repository gets these folders, since scripts write into them without creating them. */
 const USUAL_FOLDERS = ['hooks', 'info', 'branches'];
 /** This file holds a random text, by which an origin notices that a job has replaced the repository. */
 const IDENTITY_FILE = 'meshwork-identity';
@@ -44,7 +44,7 @@ type Served = { value: GitAnswer; body: Uint8Array };
 /** The repositories of the user's folder, or of a tree on an executor. They are named by their folders, in bytes. */
 export class GitEndpoint {
   readonly repositories: Repositories;
-  /** When each notice was last shown or failure last met, so that rounds don't repeat it every second. */
+  /** When each notice was last shown, or each failure last occurred, so that rounds don't repeat it every second. */
   readonly lastMs = new RecentMap<string, number>(REMEMBERED_MAX);
   /** The repositories from which the shelf's ref of earlier releases has been removed. */
   readonly withoutOldShelfRef = new WeakSet<Repository>();
@@ -129,7 +129,7 @@ export class GitEndpoint {
   }
 
   async #make(folder: string, format: ObjectFormat, delta: GitDelta): Promise<boolean> {
-    // What is left of a repository that was deleted in part, or that leads elsewhere, is of no use to git.
+    // Remove a `.git` that is partly deleted or leads out of the tree, since git could not use it.
     if (this.repositories.find(folder) === null) this.repositories.remove(folder);
     const repository = await this.repositories.make(folder, format);
     if (repository === null) return false;

@@ -22,7 +22,7 @@ export class LinkLost extends Error {}
 
 /** The origin's client for git calls. It cuts bodies into pieces, and validates each answer. */
 export class GitLink {
-  /** The node answers calls in their order and knows `after`, so a call need not wait for the one before. */
+  /** True if the node answers in order and supports a call's field "after", so calls need not wait for each other. */
   readonly isPipelined: boolean;
   readonly #call: GitCall;
   readonly #nodeName: string;

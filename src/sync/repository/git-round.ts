@@ -1,6 +1,6 @@
-// Keeps the commits, refs, index and stashes of a project's repositories alike here and there. Each endpoint's scan
-// gives a fingerprint (`mark`) of every repository, and only one whose fingerprint has changed gets an `Exchange`. A
-// round calls `open`, then `before` and `after` it places files. The `mode` is `full` (both ways), `outward` (only to
+// Syncs the commits, refs, index and stashes of a project's repositories. Each endpoint's scan gives a fingerprint
+// (`mark`) of every repository, and only one whose fingerprint has changed gets an `Exchange`. A round calls `open`,
+// then `before`, places files, and calls `after`. The `mode` is `full` (both ways), `outward` (only to
 // the node) or `overwrite` (the node's changes are discarded). Repositories are named by folder; '' is the root.
 import { type GitState, withDelta } from '../rules/git-state.ts';
 import { type MaybeEntry, foldersAbove } from '../rules/round/path-states.ts';
@@ -88,7 +88,7 @@ export class GitRound {
     return this.#exchanges.find(({ folder }) => folder === '')?.isOnOtherBranch(sourcesChangedThere) ?? false;
   }
 
-  /** Those of the paths that the root's repository tracks; none if git's state has changed at neither endpoint. */
+  /** Returns the given paths that the root's repository tracks; none if git's state changed at neither endpoint. */
   tracked(paths: readonly string[]): string[] {
     return this.#exchanges.find(({ folder }) => folder === '')?.tracked(paths) ?? [];
   }
@@ -109,7 +109,7 @@ export class GitRound {
     return [...this.#running.keys()].some(({ folder, hasCommits }) => folder === '' && hasCommits);
   }
 
-  /** Returns those of the paths that the node's commits changed, as its last commit has them, or as null if deleted. */
+  /** For each given path that the node's commits changed, returns its file in the last commit, or null if deleted. */
   async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     let files = new Map<string, CommittedFile | null>();
     await this.#each(async (exchange) => {
@@ -140,7 +140,7 @@ export class GitRound {
       try {
         const repository = here.repositories.get(folder);
         const { state } = await repository.read();
-        // A repository without an exchange is alike on both sides.
+        // A repository without an exchange has the same state at both endpoints.
         const states = { own: withDelta(state, back), there: fetched.get(folder) ?? state };
         const named = new Map(inside.map(([path, entry]) => [path.slice(start.length), entry]));
         for (const path of await matchingUserCommits(repository, states, named)) found.add(below(folder, path));

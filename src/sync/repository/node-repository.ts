@@ -1,6 +1,5 @@
 // The origin's handle on one repository in a tree. A state is a map of refs, index entries and settings, a `delta`
-// lists changed keys, and a `mark` is a state's fingerprint. Objects go as packs; `tips` are the objects that refs
-// name.
+// lists changed keys, a `mark` is a state's fingerprint, and `tips` are what refs point to. Objects are sent as packs.
 import { z } from 'zod';
 import {
   CONFIG,
@@ -32,7 +31,7 @@ export interface NodeSnapshot extends Snapshot {
 
 type NodeReading = NodeSnapshot & { readonly isLinked: boolean; readonly refused: readonly string[] };
 
-/** A repository there, as the origin reaches it. All that comes from the node is checked before it leaves this class. */
+/** The origin's client for a repository in a tree. It checks all data from the node before returning it. */
 export class NodeRepository {
   readonly #link: GitLink;
   readonly #folder: string;
@@ -94,7 +93,7 @@ export class NodeRepository {
         return receive(into, wanted.length > 0 ? file : null, needs);
       });
     if (all.length === 0 || needs.known.length === 0) return bring(all, []);
-    // The node knows the agreed commits even if the branches here have gone on.
+    // The node has the agreed commits, even if the branches here have moved since.
     const present = await into.typesOf([...all, ...tipsOf(agreed)]);
     const lacking = all.filter((id) => !present.has(id));
     try {

@@ -8,7 +8,7 @@ import { hashOf } from '../files/file-content.ts';
 import { entriesOf } from './reconcile-refs.ts';
 import type { Repository } from './repository.ts';
 
-/** A limit, since all files of each of these commits are listed. */
+/** The number of commits is limited, since all files of each one are listed. */
 const BASE_COMMITS_MAX = 8;
 const STASHES_MAX = 4;
 const COMPARED_BYTES_MAX = 16 * MIB;

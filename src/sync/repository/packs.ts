@@ -26,11 +26,11 @@ import type { Repository } from './repository.ts';
 import { MIB } from '../../util/index.ts';
 
 const PACK_TIMEOUT_MS = 30 * 60_000;
-/** Fewer objects are stored one by one, as `git fetch` does: many small packs would soon make git collect garbage. */
+/** A pack with fewer objects is unpacked, as by `git fetch`: many small packs would soon trigger `git gc`. */
 const PACKED_OBJECTS_MIN = 100;
 const PACK_HEADER_BYTES = 12;
 const ALTERNATES_MAX = 32;
-/** Deltas that exist are reused, and no new ones are searched. */
+/** With these options git reuses existing deltas, and searches for no new ones. */
 const PACK = ['pack-objects', '--stdout', '-q', '--window=0', '--delta-base-offset'];
 /** These `git fsck` errors do no harm, and old commits of well-known projects have them. */
 const HARMLESS = `zeroPaddedFilemode zeroPaddedDate badDate badTimezone badEmail badName missingEmail missingTaggerEntry
@@ -80,7 +80,7 @@ export async function writePack(repository: Repository, { wanted, known }: PackO
   await withFile(file, 'w', (output) => repository.run(args, { input, output, timeoutMs: PACK_TIMEOUT_MS }));
 }
 
-/** Lists the repository's own folder of objects and those that it borrows from (`git clone --shared` or `--reference`). */
+/** Lists the repository's own object folder and those that it borrows (`git clone --shared` or `--reference`). */
 function objectFolders(repository: Repository): string[] {
   const folders = new Set([`${repository.places.shared}/objects`]);
   for (const folder of folders) {
@@ -166,7 +166,7 @@ export async function receive(repository: Repository, file: string | null, needs
   });
 }
 
-/** Finds the commits whose parents are missing. Only these may be shallow, or a node could have `git gc` delete history. */
+/** Finds commits with missing parents. Only these may be shallow, or a node could have `git gc` delete history. */
 async function lackParents(repository: Repository, commits: string[]): Promise<Set<string>> {
   const parentsOf = (text: string): string[] =>
     (text.split('\n\n', 1)[0] ?? '').match(/(?<=^parent )[0-9a-f]+$/gm) ?? [];

@@ -22,7 +22,7 @@ import type { Repository } from './repository.ts';
 /** The limit exists because replaying one commit takes about seven git processes. */
 const REPLAYED_COMMITS_MAX = 100;
 
-/** Decides what changes here, and the notices to show afterwards. The repository must have the objects of all states. */
+/** Decides what changes here, and which notices to show. The repository must have the objects of all states. */
 export async function reconcile(
   repository: Repository,
   states: GitStates,
@@ -52,7 +52,7 @@ export async function entriesOf(repository: Repository, commit: string | null): 
   return new Map(Array.from(found, ([, mode = '', id = '', path = '']) => [INDEX + path, plainEntry(mode, id)]));
 }
 
-/** Merges the agreed entry of a path, that of here and that of there. Returns null for a conflict. */
+/** Merges a path's three index entries: the agreed one, the one here and the one there. Returns null for a conflict. */
 async function mergeEntries(repository: Repository, values: readonly (string | null)[]): Promise<string | null> {
   const stages = values.flatMap(stagesOf);
   const [old, ours, theirs] = stages;
@@ -160,7 +160,7 @@ function commitLike(repository: Repository, text: string, parent: string, lines:
 /** Lines for `update-index --index-info`; 'done' if nothing is left to change, and null for a conflict. */
 type Changes = string[] | 'done' | null;
 
-/** Finds the changes that do to `tip` what `commit` did to its parent. */
+/** Finds the changes that apply `commit` on top of `tip`, as a cherry-pick would. */
 async function changesOnTop(repository: Repository, parent: string, tip: string, commit: string): Promise<Changes> {
   const [ours, theirs] = await Promise.all([
     differences(repository, parent, tip),

@@ -1,7 +1,6 @@
-// Reads a git repository as one state, a map of its refs, index entries, stashes and settings, and runs git in it
-// without hooks, filters or network. `top` is the work tree's folder. `places.own` is its git folder, and
-// `places.shared` the one that all work trees share. `isHere` is true for the user's own repository, and false for one
-// in a tree.
+// Reads a git repository as one state (a map of its refs, index entries, stashes and settings), and runs git in it
+// without hooks, filters or network. `top` is the work tree's folder, `places.own` its git folder, and `places.shared`
+// the one that all work trees share. `isHere` is true for the user's own repository, and false for one in a tree.
 import { join, posix } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -139,7 +138,7 @@ export class Repository {
     return (await this.run(['hash-object', '-w', '-t', type, '--no-filters', '--stdin'], { input })).trim();
   }
 
-  /** The types of those objects that the repository has. */
+  /** Returns the type of each given object that the repository has. */
   async typesOf(ids: readonly string[]): Promise<Map<string, string>> {
     if (ids.length === 0) return new Map();
     const all = [...new Set(ids)];
@@ -200,7 +199,7 @@ export class Repository {
     return ['gc.auto=0', 'maintenance.auto=false', ...off].flatMap((setting) => ['-c', setting]);
   }
 
-  /** Asks git for the settings that hold here, also the user's own. Which files it includes can depend on the branch. */
+  /** Asks git for the effective settings, the user's global ones too. Included files can depend on the branch. */
   async #listSettings({ settings }: Scan, head: string): Promise<readonly GitSetting[]> {
     const digest =
       settings.digest + (settings.value.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');

@@ -1,6 +1,5 @@
-// Every round must learn whether a repository has changed, and starting git each time would be too slow. So this file
-// reads `.git` directly. `places.own` is the work tree's git folder, and `places.shared` the one that all work trees
-// share.
+// Every round must learn whether a repository has changed. Starting git each time would be too slow, so this file reads
+// `.git` directly. `places.own` is the work tree's git folder, and `places.shared` the one that all work trees share.
 import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { bytesOfText, MIB } from '../../util/index.ts';
@@ -34,7 +33,7 @@ export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.e
 const REFS_THAT_STAY = /^refs\/(?:meshwork|bisect|worktree|rewritten|prefetch)(?:\/|$)/;
 export const isRefThatTravels = (ref: string): boolean => isRef(ref) && !REFS_THAT_STAY.test(ref) && isRefName(ref);
 const REF_VALUE = /^(?:[0-9a-f]{40}|[0-9a-f]{64}|ref: refs\/[^\n]+)$/;
-/** A pack with a larger index than this is taken to have every object. */
+/** A pack whose index is larger than this is not searched, and is assumed to have every object. */
 const SEARCHED_BYTES_MAX = 16 * MIB;
 
 interface RefFolder {
@@ -49,7 +48,7 @@ export interface Scan {
   readonly busy: GitFingerprints[string]['busy'];
   readonly format: ObjectFormat;
   readonly settings: ParsedSettings;
-  /** It is null if there is no index, and its value is null if git has to convert it first. */
+  /** Null if the repository has no index. The `value` is null if git has to convert the index first. */
   readonly index: Parsed<GitIndex | null> | null;
   /** Gives the state without index and settings, and without what is in reftables. */
   rest(): Map<string, string>;
@@ -171,7 +170,7 @@ export class StateReader {
   /** Whether an object is surely missing, found out without starting git. */
   #lacks(id: string): boolean {
     const objects = `${this.#places.shared}/objects`;
-    // The loose one is looked for first, since `git gc` writes a pack before it deletes that.
+    // Check for a loose object first, since `git gc` writes a pack before it deletes the loose objects.
     const loose = `${id.slice(0, 2)}/${id.slice(2)}`;
     if ([loose, 'info/alternates'].some((name) => lstatOrNull(`${objects}/${name}`) !== null)) return false;
     const mayList = (index: string): boolean =>
@@ -189,7 +188,7 @@ function hooksIn(gitFolder: string): string[] {
   return listNames(`${gitFolder}/hooks`).flatMap((name) => (name.endsWith('.sample') ? [] : `hooks/${name}`));
 }
 
-/** Null on a branch without commits. Every scan calls this, so the packed refs are searched and not parsed. */
+/** Null on a branch without commits. Every scan calls this function, so it searches `packed` without parsing it. */
 function commitOfHead(head: string, packed: string, loose: readonly RefFolder[]): string | null {
   const branch = head.slice(SYMBOLIC.length);
   const ofBranch = (): string => {

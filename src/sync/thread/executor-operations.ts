@@ -76,7 +76,7 @@ export class ExecutorOperations {
     return err({ code: 'refused', message });
   }
 
-  /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller gives its buffer away. */
+  /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller must not use `frame` again. */
   async serve(origin: NodeId, frame: Uint8Array): Promise<Uint8Array> {
     let isFar = false;
     const answer = async (): Promise<Answer> => {
@@ -132,7 +132,7 @@ export class ExecutorOperations {
     this.treeOf(id).writeNote(name, text);
   }
 
-  /** Finds the trees of other work trees of the same repository, the last used first, each with its note of that name. */
+  /** Finds the trees of the repository's other work trees, the last used first, each with its note of that name. */
   async siblings(id: string, note: string): Promise<readonly SiblingTree[]> {
     const others = this.trees.siblings(this.treeOf(id));
     return others.map((other) => ({ tree: other.root, note: other.readNote(note), isInUse: other.leases.size > 0 }));
@@ -176,8 +176,8 @@ export class ExecutorOperations {
   }
 
   /**
-   * Removes these trees, and returns their names. Null means all unused ones without changes that their origin lacks.
-   * @param of limits it to the trees of this origin. Then null also means those with such changes.
+   * Removes the named trees, and returns their names. Null means all unused trees that have no unsent changes.
+   * @param of restricts the removal to this origin's trees. Then null also includes trees with unsent changes.
    */
   async remove(
     names: readonly string[] | null,
@@ -197,7 +197,7 @@ export class ExecutorOperations {
     return { removed, bytes };
   }
 
-  /** Removes the unused trees of projects that are gone at their origin; those with unsent changes only if `isForGood`. */
+  /** Removes unused trees of projects deleted at their origin; those with unsent changes only if `isForGood`. */
   async removeGone(origin: NodeId, projects: readonly string[], isForGood = false): Promise<void> {
     const trees = projects.flatMap((project) => this.trees.of(origin, project));
     for (const tree of trees) if (tree.isSpare || isForGood) await this.room.remove(tree);

@@ -38,7 +38,7 @@ export interface Survey extends ProjectFacts {
   readonly stamp?: string;
   /** The user's home directory, with symbolic links resolved if the project's real path needs that to lie below it. */
   readonly home: string;
-  /** The folders with linked work trees of the project's repository, which are not sent. They are texts, from the root. */
+  /** The folders of the repository's linked work trees, which are not sent. Paths are relative to the root, as text. */
   readonly workTrees: readonly string[];
   /** The git folder that all work trees of the repository share, if the project is the top of one. */
   readonly sharedGit?: { readonly folder: string; readonly isLinked: boolean } | undefined;
@@ -54,7 +54,7 @@ export interface Survey extends ProjectFacts {
   readonly installed: readonly Installed[];
   /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
   readonly isBuildTreeBound: boolean;
-  /** What a node without a tree lacks, and what each of the request's `warm` nodes does. */
+  /** What must be sent to a node without a tree (`cold`), and to each of the request's `warm` nodes. */
   readonly cold: Lacks;
   readonly warm: readonly Lacks[];
 }
@@ -77,7 +77,7 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly job: JobId;
   /** `lost`: nobody knows whether it still runs. The tree's node tells the round. */
   readonly stage: JobInTree['stage'] | 'lost';
-  /** Why it was cut off, for people, such as `it timed out`. It is null for other jobs. */
+  /** Why the job was cut off, for messages, such as `it timed out`. Null if it was not cut off. */
   readonly whyCut: string | null;
   /** When the round before the job's start began, as in `RoundOutcome.atMs`. */
   readonly sinceMs: number;
@@ -87,7 +87,7 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly cleared: readonly string[];
   /** Globs of ignored files that come home at its end, whatever their size and place. */
   readonly outputs: readonly string[];
-  /** Its command has not begun, and its node may be installing dependencies. */
+  /** The job's command has not begun, and its node may be installing dependencies. */
   readonly isPreparing?: boolean | undefined;
 }
 
@@ -136,7 +136,7 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly isMirror?: true;
   /** The version that the link to the tree's node speaks. It is absent for a mirror, which this program serves. */
   readonly protocol?: number;
-  /** The node is another machine, so that compressing pays. */
+  /** The node is another machine, so compression is worth its cost. */
   readonly isFar: boolean;
   /** `full` syncs both ways, `outward` brings only logs home, and `overwrite` makes a private tree a copy of here. */
   readonly kind: 'full' | 'outward' | 'overwrite';
@@ -146,7 +146,7 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly isThorough: boolean;
   /** The node has scanned the tree when the round's one job ended, and sends that without being asked. */
   readonly hasScanAhead?: boolean;
-  /** `apply` asks for what an earlier round postponed. The cause may be gone, so git is tried even if it just failed. */
+  /** `apply` retries what an earlier round postponed. The cause may be gone, so git is tried even if it just failed. */
   readonly isRetry?: boolean;
   readonly jobs: readonly RoundJob[];
   /** Dependencies were installed in the tree. Sources that the install has changed are made like those here again. */
@@ -168,11 +168,11 @@ export interface RoundFault {
 export interface RoundOutcome {
   /** Why the round was aborted. What it had done until then stays, and is reported in the other fields. */
   readonly fault: RoundFault | null;
-  /** When it began, in ms since 1970. Later rounds of the tree have later times. */
+  /** When the round began, in ms since 1970. Later rounds of the tree have later times. */
   readonly atMs: number;
   readonly changes: Changes;
   readonly notices: readonly string[];
-  /** Those of the notices that ask for `apply`, and are outdated as soon as that has run. */
+  /** The notices that ask the user to run `apply`. They are outdated as soon as it has run. */
   readonly advice?: readonly string[];
   /** Notices for starting jobs, about what they do not get. */
   readonly startNotices: readonly string[];
@@ -201,7 +201,7 @@ export interface TakeRequest {
   readonly scan: ScanRequest;
   readonly job: string;
   readonly direction: 'apply' | 'undo';
-  /** Files and folders below the root, as bytes. Null takes all but the losers of conflicts. */
+  /** Files and folders below the root, as bytes. Null means all except the versions that lost a conflict. */
   readonly paths: readonly string[] | null;
   /** Dangerous changes (`needsWarning`) shelved since then are not applied, since the user has not been warned yet. */
   readonly unwarnedSinceMs?: number | undefined;

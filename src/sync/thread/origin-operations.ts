@@ -67,7 +67,7 @@ export class OriginOperations {
     );
   }
 
-  /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project wait for each other. */
+  /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project never overlap. */
   round(request: RoundRequest, ask: Ask): Promise<RoundOutcome> {
     return this.enqueue(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
@@ -112,7 +112,7 @@ export class OriginOperations {
     const roots = new Map(around.map((root) => [identityAt(root), root]));
     const renamed = this.#projects().flatMap((project) => {
       const [identity = '', ...others] = new Set(identitiesIn(join(this.#folder, project.key)));
-      // Without its time of birth, a folder can't be told from a later one with the same inode.
+      // Without its creation time, a folder can't be distinguished from a later one with the same inode.
       const root = identity.includes(':') && others.length === 0 ? roots.get(identity) : undefined;
       return root === undefined || identityAt(project.root) === identity ? [] : [{ ...project, root }];
     });

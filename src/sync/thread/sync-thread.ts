@@ -59,7 +59,7 @@ export class SyncThread<MoreFiles = object> {
     this.#options = options;
   }
 
-  /** Removes git lock files that a killed daemon left behind. It only starts the thread, which does that first. */
+  /** Removes git lock files that a killed daemon left behind, by starting the thread, which removes them first. */
   async removeOwnLocks(): Promise<void> {
     const { folder, log } = this.#options;
     const removing = async (): Promise<unknown> =>

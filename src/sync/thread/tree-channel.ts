@@ -59,7 +59,7 @@ interface OpenCall {
   readonly endsAt: number;
 }
 
-/** The origin's end. It lasts as long as its link. */
+/** The origin's end of a channel. It lasts as long as its link. */
 export class TreeChannel {
   readonly #calls = new Pending<number, Result<Uint8Array, string>, OpenCall>();
   readonly #expected = new RecentMap<string, { readonly number: number; answer?: Uint8Array }>(EXPECTED_MAX);
@@ -125,7 +125,7 @@ export class TreeChannel {
     if (expected === undefined) return null;
     this.#expected.delete(name);
     const answered = Promise.resolve(expected.answer ?? this.#answerTo(expected.number, patienceMs, 0));
-    // The round may end without taking it.
+    // The round may end without awaiting the answer, so a rejection must not count as unhandled.
     void Promise.allSettled([answered]);
     return () => answered;
   }

@@ -32,7 +32,7 @@ export class TreeQuota {
     this.#quotaBytes = quotaBytes;
   }
 
-  /** Makes room for so many bytes in a tree, by removing spare trees of its origin. @returns null, or why there is none */
+  /** Makes room for `bytes` in a tree, by removing its origin's spare trees. @returns null, or why there is no room */
   async reserve(tree: Tree, bytes: number): Promise<TreeFault | null> {
     const { origin } = tree;
     let granted = this.#granted.get(origin) ?? 0;
@@ -49,7 +49,7 @@ export class TreeQuota {
     return null;
   }
 
-  /** Removes an origin's least recently used project if there are too many for `project`. @returns false if none is spare. */
+  /** At the limit of projects, removes the origin's least recently used one. @returns false if none is spare */
   async makeRoomFor(origin: NodeId, project: string): Promise<boolean> {
     const projects = this.#trees.projects(origin);
     if (projects.includes(project) || projects.length < PROJECTS_MAX) return true;
@@ -94,7 +94,7 @@ export class TreeQuota {
     return tree.record.bytes;
   }
 
-  /** Removes spare trees, least recently used first, but not `kept`. @returns the bytes below `bytesMax`; negative if over */
+  /** Removes spare trees, longest unused first, except `kept`. @returns the bytes left of `bytesMax`, maybe negative */
   async #shrink(origin: NodeId, bytesMax: number, kept: Tree | null): Promise<number> {
     const rest = (): number => this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
     if (rest() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);

@@ -34,7 +34,7 @@ export interface Served {
 
 /** What is known of a tree from when its origin or this node spoke an older protocol. */
 export interface EarlierUse {
-  /** Those of the entries that the origin has not got; null if nothing is known. */
+  /** Returns the paths of the entries that the origin does not have; null if that is unknown. */
   newerIn(tree: Tree, entries: Entries): Promise<string[] | null>;
   /** Call this once a round has brought everything home. */
   forget(tree: Tree): void;
@@ -136,7 +136,7 @@ export class TreeServer {
   }
 
   /**
-   * Repeats the last scan for the round after a job, before its origin asks. The origin may not take the answer, so this
+   * Repeats the last scan for the round after a job, before it is asked for. The origin may ignore the answer, so this
    * changes neither the file list that both nodes keep, nor the round counter, nor the receipts of placed files.
    */
   async scanAhead({ outputs, wanted }: LastLook): Promise<Result<Served, TreeFault>> {

@@ -12,7 +12,7 @@ const LEASE = 'lease-';
 /** Also matches a temporary file that a crash has left. */
 const LEASE_FILE = /^lease-([^.]+\.\d+)(?:\.tmp)?$/;
 
-/** Further fields are those of earlier releases, which `compat/origins/thread/earlier-records.ts` reads. */
+/** Other fields are allowed: earlier releases wrote them, and `compat/origins/thread/earlier-records.ts` reads them. */
 const recordSchema = z.looseObject({
   /** The name of the tree's folder. */
   folder: z.string().min(1),
@@ -28,7 +28,7 @@ const recordSchema = z.looseObject({
   lease: z.object({ job: z.string().refine(isJobId), attempt: z.number() }).nullish(),
 });
 type TreeRecord = z.infer<typeof recordSchema>;
-/** The first two releases delete a tree whose record lacks these, also if it has changes that have not come home. */
+/** The first two releases delete a tree whose record lacks these fields, even if its changes have not come home. */
 const NEEDED_BY_EARLIER_RELEASES = { manifest: null, lease: null, wanted: null, rules: [], isGit: false };
 
 /** The content of a lease file. In those of earlier releases, `wanted` is set until the files are in place. */
@@ -40,8 +40,8 @@ interface Lease {
 }
 
 /**
- * One tree of another node's project, in `for/ORIGIN/PROJECT/NAME/FOLDER`, and its records in `NAME.slot` beside it: a job
- * that looks at `..` finds none of them.
+ * One tree of another node's project, in `for/ORIGIN/PROJECT/NAME/FOLDER`. Its records lie in `NAME.slot` beside
+ * `NAME`, so that a job that looks at `..` finds none of them.
  */
 export class Tree {
   readonly origin: NodeId;
@@ -107,7 +107,7 @@ export class Tree {
     return [...this.#leases].flatMap(([attempt, { hasBegun }]) => (hasBegun ? [attempt] : []));
   }
 
-  /** Keeps the tree from being removed. Until its command begins, a lease needs no file, since it ends with the daemon. */
+  /** Keeps the tree from being removed. A lease needs no file before its command begins: it ends with the daemon. */
   lease(attempt: string): void {
     this.#leases.set(attempt, { hasBegun: false, note: null });
   }
@@ -196,9 +196,9 @@ export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
 }
 
 /**
- * Advances the round counter of the tree whose records lie in `meta`, unless it differs from the origin's. Then one
- * node was restored from a backup, and the counter stays until the origin has noted that and adopted it. @returns the
- * tree's count now; null if it has none, and the disk has no room for one
+ * Advances the round counter of the tree whose records lie in `meta`. If the counter differs from the origin's, one
+ * node was restored from a backup, and the counter stays unchanged until the origin has noticed that and adopted it.
+ * @returns the tree's count now; null if it has none, and the disk has no room for one
  */
 export function countRound(meta: string, { last, next }: Counts): string | null {
   const file = join(meta, 'rounds');

@@ -79,7 +79,7 @@ export class MirrorOperations {
     });
   }
 
-  /** Deletes mirrors unused since `mirrorsMs`, and spare ones and kept manifests that were last used before `sentMs`. */
+  /** Deletes mirrors unused since `mirrorsMs`, and spare mirrors and stored manifests unused since `sentMs`. */
   async sweepMirrors({ mirrorsMs, sentMs }: { readonly mirrorsMs: number; readonly sentMs: number }): Promise<void> {
     const { folder } = this.#settings;
     removeOlder(mirrorsIn(folder), (name) => (name.endsWith(`.${SPARE_MIRROR}`) ? sentMs : mirrorsMs));

@@ -78,7 +78,7 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   };
 }
 
-/** The ignored paths that the round did not copy to the mirror, as they are too large or work only at their path. */
+/** The ignored paths that the round did not copy to the mirror: they are too large, or work only at their own path. */
 function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: ScanHere, there: Scan): Set<string> {
   const apart = new Set(newerThere);
   for (const side of budget === null ? [] : [here, there]) {

@@ -329,7 +329,7 @@ export class Unpacking {
     return unknown;
   }
 
-  /** Null if git can't read the repository. The round then says so, and takes nothing of it. */
+  /** Null if git can't read the repository. The round then reports that, and syncs nothing of the repository. */
   async #gitStateOf(repository: string): Promise<GitState | null> {
     const read = await this.#parts.mirror.git.repositories.find(repository)?.read().catch(describeFailure);
     return typeof read === 'object' ? read.state : null;

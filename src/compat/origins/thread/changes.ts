@@ -16,7 +16,7 @@ const GIT_NOISE =
 
 const repositoryOf = (path: string): string => path.slice(0, gitPartAt(path));
 const isGitObject = (path: string): boolean => isInGit(path) && path.startsWith('objects/', gitPartAt(path));
-/** What stays the same when a file is moved. */
+/** Identifies a file by the metadata that stays the same when the file is moved. */
 const identityOf = ({ size, mtimeMs, ino }: Stats): string => `${size} ${mtimeMs} ${ino}`;
 
 /**
@@ -26,7 +26,7 @@ const identityOf = ({ size, mtimeMs, ino }: Stats): string => `${size} ${mtimeMs
 export class TreeChanges {
   changed: Found[] = [];
   deleted: string[] = [];
-  /** Those of `changed` that earlier jobs made. They go home because `--out` names them. */
+  /** The paths in `changed` that earlier jobs made. They go home because `--out` names them. */
   readonly earlier = new Set<string>();
   readonly left: LeftThere[] = [];
   leftMs = 0;
@@ -124,10 +124,7 @@ export class TreeChanges {
     return this.#reader.ignoredRootOf(path, isFolder) !== null && (isToolCache(path) || isWithin(path, this.#prepared));
   }
 
-  /**
-   * Puts a changed path into `changed`, or, if it is ignored and subject to the budget, into `products`, keyed by its
-   * `ignoredRootOf`.
-   */
+  /** Adds a changed path to `changed`, or to `products` (by `ignoredRootOf`) if it is ignored and needs budget. */
   #sort(one: Found, isMoved: boolean, products: Map<string, Found[]>): void {
     const { path, stat, isEmpty } = one;
     const top = this.#reader.ignoredRootOf(path, isEmpty);

@@ -165,10 +165,7 @@ class Collector {
     return touched;
   }
 
-  /**
-   * The topmost ignored paths with changes. All of them if sources were deleted: the origin needs them to count its
-   * sources.
-   */
+  /** The topmost ignored paths with changes; all of them if sources were deleted, so the origin can count sources. */
   #ignoredTops(deleted: readonly string[]): TreePath[] {
     const { ledger, job } = this.#collecting;
     if (job.bring === null) return [];

@@ -158,7 +158,7 @@ export class PlanPlacer {
     return name;
   }
 
-  /** Deletes what the manifest lacks. Products stay; in a private tree only dependencies, with `--clean` nothing. */
+  /** Deletes files not in the manifest. A shared tree keeps products, a private one dependencies, `--clean` nothing. */
   async #removeExtras(folders: ReadonlySet<string>): Promise<void> {
     const { open, manifest, ledger } = this.#planning;
     // A new reader is needed, since placing may have changed the .gitignore files.

@@ -1,4 +1,4 @@
-// Origins of protocols 1 and 2 expect a list of what a job changed. For that, a `Row` records what each path held before
+// Origins of protocols 1 and 2 expect a list of what a job changed. So a `Row` records what each path held before
 // the job: its content's hash, and a `stamp` of its metadata, which shows without reading whether the hash still holds.
 import { lstatSync, readlinkSync, type Stats } from 'node:fs';
 import { MIB, systemCodeOf } from '../../../util/index.ts';
@@ -80,7 +80,7 @@ export class TreeReader {
     return bytes === null ? null : normalisedIndex(bytes);
   }
 
-  /** The topmost ignored folder at or above a path, '' for an ignored file outside of such folders, null for a source. */
+  /** The topmost ignored folder at or above a path, '' for an ignored file in no such folder, null for a source. */
   ignoredRootOf(path: string, isFolder: boolean): string | null {
     if (isInGit(path)) return null;
     if (isFolder) return this.#topOfFolder(path);

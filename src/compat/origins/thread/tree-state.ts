@@ -39,9 +39,9 @@ const factsSchema = z.object({
   manifest: manifestHashSchema.nullable(),
   /** Jobs may have made changes that no pack has yet, so only what the origin has changed may be placed. */
   isBusy: z.boolean(),
-  /** The attempt for which the idle tree was filled, as long as it was filled for no other. */
+  /** The attempt for which the idle tree was filled. It is cleared once the tree is filled for another attempt. */
   soleUser: z.string().optional(),
-  /** When the tree was last filled while idle, which is before any of the jobs that have shared it since began. */
+  /** When the tree was last filled while idle. All jobs that have shared the tree since then began after that time. */
   sinceMs: z.number(),
   /** The newest mtime among the products that were not sent to the origin. */
   leftMs: z.number(),
@@ -89,7 +89,7 @@ export class Ledger {
     this.facts = readFacts(tree) ?? { manifest: null, isBusy, sinceMs: 0, leftMs: 0, awaited: [] };
   }
 
-  /** Whether the archive of the files that this attempt changed is still here. It is deleted once the origin has it. */
+  /** Whether this attempt's change pack is still here. A pack is deleted once the origin has fetched it. */
   isPending(attempt: string | undefined): boolean {
     if (attempt === undefined) return false;
     const isPending = this.#isPending.get(attempt) ?? existsSync(packFileOf(this.#packs, attempt));
