@@ -49,7 +49,7 @@ export class ExecutorPorts {
   }
 
   /**
-   * Opens ports that lead back to the origin, until `ended` is called for the job. Without a job, only tries them.
+   * Opens ports that are forwarded to the origin, until `ended` is called for the job. Without a job, only tests them.
    * @returns the ports that can't be opened
    */
   leadBack(origin: NodeId, job: JobId | null, ports: readonly number[]): Promise<number[]> {
@@ -148,7 +148,7 @@ export class ExecutorPorts {
     return back;
   }
 
-  /** Ports lead back only for commands that run as the daemon's account, so no other account may connect. */
+  /** Ports are forwarded only for commands that run as the daemon's account, so no other account may connect. */
   async #leadIfOwn(socket: Socket, node: NodeId, port: number, jobs: ReadonlySet<JobId>): Promise<void> {
     const isOwn = await isOfOwnAccount(socket.on('error', () => socket.destroy())).catch(this.#warn);
     // Origins of earlier releases refuse a job that has ended, as one may have during the wait above.

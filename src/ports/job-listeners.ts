@@ -6,17 +6,17 @@ import { nowMs } from '../platform/machine-loop.ts';
 import type { LoopbackHost } from './loopback.ts';
 
 /**
- * The processes are searched only if `system.listenersMark` has changed or a job is new. That value counts sockets, and
- * misses a server that began just as a socket of another program closed. So a search follows after this time anyway.
+ * Processes are scanned only if `system.listenersMark` has changed or a job is new. The mark counts sockets, so it
+ * misses a server that starts just as another program's socket closes. Therefore a scan runs after this time anyway.
  */
 const AGE_MS_MAX = 5000;
 /** Searches are slow, so each is followed by a pause of this many times its duration, up to REST_MS_MAX. */
 const SCAN_COST_FACTOR = 20;
 const REST_MS_MAX = 1000;
-/** sccache's and adb's ports stay closed: clients at the origin would take the servers as local, and send paths. */
+/** The ports of sccache and adb are never forwarded: clients would assume a local server and send it local paths. */
 const NEVER_OPENED = [4226, 5037];
 
-/** A server that listens on all addresses of IPv6 mostly takes IPv4, too. */
+/** A server that listens on all IPv6 addresses usually accepts IPv4 connections, too. */
 const REACHED_AT: Readonly<Record<Listener['on'], readonly LoopbackHost[]>> = {
   ipv4: ['127.0.0.1'],
   ipv6: ['::1'],

@@ -8,7 +8,7 @@ export const LOCALHOST: readonly LoopbackHost[] = ['127.0.0.1', '::1'];
 
 /** Connect timeout for each address. It is long, so that a busy server is not skipped in favour of the next address. */
 const ADDRESS_MS_MAX = 10_000;
-/** With these codes the port is taken, or only root may have it. */
+/** These error codes mean that the port is in use, or that only root may open it. */
 const NOT_FREE = ['EADDRINUSE', 'EACCES'];
 const NO_SUCH_ADDRESS = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 

@@ -17,7 +17,7 @@ const PORTS_TRIED_MAX = 100;
 const ROOT_PORT_MAX = 1023;
 /** Ports up to ROOT_PORT_MAX belong to this machine's services. The search begins this much higher: 80 becomes 8080. */
 const ROOT_PORT_SHIFT = 8000;
-/** Ephemeral ports begin at this number. Test suites open many, so the user is told only of a job's first. */
+/** Test suites open many ephemeral ports, so the user is notified only of the first one of each job. */
 const CHOSEN_PORT_MIN = 32_768;
 const LINES_MAX = 8;
 
@@ -41,13 +41,13 @@ interface Opened {
 
 interface Watched extends JobThere {
   readonly sinceMs: number;
-  /** The port that is open here, by the job's port on its node. Null if no port was free here. */
+  /** Maps each port of the job on its node to the port that is open here, or to null if none was free. */
   readonly opened: Map<number, Opened | null>;
   /** The ports there that the user has closed. They stay closed, even if the job listens anew. */
   readonly closed: Set<number>;
-  /** The lines that the job's client has got, each with the job's port that it is about. */
+  /** The notices that were sent to the job's client, each with the job's port that it is about. */
   readonly reported: Map<string, number>;
-  /** The ports that lead back here for the job, as its node has last reported. */
+  /** The ports that the executor forwards to this machine for the job, according to its last report. */
   leadBack: readonly number[];
   /** The notice about ports that the executor does not forward; null while there are none. */
   withheld: string | null;
@@ -68,7 +68,7 @@ export class OriginPorts {
     this.#log = log;
   }
 
-  /** Call this when an attempt is sent, or taken up again. Its ports stay open while its link is lost. */
+  /** Call this when an attempt is sent or reattached. Its ports stay open while its link is lost. */
   watch(there: JobThere): void {
     if (this.#jobs.get(there.job)?.attempt === there.attempt) return;
     this.forget(there.job);
@@ -96,7 +96,7 @@ export class OriginPorts {
     for (const job of this.#jobs.keys()) this.forget(job);
   }
 
-  /** A job's open ports, and those of the notices about them that were shown to its client and are still true. */
+  /** A job's open ports, and the notices about them that its client was shown and that are still true. */
   of(job: JobId): { readonly ports: JobPort[]; readonly notices: string[] } {
     const watched = this.#jobs.get(job);
     if (watched === undefined) return { ports: [], notices: [] };
@@ -150,7 +150,7 @@ export class OriginPorts {
     }
   }
 
-  /** An executor may reach the ports that were named for any job which it runs. It can't tell which job connects. */
+  /** An executor may reach the ports named for any of its jobs, since it can't tell which job connects. */
   admit({ node, port }: Pick<Destination, 'node' | 'port'>): readonly LoopbackHost[] | null {
     return [...this.#jobs.values()].some((one) => one.node === node && backOf(one).includes(port)) ? LOCALHOST : null;
   }

@@ -40,7 +40,7 @@ export class Tunnel {
    */
   #arrived: (Buffer | 'end')[] = [];
   #isWriting = false;
-  /** Counts only what was given to the socket. */
+  /** Counts only the bytes that were written to the socket. */
   #receivedBytes = 0;
   #isReceivedWhole = false;
   #isClosed = false;
@@ -64,7 +64,7 @@ export class Tunnel {
     this.awaitLink();
   }
 
-  /** When it last carried bytes, if one direction has ended; null while both are open. */
+  /** When the connection last carried bytes, if one direction has ended; null while both are open. */
   get halfClosedQuietSinceMs(): number | null {
     return this.#isReadWhole || this.#isReceivedWhole ? this.#lastUsedMs : null;
   }

@@ -11,9 +11,9 @@ import { Tunnel } from './tunnel.ts';
 
 /** The limit for connections with one other node. Their ring buffers take at most 248 MiB for each direction. */
 const TUNNELS_MAX = 512;
-/** A new connection gets the larger flow-control window only below this count. More can fill a link without it. */
+/** New connections get the larger flow-control window only below this count. More connections fill a link anyway. */
 const WIDE_TUNNELS_MAX = 32;
-/** How long connections through a port that leads back may go on after the last job of that port has ended. */
+/** How long connections through a port that is forwarded to the origin may go on after its last job has ended. */
 export const LAST_BYTES_MS = 5000;
 
 export type TunnelLink = Pick<Peer, 'mux' | 'send' | 'protocol'> & Partial<Pick<Peer, 'isHere'>>;
@@ -103,9 +103,9 @@ export class Tunnels {
   }
 
   /**
-   * At the limit, a half-closed connection gives way: its client may be long gone, while its server keeps the socket.
-   * It is the one that has been quiet for longest, at the port that has most of them. A time limit would instead cut
-   * off clients that end their request and wait long for the answer.
+   * At the limit, resets a half-closed connection: its client may be long gone, while its server keeps the socket.
+   * It picks the port with the most such connections, and there the one that has been idle longest. A timeout instead
+   * would cut off clients that end their request and wait long for the answer.
    * @returns whether one more connection fits
    */
   #makeRoom(node: NodeId): boolean {

@@ -17,7 +17,7 @@ export interface Machine {
   readonly minutesMax: number;
 }
 
-/** Reads a limit such as `30:00`, `1:00:00` or `2-00:00:00`. Other words, such as `infinite`, mean that there is none. */
+/** Parses a time limit such as `30:00`, `1:00:00` or `2-00:00:00`. Other words, such as `infinite`, mean no limit. */
 function minutesOf(limit: string): number {
   const [, days = 0, hours = 0, minutes = Infinity] = /^(?:(\d+)-)?(?:(\d+):)?(\d+):\d+$/.exec(limit) ?? [];
   return (Number(days) * 24 + Number(hours)) * 60 + Number(minutes);
@@ -25,7 +25,7 @@ function minutesOf(limit: string): number {
 
 const listOf = (text: string): string[] => (text === '(null)' ? [] : text.split(',').filter((item) => item !== ''));
 
-/** The machines to which jobs may go. @param partitions those in the settings; null for the default partition */
+/** The machines on which jobs may run. @param partitions the configured partitions; null for the default one */
 export function machinesOf(sinfo: string, partitions: readonly string[] | null): Machine[] {
   const machines = new Map<string, Machine>();
   for (const line of sinfo.split('\n')) {

@@ -60,8 +60,8 @@ export class SlurmClient {
   }
 
   /**
-   * Runs a tiny job that looks for a folder and tries to make a view.
-   * @param waitS how long the job may wait for a machine; null: as long as it takes @returns an error if the job did not run
+   * Runs a tiny job that looks for a folder and tries to make a view. Returns an error if the job did not run.
+   * @param waitS how long the job may wait for a machine; null: as long as it takes
    */
   async probe(folder: string, waitS: number | null): Promise<Result<MachineSurvey, string>> {
     const patience = waitS === null ? [] : [`--immediate=${waitS}`];

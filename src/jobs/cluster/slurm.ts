@@ -199,7 +199,7 @@ export class Slurm implements Launcher {
     return `${size === 1 ? '1 job waits' : `${size} jobs wait`} in Slurm: ${[...new Set(this.#waits.values())].join(', ')}`;
   }
 
-  /** Never rejects. */
+  /** Polls Slurm for its machines and waiting jobs, if a poll is due. Never rejects. */
   async #askIfDue(): Promise<void> {
     if (this.#isAsking || nowMs() - this.#askedMs < this.#askAfterMs) return;
     this.#isAsking = true;

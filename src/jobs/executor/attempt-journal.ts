@@ -1,7 +1,7 @@
 // A restarted daemon must know which attempts it gave to the runner, so that it never starts one twice. So the executor
 // writes each start and end to a journal. Ended attempts are "dropped" when they exceed `KeepBounds`; a short entry
 // then keeps their ids. If the file was damaged, a `lacking` entry says that attempts of one runner may be missing.
-// That holds until another runner process, with another id (`instance`), has taken its place.
+// The entry is valid until another runner process, with another id (`instance`), has replaced that runner.
 import { z } from 'zod';
 import { countOf, type Logger, type MeshId, MIB } from '../../util/index.ts';
 import { AttemptRecords, type KeepBounds } from '../rules/executor/attempt-records.ts';

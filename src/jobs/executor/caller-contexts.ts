@@ -1,7 +1,6 @@
 // A command should behave as in the shell where it was typed. So a job brings its submitter's "context": limits,
-// locale, shell functions, git identity, and local ports that should lead back to the origin (`leadBack`). This file
-// checks that context when a slot is asked for, and applies it at the start. `differs` lists, for notices, what can't
-// be matched.
+// locale, shell functions, git identity, and local ports to forward to the origin. This file checks that context when a
+// slot is asked for, and applies it at the start. `differs` lists, for notices, what can't be matched.
 import { err, type JobId, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../protocol/jobs.ts';
@@ -13,7 +12,7 @@ import { tellIfBlocked } from '../../platform/user-files.ts';
 import type { Verdict } from '../rules/executor/executor-state.ts';
 import type { RunEffect } from './run-request.ts';
 
-/** When a hanging check becomes a final refusal: later than a slow disk needs. The origin asks others meanwhile. */
+/** A check that hangs this long, more than a slow disk needs, is a final refusal. The origin asks others meanwhile. */
 const CHECK_BLOCKED_MS = 10_000;
 
 type Variables = ContextTarget['env'];
@@ -52,7 +51,7 @@ export class CallerContexts {
     return { ...verdict, differs: differs.slice(0, SETTINGS_MAX) };
   }
 
-  /** Never rejects. The error is why the command can't be started. */
+  /** Applies the context for a command's start. Never rejects: an error result says why the command can't start. */
   async apply({ from, start }: RunEffect, env: Variables): Promise<Result<Required<Applied>, string>> {
     const { job, spec } = start;
     const { context = {}, command } = spec;

@@ -133,7 +133,7 @@ export class ExecutorService implements ExecutorJobs {
     return true;
   }
 
-  /** Ends the commands of nodes that are no members any more, even those in the background. */
+  /** Ends the commands, including background ones, of nodes that are no longer members. */
   endForeign(isMember: (node: NodeId) => boolean): void {
     for (const { job, from } of this.#options.attempts.records.running) {
       if (isMember(from)) continue;
@@ -388,7 +388,6 @@ export class ExecutorService implements ExecutorJobs {
     this.#ended({ ...key, by }, { ...emptyResult({ kind, code: null, signal: null }), lost: true });
   }
 
-  /** What is done with the runner's reports about an attempt that has started. */
   #handlersOf(by: EndedBy): Omit<RunHandlers, 'onStarted'> {
     return {
       onLastRuns: (ended, pid) => {

@@ -11,7 +11,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long the last output of a cancelled attempt waits for its reader. The log keeps what is cut off. */
 const CANCELLED_DRAIN_MS = 1000;
-/** While the runner restarts, an origin's `job.attach` is retried at this interval, and finally gets no output. */
+/** While the runner restarts, `job.attach` is retried at this interval. After the last try it gets no output. */
 const RUNNER_WAIT_MS = 250;
 const RUNNER_WAITS_MAX = 40;
 export const STREAMS_IN_USE = 'the streams of the request are in use or too many';

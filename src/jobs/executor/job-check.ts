@@ -83,8 +83,8 @@ export async function checkJob(
 }
 
 /**
- * Why a node may not type into a job here, or stop it; null if it may. Keys may reach a shell, so they need the right
- * to run any command here. The job's origin needs only the right to run that job.
+ * Why a node may not type into a job here, or stop it; null if it may. Keystrokes may reach a shell, so the node needs
+ * the right to run any command here. The job's origin needs only the right to run that job.
  */
 export function whyNotSteered(context: ThisNode, from: NodeId, origin: NodeId): string | null {
   if (from === context.self()) return null;

@@ -14,7 +14,7 @@ interface Watched extends AttemptKey {
   /** Null for an attempt that an earlier daemon started, until its processes are found. */
   leaderPid: number | null;
   readonly startedMs: number;
-  /** True if this daemon has started the attempt, and so sees its peak. */
+  /** True if this daemon started the attempt, so that the measured peak covers the whole run. */
   readonly isWhole: boolean;
   nowBytes: number;
   peakBytes: number | null;

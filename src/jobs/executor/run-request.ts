@@ -12,8 +12,8 @@ import type { ResolvedRun } from './executor-streams.ts';
 export type RunEffect = Extract<ExecutorEffect, { kind: 'run' }>;
 
 /**
- * Describes an attempt to the runner. The options of `Execution` pass unchanged, so a new one needs no line here.
- * @param applied what the command gets of its caller's context
+ * Describes an attempt to the runner. All options of `Execution` are copied, so a new option needs no change here.
+ * @param applied the parts of the caller's context that the command gets
  */
 export function runRequestOf(node: ExecutorServiceOptions, effect: RunEffect, applied: Required<Applied>): ResolvedRun {
   const { start, cwd, isShipped } = effect;
@@ -46,7 +46,7 @@ export function runRequestOf(node: ExecutorServiceOptions, effect: RunEffect, ap
 export function environmentOf(node: ExecutorServiceOptions, { from, start }: RunEffect, cwd: string): Variables {
   const { job, spec } = start;
   const { login, user, config, probe } = node;
-  // Commands need MESHWORK_HOME to find this daemon, unless that is the usual one.
+  // Commands need MESHWORK_HOME to find this daemon, unless it uses the default home.
   const home = user !== null || isUsualHome(node.home) ? null : node.home.path;
   const submitter = from === node.self() && user === null ? node.originJobs.environmentOf(job) : null;
   if (submitter !== null) return environmentHere(submitter, spec, { job, cwd, home });

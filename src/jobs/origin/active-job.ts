@@ -92,7 +92,7 @@ export type JobStage =
       /** Which of the submitter's variables the command got; null if it got all, or has not been sent yet. */
       passed: PassedEnvironment | null;
     }
-  /** The command has ended, and its changes are being brought back. `reported` is the record that people see until then. */
+  /** The command has ended, and its changes are being brought back. `reported` is the record shown until then. */
   | {
       readonly at: 'returning';
       readonly reported: JobRecord;
@@ -110,11 +110,11 @@ interface JobClient {
 /** Everything that the daemon keeps about an unfinished job. */
 export interface ActiveJob {
   readonly job: JobId;
-  /** As of the submission, or of this daemon's start if an earlier daemon had accepted the job. */
+  /** The journal entry as of the submission, or as of this daemon's start if an earlier daemon accepted the job. */
   readonly entry: OpenEntry;
   /** `durable` becomes true when the client detaches; `terminal` has the client's present size. */
   spec: JobSpec;
-  /** Null if the submitter did not send it. */
+  /** The submitter's environment; null if the submitter did not send it. */
   readonly environment: ClientEnvironment | null;
   /** The submitter's PWD, once it is known to name the job's directory, maybe through links; else null. */
   shownCwd: string | null;
@@ -197,7 +197,6 @@ export const unresolvedOf = ({ job, attempt, place, unwanted }: UnresolvedEntry)
   unwanted,
 });
 
-/** A job's retries, priority, submitter, parent and time limit, for the scheduler. */
 export const termsOf = ({ spec, parent }: OpenEntry): JobTerms => ({
   retries: spec.retries,
   priority: spec.priority,

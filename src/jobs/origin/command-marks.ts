@@ -13,7 +13,7 @@ import type { HistoryStore } from './history-store.ts';
 
 const MARKS_MAX = 1024;
 const FAILURES_MAX = 64;
-/** By the key of a command in its project: why it stays here. */
+/** Maps a command's key within its project to the reason why the command stays here. */
 const marksSchema = z.record(z.string(), z.string());
 
 interface CommandMarksOptions {

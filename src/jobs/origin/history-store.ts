@@ -227,7 +227,6 @@ async function writeHistory(path: string, { durations, memory }: KeptHistory): P
 const LEVELS_UP_MAX = 32;
 const PLACES_MAX = 512;
 const GIT_FILE_BYTES_MAX = 8192;
-/** Files that make a folder a project, besides `.git`. */
 const MARKS = ['.meshwork.toml', '.meshworkignore'];
 
 /** Finds the project of a directory, so that a command has the same history in all work trees of a repository. */

@@ -96,13 +96,13 @@ export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>> {
 export type PreparedJob = Submission & { readonly notices?: readonly string[] };
 
 const SCRIPT_FOLDERS_MAX = 16;
-/** The command as which `meshwork shell` is classified. The real shell is chosen only when the job runs. */
+/** `meshwork shell` is classified like this command. The real shell is chosen only when the job runs. */
 const INTERACTIVE_SHELL: JobSpec['command'] = { kind: 'argv', argv: ['sh', '-i'] };
 
 /**
  * Finds out what placement needs to know of a job: its class, tools, pinned versions, and where its directory is.
  * `context.projects` keeps what it has found until it is told to forget the job.
- * @param environment the submitter's; if null, or if the job must stay, tools are searched with the login environment
+ * @param environment the submitter's variables; if null, or if the job must stay, the login PATH is searched for tools
  */
 export async function prepareJob(
   job: JobId,
@@ -311,7 +311,7 @@ interface ToolsAsked extends Pick<PreparationContext, 'probe' | 'login'> {
   readonly isOfCaller: boolean;
 }
 
-/** The tools that a job needs, with their versions here and in the project's pins. @param caller null if the job stays */
+/** The tools that a job needs, with their local and pinned versions. @param caller null if the job stays here */
 async function toolTerms(
   { cwd, requires, env: named }: JobSpec,
   classified: Classification,
@@ -362,7 +362,7 @@ async function callerOf(
 
 /**
  * Why automatic routing has to find another node for a job; undefined if it need not, or if a node is named.
- * @param variables the submitter's, by whose PATH tools are looked for; null: the login environment counts
+ * @param variables the submitter's environment, whose PATH is searched for tools; null: the login environment is used
  */
 async function whyItMustLeave(
   { requires, target, cwd }: Pick<JobSpec, 'requires' | 'target' | 'cwd'>,
@@ -434,7 +434,7 @@ async function locksOf(
   return [...names].toSorted();
 }
 
-/** The root of the project around a folder, if its settings may have locks. Every job asks, so this reads little. */
+/** The root of a folder's project, if its settings may have locks. This runs for every job, so it reads little. */
 async function rootWithLocks(folder: string, reader: SmallFileReader): Promise<string | null> {
   if (folder === '/' || folder === homedir()) return null;
   const text = await reader.text(join(folder, PROJECT_SETTINGS_NAME));

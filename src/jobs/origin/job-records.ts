@@ -286,7 +286,7 @@ function failed(reason: JobEnd['reason'], code: ErrorCode, message: string): Job
 
 const lost = (message: string): JobEnd => failed('lost', 'lost', message);
 
-/** Warns that a named node ran the job in a folder of its own. That is expected in the home and with `--no-sync`. */
+/** Warns that a named node ran the job in a folder of its own, unless expected: in the home, or with `--no-sync`. */
 export function otherFolderNotices(
   { cwd, sync, shell }: Pick<JobSpec, 'cwd' | 'sync' | 'shell'>,
   { name, cwd: there, isOtherDirectory }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOtherDirectory'>,
@@ -343,7 +343,6 @@ export const incomplete = (message: string): NonNullable<JobRecord['error']> => 
   message: bounded(message, ERROR_CHARS_MAX),
 });
 
-/** The error to report if part of the output was lost; null if none is known to be. */
 function lossOf(result: JobResult, context: RecordContext): JobRecord['error'] {
   if (result.kind === 'ended' && result.ended.lost === true) {
     return incomplete(`part of the output was lost: the disk of ${result.place.name} could not keep it`);
@@ -351,7 +350,7 @@ function lossOf(result: JobResult, context: RecordContext): JobRecord['error'] {
   return lostOutput(result, context) ? incomplete('part of the output was lost') : null;
 }
 
-/** Whether output was lost on its way here. What nobody wanted to read is not lost. */
+/** Whether output was lost on its way here. Output that the client stopped reading does not count as lost. */
 function lostOutput(result: JobResult, { received, unread = [] }: RecordContext): boolean {
   if (received === null) return false;
   if (result.kind !== 'ended' || result.ended.truncated) return false;

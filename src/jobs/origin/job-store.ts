@@ -23,7 +23,7 @@ export interface JobStoreOptions {
 
 /**
  * The jobs submitted here, in a journal: unfinished (`open`) ones for the next daemon, and finished ones for `jobs`. A
- * job's environment variables ("values") may be secrets, so they lie in a file that is deleted when the job ends.
+ * job's environment variables may be secrets, so they are stored in a file that is deleted when the job ends.
  */
 export class JobStore {
   readonly #options: JobStoreOptions;

@@ -11,7 +11,7 @@ import type { ActiveJob, OriginParts } from './active-job.ts';
 /** Whether the job goes to the background when its client is gone, instead of being ended. */
 export const outlastsClient = ({ shell, terminal }: JobSpec): boolean => shell === true && terminal !== null;
 
-/** How long to ask the executor at this link to wait for a lost origin; undefined if its `jobs.reconnect_s` applies. */
+/** How long this link's executor should wait for a lost origin; undefined if its own `jobs.reconnect_s` applies. */
 export function longWaitMsAt(
   link: { readonly protocol?: number },
   spec: JobSpec,

@@ -137,7 +137,7 @@ export class OriginEffects {
     this.#options.post({ kind: 'cancel', job: active.job });
   }
 
-  /** Sends `job.start`, or tells the scheduler why not. A job in the background must be on the disk before. */
+  /** Sends `job.start`, or tells the scheduler why not. A background job's start is first flushed to the disk. */
   #start({ job, attempt, place }: EffectOf<'start'>): void {
     const { jobs, store, post, origin, projects } = this.#options;
     const active = jobs.get(job);

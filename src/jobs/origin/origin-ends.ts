@@ -121,7 +121,7 @@ export class OriginEnds {
     return [`once ${name} is back, \`${ownCommand(`wait ${job}`)}\` says what that node knows of its end`];
   }
 
-  /** Closes the job once its changes are here or can't be had, unless another daemon takes it over. */
+  /** Closes the job once its changes have arrived or can't be fetched, unless another daemon takes it over. */
   async #finishWithChanges(
     active: ActiveJob,
     records: Promise<JobRecords>,
@@ -204,7 +204,7 @@ export class OriginEnds {
     this.#options.answerWaits(record.job);
   }
 
-  /** An attempt ended after it had been given up. Its outcome counts only if the job's own is unknown. */
+  /** Handles the end of an attempt that was given up. Its outcome counts only if the job's outcome is unknown. */
   onLateEnd({ unresolved, ended }: Extract<OriginEffect, { kind: 'late' }>): void {
     const { job, attempt, place } = unresolved;
     const { jobs, store } = this.#options;

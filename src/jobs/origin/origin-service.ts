@@ -89,7 +89,6 @@ export class OriginService {
     return this.#jobs.get(job)?.longWaitMs;
   }
 
-  /** The jobs whose changes are being brought back. */
   get homeward(): WatchedJob[] {
     return [...this.#jobs.values()].flatMap(({ job, stage }) => {
       const { executed_on_id: node = null, executed_on: name = null } = stage.at === 'returning' ? stage.reported : {};
@@ -118,7 +117,7 @@ export class OriginService {
     return new Promise((resolve) => this.#idle.push(resolve));
   }
 
-  /** Submits a job. One in the background is answered once it is on the disk and the first nodes have answered. */
+  /** Submits a job. A background job is answered once it is on the disk and the first nodes have answered. */
   submit(
     asked: JobSpec,
     client: ClientStreams,

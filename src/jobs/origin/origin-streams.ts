@@ -25,7 +25,7 @@ export interface OutputBytes {
 export interface PassedOn {
   /** How much output the client has. */
   readonly received: OutputBytes;
-  /** How much of that came from earlier attempts. */
+  /** How much of the received output came from earlier attempts. */
   readonly before: OutputBytes;
   /** The size of stdin; null if it had not ended, or if there is none. */
   readonly stdinBytes: number | null;
@@ -51,7 +51,6 @@ export class OriginStreams {
   readonly #outputs: readonly [Output, Output];
   readonly #stdin: StdinBuffer | null;
   #onClosed: (() => void) | null = null;
-  /** Sees all output that arrives. */
   onOutput: (bytes: Uint8Array) => void = () => undefined;
 
   constructor(
@@ -173,7 +172,7 @@ export class OriginStreams {
     this.#dropAttemptStreams(false);
   }
 
-  /** Called when the attempt did not start or is lost, so that another one begins anew. */
+  /** Call this if the attempt did not start or is lost. The next attempt's output is then counted from zero. */
   dropAttempt(): void {
     this.#dropAttemptStreams(true);
     for (const output of this.#outputs) {

@@ -89,7 +89,7 @@ export class OriginRestore {
     return liveRecordOf(view, { ...factsOfJob(this.#options, entry, spec), notices, received: null }, atMs);
   }
 
-  /** Gives the job to the scheduler in its earlier state. One after the other, so that jobs keep their order. */
+  /** Gives the job to the scheduler in its earlier state. Jobs are resumed one at a time, which keeps their order. */
   resume(active: ActiveJob): void {
     this.#options.jobs.set(active.job, active);
     this.#turn = this.#turn.then(() => this.#resume(active));
@@ -99,7 +99,7 @@ export class OriginRestore {
     const { job, entry, spec } = active;
     const { jobs, post, ends } = this.#options;
     if (entry.cancel_asked) markToEnd(active, null);
-    // Stdin must be complete, or its client must be back. At a terminal the user just goes on typing.
+    // The job needs all of its stdin, or a client that sends the rest. At a terminal the user just goes on typing.
     const hasStdin = active.streams?.hasStdin === true || entry.stdin_bytes !== null;
     if (spec.stdin && spec.terminal === null && !hasStdin) {
       markToEnd(active, 'the daemon of this node started again before all of its stdin was there');

@@ -10,7 +10,7 @@ const KEPT_BYTES_MAX = 2 * STREAM_WINDOW_BYTES;
  * client sends only once a process exists, and at most one window more than the executor has taken.
  */
 export class StdinBuffer {
-  /** Null if an earlier daemon had passed everything on. */
+  /** The client's stream; null if an earlier daemon had already forwarded all of stdin. */
   readonly #source: IncomingStream | null;
   /** Called when the last byte and the end were handed to the executor's link. */
   readonly #onEnded: (bytes: number) => void;
@@ -83,8 +83,8 @@ export class StdinBuffer {
   }
 
   /**
-   * Sends stdin from an offset on, to a process that exists now. An earlier daemon may have sent what is before it.
-   * @returns false if bytes from there on are not kept any more, so that the command's input would have a gap
+   * Sends stdin from an offset on, once the process exists. An earlier daemon may have sent the preceding bytes.
+   * @returns false if the bytes at the offset are no longer kept, so that the command's input would have a gap
    */
   flow(from: number): boolean {
     const sink = this.#sink;
@@ -116,7 +116,7 @@ export class StdinBuffer {
     if (abort) sink?.abort();
   }
 
-  /** Closes the stream to the attempt, and that from the client: nobody needs stdin any more. */
+  /** Closes both the stream to the attempt and the stream from the client, since stdin is no longer needed. */
   close(): void {
     this.drop(true);
     this.#readNoMore();

@@ -18,7 +18,7 @@ const valuesSchema = z.strictObject({
   /** The submitter's environment. It is stored only for jobs that can start without their client. */
   environment: clientEnvironmentSchema.optional(),
 });
-/** Values that may be secrets. A job needs them to start, and nobody needs them after its end. */
+/** A job's variables, which may be secrets. They are needed to start the job, and not after its end. */
 export type JobVariables = Readonly<z.infer<typeof valuesSchema>>;
 
 export interface SplitEntry {
@@ -82,7 +82,7 @@ export class VariableFiles {
     }
   }
 
-  /** Null if there are none, or if they can't be read. */
+  /** Returns null if the job has no stored variables, or if they can't be read. */
   load(job: JobId): JobVariables | null {
     const read = readJsonFile(this.#pathOf(job), valuesSchema);
     return read.ok ? read.value : null;

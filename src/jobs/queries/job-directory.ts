@@ -37,7 +37,7 @@ const PREFIX_CHARS_MIN = 4;
 const PREFIX = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
 const MATCHES_SHOWN_MAX = 8;
 const COMMAND_SHOWN_CHARS = 60;
-/** Origins of jobs that were found lately: they are asked first when the same job is asked for again. */
+/** How many origins of recently found jobs are cached. The cached origin is asked first about its job. */
 const ORIGINS_KNOWN_MAX = 4096;
 
 export interface JobDirectoryOptions extends ThisNode {
@@ -269,7 +269,6 @@ function ambiguous(prefix: string, reported: readonly ReportedRecord[], unsent: 
   return new MeshError('job_ambiguous', `several jobs begin with ${prefix}: ${matches}; give more of the id`);
 }
 
-/** Says which nodes would know more about a job that is out of reach. */
 function whereOf({ job, origin, executed_on: executor }: JobRecord): string {
   const nodes = executor === null || executor === origin ? `${origin} is` : `${origin} and ${executor} are`;
   return `job ${job} was submitted at ${origin}${executor === null ? '' : ` and ran on ${executor}`}: ${nodes} unreachable`;

@@ -140,7 +140,7 @@ function emptyRead(record: JobRecord, offset: number): LogRead {
   return { from: 0, next_offset: 0, ended: record.state === 'finished' };
 }
 
-/** An empty read if `offset` is 0, the node knows no such attempt, and the job has not ended with output; else null. */
+/** Treats "no such attempt" at offset 0 as an empty read, unless the job has ended with output. Otherwise null. */
 function emptyReadFor(answer: JobAnswer, record: JobRecord, offset: number): LogRead | null {
   if (answer.kind !== 'error' || answer.code !== 'job_unknown' || offset > 0) return null;
   const finished = record.state === 'finished';

@@ -78,7 +78,7 @@ export function listRecords(records: readonly JobRecord[], all: boolean): Record
   return { records: sorted.slice(0, wanted), more: Math.max(0, sorted.length - wanted) };
 }
 
-/** Keeps the first records, as many as have room in one message. */
+/** Keeps the first records, as many as fit into one message. */
 export function withinBytes(records: readonly JobRecord[], bytesMax = RECORDS_BYTES_MAX): RecordList {
   let bytes = 0;
   const fitting: JobRecord[] = [];

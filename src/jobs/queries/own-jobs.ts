@@ -64,7 +64,7 @@ export class OwnJobs {
     const { job, attempt, stream, offset, follow } = question;
     if (!this.#mayTell(job)) return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
     const soleReader = this.#options.executorJobs.soleReaderOf?.({ job, attempt }) ?? null;
-    // Of an unrecorded job, only the read of `attach` is allowed: the origin follows the output from its current end.
+    // An unrecorded job can be read only as `attach` does it: the origin follows the output from its current end.
     if (soleReader !== null && (reader !== soleReader || !follow || offset === 0)) {
       const text = `job ${job} was opened with --no-record: no output is kept, and only its origin can attach to it`;
       return errorAnswer('not_permitted', text);

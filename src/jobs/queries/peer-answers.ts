@@ -51,7 +51,7 @@ export class PeerAnswers {
     void this.#serve(from, message, dropped.signal);
   }
 
-  /** Drops a member's questions: their answers could not be sent without a link. */
+  /** Aborts a member's open questions, since they can't be answered without a link. */
   linkDown(node: NodeId): void {
     for (const dropped of this.#open.get(node)?.values() ?? []) dropped.abort();
     this.#open.delete(node);

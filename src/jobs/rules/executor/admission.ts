@@ -81,7 +81,7 @@ export class Admission {
     return this.#slotsForOthers(nowMs) < this.slots;
   }
 
-  /** Notes an attempt's end. The measured load includes it a moment longer. A job that borrowed its slot keeps that. */
+  /** Notes an attempt's end. The measured load includes it a moment longer. A borrower of its slot keeps the slot. */
   ended(grant: Grant, key: AttemptKey, nowMs: number): void {
     if (ownsSlot(grant)) this.#owner.ended(Math.max(1, grant.cpus), nowMs);
     this.#reservations.onLenderEnded(key);
@@ -144,7 +144,7 @@ export class Admission {
     return requirementReasons(reserve.requires, facts, { ...load, memory_available_bytes: available }, hasTool);
   }
 
-  /** Tells the user why the job must wait for memory. Null for a nested job, whose parent may be using that memory. */
+  /** Returns why the job must wait for memory. Null for a nested job, whose parent may be using that memory. */
   #memoryShortage({ memory_peak_bytes: peakBytes, parent }: JobMessageOf<'job.reserve'>): string | null {
     if (peakBytes === undefined || parent !== null) return null;
     const usableBytes = this.usableMemory(this.#options.load().memory_available_bytes);
@@ -183,10 +183,10 @@ const ENDS_MAX = 1024;
 /**
  * How many slots other nodes may have while the owner of this machine works on it (`share.yield_to_owner`).
  *
- * They may have all if hardly anything waits for the CPU (PSI, on Linux). Otherwise the owner keeps a share: the number
- * of busy cores, less one core (or what was reserved) for each job that runs here or has just ended. Busy cores are the
- * lesser of the last second's and the one-minute load, so that no short peak counts. A job that uses more cores than it
- * reserved looks like a busy owner, which does no harm: the machine is busy then, too.
+ * Other nodes may have all slots if hardly anything waits for the CPU (PSI, on Linux). Otherwise the owner keeps a
+ * share: the busy cores, less one core (or what was reserved) for each job that runs here or has just ended. Busy cores
+ * are the lesser of the last second's and the one-minute load, so that no short peak counts. A job that uses more cores
+ * than it reserved looks like a busy owner, which does no harm: the machine is busy then, too.
  */
 export class OwnerShare {
   #ends: { readonly atMs: number; readonly cores: number }[] = [];

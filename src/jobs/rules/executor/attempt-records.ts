@@ -20,7 +20,7 @@ export interface AttemptFacts extends GivenAttempt {
   readonly end: { readonly result: AttemptResult; readonly atMs: number; readonly acked: boolean } | null;
 }
 
-/** How much is kept of attempts that have ended (`jobs.*` in config.toml). */
+/** Limits for keeping the records and logs of ended attempts (`jobs.*` in config.toml). */
 export interface KeepBounds {
   readonly ageMsMax: number;
   readonly bytesMax: number;
@@ -42,8 +42,8 @@ export interface Restored {
 }
 
 /**
- * The executor's in-memory copy of its journal: all running attempts, and ended ones within `KeepBounds`. Beyond those
- * they are "dropped": only their ids are kept, so that they never start again.
+ * The executor's in-memory copy of its journal: all running attempts, and ended ones within `KeepBounds`. Attempts
+ * beyond these limits are "dropped": only their ids are kept, so that they never start again.
  */
 export class AttemptRecords {
   readonly #bounds: KeepBounds;

@@ -46,7 +46,7 @@ export type RunState = { readonly kind: 'running' } | { readonly kind: 'ended'; 
 
 /** Where a command may run here, and what its origin is told about that. */
 export interface Place {
-  /** If files are sent, this is right only once they are in place. */
+  /** If files are sent, this path is valid only once they are in place. */
   readonly cwd: string;
   /** Nothing proves that `cwd` has the same files as the submitter's directory. */
   readonly isOtherDirectory?: boolean;

@@ -21,7 +21,7 @@ const OWNER_CHECK_MS = 1000;
  * Gives slots of this node to origins, itself included, and follows each attempt to its acknowledged end.
  *
  * ```
- * (reserve) → checking → leased → running ⇄ orphaned → ended → (acknowledged)
+ * (reserve) → checking → leased → running → ended → (acknowledged)
  *                 ↘ refused  ↘ expired, released
  * ```
  * E1 No grant makes leases and running attempts exceed the slots, nor reservations the cpus and memory.
@@ -161,7 +161,7 @@ export class Executor {
     }
   }
 
-  /** Messages come from origins, this node included. None can change an attempt of another origin. */
+  /** Messages come from origins, including this node. No origin can change another origin's attempt. */
   #onMessage(from: NodeId, message: JobMessage, nowMs: number): void {
     if (message.t === 'job.reserve') return this.#onReserve(from, message, nowMs);
     if (message.t === 'job.start') return this.#onStart(from, message, nowMs);
@@ -170,7 +170,7 @@ export class Executor {
     if (attempt?.from === from) this.#onNotice(attempt, message, nowMs);
   }
 
-  /** Handles a message from the attempt's origin that needs no answer. One that does not fit its state is ignored. */
+  /** Handles a message from the attempt's origin that needs no answer. Ignores it if it does not fit the state. */
   #onNotice(attempt: Attempt, message: JobMessage, nowMs: number): void {
     const key = attemptKey(attempt);
     switch (message.t) {

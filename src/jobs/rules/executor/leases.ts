@@ -19,7 +19,7 @@ export function newLease(
   return { ...checked, ...offer, kind: 'leased', expiresAtMs: nowMs + LEASE_TTL_MS, isReady, isRenewed: false };
 }
 
-/** Prolongs a lease while files are sent. If it expires after that, this no longer counts against the origin. */
+/** Extends a lease while files are sent. If a renewed lease expires, that does not count against the origin. */
 export function prolonged(leased: Leased, input: Extract<LeaseInput, { ttlMs: number }>, nowMs: number): Leased {
   const renewed = { ...leased, isRenewed: true, expiresAtMs: Math.max(leased.expiresAtMs, nowMs + input.ttlMs) };
   return input.kind === 'ready' ? { ...renewed, place: { ...leased.place, cwd: input.cwd }, isReady: true } : renewed;

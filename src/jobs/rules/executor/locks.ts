@@ -24,7 +24,7 @@ export class Locks {
     this.#attempts = attempts;
   }
 
-  /** Tells the user why a job can't have all its locks now, and queues its origin. Null if the job can have them. */
+  /** Returns why a job can't have all its locks now, and queues its origin. Returns null if the job can have them. */
   obstacle(from: NodeId, request: Request, nowMs: number): string | null {
     for (const name of request.locks ?? []) {
       const holder = this.#holderOf(name, request);

@@ -20,7 +20,7 @@ const NOTHING: Share = { cpus: 0, memoryBytes: 0 };
 
 export const ownsSlot = ({ lender, slotless }: Grant): boolean => lender === null && slotless !== true;
 
-/** Counts taken slots, cpus and memory. Of a nested job, only what it needs beyond those of its parent is counted. */
+/** Counts taken slots, cpus and memory. A nested job counts only with what it needs beyond its parent's reservation. */
 export class Reservations {
   readonly #table: AttemptTable;
 
@@ -75,7 +75,7 @@ export class Reservations {
     return this.#lendersAbove(lender) >= NESTING_MAX ? null : attemptKey(lender);
   }
 
-  /** Tells the user which cpus or memory are lacking, beyond what the job can borrow from `lender`; null if none. */
+  /** Describes which cpus or memory are missing, beyond what the job can borrow from `lender`; null if none are. */
   shortage(reserve: Reserve, lender: AttemptKey | null, facts: Facts): string | null {
     const { cpus, memory_bytes: memoryBytes } = reserve.requires;
     const { reserved } = this;

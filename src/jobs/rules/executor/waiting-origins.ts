@@ -2,7 +2,7 @@ import type { NodeId } from '../../../util/index.ts';
 
 /** Limit of origins that wait to be told of a free slot. Any further origin has to ask again by its own timer. */
 export const WAITERS_MAX = 1024;
-/** How long a free slot is kept for the origin that was told of it: a few round trips of a LAN. */
+/** How long a free slot is kept for the origin that was notified of it: a few round trips of a LAN. */
 export const HINT_HOLD_MS = 250;
 /** How long the slot is kept once that origin has asked for it, while the request is checked. */
 const DECISION_HOLD_MS = 2000;
@@ -17,7 +17,7 @@ export class WaitingOrigins {
   readonly #stalled = new Set<NodeId>();
   /** Origins of nested jobs whose parents have lent their slots. `#waiting` has them, too: a free slot also helps. */
   readonly #lent = new Set<NodeId>();
-  /** Until when a free slot is kept for each origin that was told. */
+  /** Until when a free slot is kept for each origin that was notified. */
   readonly #notifiedUntilMs = new Map<NodeId, number>();
 
   get isEmpty(): boolean {
@@ -82,7 +82,7 @@ export class WaitingOrigins {
     return reported;
   }
 
-  /** When a kept slot can go to another origin; infinite if none waits. */
+  /** When a kept slot can go to another origin; infinite if no origin waits. */
   nextDeadlineMs(): number {
     return this.#waiting.size === 0 ? Number.POSITIVE_INFINITY : Math.min(...this.#notifiedUntilMs.values());
   }

@@ -56,7 +56,7 @@ function fingerprint(text: string): string {
   return [a, b].map((half) => (half >>> 0).toString(16).padStart(8, '0')).join('');
 }
 
-/** Newest runs kept of a command. Old ones say little, because the project changes. */
+/** How many of a command's newest runs are kept. Old runs say little, because the project changes. */
 export const SAMPLES_MAX = 9;
 /** Limit of stored keys, exact and general: about 0.5 MB on the disk. The least recently used are deleted first. */
 export const KEYS_MAX = 6000;

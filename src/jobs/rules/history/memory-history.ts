@@ -16,7 +16,7 @@ export class MemoryHistory {
     for (const { key, peaks } of snapshot.slice(-KEYS_MAX)) this.#peaks.set(key, peaks.slice(-PEAKS_MAX));
   }
 
-  /** Adds the peak of a run. That of a failed run counts only if it is the highest, as the run may have ended early. */
+  /** Adds a run's peak. A failed run may have ended early, so its peak counts only if it is the highest. */
   record(key: CommandKey, bytes: number, hasSucceeded: boolean): void {
     for (const name of [key.exact, key.general]) {
       const known = this.#peaks.get(name) ?? [];
@@ -38,7 +38,7 @@ export class MemoryHistory {
     return [...this.#peaks].map(([key, peaks]) => ({ key, peaks }));
   }
 
-  /** The peaks of commands that differ only in numbers, unless these are too far apart. */
+  /** The peaks of commands that differ only in numbers; undefined if the peaks vary too much. */
   #alike(name: string): readonly number[] | undefined {
     const peaks = this.#peaks.get(name);
     return peaks === undefined || spreadOf(peaks) > GENERAL_SPREAD_MAX ? undefined : peaks;

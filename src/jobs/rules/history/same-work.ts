@@ -12,7 +12,7 @@ const RUNS_MAX = 5;
 const OUTPUT_FACTOR_MAX = 1.1;
 /** If runs here differ by a larger factor, the command has no usual time. */
 const DURATION_FACTOR_MAX = 1.5;
-/** If a run elsewhere was faster by a larger factor, it more likely had less to do than a better machine. */
+/** A run elsewhere that was faster by a larger factor probably had less work to do, rather than a better machine. */
 const SPEED_FACTOR_MAX = 8;
 
 const factorOf = (values: readonly number[]): number => Math.max(1, ...values) / Math.max(1, Math.min(...values));

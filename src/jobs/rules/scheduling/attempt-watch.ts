@@ -39,11 +39,11 @@ export class AttemptWatch {
   readonly #shared: OriginState;
   readonly #search: SlotSearch;
   readonly #unresolved = new UnresolvedAttempts();
-  /** Nodes with a link. Some are not among `nodes()` yet, and restored jobs must not take them for unreachable. */
+  /** Nodes with a link. Some are not in `nodes()` yet, and restored jobs must not treat them as unreachable. */
   readonly #linked = new Set<NodeId>();
   readonly #silentSinceMs: (node: NodeId) => number | null;
 
-  /** @param silentSinceMs when a node that answers no probes was last heard; null for other nodes */
+  /** @param silentSinceMs when the last byte came from a node that answers no probes; null for other nodes */
   constructor(shared: OriginState, search: SlotSearch, silentSinceMs: (node: NodeId) => number | null) {
     this.#silentSinceMs = silentSinceMs;
     this.#shared = shared;
@@ -72,7 +72,7 @@ export class AttemptWatch {
     if (this.#isInReach(unresolved.place.node)) this.#askAfterUnresolved(unresolved);
   }
 
-  /** The node runs the command. A job that is being cancelled or is detached stays so, and only the time is noted. */
+  /** The node has started the command. A cancelling or detached job keeps its state; only the start time is noted. */
   onStarted(from: NodeId, message: AttemptKey, nowMs: number): void {
     const sent = this.#sent(from, message);
     if (sent?.state.kind === 'starting') {

@@ -10,7 +10,7 @@ export interface NodeView extends LinkSpeed {
   readonly name: string;
   readonly isSelf: boolean;
   readonly facts: Facts;
-  /** Null until its first load report; such a node is no candidate yet. */
+  /** Null until the node's first load report. Until then the node is not a candidate. */
   readonly load: Load | null;
   /** When `load` was received, on this node's monotonic clock; for this node itself: now. */
   readonly loadAtMs: number;
@@ -21,7 +21,7 @@ export interface NodeView extends LinkSpeed {
   readonly refusedSinceMs?: number;
   /** The node's daemon closed the last link because it was told to stop. */
   readonly stopped?: true;
-  /** Why it shares no protocol version with this node, as a phrase to follow its name. Absent if it shares one. */
+  /** Set if the node shares no protocol version with this one: the reason, as a phrase to follow its name. */
   readonly mismatch?: string;
   /** Whether commands on that node see a project at the same path as on this node. */
   readonly ownPaths: boolean;
@@ -30,7 +30,7 @@ export interface NodeView extends LinkSpeed {
   readonly mayUndrain?: true;
 }
 
-/** A member without a record here: silent since this node started, or for so long that its record was dropped. */
+/** A member of which this node has no record: it has been silent since this node started, or its record has expired. */
 export interface UnheardMember {
   readonly id: NodeId;
   readonly name: string;
@@ -46,7 +46,7 @@ export interface Rejection {
   readonly id: NodeId;
   readonly name: string;
   readonly reasons: readonly Reason[];
-  /** Whether `--os any` alone would make it a candidate. */
+  /** Whether `--os any` alone would make the node a candidate. */
   readonly relaxable: boolean;
   /** Whether the rejection is temporary: the node is only silent, out of reach or short of memory. */
   readonly passing: boolean;

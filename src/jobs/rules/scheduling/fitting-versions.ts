@@ -41,7 +41,7 @@ export function fitVersions(request: PlacementRequest, here: Facts, there: Facts
     if (best !== undefined) {
       installed.push(installedName(family, best));
       const same = (MANAGED_TOOLS.get(family) ?? [tool]).map((name) => [name, best]);
-      // Nobody knows which npm comes with that Node.js, so it counts as fitting.
+      // The version of the npm that comes with the chosen Node.js is unknown, so it is assumed to fit.
       const beside = companionsOf(family).map((name) => [name, versionHere(request, here, name)]);
       tools = { ...tools, ...Object.fromEntries([...same, ...beside]) };
     }

@@ -22,7 +22,7 @@ interface SubmitterLine {
   turn: number;
 }
 
-/** The first job of a lane that is not listed yet, while the order is computed. */
+/** While the order is computed: a lane's first job that has no position yet. */
 interface Head {
   readonly waiting: Waiting;
   readonly lane: readonly Waiting[];

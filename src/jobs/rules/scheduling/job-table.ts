@@ -22,14 +22,14 @@ export interface OriginJob {
   readonly reruns: readonly string[];
   /** Where the last lost attempt ran, or null. If no node can take the job again, the job's outcome is unknown. */
   readonly lostAt: AttemptPlace | null;
-  /** Until then the job waits even if no node can take it: after a restart, or a link lost while files were sent. */
+  /** Until this time the job waits even if no node can take it. Set after a restart, or a link lost during a sync. */
   readonly patientUntilMs: number;
-  /** Since when no node could take it; null while one can, or could after `undrain`. */
+  /** Since when no node could take the job; null while a node can, or could after `undrain`. */
   readonly impossibleSinceMs: number | null;
   readonly wasPlaceable: boolean;
-  /** Since when it has waited for a faster node although a slow one is free; null if it has not. */
+  /** Since when the job has waited for a faster node although a slow one is free; null if it has not. */
   readonly passedOverSinceMs: number | null;
-  /** When it first had to wait for memory although a slot was free; null if it never had to. */
+  /** When the job first had to wait for memory although a slot was free; null if it never had to. */
   readonly lackedMemorySinceMs: number | null;
   readonly route: string;
 }
@@ -43,7 +43,6 @@ export function avoiding(job: OriginJob, node: NodeId): OriginJob {
   return job.avoided.includes(node) ? job : withSignature({ ...job, avoided: [...job.avoided, node] });
 }
 
-/** Sets the job's `signature`, which is equal for jobs that placement treats alike. */
 export function withSignature(job: Omit<OriginJob, 'signature'>): OriginJob {
   const { submission, refusals, avoided } = job;
   // A nested job may share a lock for which others wait.
@@ -115,7 +114,7 @@ export class JobTable {
     return this.#queue.inOrder(nowMs, countMax).flatMap(({ job }) => this.#jobs.get(job) ?? []);
   }
 
-  /** The job's place in the queue, from 1; null beyond `countMax`, and if it is not queued. */
+  /** The job's position in the queue, from 1; null if that is beyond `countMax`, or if the job is not queued. */
   placeOf(job: JobId, nowMs: number, countMax: number): number | null {
     const index = this.#queue.inOrder(nowMs, countMax).findIndex((waiting) => waiting.job === job);
     return index === -1 ? null : index + 1;

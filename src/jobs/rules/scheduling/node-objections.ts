@@ -71,7 +71,7 @@ function placeReasons(node: Candidate, self: Candidate, request: PlacementReques
   return [reasonOf('other', `${why}, so what it builds could not come home`)];
 }
 
-/** The reasons against sending the project's files to the node. None for this node, which has them. */
+/** The reasons against sending the project's files to the node. There are none for this node, which has the files. */
 function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
   if (node.isSelf) return [];
   const refused = request.workspace?.refused ?? request.workspace?.refusedBy?.(node.id) ?? null;

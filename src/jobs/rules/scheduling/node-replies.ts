@@ -6,7 +6,7 @@ import type { Submission } from './origin-job.ts';
 
 /** A node that refused is asked again after `job.slot_free`, or if a load report this much later shows a free slot. */
 const ASK_AGAIN_MS = 250;
-/** A nested job that could not borrow its parent's slot asks for it again after this. */
+/** A nested job that could not borrow its parent's slot asks again after this delay. */
 const LEND_AGAIN_MS = 500;
 const LENDS_KEPT_MAX = 1024;
 

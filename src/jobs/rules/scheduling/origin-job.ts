@@ -8,11 +8,11 @@ import type { Rejection } from './candidate.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 
 export interface JobTerms {
-  /** How often it may be placed again after an attempt whose outcome is unknown. */
+  /** How often the job may be placed again after an attempt whose outcome is unknown. */
   readonly retries: number;
   readonly priority: number;
   readonly submitter: string;
-  /** The job that submitted this one. It runs at this node and may lend its slot. */
+  /** The job that submitted this one. The parent runs on this node and may lend its slot. */
   readonly parent: JobId | null;
   readonly timeoutMs?: number | null;
   /** The job is an item of a batch, so it waits for a node that restarts instead of being refused at once. */
@@ -73,12 +73,12 @@ export type OriginJobState =
       readonly sinceMs: number;
       readonly phase: SyncPhase;
       readonly detail: string;
-      /** The transfer is given up if nothing is heard of it until then. */
+      /** The transfer is given up if it reports no progress by this time. */
       readonly deadlineMs: number;
     }
   /** At `deadlineMs` a silent executor is asked what became of the attempt. */
   | { readonly kind: 'starting'; readonly place: AttemptPlace; readonly deadlineMs: number }
-  /** `hasEndedAway`: it ended while its node was out of reach, where a person may have cancelled it. */
+  /** `hasEndedAway`: the command ended while its node was unreachable, so a person there may have cancelled it. */
   | {
       readonly kind: 'running';
       readonly place: AttemptPlace;

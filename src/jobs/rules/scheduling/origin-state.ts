@@ -41,7 +41,7 @@ export interface OriginOptions {
   readonly longWaitMs?: (job: JobId) => number | undefined;
   /** When the last byte came over the node's link; null if there is no link. If absent, no node is probed. */
   readonly heardAtMs?: (node: NodeId) => number | null;
-  /** Jobs that the origin's state machine has finished, and whose changes are still on their way home. */
+  /** Jobs that the origin's state machine has finished, and whose changes are still being brought back. */
   readonly homeward?: () => readonly WatchedJob[];
 }
 

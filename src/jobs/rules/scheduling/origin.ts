@@ -17,9 +17,9 @@ import { SyncWatch } from './sync-watch.ts';
  * again if a node refuses it or says that it did not start it, or for a re-run that the submitter has allowed. It is
  * `detached` while the link to its executor is lost, and `cancelling` until the executor has ended it.
  *
- * The rules O1 to O7 hold for every job, and each is spelled out where it is kept: that no command runs twice (O1, O5)
- * in `attempt-watch.ts`, those of leases and the queue (O3, O4) in `slot-search.ts`, of file transfers (O6) in `sync-
- * watch.ts`, and of silent nodes (O7) in `reach-watch.ts`.
+ * The rules O1 to O7 hold for every job. Each is stated in the file that enforces it: O1 and O5 (no command runs twice)
+ * in `attempt-watch.ts`, O3 and O4 (leases and the queue) in `slot-search.ts`, O6 (file transfers) in `sync-watch.ts`,
+ * and O7 (silent nodes) in `reach-watch.ts`.
  * O2 Every submitted job gets exactly one `finish` effect (JobTable.remove asserts this). If its outcome was unknown
  *    then, and the executor reports it afterwards, one `late` effect follows.
  */
@@ -188,7 +188,7 @@ export class Origin {
     }
   }
 
-  /** Jobs that were not started there are placed again. Those that may run there become `detached`, or are given up. */
+  /** Jobs not yet started on the node are placed again. Jobs that may run there become `detached`, or are given up. */
   #onLinkDown(node: NodeId, nowMs: number): void {
     this.#shared.replies.forget(node);
     this.#search.noteLinkLost(node, nowMs);

@@ -1,7 +1,6 @@
 // Picks the nodes to ask for a slot. It collects each node's reasons against the job (`node-objections.ts`), narrows
 // the rest by the command's class (`eligible-nodes.ts`), and orders them by estimated finish (`ranking.ts`). A `route`
-// is the sentence that tells the user why a node was chosen. An "unheard" member has sent no report since this node's
-// start.
+// is the sentence that tells the user why a node was chosen.
 import type { ErrorCode, NodeId } from '../../../util/index.ts';
 import { assert, formatDuration, ID_CHARS_SHOWN, MS_PER_SECOND } from '../../../util/index.ts';
 import { type Candidate, isDrained, type Rejection, type UnheardMember } from './candidate.ts';
@@ -48,7 +47,7 @@ export type Placement =
       readonly rejected: readonly Rejection[];
     };
 
-/** Decides where a job may run (docs/placement.md). Each try to place it calls this again, with fresh nodes. */
+/** Decides where a job may run (docs/placement.md). It is called again, with fresh nodes, for each placement try. */
 export function place(request: PlacementRequest, context: PlacementContext): Placement {
   const self = context.nodes.find((node) => node.isSelf);
   assert(self !== undefined, 'this node is not among its own nodes');
@@ -96,7 +95,7 @@ function placeOn(
 
 function placeAutomatically(self: Candidate, request: PlacementRequest, context: PlacementContext): Placement {
   const strict = context.nodes.map((node) => assessNode(node, self, request, context));
-  // A job that can't run on this machine may go to another platform, but only if no node of this one can run it.
+  // A job that can't run on this machine may go to another platform, but only if no node of this platform can run it.
   const isAnyPlatform = request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
   const assessed = isAnyPlatform ? strict.map((item) => (isEquipped(item) ? { ...item, platform: [] } : item)) : strict;
   const expected = expectedOf(self, request, context);
@@ -157,7 +156,7 @@ function rejection(item: Assessment, othersStayOut: Reason | null): Rejection {
   return { id: item.node.id, name: item.node.name, reasons: all, relaxable, ...prospectOf(item.node, all) };
 }
 
-/** Whether the node may take the job later. A drained one may be dead now: machines are drained to be restarted. */
+/** Whether the node may take the job later. A drained node counts even if dead, as nodes are drained for restarts. */
 function prospectOf(node: Candidate, reasons: readonly Reason[]): Pick<Rejection, 'passing' | 'drained'> {
   const isThere = node.state === 'alive' || node.state === 'suspect';
   const lasting = reasons.filter(({ code }) => code !== 'state' && code !== 'unreachable' && code !== 'memory');
@@ -213,7 +212,7 @@ function routeNotes(
   refusals: ReadonlyMap<NodeId, readonly Reason[]> | undefined,
 ): string {
   const isRefused = (node: Rejection): boolean => refusals?.has(node.id) === true;
-  // A reason that keeps the job here whatever the other node is, is in the route text already and is not repeated.
+  // If the job must stay here regardless of the other nodes, the route text already says why, so it is not repeated.
   const isKeptOutByFiles = (node: Rejection): boolean =>
     whatKeepsHere(request) === null &&
     !isRefused(node) &&

@@ -4,7 +4,7 @@ import type { NodeView } from './candidate.ts';
 import type { WatchedJob } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 
-/** While a node has a job of this origin, its link is checked this often, and probed if nothing came since. */
+/** How often the link to a node with jobs of this origin is checked. If nothing has arrived, the node is probed. */
 export const CHECK_MS = 500;
 /** A node is silent once so many probes in a row have had no answer: two seconds after the last byte. */
 const PROBES_MAX = 3;
@@ -25,7 +25,7 @@ export interface Prospect {
   readonly atMs: number;
 }
 
-/** Gives the prospect of a job on a silent node; null if there is nothing to tell. */
+/** Returns what will happen to a job on a silent node; null if there is nothing to report. */
 type ProspectOf = (job: JobId, silentSinceMs: number) => Prospect | null;
 
 interface Contact {
@@ -63,7 +63,7 @@ export class ReachWatch {
     if (this.#shared.options.heardAtMs !== undefined) this.#checkAtMs = Math.min(this.#checkAtMs, nowMs + CHECK_MS);
   }
 
-  /** When a silent node was last heard; null if it is not silent. */
+  /** When the last byte was received from a silent node; null if the node is not silent. */
   silentSinceMs(node: NodeId): number | null {
     const contact = this.#contacts.get(node);
     return contact?.isSilent === true ? contact.sinceMs : null;

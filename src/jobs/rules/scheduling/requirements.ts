@@ -6,7 +6,7 @@ import type { Facts, Load } from '../../../protocol/facts.ts';
 import type { Requirements } from '../../../protocol/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 
-/** Lists unmet requirements. `platformReasons` checks those left `null`. Free memory is checked only with `load`. */
+/** Lists unmet requirements. A null OS or architecture is left to `platformReasons`; free memory needs a `load`. */
 export function requirementReasons(
   requires: Requirements,
   facts: Omit<Facts, 'name' | 'slots' | 'version'>,

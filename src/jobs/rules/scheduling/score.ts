@@ -14,7 +14,7 @@ export interface ScoreTerms {
   readonly syncBytes: number | null;
   /** All round trips that the job waits for. */
   readonly rttS: number;
-  /** How many times longer it takes there than here, both idle. */
+  /** How many times longer the job takes there than here, if both nodes are idle. */
   readonly slowness: number;
   readonly slownessSource: 'history' | 'cores';
 }

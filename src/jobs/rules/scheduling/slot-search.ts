@@ -1,7 +1,6 @@
 // No node knows all free slots, so an origin asks: it sends `job.reserve` to the best node, and after a refusal to the
-// next. A full node sends `job.slot_free` later. A refusal is "passing" (temporary) if waiting helps, else final. Jobs
-// with one `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's
-// slot.
+// next. A full node sends `job.slot_free` later. A refusal is temporary if waiting helps, else final. Jobs with one
+// `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's slot.
 import { assert, formatSize, isBroughtBy, type JobId, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
 import { GROUP_MS_MIN } from '../../../protocol/groups.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
@@ -19,14 +18,14 @@ import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../pr
 export const QUEUED_JOBS_MAX = 4096;
 const ORIGIN_JOBS_MAX = 8192;
 const LOST_LINKS_MAX = 1024;
-/** Nodes asked before a job goes back to the queue. */
+/** How many nodes are asked in a row before a job goes back to the queue. */
 const TRIES_PER_ROUND_MAX = 4;
 /** How many queued jobs are tried for a free slot that the first in the queue cannot use. */
 const LOOK_AHEAD_JOBS_MAX = 32;
 export const RESERVE_TIMEOUT_MS = 2000;
 /** Nodes are asked again for waiting jobs this often, ± a quarter, because `job.slot_free` may be lost. */
 export const RETRY_MS = 1000;
-/** After this a job no longer waits for memory: the commands that take it may never end. */
+/** After this time a job stops waiting for memory, since the commands that use the memory may never end. */
 export const MEMORY_WAIT_MS_MAX = 600_000;
 /** A group that waits longer than this may be held up by something slow, and not just by the groups before it. */
 const GROUP_WAIT_MS_MAX = 3 * GROUP_MS_MIN;
@@ -104,7 +103,7 @@ export class SlotSearch {
     this.#shared.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
   }
 
-  /** Uses a granted slot: starts its job, or first sends the files. If that job needs it no more, releases it. */
+  /** Starts the job in a granted slot, or first sends its files. Releases the slot if the job no longer needs it. */
   onReserved(from: NodeId, message: JobMessageOf<'job.reserved'>, nowMs: number): void {
     const { table, replies } = this.#shared;
     replies.noteLoad(from, message.load, nowMs);
@@ -158,7 +157,7 @@ export class SlotSearch {
     if (job?.state.kind === 'queued') this.#check(job, this.#placementOf(job, this.#shared.candidates(), nowMs), nowMs);
   }
 
-  /** Once `retryAtMs` is over, checks all queued jobs again, and tells the first ones their places. */
+  /** Once `retryAtMs` has passed, checks all queued jobs again, and reports the positions of the first ones. */
   onTimer(nowMs: number): void {
     if (this.#retryAtMs === null || nowMs < this.#retryAtMs) return;
     this.#retryAtMs = null;
@@ -205,7 +204,7 @@ export class SlotSearch {
     return nodes;
   }
 
-  /** Asks the best node not asked in this round. Without one, the job waits again, or ends if no node can take it. */
+  /** Asks the best node not tried yet. If there is none, the job waits again, or ends if no node can take it. */
   tryNext(job: OriginJob, state: ReservingState, nowMs: number): void {
     const tried = [...state.tried, state.node];
     const queued: OriginJob = { ...job, state: { kind: 'queued' } };
@@ -367,7 +366,7 @@ export class SlotSearch {
   }
 }
 
-/** Whether a job waits for a node that restarts. Any other is refused at once, so that its caller can decide. */
+/** Whether a job waits for a node that restarts. Other jobs are refused at once, so that their callers can decide. */
 const outlastsRestart = (job: OriginJob): boolean => termsOf(job).isOfBatch === true || job.reruns.length > 0;
 
 const waitsForUndrainOf = (id: NodeId, placement: Placement): boolean =>

@@ -5,7 +5,7 @@ const LOOSE_ATTEMPTS_MAX = 4096;
 
 export interface ResumedAttempt {
   readonly unresolved: UnresolvedAttempt;
-  /** Since when its node is out of reach again, and when to check whether it is lost; null while it is linked. */
+  /** When the node became unreachable again, and when to check whether it is lost; null while it has a link. */
   readonly away: { readonly sinceMs: number; readonly deadlineMs: number } | null;
 }
 
