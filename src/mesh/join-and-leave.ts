@@ -31,9 +31,9 @@ const LINK_POLL_MS = 20;
 const NAMES_MS_MAX = 1000;
 const FIRST_LINK_MS_MAX = 3000;
 
-/** The options of a mesh that differ from one mesh of this node to the next. */
+/** The options of `Mesh` that change when this node joins or leaves a mesh. */
 export type MeshSeed = Pick<MeshOptions, 'identity' | 'meshId' | 'statements' | 'submitOnly' | 'onPair'> & {
-  /** The port of the last mesh, which stays the same. Null: as in the settings. */
+  /** The port on which this node listened in its previous mesh, and which it keeps. Null: use the settings. */
   readonly port: number | null;
 };
 
@@ -171,7 +171,7 @@ export class JoinAndLeave {
         throw refused(text);
       }
       if (!purge) requireDiskSpace(this.#options.home);
-      // Waits a moment for a link, because the other members can only be told over one that this node leaves.
+      // Waits a moment for a link, because without one no other member learns that this node leaves.
       await holdsWithin(() => old.trust.members.size <= 1 || old.links.peers.length > 0, FIRST_LINK_MS_MAX);
       const notices = this.#leaveNotices(old);
       const already = old.trust.members.size === 1 ? ({ already: true } as const) : {};
@@ -323,7 +323,7 @@ function nodeNamed(typed: string, nodes: Nodes): Nodes[number] {
   return found.value;
 }
 
-/** Waits until a condition holds. @returns false if it still does not after `msMax` */
+/** @returns false if the condition is still not met after `msMax` */
 const holdsWithin = async (holds: () => boolean, msMax: number): Promise<boolean> =>
   (await pollFor(() => holds() || null, LINK_POLL_MS, msMax)) !== null;
 

@@ -12,7 +12,7 @@ const KNOWN_GOOD_MAX = ADDRESSES_MAX / 2;
 
 interface Known {
   readonly candidates: readonly AddressCandidate[];
-  /** From where the packets of the last link came; null before the first link, and where it went through ssh. */
+  /** The remote host of the last link; null before the first link, or if that link went through ssh. */
   readonly lastHost: string | null;
   /** The address at which this node made the last link; null if the other node made it. */
   readonly lastGood: Address | null;
@@ -77,8 +77,8 @@ export class KnownAddresses {
   }
 
   /**
-   * Picks the addresses whose host may be that of the node's last link: only a refused connection there shows that the
-   * node is down, as elsewhere another machine may refuse. Returns none after a network change, all before any link.
+   * Picks the addresses whose host may be that of the node's last link. Only a refusal there shows that the node is
+   * down: elsewhere another machine may refuse. Returns none after a network change, and all before the first link.
    */
   whereLinked(id: NodeId, addresses: readonly Address[]): readonly Address[] {
     const { lastHost, lastGood, linkedFrom } = this.#known.get(id) ?? NOTHING;

@@ -140,7 +140,7 @@ export class LinkTable {
     this.want(id, []);
   }
 
-  /** Dials all unlinked nodes at once, since the network changed or this machine woke. */
+  /** Ends the back-off of all unlinked nodes, because the network changed or this machine woke. */
   hurry(): void {
     this.#schedule.hurry(nowMs());
     this.#setDialTimer();
@@ -317,7 +317,7 @@ export class LinkTable {
   }
 }
 
-/** Identifies an address from `--peer` where ids of peers identify other targets. */
+/** The key of a `--peer` address as a dial target. All other targets have a node id as their key. */
 export const targetOf = (address: Address): string => `address ${formatHostPort(address)}`;
 
 /** Whether failed dials show that a node is down. A stale port refuses too, so no address may be silent or pending. */

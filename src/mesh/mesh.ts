@@ -28,7 +28,7 @@ import { within } from '../platform/pause.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 const REFUSALS_SHOWN_MAX = 8;
-/** After a start, both ends dial at once: the first links mostly take less than a second. */
+/** How long to wait for the first links after a start. Both ends dial at once, so most take less than a second. */
 const FIRST_LINKS_MS = 5000;
 /** How long a restarting peer may refuse connections. That is long enough for an upgrade that is rolled back. */
 const RESTART_MS_MAX = 40_000;
@@ -63,7 +63,7 @@ export interface MeshOptions {
   readonly submitOnly: boolean;
   readonly name: string;
   readonly productVersion: string;
-  /** Commands here see projects at the paths that these have at their origin. */
+  /** Whether commands on this node see a project at the same path as on its origin. */
   readonly ownPaths: () => boolean;
   readonly listen: Address;
   readonly peers: readonly Address[];
@@ -226,7 +226,7 @@ export class Mesh {
     return this.#membership.member(id);
   }
 
-  /** The name that the node has now, if that is known here: its grant has the one with which it joined. */
+  /** The node's current name if it is known here, else the name with which it joined, which its grant has. */
   nameOf(id: NodeId): string {
     return this.member(id)?.facts.name ?? this.trust.members.get(id)?.name ?? id.slice(0, 8);
   }
@@ -298,7 +298,7 @@ export class Mesh {
     const { home, log, peers, discovery, listen, identity, name, productVersion } = this.#options;
     this.#inLoop.post({ kind: 'trust_changed', trusted: new Set(this.trust.members.keys()) });
     this.factsChanged(facts);
-    // Before the first link, so that the first heartbeat on it tells the load and the peer can send jobs at once.
+    // The load is set before the first link, so that the first heartbeat has it and the peer can send jobs at once.
     this.loadSampled(load);
     for (const [id, addresses] of loadAddresses(home.members, log)) {
       if (this.trust.members.has(id)) this.links.want(id, addresses);

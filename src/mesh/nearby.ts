@@ -31,7 +31,7 @@ export class NearbyMachines {
     this.#seen.delete(id);
   }
 
-  /** Lists recently announced machines. @param taken addresses to omit: members', which may have a new key by now */
+  /** Lists recently announced machines. @param taken members' addresses, omitted since a member may have a new key */
   list(nowMs: number, taken: ReadonlySet<string> = new Set()): { readonly name: string; readonly address: string }[] {
     return [...this.#seen.values()]
       .filter(({ address, atMs }) => nowMs - atMs <= NEARBY_MS && !taken.has(address))

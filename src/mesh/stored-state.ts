@@ -29,7 +29,7 @@ const membersSchema = z.strictObject({
     .max(PEERS_KEPT_MAX),
 });
 
-/** Stores and returns an incarnation above all earlier ones: after a damaged `state.json`, the seconds since 1970. */
+/** Stores and returns an incarnation above all earlier ones. If the file is damaged, it uses the seconds since 1970. */
 export function nextIncarnation(path: string, log: Logger): number {
   const stored = readOrLog(path, stateSchema, log);
   const incarnation =

@@ -33,9 +33,9 @@ export interface ThisNode {
   /** Null while the runner is being started again. */
   readonly runner: () => Runner | null;
   readonly facts: () => Facts;
-  /** The facts of any node, also of this one; null if nothing was heard of it. */
+  /** The facts of any node, also of this one; null if no record of that node has arrived. */
   readonly factsOf: (node: NodeId) => Facts | null;
-  /** '' if the node is no member, or if nothing was heard of it. */
+  /** '' if the node is no member, or if no record of it has arrived. */
   readonly nameIfKnown: (node: NodeId) => string;
   readonly hasThisPlatform: (node: NodeId) => boolean;
 }

@@ -58,7 +58,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('classify', { spec: jobSpecSchema }),
   /** Asks whether a test suite is split automatically. With `took_ms` it has just run unsplit, and may get a hint. */
   request('split_offer', { spec: jobSpecSchema, took_ms: z.number().nonnegative().nullable() }),
-  /** A command with MESHWORK=off is about to run here without a job (no exit code), or has ended. */
+  /** Reports that a command with MESHWORK=off is about to run here without a job (`exit_code` null), or has ended. */
   request('run_in_place', { spec: jobSpecSchema, exit_code: z.int().nullable() }),
   /** Removes the mark that keeps a command on this machine (jobs/origin/command-marks.ts), so it can be sent again. */
   request('unmark', { id: z.string().max(64) }),
@@ -69,7 +69,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('attach', {
     job: jobIdSchema,
     streams: z.object({ stdout: streamIdSchema, stderr: streamIdSchema }),
-    /** Terminal input continues on it, and so does other stdin if none of it was read. */
+    /** Terminal input continues on this stream. Other stdin does so only if none of it was read yet. */
     stdin_stream: streamIdSchema.optional(),
     stdout_offset: z.int().nonnegative(),
     stderr_offset: z.int().nonnegative(),
@@ -101,7 +101,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('estimate', { cwd: z.string().max(4096), commands: z.array(z.string().max(4096)).max(ESTIMATES_MAX) }),
   /** The daemon ends. Its runner and jobs go on for the daemon that starts next. */
   request('restart', {}),
-  /** `cwd` leads to the job's project if that was renamed. */
+  /** If the job's project was renamed, the daemon finds it by `cwd`. */
   request('apply', { job: jobName, paths: shelfPaths, cwd: absolutePath.optional() }),
   request('undo', { ...jobInProject, paths: shelfPaths }),
   /** `offset` is the index of the first file. The answer holds as many files as fit into a frame. */
@@ -164,7 +164,7 @@ export interface ApiErrorBody {
 }
 
 export type ApiDaemonMessage =
-  /** `rounds`: the daemon obeys `paths` of `apply` and `sync.live` of a job. Earlier releases silently drop both. */
+  /** With `rounds`, the daemon supports `paths` of `apply` and `sync.live` of a job. Earlier releases ignore both. */
   | {
       readonly t: 'hello';
       readonly protocol: number;
@@ -240,7 +240,7 @@ export interface JobsReport {
 
 export type ReportedLoad = { readonly [K in keyof Pick<Load, ReportedLoadName>]: number | null };
 
-/** What was measured of the link to a node. The rate is known once bytes have had to wait for the link. */
+/** The measured speed of the link to a node. The rate is known only once the link has been saturated. */
 export interface ReportedSpeed {
   readonly rtt_ms?: number;
   readonly link_bytes_per_s?: number;
@@ -369,7 +369,7 @@ export interface DrainReport extends PromoteReport {
 /** What `up` compares with its own options. Daemons of earlier releases leave out the optional settings. */
 export interface SettingsReport {
   readonly name: string;
-  /** As it was requested, `HOST:PORT`. Port 0 stays 0 here. */
+  /** The `HOST:PORT` that was requested, so port 0 is not replaced by the real port. */
   readonly listen: string;
   readonly peers: readonly string[];
   readonly mdns: boolean;
@@ -502,7 +502,7 @@ export interface ApiResults {
     readonly detached: boolean;
   };
   readonly apply: ApplyReport;
-  /** `returned` was put back, `deleted` was removed, and `conflicts` could not be taken back. */
+  /** In `changes`, `returned` lists restored paths, `deleted` removed ones, and `conflicts` those not undone. */
   readonly undo: ApplyReport;
   readonly diff: DiffReport;
   readonly workspaces: WorkspacesReport;

@@ -22,7 +22,7 @@ export interface DialAnswer {
 export interface PeerFindings {
   readonly id: string;
   readonly name: string;
-  /** Null: nothing was heard of it since this daemon started. */
+  /** Null if no record of the peer has arrived since this daemon started. */
   readonly state: MemberState | null;
   /** Present only if its daemon was told to stop, and said so. */
   readonly stopped?: true;
@@ -32,7 +32,7 @@ export interface PeerFindings {
   readonly dials: readonly DialAnswer[];
   /** Present only if the peer has no link, and the first dial since the loss or the daemon's start has not ended. */
   readonly dialling?: true;
-  /** Why the peer shares no protocol version with this node, or what this daemon refused. Follows the peer's name. */
+  /** Why the peer shares no protocol version with this node, or was refused, as a phrase to follow its name. */
   readonly refused: string | null;
   readonly version: string | null;
   readonly protocol: number | null;

@@ -37,7 +37,7 @@ export const itemIndexOf = (item: JobId): number =>
   ULID_ALPHABET.indexOf(item.charAt(PLACE_AT)) * ULID_ALPHABET.length +
   ULID_ALPHABET.indexOf(item.charAt(PLACE_AT + 1));
 
-/** Each script of `doctor --try` begins with this. An executor knows nothing else of who submitted a job. */
+/** Each script of `doctor --try` begins with this prefix, which is an executor's only way to recognise such a job. */
 export const TRIAL_START = ': meshwork doctor --try;';
 const TRIAL_COMMAND = new RegExp(`^\\W*sh\\W+c\\W+${TRIAL_START}`);
 

@@ -28,7 +28,7 @@ export const helloSchema = z.object({
   type: z.literal('hello'),
   protocol: z.int().nonnegative(),
   mesh: z.string().refine(isMeshId, 'not a mesh id'),
-  /** The number with which the node's process started. Of two processes of one node the higher number is the newer. */
+  /** The incarnation with which the node's process started. A newer process of the node has a higher one. */
   incarnation: z.int().nonnegative(),
   name: nodeNameSchema,
   /** Whether commands there see projects at the projects' own paths. Not sent to nodes of the first release. */

@@ -31,9 +31,9 @@ const spentMs = ms.optional();
 
 /** How long a job was in each step, all attempts together, on its origin's clock. Steps that it skipped are absent. */
 export const jobTraceSchema = z.object({
-  /** The command and its project were read. */
+  /** Time to inspect the command and its project. */
   reading_ms: spentMs,
-  /** Nodes were asked for a slot. */
+  /** Time to ask nodes for a slot. */
   choosing_ms: spentMs,
   waiting_ms: spentMs,
   sending_ms: spentMs,
@@ -41,7 +41,7 @@ export const jobTraceSchema = z.object({
   sent_bytes: count.optional(),
   preparing_ms: spentMs,
   starting_ms: spentMs,
-  /** Until its end and all of its output had arrived. */
+  /** Time until the command's end and all of its output had arrived. */
   running_ms: spentMs,
   returning_ms: spentMs,
 });
@@ -59,7 +59,7 @@ const jobPortSchema = z.object({
 export type JobPort = z.infer<typeof jobPortSchema>;
 
 /**
- * A job's node is out of reach. `fate` says what happens in `in_ms` if the node stays away:
+ * Describes a job whose node is out of reach. `fate` says what happens in `in_ms` if the node stays away:
  * - `ends`: the foreground command is ended on that node;
  * - `given_up`: the origin stops waiting for the foreground command;
  * - `unknown`: the outcome of the background command counts as unknown;

@@ -49,7 +49,7 @@ export type Group = z.infer<typeof groupSchema>;
 /** If a job has a group, its own command only describes the items, and is not run. */
 export const groupField = { group: groupSchema.optional() };
 
-/** What a node must have; never waived. `os`, `arch`: null is the origin's in automatic routing, `any` is all. */
+/** Strict requirements for a node. `os`, `arch`: `any` allows all; automatic routing reads null as the origin's. */
 export const requirementsSchema = z.object({
   os: z.enum([...OS_NAMES, 'any']).nullable(),
   arch: z.enum([...ARCH_NAMES, 'any']).nullable(),
@@ -66,7 +66,7 @@ export const targetSchema = z.discriminatedUnion('kind', [
   /** On any capable node, except for commands of the class `bound`, which are tied to this machine. */
   z.object({ kind: z.literal('any') }),
   z.object({ kind: z.literal('local') }),
-  /** On that node or not at all. */
+  /** The job runs on the named node or not at all. */
   z.object({ kind: z.literal('node'), node: z.string().min(1).max(256) }),
 ]);
 export type Target = z.infer<typeof targetSchema>;
@@ -103,7 +103,7 @@ export const identitySchema = z.object({ name: identityText.optional(), email: i
 export const PORTS_MAX = 32;
 export const portSchema = z.int().min(1).max(PORT_MAX);
 
-/** What a command inherits besides `env` and `umask`. `ITEMS` in src/commands/environment/job-context.ts has the rules. */
+/** What a command inherits besides `env` and `umask`. See `ITEMS` in src/commands/environment/job-context.ts. */
 const contextSchema = z
   .object({
     /** Resource limits, keyed by the option letter of `ulimit`, in the units of getrlimit(2). */
@@ -160,7 +160,7 @@ export const syncSpecSchema = z.object({
   returns: z.boolean(),
   /** Removes ignored products that earlier jobs left at the executor. */
   clean: z.boolean(),
-  /** `--live`: files move both ways while the job runs. Earlier releases leave it out, and drop it when they read it. */
+  /** `--live`: files move both ways while the job runs. Earlier releases neither send nor keep this field. */
   live: z.boolean().optional(),
 });
 export type SyncSpec = z.infer<typeof syncSpecSchema>;
@@ -243,7 +243,7 @@ export const attemptSpecSchema = z.object({
   nesting: z.int().min(0).max(NESTING_MAX),
   /** Entries to put before the PATH of the executor's login environment: relative, or paths at the executor. */
   path_first: z.array(path).max(PATH_FIRST_MAX).optional(),
-  /** The variables whose names `env` does not allow. */
+  /** Variables with names that `env` does not allow, such as `app.mode`. */
   odd_env: variablesSchema(ANY_ENV_NAME).optional(),
   /** How long the command outlives the loss of its link, in place of the executor's own `jobs.reconnect_s`. */
   reconnect_ms: z.number().positive().optional(),

@@ -183,7 +183,7 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     explicit: z.boolean(),
     /** The project's files will be sent (sync/tree-session.ts), so `cwd` need not exist at the executor. */
     workspace: z.boolean(),
-    /** The job that submitted this one. It lends its slot if it runs at this executor and no other is free. */
+    /** The job that submitted this one. If it runs at this executor and no slot is free, it lends this one its slot. */
     parent: jobIdSchema.nullable(),
     ...ancestorsField,
     ...locksField,
@@ -198,7 +198,7 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     instance: z.string().max(64),
     ttl_ms: z.int().positive(),
     cwd: z.string().max(4096),
-    /** True if nothing proves that `cwd` has the same files as the origin's directory: the user only named this node. */
+    /** True if the user only named this node, and nothing proves that `cwd` has the same files as at the origin. */
     other_directory: z.boolean().optional(),
     /** How the executor differs from the origin for this command, as phrases to follow its name in a message. */
     differs: z.array(z.string().max(REASON_CHARS_MAX)).max(SETTINGS_MAX).optional(),

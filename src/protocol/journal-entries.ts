@@ -13,10 +13,7 @@ const at_ms = z.number();
 /** The mesh in which a job was submitted. The first release did not write it. */
 const mesh = meshIdSchema.optional();
 
-/**
- * Set if the values of `--env` and of the environment are in a separate file until the job has ended
- * (`variable-files.ts`).
- */
+/** Set if the values of `--env` and of the environment are in a file of `variable-files.ts` until the job has ended. */
 const values_apart = z.literal(true).optional();
 
 /** Where an attempt was placed. `instance` identifies the runner process on that node. */
@@ -37,7 +34,7 @@ const ofAttempt = <E extends string, Shape extends z.ZodRawShape>(e: E, shape: S
   z.strictObject({ e: z.literal(e), ...attemptShape, ...shape });
 
 export const originEntrySchema = z.discriminatedUnion('e', [
-  /** All about an unfinished job. Written when it is submitted, and when the journal is rewritten. */
+  /** The full state of an unfinished job. Written when the job is submitted, and when the journal is rewritten. */
   ofAttempt('open', {
     mesh,
     submitted_ms: z.number(),
@@ -79,7 +76,7 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   z.strictObject({ e: z.literal('late'), record: jobRecordSchema }),
   /** The outcome is unknown. The executor is asked once it is reachable, and told to end an `unwanted` attempt. */
   ofAttempt('loose', { place: placeEntrySchema, unwanted: z.boolean() }),
-  /** No more news will come of an attempt that was `loose`. */
+  /** The origin expects no further report about an attempt that was `loose`. */
   ofAttempt('settled', {}),
   z.strictObject({ e: z.literal('dropped'), job: jobIdSchema, at_ms, mesh }),
 ]);

@@ -1,4 +1,4 @@
-/** A field of a node's load. `loadSchema` has the limits by kind, `loadChangedMuch` what counts as a change. */
+/** A field of a node's load. By its `kind`, `loadSchema` sets its limits and `loadChangedMuch` detects a change. */
 interface LoadField {
   readonly kind: 'percent' | 'average' | 'bytes' | 'count' | 'flag' | 'text';
   /** Some systems can't measure this field. Their nodes send null. */
@@ -32,10 +32,7 @@ export const LOAD_FIELDS = {
   draining: { kind: 'flag', later: true },
   /** The memory that the running commands leave for a further one. Absent if any command may start. */
   memory_room_bytes: { kind: 'bytes', later: true },
-  /**
-   * Says for people why commands wait in the node's cluster, or why the cluster takes none. It is '' if all is well,
-   * and absent on a node without a cluster.
-   */
+  /** A message on why commands wait in the node's cluster or are refused; '' if none do, absent without a cluster. */
   cluster: { kind: 'text', later: true },
 } as const satisfies Record<string, LoadField>;
 

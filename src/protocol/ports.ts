@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { PORTS_MAX, portSchema } from './job-spec.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';
 
-/** Nodes of earlier versions know none of these messages. */
+/** The first protocol version that has these messages. */
 export const TUNNELS_PROTOCOL = 3;
 /** The limit for jobs in one `port.ask`. The ports of further jobs stay closed until earlier jobs have ended. */
 export const JOBS_ASKED_MAX = 512;
@@ -17,16 +17,16 @@ const tunnelId = z.string().min(1).max(64);
 
 export const tunnelMessageSchema = z.discriminatedUnion('t', [
   /**
-   * Origin → executor, repeatedly: asks for the ports of these attempts. `back`: those that may still reach the origin.
-   * `forward` is a port of the executor that the user has asked for with `ports open`, whoever listens on it.
+   * Origin → executor, repeatedly: asks for the ports of these attempts. `back` lists the ports that may still lead to
+   * the origin. `forward` is a port of the executor that the user asked for with `ports open`, whoever listens on it.
    */
   z.object({
     t: z.literal('port.ask'),
     jobs: z.array(z.object({ ...attemptShape, back: ports, forward: portSchema.optional() })).max(JOBS_ASKED_MAX),
   }),
   /**
-   * Executor → origin: the ports on which each attempt listens, and those that lead back for it. `listens` has an
-   * accepted `forward`, too. `unlisted` is the lowest port for which it had no room.
+   * Executor → origin: the ports on which each attempt listens, and those that lead back to the origin. `listens`
+   * includes an accepted `forward`. `unlisted` is the lowest port that did not fit into the list.
    */
   z.object({
     t: z.literal('port.list'),
@@ -51,7 +51,7 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
     /** Selects the larger window. Fixed for a connection, since a node can resend no more than its window. */
     wide: z.boolean().optional(),
   }),
-  /** The sender needs no more of a connection: it has all bytes and their end, or the connection has failed. */
+  /** The sender is done with a connection: it has received all bytes and their end, or the connection has failed. */
   z.object({ t: z.literal('port.done'), id: tunnelId, is_whole: z.boolean() }),
 ]);
 export type TunnelMessage = z.infer<typeof tunnelMessageSchema>;

@@ -13,7 +13,7 @@ export function boundedReasons(reasons: readonly Reason[]): Reason[] {
   return [...kept, reasonOf('other', `and ${reasons.length - kept.length} more reasons`)];
 }
 
-/** Why a drained node takes no jobs of others. @param undrain its name if the user may undrain it, else null */
+/** Why a drained node refuses a job. @param undrain the node's name if the user may undrain it, else null */
 export function drainedReason(undrain: string | null): Reason {
   const end = undrain === null ? 'its owner or an admin undrains it' : `\`${ownCommand(`undrain ${undrain}`)}\``;
   return reasonOf('draining', `is drained: it takes no new jobs of others until ${end}`);
@@ -25,6 +25,6 @@ export const isKnownReason = ({ code, text }: Reason, known: readonly Reason[]):
 
 export const textOf = (reasons: readonly Reason[]): string => reasons.map((reason) => reason.text).join('; ');
 
-/** Whether a reason is lasting rather than temporary. If so, the node is not asked again for this job. */
+/** A node that refuses a job for a permanent reason is not asked again for that job. */
 export const isFinal = ({ code }: Reason): boolean =>
   !['state', 'unreachable', 'memory', 'full', 'locked', 'other'].includes(code);

@@ -29,7 +29,7 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
     env: z.record(z.string(), z.string()),
     /** Null: stdin is empty. The stream starts without credit. */
     stdin_stream: streamIdSchema.nullable(),
-    /** Null: nobody reads now. Else like `runner.read` from 0 with `follow` and, unless durable, `holds`. */
+    /** Null if nobody reads now. Else it acts as a `runner.read` from 0 with `follow` and, unless durable, `holds`. */
     stdout_stream: streamIdSchema.nullable(),
     stderr_stream: streamIdSchema.nullable(),
     window_bytes: z.int().positive(),
@@ -47,7 +47,7 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
      * nothing, and reports no items. The field `group` of earlier daemons is ignored likewise.
      */
     items: groupField.group,
-    /** With this, `command` and `env` above are a launcher's. It runs a script in `folder` that becomes the command. */
+    /** If set, `command` and `env` above start a launcher. It runs a script in `folder` that becomes the command. */
     launch: z
       .object({ folder: z.string().min(1), command: commandSchema, env: z.record(z.string(), z.string()) })
       .optional(),

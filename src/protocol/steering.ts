@@ -31,7 +31,7 @@ export type Steering = z.infer<typeof steeringSchema>;
 
 /** The answer: the attempt's state after the request. */
 export const steeredSchema = z.object({
-  /** Where its merged output ends now. */
+  /** The offset at which the attempt's merged output ends now. */
   offset: z.int().nonnegative(),
   /** The modes that are set at its terminal (src/util/terminal-modes.ts); null if it has no terminal. */
   modes: z.array(z.string().max(NAME_CHARS_MAX)).max(MODES_MAX).nullable(),

@@ -22,14 +22,14 @@ export const STREAM_CREDIT_BYTES_MAX = 4 * STREAM_WINDOW_BYTES;
 export const STREAMS_MAX = 8192;
 /** Credit is returned in steps of this size, to save frames on small reads, or sooner if the sender runs low. */
 const CREDIT_STEP_BYTES = STREAM_WINDOW_BYTES / 4;
-/** A stream that `widens` does so after this many bytes, so that short streams need no extra frame or memory. */
+/** A stream with `widens` gets its larger window after this many bytes, so short ones need no extra frame or memory. */
 export const WIDENS_AFTER_BYTES = 4 * STREAM_WINDOW_BYTES;
 
 /** Writes one frame to the socket. It must not throw; a closed socket drops the frame. */
 export type SendFrame = (header: Uint8Array, payload: Uint8Array | null) => void;
 
 export interface OutgoingHandlers {
-  /** So many written bytes were handed to the socket, so the source may produce as many again. */
+  /** Called when this many bytes were handed to the socket, so the source may produce as many again. */
   readonly onSent?: (bytes: number) => void;
   /** The last byte and the end were handed to the socket. */
   readonly onEnded?: () => void;
@@ -265,10 +265,7 @@ export class StreamMux {
     return ids.every((id) => !this.#outgoing.has(id) && !this.#incoming.has(id));
   }
 
-  /**
-   * Handles a frame from the socket.
-   * @returns null, or the sender's fault, after which the socket should be closed
-   */
+  /** Handles a frame. @returns null, or the sender's protocol violation, after which the socket should be closed */
   receive(bytes: Uint8Array): string | null {
     const frame = decodeStreamFrame(bytes);
     if (typeof frame === 'string') return frame;

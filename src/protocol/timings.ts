@@ -13,7 +13,7 @@ export const LINK_SILENCE_MS = 3 * LINK_PING_MS;
 /** A link that falls silent is closed after this time at the latest, since silence is checked only at each ping. */
 export const LINK_CLOSED_MS_MAX = LINK_SILENCE_MS + LINK_PING_MS;
 
-/** When both ends give up the jobs of a link that was last heard at `heardAtMs`. The link is always closed by then. */
+/** When both ends give up the jobs of a link that has been silent since `heardAtMs`. The link is closed by then. */
 export const silenceEndsAtMs = (heardAtMs: number, reconnectMs: number): number =>
   heardAtMs + Math.max(reconnectMs, LINK_CLOSED_MS_MAX);
 
@@ -22,13 +22,13 @@ export const CHANGES_PATIENCE_MS = 30 * MS_PER_SECOND;
 
 /** The interval at which an executor reports progress while a project's files are being sent. */
 export const SYNC_SIGN_MS = 2.5 * MS_PER_SECOND;
-/** An origin gives up a transfer of which it hears nothing for so long: 24 signs of life. */
+/** An origin gives up a transfer after this long without a message, which is 24 missed reports of progress. */
 export const SYNC_SILENCE_MS = 24 * SYNC_SIGN_MS;
 
 /** A test suite that takes longer is split under `[split] auto`, or else gets a hint. */
 export const LONG_SUITE_MS = 30 * MS_PER_SECOND;
 
-/** The two waits that people can set; all of `Timings` follows from them. */
+/** The two timeouts that users can set. All others in `Timings` are derived from them. */
 export interface Patience {
   /** `jobs.reconnect_s`: how long a job outlives the loss of its link, and a runner the loss of its daemon. */
   readonly reconnectMs: number;
@@ -45,9 +45,7 @@ export interface Timings extends Patience {
   readonly impossibleMs: number;
   /** A daemon that starts waits this long for the clients of foreground jobs that its predecessor left. */
   readonly clientMs: number;
-  /**
-   * Queued jobs wait this long for a node that they need, after this daemon restarted or, in a batch, that node did.
-   */
+  /** How long queued jobs wait for a node they need, after a restart of this daemon or, in a batch, of that node. */
   readonly restoreMs: number;
   /** How long an executor has to confirm that it ended a command: SIGTERM, the grace time, SIGKILL and the reply. */
   readonly cancelMs: number;
@@ -55,7 +53,7 @@ export interface Timings extends Patience {
   readonly cancelAwayMs: number;
 }
 
-/** `reconnectMs` holds at both ends of a link: an origin that gave up first would call a job lost that still runs. */
+/** Both ends of a link use `reconnectMs`: an origin that gave up first would report a running job as lost. */
 export function timingsOf({ reconnectMs, stopGraceMs }: Patience): Timings {
   return {
     reconnectMs,

@@ -30,6 +30,6 @@ export const upgradeStepSchema = z.discriminatedUnion('step', [
 ]);
 export type UpgradeStep = z.infer<typeof upgradeStepSchema>;
 
-/** What the process that installs tells its node's daemon at the end. `by` is the admin's node. */
+/** The result that the installing process reports to its node's daemon. `by` is the admin's node. */
 export const upgradeEndSchema = upgradeAnswerSchema.omit({ kind: true }).extend({ id, by: z.string().max(64) });
 export type UpgradeEnd = z.infer<typeof upgradeEndSchema>;

@@ -17,7 +17,7 @@ export interface ProtocolRange {
  * - 4: a tree counts its rounds and records what it places; renames and writes in place arrive as such.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 4 };
-/** Nodes before version 4 take no `odd_env`, and compare fewer settings of tools. A node's link to itself has no version. */
+/** Before version 4, nodes accept no `odd_env` and compare fewer tool settings. A link to itself has no version. */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean => (link?.protocol ?? 4) < 4;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 

@@ -59,7 +59,7 @@ function asTable(text: string): unknown {
   return Object.fromEntries(pairs.map(([key, value = '']) => [key.trim(), value.trim()]));
 }
 
-/** Units that people may write in a setting. The description of a setting begins with the unit that it is stored in. */
+/** Units that people may write in a setting. The first word of a setting's description selects the entry. */
 const UNITS: Readonly<Record<string, { readonly example: string; readonly read: (text: string) => number | null }>> = {
   bytes: {
     example: '"2GB"',

@@ -29,7 +29,7 @@ export function settingsOfEnv(env: NodeJS.ProcessEnv): Record<string, string> {
   return Object.fromEntries(ours.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
 }
 
-/** Options of which the last one counts. Of labels, the last one of each key does. */
+/** Options of which only the last occurrence counts. For `--label`, the last occurrence of each key counts. */
 const ONCE: readonly string[] = ['--name', '--listen', '--slots'];
 
 /** Merges the options of an earlier `up` and of a later one, which wins. `--peer` and labels of other keys add up. */

@@ -42,7 +42,7 @@ const holderSchema = z.object({
 });
 type Holder = z.infer<typeof holderSchema>;
 
-/** How often to try while others keep taking the lock first. After that, one of them has it. */
+/** How often to try while other processes keep taking the lock first. After that, the lock counts as held. */
 const TRIES_MAX = 20;
 /** How deep the locks of L2 may nest. Each level is reached only by one more crash within a few microseconds. */
 const DEPTH_MAX = 4;

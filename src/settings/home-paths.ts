@@ -33,7 +33,7 @@ const PLACES = {
   identity: 'identity',
   /** The host name that the node is named after, unless a setting names it. */
   hostName: 'host-name',
-  /** The last `--name`, which holds unless a setting names the node. */
+  /** The last `--name`, which is used unless a setting names the node. */
   givenName: 'given-name',
   /** A key for links through ssh, made by `meshwork add --link-key`. */
   sshKey: 'identity.ssh',
@@ -77,7 +77,7 @@ const PLACES = {
 /** The absolute paths of a MESHWORK_HOME and of everything in it. */
 export type Home = { readonly [K in keyof typeof PLACES | 'path']: string };
 
-/** Names the paths. @throws MeshError `cwd_missing` if `path` is relative and the current folder is gone */
+/** @throws MeshError `cwd_missing` if `path` is relative and the current folder is gone */
 export function homeAt(path: string): Home {
   const root = isAbsolute(path) ? resolve(path) : resolve(currentFolder(), path);
   // Calling `join` for each place would add a millisecond to every command.
@@ -302,8 +302,8 @@ export function riskNotice(path: string, risk: HomeRisk): string {
 }
 
 /**
- * Looks for another account that could replace MESHWORK_HOME, now or once it is made; null if there is none. Who may
- * write to a folder above it can rename what is in there, except that in a sticky one such as /tmp only owners can.
+ * Finds another account that could replace MESHWORK_HOME, now or once it is made; null if there is none. Anyone who may
+ * write to a parent folder can rename its entries, except in a sticky folder such as /tmp, where only owners can.
  */
 export function homeRisk(path: string): HomeRisk | null {
   const uid = process.getuid?.() ?? ROOT_UID;

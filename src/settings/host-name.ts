@@ -8,7 +8,7 @@ import type { Home } from './home-paths.ts';
 
 const NAME_LINE = /^[ \t]*name[ \t]*=.*$/m;
 
-/** The host name at the node's first start. A Mac changes its own with the network, and the node must not follow. */
+/** The host name at the node's first start. A Mac's host name changes with the network; the node's name must not. */
 export const firstHostName = (home: Home, passedOver?: string[]): string =>
   ifThere(() => readFileSync(home.hostName, 'utf8'), passedOver)?.trim() || hostname();
 
@@ -18,7 +18,7 @@ export function givenName(home: Home): string | null {
   return isNodeName(name) ? name : null;
 }
 
-/** Like `firstHostName`, and notes the name at the first start. */
+/** Like `firstHostName`, but also saves the name at the first start. */
 export function keepHostName(home: Home): string {
   const name = firstHostName(home);
   if (!existsSync(home.hostName)) replaceFile(home.hostName, `${name}\n`);

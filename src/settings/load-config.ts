@@ -1,8 +1,8 @@
 // What has the user set, and what lies where in MESHWORK_HOME?
 //
 // `config-schema.ts` has every setting of a node with its range, default and unit. This file reads them from
-// config.toml, the environment and the flags of `up`, and explains a wrong value. `daemon-flags.ts` keeps those flags for
-// the next start. `rules/command-pattern.ts` is the language in which settings name commands.
+// config.toml, the environment and the flags of `up`, and explains a wrong value. `daemon-flags.ts` keeps those flags
+// for the next start. `rules/command-pattern.ts` is the language in which settings name commands.
 // `home-paths.ts` names every file of a node, and `daemon-lock.ts` lets one daemon at a time use them.
 // The settings of a project, in .meshwork.toml, are read by `src/sync/origin/project-settings.ts`.
 
@@ -89,7 +89,7 @@ function put(values: Record<string, unknown>, [first, second]: Setting['path'], 
   values[first] = second === undefined ? value : { ...tableOf(values[first]), [second]: value };
 }
 
-/** Turns texts into the values they stand for, such as `"10min"` into seconds. */
+/** Parses the values that are given as text, such as `"10min"` into seconds. */
 function readTexts(given: Table): Table {
   const values: Record<string, unknown> = { ...given };
   for (const { path, fromText } of SETTINGS.values()) {

@@ -137,7 +137,7 @@ export function faultIn(
   return `${placeOf(name)} = ${given}: must be ${accepts.get(name)}${detail}`;
 }
 
-/** Completes a message with the nearest valid name, however far it is. */
+/** Builds the end of a message that suggests the most similar valid name, however much it differs. */
 export function didYouMean(given: string, valid: readonly string[]): string {
   const nearest = nearestOf(given, valid);
   return nearest === null ? '' : `; did you mean ${nearest}?`;
@@ -148,7 +148,7 @@ export function nearestOf(given: string, valid: readonly string[]): string | nul
   let best: string | null = null;
   let bestScore = Infinity;
   for (const name of valid) {
-    // A key in the wrong section has at least half of the right last part. The section then counts as one edit.
+    // If at least half of the last part matches, the key may be in the wrong section, which counts as one edit.
     const inKey = editDistance(lastPart(given), lastPart(name));
     const score = Math.min(editDistance(given, name), 2 * inKey <= lastPart(given).length ? inKey + 1 : Infinity);
     if (score < bestScore) [best, bestScore] = [name, score];

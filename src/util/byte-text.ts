@@ -48,7 +48,7 @@ function textOfUtf16(bytes: string, isLittleEndian: boolean): string {
   return text;
 }
 
-/** Decodes the code point at `at`; null for the valid part of a broken sequence (Unicode 15, table 3-7). */
+/** Decodes the code point at `at`. If it is invalid, `size` covers its valid start (Unicode 15, table 3-7). */
 function sequenceAt(bytes: string, at: number): { readonly code: number | null; readonly size: number } {
   const first = bytes.charCodeAt(at);
   if (first < 0x80) return { code: first, size: 1 };

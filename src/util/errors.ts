@@ -59,7 +59,7 @@ export type ErrorCode =
   | 'timeout'
   | 'internal';
 
-/** The error for expected failures that cross a module. Bugs throw AssertionError or a plain Error instead. */
+/** The error for expected failures that other modules handle. Bugs throw AssertionError or a plain Error instead. */
 export class MeshError extends Error {
   override readonly name = 'MeshError';
   readonly code: ErrorCode;

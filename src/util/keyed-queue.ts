@@ -16,8 +16,8 @@ export class KeyedQueue {
 }
 
 /**
- * For slow work whose result must be fresh: each caller gets a run that begins after its call. Runs of one name never
- * overlap, and all who call during one share the next.
+ * Coalesces calls of slow work whose result must be fresh: each caller gets a run that begins after its call. Runs with
+ * the same name never overlap, and all callers that arrive during one run share the next.
  */
 export function sharedRuns<T>(work: (name: string) => Promise<T>): (name?: string) => Promise<T> {
   const queue = new KeyedQueue();

@@ -38,7 +38,7 @@ export const managedVersions = (tools: Readonly<Record<string, string>>, family:
 /** Turns the name of an asdf or mise plugin, such as `nodejs`, into the name of its family. */
 export const toolOfPlugin = (plugin: string): string => PLUGINS.get(plugin) ?? plugin;
 
-/** Whether one of these installed versions, such as `node@22.1.0`, brings the tool. */
+/** Whether one of these installed versions, such as `node@22.1.0`, provides the tool. */
 export const isBroughtBy = (installed: readonly string[], tool: string): boolean =>
   installed.some((name) => {
     const family = name.slice(0, name.indexOf('@'));

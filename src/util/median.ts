@@ -1,6 +1,6 @@
 import { assert } from './assert.ts';
 
-/** Returns the median. There must be at least one value. */
+/** There must be at least one value. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const middle = sorted.length >>> 1;

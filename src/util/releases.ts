@@ -23,7 +23,7 @@ interface LinkedNode {
   readonly protocol?: number | null;
 }
 
-/** Describes an older node; else null. `found` is shown after its name, and `remedy` is the command in `advice`. */
+/** Null unless the node is older than this one. `found` follows its name, and `remedy` is the command in `advice`. */
 export function olderNode(node: LinkedNode): Record<'found' | 'advice' | 'remedy', string> | null {
   const { name, version, protocol } = node;
   const release = earlierRelease(protocol);

@@ -20,7 +20,6 @@ const UNFINISHED_CHARS_MAX = 43;
 
 /** Tracks the terminal modes that a program's output sets, so that a terminal can attach and detach while it runs. */
 export class TerminalModes {
-  /** How often the program has left the alternate screen. */
   screensLeft = 0;
   readonly #set: Set<string>;
   #unfinished = '';
@@ -39,7 +38,6 @@ export class TerminalModes {
     return this.names.some((name) => isScreen(name) || name === CURSOR);
   }
 
-  /** The sequences that put a terminal into these modes. */
   get setting(): string {
     return this.names.map((name) => MODES.get(name)?.[0]).join('');
   }

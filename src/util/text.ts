@@ -1,6 +1,5 @@
 import { escapeControls } from './escape.ts';
 
-/** The byte that ends a line. */
 export const NEWLINE = 0x0a;
 
 const NAMES_SHOWN_MAX = 8;

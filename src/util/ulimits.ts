@@ -7,7 +7,6 @@ export const UNLIMITED = Number.MAX_SAFE_INTEGER;
 const BLOCK = 512;
 /** Shell code that sets `mw_block` to that unit. Bash uses 1,024, except in POSIX mode from version 4 (macOS: 3.2). */
 const BLOCK_OF_SHELL = `case \${BASH_VERSION-}:\${SHELLOPTS-} in :* | [!3]*:posix*) mw_block=${BLOCK};; *) mw_block=${KIB};; esac; `;
-/** The default stack size of macOS, in bytes. */
 const MACS_STACK = 8176 * KIB;
 
 interface LimitKind {

@@ -16,7 +16,7 @@ const DURATION_UNITS: readonly (readonly [name: RegExp, ms: number])[] = [
   [/^(d|days?)$/i, DAY_MS],
 ];
 
-/** The longest duration that a 32-bit timer can hold, in milliseconds. */
+/** The longest duration that a 32-bit timer can hold. */
 export const DURATION_MS_MAX = 2 ** 31 - 1;
 
 /** Reads `90`, `250ms`, `1h30m` or `10 min` as milliseconds. A bare number is seconds, as in timeout(1). */

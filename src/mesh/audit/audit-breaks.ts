@@ -12,7 +12,7 @@ export interface Break {
   readonly at: Place;
   /** Hash of the line that was written before it. */
   readonly prev: string;
-  /** Whether the line before is certainly as it was written. */
+  /** Whether the previous line has a valid `sum`, which proves that it was not changed. */
   readonly isBeforeSound: boolean;
 }
 

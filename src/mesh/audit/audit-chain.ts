@@ -22,8 +22,8 @@ export const hashOf = (line: string | Uint8Array): string => createHash('sha256'
 const sumOf = (line: string | Uint8Array): string => hashOf(line).slice(0, SUM_CHARS);
 
 /**
- * Makes a line of the log. `prev`, the hash of the line before, shows lines that are changed, removed, inserted or moved
- * later. No line follows the last one, so each line also has `sum`, a hash of the rest of that line.
+ * Makes a line of the log. `prev`, the hash of the line before, reveals lines that are later changed, removed, inserted
+ * or moved. No line follows the last one, so each line also has `sum`, a hash of the rest of that line.
  */
 export function chainedLine(body: { readonly at: string }, prev: string): Buffer {
   const start = `${JSON.stringify(body).slice(0, -1)},`;
@@ -55,7 +55,7 @@ export interface AuditGap extends Gap {
   readonly until: string;
 }
 
-/** The result of verifying the log. Each list has at most NAMED_MAX entries, and `more` counts the rest. */
+/** The result of verifying the log. Each list has at most `NAMED_MAX` entries, and `more` counts the rest. */
 export interface AuditCheck {
   readonly segments: number;
   readonly lines: number;
@@ -109,7 +109,7 @@ function* parsedLines(segments: readonly Segment[]): Generator<Line> {
 
 /**
  * Goes through the lines from the oldest to the newest, and collects what does not fit.
- * @param beginsHere no older segment was rotated away, so the first line must be the first that was ever written
+ * `beginsHere`: no older segment was rotated away, so the first line must be the first that was ever written.
  */
 function checkChain(segments: readonly Segment[], beginsHere: boolean, written: string | null) {
   const faults: Fault[] = [];

@@ -45,7 +45,7 @@ export class ChainedLog {
   #previous: string;
   /** The lost entries that no line reports yet. */
   #gap: Gap | null = null;
-  /** All that was lost since the log was opened. */
+  /** All entries that could not be written since the log was opened. */
   #lost: Gap | null = null;
   #cause = '';
 

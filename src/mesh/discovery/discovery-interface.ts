@@ -23,6 +23,6 @@ export type DiscoveryState =
 export interface DiscoveryHandlers {
   readonly onHint: (hint: PeerHint) => void;
   readonly onGone: (claimedId: string) => void;
-  /** Reports failures, which never throw. The daemon goes on and `status` shows them. */
+  /** Discovery reports a failure as a state and never throws it. The daemon goes on, and `status` shows it. */
   readonly onState: (state: DiscoveryState) => void;
 }

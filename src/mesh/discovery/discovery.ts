@@ -23,9 +23,9 @@ export interface DiscoveryOptions {
 }
 
 /**
- * Finds other nodes by multicast DNS (RFC 6762, 6763). After construction, nothing here throws or rejects. Hints of one
- * announcement come in the order in which to dial them, and again after 30 s at the earliest if it is unchanged.
- * Starts the thread that does the work, and restarts it if it dies or hangs.
+ * Finds other nodes by multicast DNS (RFC 6762, 6763) in a worker thread, which it restarts if it dies or hangs. After
+ * construction, no method throws or rejects. The hints of one announcement come in the order in which to dial them. An
+ * unchanged announcement is reported again after 30 s at the earliest.
  */
 export class Discovery {
   readonly #workerUrl: URL;

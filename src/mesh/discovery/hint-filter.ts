@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { isNodeId, isNodeName, RecentMap, TokenBucket } from '../../util/index.ts';
 import type { PeerHint } from './discovery-interface.ts';
 
-/** Number of announcements remembered. The one not heard for the longest time is dropped first. */
+/** Limit for remembered announcements. The one that was received longest ago is dropped first. */
 export const KNOWN_MAX = 256;
 /** Limit for remembered announcements from one source. One machine may run several nodes, but not hundreds. */
 export const KNOWN_PER_SOURCE_MAX = 16;
@@ -16,7 +16,7 @@ export const REPEAT_MS = 30_000;
 /** An mDNS answer as it came from the network. Nothing in it is authenticated or checked yet. */
 export interface Sighting {
   readonly id: unknown;
-  /** Nodes of earlier releases announce none. */
+  /** Nodes of earlier releases announce no name. */
   readonly name?: unknown;
   readonly port: unknown;
   /** The sender's address, which is the most likely to work. */

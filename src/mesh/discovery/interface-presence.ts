@@ -16,7 +16,7 @@ const EARLY_WAIT_MS_MAX = 10 * MS_PER_SECOND;
 const QUESTION_FRESH_MS = 10 * MS_PER_SECOND;
 /** Offset of the answer count in a DNS header. A query lists the answers its sender knows; nobody repeats those. */
 const KNOWN_ANSWERS_AT = 6;
-/** Our own queries come back to us. If nothing is heard after more than this many, multicast seems blocked. */
+/** Multicast echoes our own queries. If no packet arrives after more than this many, multicast seems blocked. */
 const UNHEARD_QUERIES_MAX = 3;
 const SETTLE_MS = 5 * MS_PER_SECOND;
 const GOODBYE_MS_MAX = 500;
@@ -29,7 +29,7 @@ interface PresenceOptions {
   /** Addresses to announce on this interface. If empty, this node only searches. */
   readonly advertised: readonly string[];
   readonly gate: DatagramGate;
-  /** Kept when a socket that failed is replaced. */
+  /** The schedule outlives a failed socket, so that its replacement does not begin the queries anew. */
   readonly schedule: QuerySchedule;
   /** True if packets from this source belong to another interface, whose own socket receives them, too. */
   readonly isElsewhere: (source: string) => boolean;
@@ -60,8 +60,8 @@ interface InnerMdns extends EventEmitter {
 }
 
 /**
- * Announces this node on one network interface, and finds others there. It sets two options of bonjour-service, which
- * without `interface` sends nothing if there is no default route, and with it but no `bind` receives nothing on Linux.
+ * Announces this node on one network interface, and finds others there. Without the option `interface`, bonjour-service
+ * sends nothing if there is no default route. With that option, it receives nothing on Linux unless `bind` is set, too.
  */
 export class InterfacePresence {
   readonly #options: PresenceOptions;

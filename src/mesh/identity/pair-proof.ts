@@ -13,7 +13,7 @@ export interface PairProofInput {
   readonly invite: InviteId;
 }
 
-/** Used for unknown invitations, so that checking them takes as long as for known ones. */
+/** The secret for unknown invitations, so that checking them takes as long as checking known ones. */
 const DECOY_SECRET = randomBytes(INVITE_SECRET_BYTES);
 
 /** The joiner's proof that it knows the secret: base64 of HMAC-SHA256(secret, exporter ‖ inviter ‖ joiner ‖ invite). */

@@ -24,7 +24,7 @@ const sha256 = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(by
 /** A node's id is the hash of its public key. @param spki SubjectPublicKeyInfo, DER */
 export const nodeIdOf = (spki: Uint8Array): NodeId => base32(sha256(spki)) as NodeId;
 
-/** @returns false for a wrong signature, and for a key that is malformed or not Ed25519 */
+/** @returns false also for a key that is malformed or not Ed25519 */
 export function isSigned(spki: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
   if (signature.byteLength !== SIGNATURE_BYTES || spki.byteLength !== ED25519_SPKI_BYTES) return false;
   if (ED25519_SPKI_PREFIX.compare(spki, 0, ED25519_SPKI_PREFIX.length) !== 0) return false;

@@ -38,7 +38,7 @@ export class LinkMeter {
     this.#rttsMs = [...this.#rttsMs.slice(1 - SAMPLES_MAX), Math.max(0, nowMs - sentAtMs)];
   }
 
-  /** @param bytes how many the bulk socket had been given before the ping */
+  /** @param bytes how many bytes had been written to the bulk socket before the ping */
   onBulkPong(sentAtMs: number, bytes: number, nowMs: number): void {
     const last = this.#lastPong;
     this.#lastPong = { bytes, atMs: nowMs };

@@ -141,7 +141,7 @@ interface PeerEntry {
   links: number;
 }
 
-/** Limits for trusted peers, each counted separately. So neither strangers nor another peer's fault can use them up. */
+/** Limits the sockets and links of each trusted peer separately, so that no stranger or other peer can use them up. */
 export class PeerBounds {
   readonly #peers = new Map<NodeId, PeerEntry>();
 
@@ -187,7 +187,7 @@ export class PeerBounds {
   }
 }
 
-/** Limits for connections whose first bytes are awaited. A knock comes within one round trip. */
+/** How many refused connections may still knock, and for how long. A knock comes within one round trip. */
 const KNOCKS_MAX = 32;
 const KNOCK_MS = 1_000;
 

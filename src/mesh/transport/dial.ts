@@ -72,7 +72,6 @@ export function onDue({ due }: Dial, tell: (failure: DialFailure) => void): () =
 export const remoteOf = (dial: Dial, { remoteAddress = '', remotePort = 0 }: TLSSocket): string =>
   dial.ssh === true ? dial.at : formatAddress(normaliseHost(remoteAddress), remotePort);
 
-/** What a step of a dial has made, or why the dial has failed. */
 export type Dialled<T> = Result<T, DialFailure>;
 
 interface SecureConnection {
@@ -154,7 +153,7 @@ function tryConnect(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dial
   });
 }
 
-/** The other side closed the TCP connection during TLS. It has not rejected anything that we sent. */
+/** Whether the other side closed the TCP connection during TLS, as opposed to rejecting something that we sent. */
 const isCut = (error: unknown): boolean => ['ECONNRESET', 'EPIPE'].includes(systemCodeOf(error));
 
 const isTlsFault = (error: unknown): boolean => /^(?:EPROTO|ERR_SSL)/.test(systemCodeOf(error));
@@ -252,7 +251,7 @@ interface OpenedSocket {
   readonly protocol: number;
 }
 
-/** Upgrades a connection whose key was checked. `bulk` is for a link's second socket: `onOpen` comes before any message. */
+/** Upgrades a checked connection to a WebSocket. For a link's second socket, `bulk.onOpen` runs before any message. */
 export async function openSocket(
   dial: Dial,
   connection: SecureConnection,

@@ -61,7 +61,7 @@ export class HalfLinks {
     });
     if (protocol === null) return refuse({ code: 'protocol_mismatch', theirs });
     this.#greeting.add(socket);
-    // Everything happens within the message event, so that no message behind the hello is lost.
+    // The link is made within the message event, so that no message that follows the hello is lost.
     socket.once('message', (data, isBinary) => {
       this.#greeting.delete(socket);
       if (socket.readyState !== socket.OPEN) return;

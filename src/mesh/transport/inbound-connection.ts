@@ -31,10 +31,7 @@ export class InboundConnection {
     });
   }
 
-  /**
-   * Call this when the key is trusted. From then on the limits of that peer apply.
-   * @param release frees the connection's place among the peer's sockets that are not in a link yet
-   */
+  /** Called once the key is trusted, so the peer's limits apply. `release` frees its place among pending sockets. */
   trust(release: (() => void) | null): void {
     this.#release = release;
     this.#ticket.trusted();

@@ -9,7 +9,7 @@ export interface PeerLink {
   readonly peer: NodeId;
   /** The public key in the peer's certificate (SubjectPublicKeyInfo, DER). */
   readonly peerSpki: Uint8Array;
-  /** The number with which the peer's process started. A link to a newer process replaces one to an older. */
+  /** The incarnation with which the peer's process started. A link to a newer process replaces one to an older. */
   readonly peerIncarnation: number;
   readonly protocol: number;
   /** Whether commands at the peer see projects at the projects' own paths. */

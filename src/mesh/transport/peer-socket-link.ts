@@ -51,8 +51,8 @@ type LinkMessage = string | Uint8Array;
 
 /**
  * A link over two WebSockets. It begins with the control socket, and `joinBulk` adds the one for bytes. The link closes
- * both sockets if one side calls `close`, if a socket fails or is silent for `silenceMs`, if a message is invalid, or if
- * too much waits to be sent or came before `attach`.
+ * both sockets if one side calls `close`, if a socket fails or is silent for `silenceMs`, if a message is invalid, or
+ * if too much data waits to be sent or has arrived before `attach`.
  */
 export class PeerSocketLink implements PeerLink {
   readonly peer: PeerLink['peer'];
@@ -66,7 +66,7 @@ export class PeerSocketLink implements PeerLink {
   readonly #facts: LinkFacts;
   readonly #control: WebSocket;
   #bulk: WebSocket | null = null;
-  /** Frames that wait for the bulk socket, each in its parts. */
+  /** Frames that wait for the bulk socket. */
   readonly #unsent: (readonly [header: Uint8Array, payload: Uint8Array])[] = [];
   #unsentBytes = 0;
   readonly #sendBuffer = Buffer.allocUnsafe(SEND_BUFFER_BYTES);

@@ -5,7 +5,7 @@ import { manifestHashSchema } from './manifest.ts';
 
 export const CHANGES_SHOWN_MAX = 200;
 export const LEFT_THERE_MAX = 50;
-/** Characters in each such list. One message has to hold all lists, even if every character is escaped. */
+/** Limit for the characters in each list of paths. One message must hold all lists, even if all of them are escaped. */
 export const CHANGES_SHOWN_CHARS_MAX = 16 * 1024;
 export const CHANGE_PROBLEM_CHARS_MAX = 1000;
 export const CHANGES_NAMED_MAX = 50;
@@ -61,7 +61,7 @@ export const NO_CHANGE_PACK: ChangePack = {
 export const changesSchema = z.object({
   returned: paths,
   deleted: paths,
-  /** Files that changed on both sides and were not merged. The losers are on the shelf, and in MESHWORK_HOME/conflicts/JOB/. */
+  /** Files changed at both ends and not merged. The losers are on the shelf and in MESHWORK_HOME/conflicts/JOB/. */
   conflicts: paths,
   /** Changes that only `meshwork apply JOB` applies. */
   held_back: paths,

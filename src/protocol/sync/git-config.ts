@@ -1,9 +1,9 @@
 /**
- * Settings of a repository that are sent to executors: those that decide what git prints (git-config(1)). Never sent is
- * what names a program (hooks, filters, helpers, aliases, pagers, ssh commands), another file (include) or a password.
+ * A setting of a repository. Executors get those that decide what git prints (git-config(1)). They never get one that
+ * names a program (hooks, filters, helpers, aliases, pagers, ssh commands), another file (include) or a password.
  */
 export interface GitSetting {
-  /** The key is `section.name` or `section.subsection.name`, with section and name in lower case as in `git config --list`. */
+  /** `section.name` or `section.subsection.name`, with section and name in lower case as in `git config --list`. */
   readonly key: string;
   readonly value: string;
 }
@@ -23,7 +23,7 @@ const NAMED_KEY =
   /^(?:branch\..*\.(?:merge|remote|rebase)|remote\..*\.(?:fetch|url|tagopt|promisor|partialclonefilter)|submodule\..*\.(?:url|active|branch|ignore))$/;
 /** Only these keys may have several values. Of all others the last value counts. */
 const LIST_KEY = /\.(?:fetch|suffix)$/;
-/** These sections are written first, because git needs them first. */
+/** Git needs these sections before the others. */
 const FIRST = ['core', 'extensions'];
 
 /**

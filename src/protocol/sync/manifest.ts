@@ -7,7 +7,7 @@ export const TREE_PATH_BYTES_MAX = 4096;
 export const CHUNKS_PER_FILE_MAX = 262_144;
 /** Larger files are cut into chunks by their content. */
 export const WHOLE_FILE_BYTES_MAX = 2 * 1024 * 1024;
-/** Chunks are at least a quarter of the average size, except for the last one of a file (`chunker.ts`). */
+/** The largest chunk. `chunker.ts` has the smallest size, which only the last chunk of a file may fall below. */
 export const CHUNK_BYTES_MAX = 1024 * 1024;
 
 declare const brand: unique symbol;

@@ -1,6 +1,5 @@
-// The calls by which an origin works on its tree at an executor during a round. A call and its answer are JSON with a
-// body of bytes beside it (`sync/endpoint/call-frame.ts`). The executor decides nothing, and the origin trusts no
-// answer.
+// The calls by which an origin works on its tree at an executor during a round. Calls and answers are JSON plus a body
+// of bytes (`sync/endpoint/call-frame.ts`). The executor decides nothing, and the origin trusts no answer.
 import { z } from 'zod';
 import { MIB } from '../../util/index.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
@@ -58,10 +57,10 @@ export type Placed = boolean | string;
 /** A receipt has one character for each placing of a call (sync/endpoint/receipts.ts). Unknown ones mean `doubt`. */
 export const RECEIPT = { placed: 'y', unplaced: 'n', doubt: '?' } as const;
 
-/** A round's "count": its number, and random digits that tell it from a round of that number after a restore. */
+/** A round's "count" is its number plus random digits, which differ if a restore from a backup repeats the number. */
 export const roundCountSchema = z.string().regex(/^\d{12}-[0-9a-f]{8}$/);
 const countsSchema = z.object({ last: roundCountSchema.nullable(), next: roundCountSchema });
-/** The last count that the tree confirmed to the origin, and the one that it is to have now. */
+/** The last round count that the tree confirmed to the origin, and the count that the tree shall store now. */
 export type Counts = z.infer<typeof countsSchema>;
 
 const toHashSchema = z.object({ path: filePathSchema, size: count, timeUs: count, prefixBytes: count });

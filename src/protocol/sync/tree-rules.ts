@@ -29,7 +29,7 @@ export const treeRulesSchema = z.object({
   ofThisPlatform: patterns.optional(),
   exclude: patterns,
   typedExclude: patterns,
-  /** Each repository starts git's rules afresh. `excludes` adds to its .gitignore files; `foldsCase` is core.ignoreCase. */
+  /** Each repository has its own rules. `excludes` adds to its .gitignore files; `foldsCase` is core.ignoreCase. */
   repositories: z
     .array(z.object({ folder: path, excludes: z.string(), foldsCase: z.boolean() }))
     .max(RULED_REPOSITORIES_MAX)

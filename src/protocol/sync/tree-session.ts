@@ -33,13 +33,13 @@ import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';
 export const PREPARE_STEPS_MAX = 32;
 export const PREPARE_INPUTS_MAX = 256;
 export const RULE_FILES_MAX = 256;
-/** For all rules of a project together, because one control message holds them. */
+/** Limit for all ignore rules of a project together, because one control message holds them. */
 export const RULES_CHARS_MAX = 256 * 1024;
 /** Size of a pack of `object-pack.ts`, also decompressed: about 1 MiB, or one object of up to 2 MiB with its head. */
 export const PACK_BYTES_MAX = 2 * 1024 * 1024 + 64 * 1024;
 /** Size of a manifest, compressed, as one frame. Other limits keep manifests far below this. */
 export const MANIFEST_BYTES_MAX = 128 * 1024 * 1024;
-/** Ignored folders that are too large to be sent. Beyond this number the smallest are left out. */
+/** Limit for the list of ignored folders that are too large to be sent. Beyond it, the smallest are not listed. */
 export const IGNORED_APART_MAX = 256;
 const PARTS_MAX = 16;
 const WANT_CHARS_MAX = 512 * 1024;
@@ -74,9 +74,9 @@ const installedPackageSchema = z.object({
   version: z.string(),
   /** The hash of the package's files, except machine code; '' if they are not compared. */
   hash: z.string(),
-  /** It holds machine code. */
+  /** The package holds machine code. */
   is_native: z.boolean().optional(),
-  /** Only some platforms have it. */
+  /** The package is installed only on some platforms. */
   is_optional: z.boolean().optional(),
   /** What the package manager's settings on that machine do with the package's install script, if it has one. */
   script: z.enum(['runs', 'is skipped', 'unknown']).optional(),
@@ -140,7 +140,7 @@ const treeWishSchema = z.object({
   repository: projectKeySchema.optional(),
   /** The name of the project's folder, for people and for the tree there. */
   label: z.string().min(1).max(255),
-  /** The project's path at its origin. Commands see it there, if the executor's system allows that. */
+  /** The project's path at its origin. Commands see the tree at this path, if the executor's system allows that. */
   root: z.string().max(PATH_CHARS_MAX),
   folder: treePath,
   /** The job's directory as the submitter's shell names it: absolute, maybe through symbolic links. */
@@ -162,7 +162,7 @@ export type TreeWish = z.infer<typeof treeWishSchema>;
 const viewNeedsSchema = z.object({
   /** The command runs a container tool. */
   containers: z.boolean().optional(),
-  /** It runs a program that does not work in a view. That is not certain if only a makefile or a shell script says so. */
+  /** The command runs a program that fails in a view. `is_certain` is false if only a makefile or script says so. */
   without_view: z.object({ program: z.string().regex(/^[\w-]{1,64}$/), is_certain: z.boolean() }).optional(),
 });
 export type ViewNeeds = z.infer<typeof viewNeedsSchema>;
@@ -190,7 +190,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /** The interpreters that the project's virtual environments run on. */
     programs: z.array(z.string().max(PATH_CHARS_MAX)).max(PREPARE_STEPS_MAX).optional(),
   }),
-  /** Executor → origin: the tree that the job will run in, and whether commands see it at the project's own real path. */
+  /** Executor → origin: the tree in which the job will run, and whether commands see it at the project's real path. */
   attemptMessage('ws.taken', {
     tree: treeNameSchema,
     is_own_path: z.boolean(),
@@ -204,7 +204,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     prepare: z.array(comparedStepSchema).max(PREPARE_STEPS_MAX).optional(),
     /** Since version 4. The tree is filled only after this call, which travels on the other socket. */
     after_call: callNumber.optional(),
-    /** Since version 4. `job.start` follows at once, for this `cwd` of `ws.taken`, and waits until the tree is ready. */
+    /** Since version 4. `job.start` follows at once, for this `cwd` of `ws.taken`, and waits for the tree. */
     starts_in: z.string().max(PATH_CHARS_MAX).optional(),
     last_look: lastLookSchema.optional(),
   }),
@@ -229,7 +229,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
       .optional(),
     up: streamIdSchema,
   }),
-  /** Executor → origin: a manifest that it has of the project, so that a difference suffices. This release sends null. */
+  /** Executor → origin: a known manifest of the project, so that a difference suffices. This release sends null. */
   attemptMessage('ws.base', { base: manifestHashSchema.nullable() }),
   /** Executor → origin: the objects that it lacks, one bit for each (see `encodeWant`). Empty if it lacks none. */
   attemptMessage('ws.want', {
@@ -273,7 +273,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
   z.object({
     t: z.literal('ws.gone'),
     projects: z.array(projectKeySchema).min(1).max(GONE_MAX),
-    /** Changes of jobs that have not come home are not wanted either. */
+    /** Also deletes changes of jobs that the origin has not fetched yet. */
     for_good: z.boolean().optional(),
   }),
 ]);

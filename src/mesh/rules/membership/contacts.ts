@@ -33,7 +33,7 @@ export class Contacts {
     return [...this.#contacts.keys()].filter((peer) => this.linked(peer));
   }
 
-  /** Whether the peer is linked and was heard within the silence limit. Claims that it is down are then ignored. */
+  /** Whether the linked peer sent something within the silence limit. Claims that it is down are then ignored. */
   heardLately(peer: NodeId, nowMs: number): boolean {
     const contact = this.#contacts.get(peer);
     return contact !== undefined && contact.link !== null && nowMs - contact.heardMs < MEMBER_SILENCE_MS;

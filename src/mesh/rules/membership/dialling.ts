@@ -112,7 +112,7 @@ const sameAddresses = (a: readonly DialAddress[], b: readonly DialAddress[]): bo
 export const isSameAddress = (one: DialAddress, other: DialAddress | null | undefined): boolean =>
   one.host === other?.host && one.port === other.port && one.ssh === other.ssh;
 
-/** A link that was silent for longer gives way to a new one. Longer than the interval of heartbeats. */
+/** A link that was silent for longer than this is replaced by a new one. This must exceed the heartbeat interval. */
 const LINK_QUIET_MS = 3 * MS_PER_SECOND;
 
 interface LinkFacts {

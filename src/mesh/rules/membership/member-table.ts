@@ -84,7 +84,7 @@ export class MemberTable {
     if (merged !== null) this.#setStatus(entry.id, view, statusFor(merged.state, entry, nowMs), 'hearsay');
   }
 
-  /** Merges a verified record; dials the member unless linked or left. `isFromMember`: it came first-hand, so alive. */
+  /** Merges a verified record, and dials the member unless it is linked or left. `isFromMember` proves it alive. */
   adopt(item: RecordItem, isFromMember: boolean, nowMs: number): void {
     const { record } = item;
     const view = this.#views.get(record.id);
@@ -130,7 +130,7 @@ export class MemberTable {
     for (const [id, { status }] of this.#views) if (!trusted.has(id)) this.#forget(id, status.state, 'untrusted');
   }
 
-  /** Counts silence from now on, because this process could hear nobody while it was frozen or asleep. */
+  /** Counts silence from now on, because this process could receive nothing while it was frozen or asleep. */
   restartClocks(nowMs: number): void {
     this.#quietFloorMs = nowMs;
   }

@@ -24,9 +24,9 @@ const ASK_MIN_MS = MS_PER_SECOND;
 const PUSH_MIN_MS = 500;
 /** Shortest time between two refutations: each costs a durable write and a signature. */
 const REFUTE_MIN_MS = MS_PER_SECOND;
-/** Records waiting for their signatures to be checked. What exceeds this comes again with the next digests. */
+/** Limit for records that wait for a signature check. Further ones are dropped, and come with the next digests. */
 const VERIFICATIONS_MAX = 256;
-/** Limit for one peer, so that its rubbish can't keep out the records of others. */
+/** The same limit for one peer, so that its invalid records can't keep out the records of others. */
 export const VERIFICATIONS_PER_PEER_MAX = 64;
 
 /** A time in which no member is accused, because this process was frozen or the machine slept. */
@@ -41,7 +41,7 @@ type Hold = { readonly kind: 'none' } | { readonly kind: 'catching_up' | 'syncin
  * "incarnation" is a counter that a member raises to override older claims. To "accuse" is to call it suspect or dead.
  *
  * 1. Only records of trusted ids, verified against their member's key, make rows (`#recordVerified`).
- * 2. Silence before or during a freeze or sleep of this process is never held against a member (`#thaw`, `#woke`).
+ * 2. Silence before or during a freeze or sleep of this process never counts against a member (`#thaw`, `#woke`).
  * 3. A heartbeat alone does not clear a suspect. This node sends it `member.accuse`, and the member answers with a
  *    record of a higher incarnation.
  * 4. Load is not passed on from node to node, since every node has a link to every other.
@@ -201,7 +201,7 @@ export class Membership {
     this.#emit(...this.#self.raiseAbove(incarnation));
   }
 
-  /** This process was frozen. Nobody is accused before the messages that arrived meanwhile were read. */
+  /** After a freeze of this process, accuses nobody until the messages that arrived meanwhile have been read. */
   #thaw(): void {
     if (this.#hold.kind !== 'syncing') return this.#catchUp();
     this.#table.restartClocks(this.#nowMs);

@@ -53,7 +53,7 @@ export function digestEntry(record: MemberRecord, state: MemberState, ageMs: num
   return { id: record.id, incarnation: record.incarnation, version: record.version, state, age_ms: ageMs };
 }
 
-/** Messages that one digest is answered with at most. The peer gets the rest after its next digest. */
+/** Limit for the messages that answer one digest. The peer gets the remaining records after its next digest. */
 const RECORD_PAGES_MAX = 8;
 const ENVELOPE_BYTES = 256;
 

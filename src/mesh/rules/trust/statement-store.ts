@@ -8,7 +8,7 @@ export const GRANTS_MAX = 2048;
 export const REVOKES_MAX = 2048;
 /** Limit for one admin, so that none can fill the store. */
 export const GRANTS_PER_ISSUER_MAX = 1024;
-/** How long an ended grant is kept: clocks differ, and nodes that dropped it must not get it again from others. */
+/** How long an expired grant is kept: clocks differ, and nodes that dropped it must not get it again from others. */
 const ENDED_KEPT_MS = 2 * EXPIRY_TOLERANCE_MS;
 /** Limit for the hashes in the `kept` lists of all revocations together. That many take less than 1 MiB. */
 const KEPT_TOTAL_MAX = 16_384;
@@ -24,7 +24,7 @@ export interface OfferResult {
  * The verified statements of one mesh. Only what an authority signed gets in, so other members can't fill the store.
  * Statements stay, because a grant counts again when the revocation that voided it is overruled. There are two
  * exceptions. Of several revocations of one node by one signer, all nodes keep the one with the smallest hash. And
- * outlived grants are deleted (see `isOutlived`), so that renewals don't fill the store.
+ * superseded grants are deleted (see `isOutlived`), so that renewals don't fill the store.
  */
 export class StatementStore {
   readonly meshId: MeshId;
@@ -66,7 +66,7 @@ export class StatementStore {
     return this.#keys.get(node);
   }
 
-  /** Whether a grant expired ENDED_KEPT_MS ago and has a successor. Admin grants stay: other grants depend on them. */
+  /** Whether a grant expired `ENDED_KEPT_MS` ago and has a successor. Admin grants stay: others depend on them. */
   isOutlived(statement: Statement, nowWallMs: number): boolean {
     if (statement.kind !== 'grant' || statement.expires === undefined || statement.roles.includes('admin'))
       return false;

@@ -80,7 +80,7 @@ export class TrustMachine {
   readonly #peers = new Map<NodeId, Peer>();
   #trust: TrustSet;
   #persisting = false;
-  /** A new trust statement goes to peers only once it is saved. These are being saved now; the next list waits. */
+  /** New statements go to peers only once saved. This list is being saved; the other waits for the next write. */
   #unsentSaving: { entry: VerifiedStatement; from: NodeId | null }[] = [];
   #unsentNext: { entry: VerifiedStatement; from: NodeId | null }[] = [];
 
@@ -180,7 +180,7 @@ export class TrustMachine {
   }
 
   #onStatements(from: NodeId, peer: Peer, message: TrustStatements, { wallMs }: TrustClock): TrustEffect[] {
-    // Nodes of the first release keep and send outlived grants for ever.
+    // Nodes of the first release keep and send superseded grants for ever.
     const unknown = message.statements.filter(
       (statement) => !this.#store.hasSignature(statement.sig) && !this.#store.isOutlived(statement, wallMs),
     );

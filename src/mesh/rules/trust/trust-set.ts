@@ -31,7 +31,7 @@ export function evaluate(statements: readonly VerifiedStatement[], meshId: MeshI
   return trustSetOf(evaluateStatements(statements, meshId), meshId, nowWallMs);
 }
 
-/** Like `evaluate`, if the statements were evaluated before. */
+/** Like `evaluate`, for a caller that has the result of `evaluateStatements` already. */
 export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: number): TrustSet {
   const members = new Map<NodeId, TrustedNode>();
   if (rulings === null) return { meshId, members, revoked: new Set(), nextExpiryWallMs: null };
@@ -75,7 +75,7 @@ function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]
   return { node, spki: newest[0]?.statement.spki ?? '', name, roles, expiresWallMs };
 }
 
-/** The `kept` list for a revocation of `node`: its grants that give others membership. Sorted, so that it is unique. */
+/** The `kept` list for a revocation of `node`: the grants by which it let others in. Sorted, to make it canonical. */
 export function keptGrants(rulings: Rulings, node: NodeId): StatementHash[] {
   const hashes = (rulings.grantsBy.get(node) ?? [])
     .filter((grant) => !rulings.isVoid(grant) && !rulings.inForce.has(grant.statement.node))
