@@ -1,14 +1,14 @@
 #!/bin/sh
 # shellcheck disable=SC2086,SC2141
-# Codex runs this before each command of its shell, and waits for it. Node.js takes as long as a hundred light commands,
-# so it is started only if the command names a program that may be heavy. The build writes the lists.
+# Codex runs this before each command of its shell, and waits for it. Starting Node.js takes as long as a hundred light
+# commands, so it is started only if the command names a program that may be heavy. The build fills in the lists.
 programs=' @programs@ '
-# These are heavy only with one of the goals, wherever it stands.
+# These tools are heavy only if one of the goals appears anywhere in the command.
 tools=' @tools@ '
 goals=' @goals@ '
 
 ask_node() {
-  # Where `node` is missing or too old, `meshwork` knows another one.
+  # Where `node` is missing or too old, `meshwork` finds another Node.js.
   node "${0%/*}/codex-hook.cjs" 2>/dev/null <<END && exit
 $call
 END
@@ -23,7 +23,7 @@ case $call in
   *) ask_node ;;
 esac
 
-# Reads the JSON string up to its end. Quotes of the shell become ', its backslashes go, a new line becomes a semicolon.
+# Decodes the command's JSON string. Shell quotes become ', backslashes are dropped, and a newline becomes a semicolon.
 set -f
 text='' next=plain
 IFS=\\
@@ -41,7 +41,7 @@ for part in ${call#*'"tool_input":{"command":"'}; do
 done
 text=${text%%\"*}
 
-# An operator within quotes parts no commands. Where there may be one, the words of all commands count.
+# An operator within quotes does not separate commands. If the line may have one, no command is skipped below.
 unsure='' inside=''
 case $call in *\'*\\\"* | *\\\"*\'*) unsure=1 ;; esac
 IFS=\'
@@ -58,13 +58,13 @@ IFS=';&|(){}`'
 for command in $text; do
   IFS=' '
   set -- $command
-  # These start no other program.
+  # These programs are skipped, since they start no other program.
   case $unsure$1 in
     cat | cd | echo | git | grep | head | ls | printf | pwd | rg | sed | tail | wc) continue ;;
   esac
   IFS=' $<>=,:/#*?[]~%^@!'
   for word in $command; do
-    # Bash 3.2, the sh of macOS, takes the characters of IFS in a pattern for plain ones.
+    # Bash 3.2, the sh of macOS, treats characters of IFS in a pattern as literal characters.
     IFS=' '
     case $word in
       @crossTools@ | *.[Ee][Xx][Ee] | *.[Cc][Mm][Dd] | *.[Bb][Aa][Tt]) ask_node ;;

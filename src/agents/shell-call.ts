@@ -14,7 +14,7 @@ export interface PlainCommand {
 export interface ShellCall {
   /** The folder of a leading `cd DIR &&`. That `cd` is not wrapped, since it must affect the agent's later lines. */
   readonly directory: string | null;
-  /** That `cd DIR &&` as typed, or ''. */
+  /** The leading `cd DIR &&` as typed; '' if the line has none. */
   readonly lead: string;
   readonly line: string;
   /** The line's simple commands; null if it has `{ … }` groups, loops, variables or redirections of files. */
@@ -90,7 +90,7 @@ function needsAgentShell({ node, isInSubshell }: LineNode): boolean {
 const isReadOtherwiseByZsh = ({ node }: LineNode): boolean =>
   node.type === 'Word' && node.parts?.some(({ type }) => READ_OTHERWISE_BY_ZSH.has(type)) === true;
 
-/** The commands from this position on; null if one is no `PlainCommand`. */
+/** The commands that begin at position `from` or later; null if one of them is not a `PlainCommand`. */
 function plainCommands(script: Script, from: number): PlainCommand[] | null {
   const plain: PlainCommand[] = [];
   for (const part of script.commands.flatMap(({ command }) => partsOf(command))) {

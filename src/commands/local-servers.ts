@@ -34,7 +34,7 @@ interface Leaving {
 export interface ServerAccess {
   /** The variables that another node would get. */
   readonly sent: (job: Pick<Leaving, 'job' | 'spec' | 'environment'>) => ClientEnvironment;
-  /** Whether the node runs a release that can't lead ports back. */
+  /** Whether the node runs a release that can't tunnel ports back to the origin. */
   readonly isOlder: (node: NodeId) => boolean;
 }
 
@@ -70,7 +70,7 @@ async function portsInFiles({ calls, sent }: Leaving): Promise<NamedPort[]> {
   return [...ofSettings, ...(await portsIn(plain.slice(0, NAMED_FILES_MAX)))];
 }
 
-/** Finds the servers on localhost that a command's variables, words or files name, and decides which of their ports lead back here. */
+/** Finds the servers on localhost that a command's variables, words or files name, and picks the ports to tunnel. */
 export async function withServers(leaving: Leaving, access: ServerAccess | undefined): Promise<Served> {
   const { spec, variables, calls, classified, terms, isNamed } = leaving;
   const inherited = PORTS.get(variables) ?? localPortsNamedBy(variables);

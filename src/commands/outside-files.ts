@@ -108,7 +108,7 @@ const VERBS = [
   ['mode', 'changes the mode of'],
 ] as const;
 
-/** Finds the changes of a command that would not come home from another node; null if there are none. */
+/** Finds the changes of a command that would not be synced back from another node; null if there are none. */
 export async function whatItChanges(
   place: Place,
   { files, doubt }: Pick<LineNeeds, 'files' | 'doubt'>,
@@ -137,8 +137,8 @@ export async function whatItChanges(
 }
 
 /**
- * Like `whatItChanges`, for commands whose files are not sent. Only changes of owner count, and paths that begin with
- * `/` or `~` and are no temporary files.
+ * Like `whatItChanges`, for commands whose files are not sent. It counts only changes of owner, and changes of paths
+ * that begin with `/` or `~` and are not temporary files.
  */
 export function whatItSurelyChanges({ roots, cwd }: Place, files: readonly NamedFile[]): Promise<ReasonToStay | null> {
   const known = files.filter(({ path, access }) => access === 'owner' || /^[~/]/.test(path));

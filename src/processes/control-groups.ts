@@ -6,7 +6,7 @@ import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
 
-/** File in MESHWORK_HOME with the path of the jobs' cgroups. After a crash, the next runner may be in another one. */
+/** File in MESHWORK_HOME with the path of the jobs' cgroups. After a crash, the next runner's cgroup may differ. */
 const PLACE_FILE = 'runner-groups';
 const TRIAL_NAME = 'trial';
 /** Entering a cgroup takes 12 to 15 ms (measured). After several moves in a row above this, cgroups are turned off. */
@@ -119,7 +119,6 @@ export class ControlGroups {
     }
   }
 
-  /** Does without groups from now on if they are always slow (see SLOW_MS). */
   #watchCost(tookMs: number): void {
     this.#slowCount = tookMs > SLOW_MS ? this.#slowCount + 1 : 0;
     if (this.#slowCount < SLOW_COUNT_MAX || this.#state.kind !== 'open') return;
@@ -140,7 +139,7 @@ export function groupsLeft(home: string, log: Logger): ReadonlyMap<string, Contr
   return new Map(folders?.map((folder) => [path.basename(folder), new ControlGroup(folder, log)]));
 }
 
-/** The folder of an earlier runner's cgroups. Null if its name is unexpected, as a guard: its processes get killed. */
+/** The folder of an earlier runner's cgroups. Null if its name is unexpected, since its processes will be killed. */
 function readPlace(home: string): string | null {
   const place = ifThere(() => readFileSync(path.join(home, PLACE_FILE), 'utf8'));
   return place !== null && path.isAbsolute(place) && path.basename(place) === baseName(home) ? place : null;
@@ -189,7 +188,7 @@ export class ControlGroup {
     );
   }
 
-  /** False also if the group does not exist. */
+  /** Whether the group has no processes. Returns false if the group does not exist. */
   isEmpty(): boolean {
     const events = ifThere(() => readFileSync(path.join(this.folder, 'cgroup.events'), 'utf8'), GONE);
     return events?.includes('populated 0') ?? false;

@@ -46,7 +46,7 @@ export class FrameSocket {
     return !this.#socket.writable;
   }
 
-  /** Returns false only if the message is too large. */
+  /** Sends a control message. Returns false only if the message is too large. */
   sendControl(message: unknown): boolean {
     const body = Buffer.from(JSON.stringify(message), 'utf8');
     if (body.byteLength + 1 > FRAME_BYTES_MAX) return false;

@@ -12,7 +12,7 @@ export type ProcessOrder = RunnerRun & {
   readonly mark?: string;
 };
 
-/** Calls `fork`, and nothing else, in the surroundings that the child should inherit, such as a control group. */
+/** Sets up what the child should inherit, such as a control group, calls only `fork`, and then undoes the setup. */
 export type ForkPlace = <T>(fork: () => T) => T;
 
 /** A command whose program has been found. */
@@ -79,9 +79,9 @@ function withUmask<T>(umask: number, fork: () => T): T {
 }
 
 /**
- * A `bash -c` with no shell above it reads ~/.bashrc if its stdin is a socket, or if a variable of sshd is set: it takes
- * itself for a remote login. SHLVL says that there is one above. Unlike `--norc`, it also reaches a bash that the
- * command starts, as make and npm do.
+ * A `bash -c` without a parent shell reads ~/.bashrc if its stdin is a socket or a variable of sshd is set: it assumes
+ * a remote login. Setting SHLVL tells bash that it has a parent shell. Unlike `--norc`, the variable also reaches a
+ * bash that the command starts, as make and npm do.
  */
 function shellLevelOf({ env, stdin_stream: stdin }: RunnerRun, hasSockets: boolean): RunnerRun['env'] {
   const seemsRemote = (hasSockets && stdin !== null) || 'SSH_CLIENT' in env || 'SSH2_CLIENT' in env;

@@ -18,7 +18,7 @@ export interface OtherMachines {
 export interface Launcher {
   /** Null if commands run on this machine. Otherwise they get no links to trees and no forwarded ports here. */
   readonly elsewhere: OtherMachines | null;
-  /** The node's load, given that of this machine. */
+  /** Derives the load that the node reports from this machine's own load. */
   load(own: Load): Load;
   /** Adapts a request for a slot before the executor checks it. */
   asked(reserve: Reserve): Reserve;

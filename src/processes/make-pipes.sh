@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Opens a pipe that holds one line at each descriptor that follows $1, says so, and ends with its stdin.
+# Opens a pipe with one line in it at each descriptor that follows $1, prints a newline, and waits for stdin to close.
 way=$1
 shift
 for fd do

@@ -16,7 +16,7 @@ export const COOKIE_NAME = 'MESHWORK_JOB_ID';
 export const ATTEMPT_NAME = 'MW_ATTEMPT';
 /**
  * macOS hides the environment of Apple's own programs. So a command there also inherits this descriptor, of a file that
- * is named after its attempt. Scripts use none above 9 by themselves.
+ * is named after its attempt. Scripts don't use descriptors above 9 by themselves.
  */
 export const MARK_DESCRIPTOR = 19;
 /** How long processes that outlive their command, as in `tee >(gzip)`, may write nothing before they get SIGTERM. */
@@ -193,7 +193,7 @@ export class ProcessTree {
   }
 }
 
-/** Finds processes that outlive their leader. Mostly there are none, which a scan of the newest pids shows quickly. */
+/** Finds processes that outlive their leader. Usually there are none, which a scan of the newest pids shows quickly. */
 export async function leftBehind(
   processTree: Pick<ProcessTree, 'scan'>,
   leaderPid: number,

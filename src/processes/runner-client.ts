@@ -124,12 +124,11 @@ export class RunnerClient {
     return this.#frames.mux;
   }
 
-  /** Authenticates this daemon to the runner, with the secret from the file `runner.key`. */
+  /** Sends the runner the secret from the file `runner.key`. */
   show(key: string): void {
     this.#send({ t: 'runner.connect', key });
   }
 
-  /** Closes the connection, with `message` as the reason. */
   refuse(message: string): void {
     this.#frames.close(message);
   }

@@ -60,7 +60,6 @@ export async function startRunner(options: RunnerOptions): Promise<RunnerClient>
   return spawnRunner(options);
 }
 
-/** Ends a runner, by SIGKILL if it does not end by itself. */
 async function end(runner: WatchedProcess): Promise<void> {
   runner.kill('SIGTERM');
   await within(runner.gone(), END_DEADLINE_MS);
@@ -109,7 +108,7 @@ async function reach(options: RunnerOptions, runner: WatchedProcess, withinMs: n
 }
 
 async function connectOnceReady(socketPath: string, runner: WatchedProcess, withinMs: number): Promise<Socket> {
-  // Only the pauses count, not the time for which this process stood still.
+  // Only the pauses count towards the limit, so that a stall of this process does not use it up.
   for (let waitedMs = 0; waitedMs < withinMs; waitedMs += CONNECT_RETRY_MS) {
     const socket = connect(socketPath);
     try {

@@ -100,7 +100,7 @@ const SHORTAGES: Readonly<Record<string, string>> = {
   EMFILE: 'there are too many open files to start a process',
   ENFILE: 'there are too many open files to start a process',
 };
-/** What a shell says of a program that it has found and can't execute. */
+/** The messages that a shell prints for a program that it has found but can't execute. */
 const NOT_EXECUTABLE: Readonly<Record<string, string>> = {
   EACCES: 'Permission denied',
   ENOENT: 'bad interpreter: No such file or directory',

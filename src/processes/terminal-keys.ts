@@ -15,7 +15,7 @@ const CALLS: Readonly<Record<string, Readonly<Record<Wait, readonly number[]>>>>
   x64: { read: [0, 19, 275], select: [23, 270], poll: [7, 271], epoll: [232, 281, 441], unknown: [426] },
   arm64: { read: [63, 65, 76], select: [72], poll: [73], epoll: [22, 441], unknown: [426] },
 };
-/** Only so many of the descriptors that one call waits for are examined. A terminal is usually among them. */
+/** At most this many of the descriptors that one call waits for are examined. A terminal is usually among them. */
 const DESCRIPTORS_MAX = 256;
 const POLLFD_BYTES = 8;
 const POLLIN = 1;
@@ -75,9 +75,9 @@ const SYSTEM_PATH = '/usr/bin:/bin';
 
 /**
  * What Ctrl-Z means to the command that leads a terminal's session:
- * - `stops`: the terminal makes SIGTSTP of it. The system drops that signal, since no shell there could resume it;
+ * - `stops`: the terminal turns the key into SIGTSTP. The system drops it, as no shell could resume the command;
  * - `is_read`: the command reads the key itself, and is prepared to be stopped, as editors are;
- * - `is_its_own`: it controls jobs as a shell does, passes the key on as ssh does, or ignores it.
+ * - `is_its_own`: the command controls jobs as a shell does, passes the key on as ssh does, or ignores it.
  */
 type SuspendKey = 'stops' | 'is_read' | 'is_its_own';
 
@@ -100,7 +100,6 @@ export async function suspendKeyOf(leaderPid: number, device: string): Promise<S
   return hasSignal(status, 'SigCgt', 'SIGTSTP') ? 'is_read' : 'is_its_own';
 }
 
-/** The output of `stty -a` for a terminal. */
 const settingsOf = (device: string): Promise<string> => outputOf('stty', [system.hasProc ? '-F' : '-f', device, '-a']);
 
 /** @throws if the process has ended, or there is no /proc */

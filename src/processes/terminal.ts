@@ -19,7 +19,7 @@ interface Library {
 
 interface Terminal {
   readonly pid: number;
-  /** Such as /dev/pts/3. It is missing in the library's types, like the next two. */
+  /** The terminal's path, such as /dev/pts/3. The library's types omit this field and the next two. */
   readonly ptsName?: string;
   /** The master side of the terminal, non-blocking. It is closed as soon as `_socket` is destroyed. */
   readonly fd?: number;
@@ -48,7 +48,7 @@ const SILENT_MS = 10;
 const POLLS_AFTER_EXIT_MAX = 50;
 const TERM_USUAL = 'xterm-256color';
 const END_OF_INPUT = Buffer.from([4]);
-/** A terminal that takes no more input is tried again after this long. */
+/** If a terminal's input buffer is full, the write is retried after this long. */
 const FULL_MS = 2;
 
 /** Starts a command on its own pseudo-terminal, as `spawnCommand` does with pipes. All output is stdout. */
@@ -118,8 +118,8 @@ function watchExit(terminal: Terminal, chunksRead: () => number, onSilent: () =>
 }
 
 /**
- * Types bytes at a terminal. The library's own `write` spins while the terminal is full, and goes on after it was closed,
- * when its descriptor may be that of another job's terminal or log.
+ * Types bytes at a terminal. The library's own `write` spins while the terminal is full, and goes on after it was
+ * closed, when its descriptor may be that of another job's terminal or log.
  */
 function type(terminal: Terminal, bytes: Uint8Array, done: (error?: Error) => void): void {
   const { fd, _socket: socket } = terminal;

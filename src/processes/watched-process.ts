@@ -30,7 +30,7 @@ export function watchChild(child: ChildProcess): WatchedProcess {
   return { pid, exitMessage: () => message, gone: () => done, kill: (signal) => child.kill(signal) };
 }
 
-/** Null if there is no such process. */
+/** Watches a process that is not a child of this one. Null if there is no such process. */
 export function watchFound(pid: number): WatchedProcess | null {
   const row = system.process(pid);
   if (row === null) return null;

@@ -1,10 +1,10 @@
 // The interface that `meshwork setup` needs for each coding agent: planned changes to files, and a test of the hook.
 import { MS_PER_SECOND } from '../../util/index.ts';
 
-/** How long a hook or a shell may take in a test. */
+/** How long a hook or a shell may take when setup tests it. */
 const ANSWER_MS_MAX = 20 * MS_PER_SECOND;
 
-/** The execa options for running a hook or a shell in such a test. */
+/** The execa options for running a hook or a shell when setup tests an agent's hook. */
 export const TRIAL = { extendEnv: false, timeout: ANSWER_MS_MAX, reject: false } as const;
 
 export interface Change {

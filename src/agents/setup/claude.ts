@@ -73,7 +73,7 @@ export function claudeClient(env: NodeJS.ProcessEnv, plugin: string, wantsStatus
   };
 }
 
-/** The settings in a file; none if it can't be read. */
+/** The settings in a file; empty if the file can't be read. */
 function settingsIn(file: string): Readonly<Record<string, unknown>> {
   const read = readObject(textOf(file));
   return read.ok ? read.value : {};
@@ -90,7 +90,7 @@ function whyWithoutHooks(file: string): string | null {
   return settingsIn(file)['disableAllHooks'] === true ? `disableAllHooks in ${file} switches its hooks off` : null;
 }
 
-/** Claude Code reads files with a byte order mark, too. */
+/** Reads a file without its byte order mark, since Claude Code accepts files that have one. */
 const textOf = (file: string): string => withoutMark(textIfSeen(file));
 const readJson = (file: string): unknown => JSON.parse(withoutMark(readFileSync(file, 'utf8')));
 

@@ -61,7 +61,7 @@ export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serve
   };
 }
 
-/** What the user has yet to do before Codex runs the hook; null if nothing. */
+/** What the user still has to do before Codex runs the hook; null if nothing is left to do. */
 function whyNotRun(hook: OwnHook | null, hooksFile: string, config: string): string | null {
   const key = [hooksFile, 'pre_tool_use', ...(hook?.place ?? [])].join(':');
   const { trusted_hash: trusted, enabled } = hookState(withoutMark(config), key);
@@ -71,7 +71,7 @@ function whyNotRun(hook: OwnHook | null, hooksFile: string, config: string): str
   return enabled === false ? 'the hook is switched off in Codex: type `/hooks` there to switch it on' : null;
 }
 
-/** The hash by which Codex recognises a hook: that of its JSON with sorted keys and with the defaults filled in. */
+/** Codex recognises a hook by the hash of its JSON, with the keys sorted and the defaults filled in. */
 function hashOf({ async, command, matcher, statusMessage, timeout }: OwnHook): string {
   const seconds = timeout ?? CODEX_TIMEOUT_S;
   const handler = { async: async ?? false, command, statusMessage, timeout: seconds, type: 'command' };
@@ -192,7 +192,7 @@ interface Settings {
   readonly hooks?: { readonly state?: Readonly<Record<string, HookState>> };
 }
 
-/** The table of meshwork's server in Codex's `config.toml`, to add or take out. The rest stays as it is written. */
+/** Adds or removes the table of meshwork's server in Codex's `config.toml`. The rest of the text is not changed. */
 export function serverEntry(args: readonly string[]): Entry {
   const lines = [NOTE, `[${TABLE}]`, 'command = "meshwork"', `args = ${JSON.stringify(args)}`, ''];
   return {

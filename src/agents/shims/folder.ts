@@ -1,4 +1,4 @@
-// Creates the folder of shims, small scripts that send heavy calls to meshwork, and the code that puts it first in PATH.
+// Creates the folder of shims (scripts that send heavy calls to meshwork), and the code that puts it first in PATH.
 import { createHash } from 'node:crypto';
 import {
   accessSync,
@@ -29,7 +29,7 @@ const OWN_MODE = 0o700;
 const PROGRAM = 'meshwork-shim';
 /**
  * Dash, the sh of Debian, drops exported functions and variables with names such as `a.b`, so bash runs the shims on
- * Linux. With -p it passes these on, but reads no BASH_ENV and takes over neither functions nor options.
+ * Linux. With -p, bash passes these on, but does not read BASH_ENV or import functions and options itself.
  */
 const BASH = '/bin/bash';
 /** Under bash, a shim reads the caller's SHELLOPTS from this file, which only Linux has. */
@@ -75,7 +75,7 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
     (ifThere(() => readdirSync(folder), UNREADABLE) ?? []).filter(
       (name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)),
     );
-  // nvm tells the current version by `which node`, and would take a shim for the system's Node.js.
+  // nvm finds the current version with `which node`, and would mistake a shim for the system's Node.js.
   if (env['NVM_DIR']) rules.delete('node');
   const entries = [...new Set(env['PATH']?.split(':'))].filter((entry) => isAbsolute(entry) && !isShimFolder(entry));
   const names = [...new Set(entries.flatMap(programsIn))].toSorted();

@@ -1,7 +1,7 @@
 #!/bin/sh
 # shellcheck disable=SC1090,SC2048,SC2194,SC3028,SC3045
 # This program has many names (make, npm, cargo …), under which a shell finds it before the real ones. It hands a call
-# that may be heavy to `meshwork run --auto`, and any other to the real program, for which it starts no process.
+# that may be heavy to `meshwork run --auto`, and any other call to the real program, without forking.
 # On Linux, folder.ts replaces the first line so that bash runs it. It must work in any other POSIX shell, too.
 # Its variables begin with mw_, since setting one that the caller exports would change it for the real program.
 mw_home=@home@ mw_socket=@socket@ mw_node=@node@ mw_cli=@cli@
@@ -20,7 +20,7 @@ mw_exec() {
   exec "$@"
 }
 
-# Without the shims in the PATH, the next program of this name is the real one, and nothing within it comes here again.
+# Without the shims in the PATH, the next program of this name is the real one, and its children meet no shim.
 mw_rest=$PATH: mw_path=''
 while case $mw_rest in */@prefix@*) ;; *) false ;; esac; do
   mw_entry=${mw_rest%%:*} mw_rest=${mw_rest#*:}
@@ -49,7 +49,7 @@ mw_is_wrapper() {
     case :${PATH%%/@prefix@*} in *":${1%/*}:"*) return 0 ;; *) return 1 ;; esac
   esac
   case :$MW_SHIM_RAN: in *":$$=$1:"* | *":$PPID=$1:"*) return 0 ;; esac
-  # It has the shim's path in its text, or in a variable.
+  # A script also counts as a wrapper if it has the shim's path in its text, or uses a variable that holds that path.
   mw_is_script "$1" && command -p env | command -p sed -n '1{h;s|.*|@prefix@|p;g;}; s|^\([A-Za-z0-9_]*\)=/[^:]*/@prefix@[^:]*$|[$][{]?\1|p' |
     command -p grep -Eqf /dev/stdin "$1"
 }
@@ -65,7 +65,7 @@ case ${0##*/}:${PATH%%:*} in meshwork-shim:* | */@prefix@*) ;; *)
     [ -f "$mw_real" ] && [ -x "$mw_real" ] || continue
     mw_is_wrapper "$mw_real" && mw_skipped=$mw_real && continue
     [ "$mw_skipped" ] && mw_program=$mw_real mw_skipped=''
-    # A wrapper that was not recognised is so when it comes back.
+    # Records the script in MW_SHIM_RAN, so that it is recognised as a wrapper if it calls this shim again.
     [ "$PATH" = "$mw_path" ] && mw_is_script "$mw_real" && export MW_SHIM_RAN="$MW_SHIM_RAN:$$=$mw_real"
     break
   done
@@ -77,7 +77,7 @@ esac
 
 mw_run_real() {
   case $mw_program in @keepers@)
-    # These start agents and scripts, whose commands shall find the shims.
+    # These programs start agents and scripts, whose commands must find the shims, so the PATH stays unchanged.
     set -f
     IFS=:
     for mw_real in $mw_path; do
@@ -97,7 +97,7 @@ mw_run_real() {
 [ "$SANDBOX_RUNTIME$CODEX_SANDBOX$CODEX_SANDBOX_NETWORK_DISABLED$CURSOR_SANDBOX$SANDBOX" ] && mw_run_real "$@"
 # A command within a job has its slot already, and a hook of git works on an index that is locked.
 [ "$MESHWORK_JOB_ID$GIT_INDEX_FILE" ] && mw_run_real "$@"
-# A command that has just failed on another node runs here at once, too, but the daemon is to learn whether it passes.
+# A command that has just failed on another node runs here at once, too, but via the daemon, to see if it passes.
 mw_has_failed() {
   [ -f "$mw_home/shims/failed" ] || return
   while IFS= read -r mw_entry; do [ "$mw_entry" = "$PWD $*" ] && return; done <"$mw_home/shims/failed"
@@ -148,14 +148,14 @@ mw_may_lock() {
 mw_rule=$mw_home/shims/rules/${mw_program##*/}
 [ -f "$mw_rule" ] && . "$mw_rule" || mw_may_lock "$mw_program" "$@" || mw_run_real "$@"
 
-# A job would not have a further open file, as in `make 3>log`. Shells and editors keep their own files above 9.
+# A job would not inherit an extra descriptor, as in `make 3>log`. Shells and editors keep their own ones above 9.
 for mw_file in 3 4 5 6 7 8 9; do
   [ -e /dev/fd/$mw_file ] && mw_run_real "$@"
 done
-# A job takes all of its input, even if it reads none. If that is the shell's input too, a loop may need the lines.
+# A job consumes all of stdin, even if its command reads none. If the calling shell shares it, a loop may need it.
 if [ /dev/stdin -ef "/proc/$PPID/fd/0" ]; then
   [ -f /dev/stdin ] && [ -s /dev/stdin ] && mw_run_real "$@"
-  # A shell can't tell whether a pipe holds anything without taking it.
+  # A shell can't tell whether a pipe holds data without consuming the data.
   [ -p /dev/stdin ] && mw_run_real "$@"
 fi
 # A sandbox that sets no variable still forbids writing here.
@@ -163,7 +163,7 @@ true 2>/dev/null >>"$mw_home/shims/writable" || mw_run_real "$@"
 [ -x "$mw_node" ] && [ -f "$mw_cli" ] || mw_run_real "$@"
 PATH=$mw_path
 command -v "$mw_program" >/dev/null || mw_run_real "$@"
-# Node.js forgets at its start that it shall ignore a hangup. Only under nohup does a shell outlast one.
+# Node.js resets an ignored SIGHUP when it starts. So nohup is detected here: only under it does a shell survive SIGHUP.
 mw_nohup=''
 { /bin/sh -c 'kill -HUP $$'; } 2>/dev/null && mw_nohup=yes
 mw_exec "$mw_node" "$mw_cli" --home "$mw_home" run --auto --shim ${mw_nohup:+--nohup} -- "$mw_program" "$@"

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # A start file of bash or zsh reads this. Dash, which may read ~/.profile, gets only the PATH: it cannot even parse the
-# functions, so they stand in an `eval`. A shell without a PATH does not get one of shims alone.
+# functions, so they are inside an `eval`. An empty PATH is left alone, since it would hold nothing but shims.
 if [ -n "${PATH-}" ]; then
   mw_rest=$PATH: mw_path=@folder@
   while [ -n "$mw_rest" ]; do

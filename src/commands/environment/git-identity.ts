@@ -71,7 +71,7 @@ const isConditional = (settings: readonly GitSetting[]): boolean =>
 const answers = new RecentMap<string, Promise<Identity | undefined>>(ANSWERS_MAX);
 
 /**
- * The name and address that a caller has in git outside of a repository's own settings. Only git can evaluate an
+ * The caller's git name and email from the system and global settings, not the repository's. Only git can evaluate an
  * `includeIf`, so if the files have one, git is asked once for each directory and state of the files.
  */
 export async function identityOf(env: Variables, cwd: string, reader: SmallFileReader): Promise<Identity | undefined> {
@@ -121,7 +121,7 @@ export class IdentityFiles {
   }
 
   /**
-   * The variables that lead git to the identity.
+   * Returns the environment variables that make git use the identity.
    * @param keepsGlobal the command uses `git config --global`, which must reach the account's real global file
    */
   async variables(

@@ -54,7 +54,7 @@ export interface Applied {
 
 /** One thing that a command inherits, with what is done about it at each step of a job. */
 interface Item<T> {
-  /** A command needs the item even if it gets its caller's whole environment, on its caller's machine. */
+  /** True if the item is applied even to a command that runs on its caller's machine with the whole environment. */
   readonly isNeededHere?: true;
   /** Reads the item at the origin. @returns undefined if there is nothing to carry */
   take(from: ContextSource): T | undefined | Promise<T | undefined>;
@@ -192,7 +192,7 @@ const onLocalhost = (ports: readonly number[]): string => namesOf(ports.map((por
 const notLedBack = (ports: readonly number[]): string =>
   `can't lead its ${onLocalhost(ports)} back to this machine, since that is taken or not allowed there`;
 
-/** A shell function can replace any program and hide any arguments, so a node that restricts commands takes none. */
+/** A shell function can replace any program and hide any arguments, so a node that restricts commands accepts none. */
 function settingAgainstFunction(name: string, exec: ContextTarget['exec']): string | null {
   if (exec.mode !== 'shell') return 'mode';
   if (exec.deny.length > 0) return 'deny';

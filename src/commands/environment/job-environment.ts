@@ -17,8 +17,8 @@ interface JobPlace {
 }
 
 /**
- * The environment of a command that another node submitted: the login environment here, and over it what the submitter
- * passes on, as far as `exec.env_allow` lists it. If `exec.mode` is `commands`, a `*` in that list covers only the
+ * The environment of a command that another node submitted: this node's login environment, overridden by the sent
+ * variables that `exec.env_allow` lists. If `exec.mode` is `commands`, a `*` in that list covers only the
  * variables that every job inherits, such as LANG, because others can make one command run another (PATH, LD_PRELOAD,
  * BASH_ENV, GIT_CONFIG_*, NODE_OPTIONS). A locale that this machine lacks is replaced by one that it has.
  */

@@ -16,7 +16,7 @@ async function ruleIn(file: string, reader: SmallFileReader): Promise<string | n
   return ZONE_RULE.test(rule) ? rule : null;
 }
 
-/** The rule that this machine's data have for a zone; null if it has none. */
+/** Looks up a zone's current rule in this machine's zone files; null if the zone is not there. */
 export async function ruleOfZone(name: string, reader: SmallFileReader): Promise<string | null> {
   for (const folder of ZONE_NAME.test(name) ? ZONE_FOLDERS : []) {
     const rule = await ruleIn(`${folder}/${name}`, reader);

@@ -120,7 +120,7 @@ function matchClass(table: PatternTable, name: string, args: readonly CommandArg
   return best;
 }
 
-/** The pattern of the highest weight wins, among equal ones that of the stricter class. */
+/** The pattern with the highest weight wins. If weights are equal, the stricter class wins. */
 function mostSpecificMatch(patterns: readonly ClassedPattern[], forms: readonly Operands[]): ClassMatch | null {
   let best: ClassedPattern | null = null;
   for (const candidate of patterns) {
@@ -292,7 +292,7 @@ function shorten(text: string): string {
 /** These package managers run the script `test` both as `npm test` and as `npm run test`. */
 const RUN_OF_SCRIPT = /^(npm|pnpm|yarn|bun) (?:run )?(?=\S)/;
 
-/** The names in a project's `[locks]` that have a pattern for one of these commands. */
+/** The names of the locks in a project's `[locks]` whose patterns match one of these commands. */
 export function locksFor(
   locks: Readonly<Record<string, readonly string[]>>,
   invocations: readonly Pick<Invocation, 'name' | 'args'>[],

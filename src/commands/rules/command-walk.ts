@@ -74,7 +74,7 @@ export interface Invocation {
 export interface OtherWord extends Pick<Invocation, 'directory' | 'folders' | 'scripts'> {
   readonly word: CommandArg;
   /**
-   * Where the word stands. `assignment` stands alone, and `environment` is an assignment before a command. `argument`
+   * The word's role. An `assignment` has no command, and `environment` is an assignment before a command. `argument`
    * is a word of a function call that is not followed. `value` is an item of a loop or the operand of a test.
    */
   readonly place: RedirectOperator | 'assignment' | 'environment' | 'argument' | 'value';
@@ -116,7 +116,7 @@ interface ShellFunction {
   readonly exported?: boolean;
 }
 
-/** The surroundings of a command. Subshells get a copy. */
+/** The shell's state at a command. Subshells get a copy. */
 interface Scope extends Known {
   /** The text that positions in the syntax tree refer to: a line, or the `source` of a script within backquotes. */
   readonly source: string;
@@ -177,7 +177,7 @@ const fork = (scope: Scope): Scope => ({
   functions: new Map(scope.functions),
 });
 
-/** A function that is defined anew stays exported. */
+/** Defines a function in a scope. An exported function stays exported if it is redefined. */
 const define = ({ functions, source }: Scope, name: string, body: SyntaxNode): void =>
   void functions.set(name, { ...functions.get(name), body, source });
 

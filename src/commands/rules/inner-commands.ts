@@ -220,7 +220,7 @@ const TAKE_TARGETS = new Set(['cmake', 'pio', 'west']);
 const BOUND_TARGET =
   / (?:--target[ =]|-t ?)(?:[^-\s]\S* )*?((?:un)?install|upload\w*|\S*flash|program|monitor|erase|fuses|bootloader|debug)\b/;
 
-/** Classes commands whose operands decide in ways that a pattern can't express. */
+/** Classifies commands whose class depends on their operands in ways that a pattern can't express. */
 function ownVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
   if (asksForHelpOrVersion(args)) return null;
   if (FETCHERS.has(name)) {

@@ -48,7 +48,7 @@ interface Use {
   readonly folders: Paths;
 }
 
-/** Writing to these changes no file. */
+/** Matches devices and descriptors. Writing to them changes no file. */
 const STREAM = /^\/dev\/(?:null|zero|full|u?random|tty|std(?:in|out|err))$|^\/(?:dev\/(?:fd|tcp|udp)|proc\/self\/fd)\//;
 
 export function needsOf(walk: Walk): LineNeeds {
@@ -121,7 +121,7 @@ const HERE = literal('.');
 /** Every node has these folders, and only the line itself learns the name of what `mktemp` makes in them. */
 const IN_TEMPORARY_FOLDER = /^(?:--tmpdir=)?(?:(?:\/var)?\/tmp|\$TMPDIR|\$\{TMPDIR[^}]*\})(?:\/[^/]*)?$/;
 
-/** What one command does with its words. @param isOwn false for the words of an inner command */
+/** Lists what one command does with its arguments. @param isOwn returns false for the words of an inner command */
 function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): Use[] {
   const { argv, folders, transparent, hereDoc } = invocation;
   const canonical = canonicalName(invocation.name);

@@ -164,5 +164,5 @@ const forShell = (line: string): string =>
     .replaceAll('$(shell ', () => '$( ')
     .replaceAll(/\$\$|\$(\([\w.-]+\)|\([@<^*?][DF]\)|[@<^*?+|])/g, asInShell);
 
-/** Turns `$$` into `$`, and an unexpanded `$(X)` into `${UNKNOWN}`, lest it be parsed as a command substitution. */
+/** Turns `$$` into `$`, and an unexpanded `$(X)` into `${UNKNOWN}`, so that it is not parsed as a substitution. */
 const asInShell = (_: string, name: string | undefined): string => (name === undefined ? '$' : '${UNKNOWN}');

@@ -116,7 +116,7 @@ export interface JobHistory {
 export const NO_HISTORY: JobHistory = { durationS: null, slownessOf: () => null };
 
 export interface ToolRules {
-  /** Versions are never ''. */
+  /** Whether two versions of a tool should behave the same. Neither version is ever ''. */
   compatible(tool: string, here: string, there: string): boolean;
   pinSatisfied(pin: string, version: string, tool: string): boolean;
   /** Whether every node probes for the tool. If so, a node whose facts don't list it lacks it. */

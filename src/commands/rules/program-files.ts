@@ -7,7 +7,7 @@ import { byNames, wordSet } from './word-lists.ts';
  * - `mode`, `owner`: the program changes only the mode or the owner. An ACL and other attributes count as the owner.
  */
 export type Access = 'search' | 'read' | 'name' | 'write' | 'remove' | 'mode' | 'owner';
-/** `text` is no path. `code` is a program's text. `folder` is where the program works. */
+/** `text` is not a path. `code` is source code, as after `python -c`. `folder` is the program's working directory. */
 export type Role = Access | 'text' | 'code' | 'folder';
 
 /**
@@ -31,7 +31,7 @@ const WRITES = { operands: 'write*' } as const;
 const TARGET = '-t --target --target-directory';
 const SEARCH = { operands: 'text search*', instead: '-e -f --regexp --file --files', read: '-f --file' } as const;
 
-/** Programs that touch only what their words name. Their short options may stand together, as in `-rf`. */
+/** Programs that touch only what their words name. Their short options may be combined, as in `-rf`. */
 export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
   [`echo printf expr tr basename dirname seq sleep true false : set shopt unset shift read exit return wait kill trap
     eval ulimit umask date uname hostname whoami id nproc pwd which type command hash alias printenv ps pgrep getconf

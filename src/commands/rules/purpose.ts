@@ -11,16 +11,16 @@ import { wordSet } from './word-lists.ts';
  */
 export type Purpose = 'check' | 'build' | 'other';
 
-/** These make machine code, or the state of a build tool, whatever their operands are called. */
+/** These tools make machine code, or the state of a build tool, whatever their operands are called. */
 const COMPILERS =
   wordSet(`gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc rustc swiftc ghc
   ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
   node-gyp cmake-js napi prebuildify maturin`);
-/** These build, unless all the goals that they are given are checks. */
+/** These tools count as a build, unless all the goals that they are given are checks. */
 const GOAL_BUILDERS = wordSet('make ninja samu scons waf b2 just task');
-/** These build, unless their subcommand is a check. */
+/** These tools count as a build, unless their subcommand is a check. */
 const BUILDERS = wordSet('meson bazel bazelisk buck buck2 xmake xcodebuild');
-/** These build if their subcommand is one of BUILDING. */
+/** These tools count as a build if their subcommand is one of BUILDING. */
 const TOOLCHAINS = wordSet('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
 const BUILDING = wordSet('build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish');
 const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;

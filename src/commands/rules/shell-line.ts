@@ -30,7 +30,7 @@ export function readWord(word: Word | Assignment): CommandArg {
     : joinedParts(word.parts.map(readPart));
 }
 
-/** `$[` without its end. A shell refuses it, but the parser takes it for text. */
+/** Matches an unclosed `$[`. A shell refuses it, but the parser treats it as text. */
 const OPEN_ARITHMETIC = /(?<!\\)\$\[/;
 
 const joinedParts = (parts: readonly CommandArg[]): CommandArg => ({

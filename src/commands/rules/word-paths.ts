@@ -27,7 +27,7 @@ const PATHS_MAX = 32;
 const ASSIGNED_MAX = 64;
 const PATH_CHARS_MAX = 4096;
 
-/** What a shell knows when it reads a word. */
+/** The state that a shell uses to expand a word. */
 export interface Known {
   /** The variables that the line has set. */
   readonly values: ReadonlyMap<string, Paths>;
@@ -37,7 +37,6 @@ export interface Known {
   readonly callerHas: (name: string) => string | undefined;
 }
 
-/** A word that a shell leaves as it is. */
 export const literal = (text: string): CommandArg => ({ text, dynamic: false });
 export const pathsOf = ({ text, paths }: CommandArg): Paths => paths ?? [text];
 

@@ -164,7 +164,7 @@ function manifestWalk(project: Place, { reader, isInProject, agentText }: Surrou
   };
 }
 
-/** `extends` of a tsconfig.json may leave out the ending. */
+/** `extends` in a tsconfig.json may leave out the file's extension. */
 const withEndings = (path: string, manifest: string): string[] =>
   manifest.startsWith('tsconfig') && !path.endsWith('.json') ? [path, `${path}.json`] : [path];
 

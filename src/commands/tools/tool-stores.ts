@@ -61,7 +61,7 @@ async function modulesBySsh({ folder }: ToolCall, { reader, env, isInProject, ag
   return required.some(isFetched) ? text : null;
 }
 
-/** A `node_modules` above counts if the project has none, or if it has a package that the project names and lacks. */
+/** A `node_modules` above the project counts if the project has none, or if it supplies a missing dependency. */
 async function packagesAbove(call: ToolCall, { reader, isInProject, readsText }: Surroundings): Promise<string | null> {
   const folders = withParents(call.folder);
   const present = await Promise.all(folders.map((folder) => reader.exists(join(folder, 'node_modules'))));
@@ -156,7 +156,7 @@ async function gradleArtefacts(call: ToolCall, around: Surroundings): Promise<st
   return installedHere(call, around, needed);
 }
 
-/** Names the first artefact that was installed on this machine, or is a snapshot: another node may have an older one. */
+/** Names the first artefact that was installed locally or is a snapshot: another node may have an older one. */
 async function installedHere(call: ToolCall, around: Surroundings, artefacts: Artefact[]): Promise<string | null> {
   const { reader, env, isInProject } = around;
   const files = [`${env['HOME']}/.mavenrc`, `${call.folder}/.mvn/maven.config`, `${call.folder}/.mvn/jvm.config`];

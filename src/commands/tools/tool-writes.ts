@@ -103,7 +103,7 @@ export interface Programs {
 
 /**
  * Finds the compilers and compiler wrappers that these calls run because a variable or a project setting names them.
- * The `named` variables are sent to nodes of any platform. Others are not sent if their value is that in `login`.
+ * The `named` variables are sent to nodes of any platform. Others are sent only if `login` has another value.
  */
 export async function programsChosen(
   { calls, ...asked }: Calls,
@@ -187,7 +187,7 @@ async function inFiles(choice: Choice, { folder, words: all }: ToolCall, asked: 
     for (const path of named(members)) found.push(...(await at(resolve(from, path))));
     return found;
   };
-  /** @param place a file, maybe without its ending, or its folder */
+  /** @param place a file, maybe without its extension, or its folder */
   const at = async (place: string): Promise<Chosen[]> => {
     for (const path of [place, `${place}.json`, join(place, names[0] ?? '')]) {
       const found = await read([path], dirname(path));

@@ -59,7 +59,7 @@ export function settingsIn({ form, counts }: UserSettings, text: string, whose: 
   return hashes;
 }
 
-/** Dotted keys with their values. Empty if the text is no TOML, of which the tool itself then complains. */
+/** Lists dotted keys with their values. Empty if the text is not valid TOML, which the tool itself will report. */
 function tomlEntries(text: string): (readonly [string, string])[] {
   const flat = (value: unknown, path: readonly string[]): (readonly [string, string])[] =>
     isTable(value)

@@ -76,7 +76,7 @@ export class Attempt {
   readonly #stdin: StdinPump | null;
   /** Set if a launcher such as `srun` runs the command on a cluster. Null if the command is the runner's child. */
   readonly #launch: Launch | null;
-  /** Null unless this attempt runs a group of batch items. (`#group` below is unrelated: a Linux control group.) */
+  /** Null unless this attempt runs a group of batch items. */
   readonly #items: GroupRun | null;
   readonly #programs = new Map<string, Lookup>();
   #cause: Cause | null = null;
@@ -256,7 +256,7 @@ export class Attempt {
     return ms === null ? undefined : setTimeout(() => this.end('timeout'), Math.min(ms, DURATION_MS_MAX));
   }
 
-  /** Writes a line into the command's stderr. This bypasses the pseudo-terminal, so the CR is added here. */
+  /** Writes a line to the command's stderr. This bypasses the pseudo-terminal, so the CR is added here. */
   #tell(text: string): void {
     this.#pumps.at(-1)?.write(TEXT.encode(`meshwork: ${text}${this.#order.terminal === null ? '' : '\r'}\n`));
   }

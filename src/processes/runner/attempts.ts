@@ -98,7 +98,7 @@ export class Attempts {
       onWaiting: () => this.#options.tell({ t: 'runner.waits', ...key }),
     });
     this.#running.set(name, { key, attempt });
-    // Without this file the command still runs. Its processes could stray only if runner and daemon were both killed.
+    // The command runs even without this file. Its processes are then orphaned only if runner and daemon are killed.
     tryOrWarn(this.#options.log, 'cannot note an attempt', { job: key.job }, () =>
       writeFileSync(marked.mark, '', { mode: 0o600 }),
     );

@@ -92,7 +92,7 @@ export class DaemonConnection {
     process.umask(umaskBefore);
   }
 
-  /** Also closes connections that have not authenticated yet. */
+  /** Closes the server, and the connections that have not authenticated yet. */
   #stopListening(): void {
     this.#server?.close();
     this.#server = null;
@@ -185,7 +185,7 @@ export class DaemonConnection {
     if (daemon === this.#daemon) daemon.sendControl({ t: 'runner.steered', id: order.id, steered });
   }
 
-  /** After the loss of the daemon, listens for another one. */
+  /** If the closed connection was the daemon's, listens for another daemon. */
   #onClose(from: FrameSocket, reason: string | null): void {
     this.#removeFromStrangers(from);
     if (reason !== null) this.#options.log.warn('a connection was lost', { reason });

@@ -250,7 +250,7 @@ export class LogCursor {
     }
   }
 
-  /** The next `read` opens the file again. */
+  /** Closes the segment's file. The next `read` opens it again. */
   closeFile(): void {
     if (this.#file !== null) closeSync(this.#file.fd);
     this.#file = null;

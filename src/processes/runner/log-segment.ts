@@ -1,5 +1,5 @@
 // A segment is one file of an output log: a header with the offsets at which it begins, then records of the form `u8
-// kind | u32 length (big endian) | payload`. One call writes each, so only the last one can be torn, by a crash.
+// kind | u32 length (big endian) | payload`. Each record is one write, so a crash can tear only the last one.
 import { fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
 import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
 
@@ -54,7 +54,7 @@ export function encodeRecordHeader(kind: number, bytes: number): Buffer {
   return header;
 }
 
-/** Also returns the file's size. Null if the file does not begin like a segment. Throws errors of the file system. */
+/** Reads a segment's base offsets and its size. Null if the header is not valid. Throws errors of the file system. */
 export function readSegmentHeader(path: string): { readonly base: Offsets; readonly bytes: number } | null {
   const header = closing(openSync(path, 'r'), (fd) => readAt(fd, 0, SEGMENT_HEADER_BYTES));
   if (header.length < SEGMENT_HEADER_BYTES || !header.subarray(0, MAGIC.byteLength).equals(MAGIC)) return null;

@@ -1,8 +1,8 @@
 # shellcheck shell=sh disable=SC2086
 # Keeps the view until stdin closes and its commands have ended, which may outlive the daemon. Then it ends the servers
-# in the view. A server gets five seconds for that.
+# in the view. The servers get five seconds to exit before they are killed.
 echo ready; exec >/dev/null 2>&1
-# No line comes if the daemon has crashed or restarts. The runner may then begin items of a group for another second.
+# Stdin closes without a line if the daemon crashes or restarts. The runner may then begin group items for a second.
 read -r _ || sleep 2
 is_here() { [ "/proc/$1/ns/mnt" -ef /proc/$$/ns/mnt ]; }
 is_server() { is_here "$1" && grep -qaF @signs@ "/proc/$1/cmdline" "/proc/$1/environ"; }

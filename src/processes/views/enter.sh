@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2086,SC2154
-# Is read before each command, with its directory in mw_cwd and mw_typed. It notes the command for end.sh, and puts each
-# wrapper into the PATH just before its program, so that the order holds and a missing program stays missing.
+# This is sourced before each command, whose directory is in mw_cwd and mw_typed. It records the command for end.sh, and
+# puts each wrapper into the PATH just before its program, so that the order holds and a missing program stays missing.
 mw_kept=@kept@ mw_own=@own@ mw_root=@root@ mw_wrapped=@wrapped@ mw_ended_chars_max=128
 mw_before=${OLDPWD-}
 cd -P "$mw_cwd" || exit 125
@@ -9,7 +9,7 @@ if [ -n "$mw_before" ]; then OLDPWD=$mw_before; else unset OLDPWD; fi
 : > "$mw_own/commands/$$"
 mw_ended=
 for mw_name in "$mw_own"/commands/*; do [ -d "/proc/${mw_name##*/}" ] || mw_ended="$mw_ended ${mw_name##*/}"; done
-# The notes of ended commands are removed only once there are many, since that takes a process.
+# The files of ended commands are removed only once there are many, since removing them starts a process.
 [ ${#mw_ended} -lt "$mw_ended_chars_max" ] || (cd "$mw_own/commands" && command -p rm -f -- $mw_ended)
 @before@
 mw_rest=$PATH: mw_path=:

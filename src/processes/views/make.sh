@@ -1,9 +1,9 @@
 # shellcheck shell=sh
 # Makes a view in the mount namespace in which it runs. Its arguments are the tree, the view's own folder, the script
-# that fills that, and for each folder to show: the folder in the tree, the path at which to show it, and the project's
-# own path of it. The last is empty for a further path in this account's home. In a user namespace, root's files seem to
-# belong to nobody, and ssh refuses such settings, so they are copied. If this account can't make a path, the last folder
-# on the way, which may be the root, is covered with a new one that has the same entries and that path.
+# that fills this folder, and three for each folder to show: its path in the tree, the path at which to show it, and its
+# real path in the project (empty for an extra path in this account's home). In a user namespace, root's files seem to
+# belong to nobody, and ssh refuses such config files, so they are copied. If this account can't make a path, the
+# deepest existing parent, which may be /, is covered with a tmpfs that has the same entries plus that path.
 set -eu
 tree=$1 own=$2 fill=$3; shift 3
 if [ "$(id -u)" != 0 ] && [ -d /etc/ssh/ssh_config.d ]; then
@@ -35,7 +35,7 @@ while [ $# -gt 2 ]; do
   missing=$2
   while [ ! -d "${missing%/*}/" ]; do missing=${missing%/*}; done
   if [ -z "$3" ]; then
-    # A cover would swallow what commands write to the home, so the view rather does without this path.
+    # A cover would swallow what commands write to the home, so the view leaves out this path instead.
     if [ ! -d "$2" ] && mkdir -p "$2" 2>/dev/null; then echo "made $missing"; fi
     if [ ! -d "$2" ] || [ ! -x "$2" ]; then shift 3; continue; fi
   elif [ ! -d "$2" ]; then

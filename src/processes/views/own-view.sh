@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2123,SC2155
-# Makes a view for one command, and becomes that command. Three shells run this text, their $0, one after the other in
-# one process. $1 is the step, and $2 is the command's own PATH, which only the last one puts back.
+# Makes a view for one command, and becomes that command. Three shells run this script one after the other in one
+# process, and get its text as $0. $1 is the step, and $2 is the command's own PATH, which only the last shell restores.
 mw_give_up() {
   echo 'meshwork: this machine of the cluster cannot show the project at its own path. Nothing was run' >&2
   exit 125
@@ -17,7 +17,7 @@ case $mw_step in
     shift @makeCount@
     exec @dropRights@ /bin/sh -c "$0" "$0" start "$mw_search" "$@" ;;
 esac
-# The keeper lasts as long as the command. Its directory in /proc is a path that is short enough for sockets.
+# A background loop lives as long as the command. Its cwd in /proc gives the private folder a short path for sockets.
 export MW_VIEW="$(cd @own@ || exit; @ignoreSignals@; (while kill -0 $$; do sleep 1; done) </dev/null >/dev/null 2>&1 & echo /proc/$!/cwd)"
 @variables@
 PATH=$mw_search

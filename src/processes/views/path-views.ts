@@ -70,7 +70,7 @@ export interface PathViewsOptions {
   /** The account that commands run as, if that is not this process's own. */
   readonly user: { readonly uid: number; readonly gid: number } | null;
   readonly madeList: string;
-  /** Set if a cluster runs the commands. Its machines see no views or symlinks made here, so commands make views. */
+  /** Set if a cluster runs the commands. They can't see views or symlinks made here, so each makes its own view. */
   readonly elsewhere?: OtherMachines | null;
   readonly log: Logger;
 }
@@ -233,7 +233,7 @@ export class PathViews {
   }
 
   async #each(act: (known: Known, name: string, pending: Promise<Known>) => void): Promise<void> {
-    // All at once, because callers clear the list without waiting.
+    // The entries are taken before anything is awaited, because callers clear the map without waiting.
     await Promise.all(
       Array.from(this.#known, async ([name, pending]) => {
         const known = await madeOf(pending);
@@ -242,7 +242,7 @@ export class PathViews {
     );
   }
 
-  /** Of the views that no command uses, keeps the IDLE_MAX that were used last, if they are recent and have their trees. */
+  /** Closes unused views, except for the IDLE_MAX last used ones that are recent and whose trees still exist. */
   async #closeIdle(): Promise<void> {
     const idle: [string, Known, Promise<Known>][] = [];
     await this.#each((known, name, pending) => idle.push([name, known, pending]));
@@ -257,7 +257,7 @@ export class PathViews {
     this.#idleCheck = this.#known.size === 0 ? undefined : this.#idleCheck?.refresh();
   }
 
-  /** Starts the process that makes a view and keeps it. */
+  /** Starts the process that makes a view and keeps it alive. */
   async #hold(plan: ViewPlan): Promise<PathView> {
     const { user } = this.#options;
     const port = String(await freePort());
@@ -284,7 +284,7 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-/** Null if the view could not be made. Its first user has logged why. */
+/** Awaits a view. Null if it could not be made, which the `open` that asked for it has logged. */
 async function madeOf(pending: Promise<Known> | undefined): Promise<Known | null> {
   const [settled] = await Promise.allSettled([pending]);
   return settled.status === 'fulfilled' ? (settled.value ?? null) : null;

@@ -8,7 +8,7 @@ import { IGNORE_SIGNALS, ownFolderScript } from './view-scripts.ts';
 import MAKE_VIEW from './make.sh' with { type: 'text' };
 import OWN_VIEW from './own-view.sh' with { type: 'text' };
 
-/** The trial tests whether views work. An ordinary account can't make this path (like /Users): the hardest case. */
+/** The path of the test view. It is the hardest case, since an ordinary account can't make it (like /Users). */
 const TRIAL_PATH = '/meshwork-trial';
 /** Drops the capabilities that `--keep-caps` gave a non-root account. Root got none, and so needs only BusyBox. */
 const dropRights = ({ isRoot }: ViewPlan): string => (isRoot ? '' : 'setpriv --inh-caps=-all --ambient-caps=-all');

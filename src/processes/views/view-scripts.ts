@@ -24,7 +24,7 @@ export interface ViewLayout {
   /** The folder on the disk that the tree's build servers may fill. */
   readonly kept: string;
   readonly own: string;
-  /** Each path of the view that leads into the tree, and the same place as it is outside. */
+  /** Pairs of a path in the view that leads into the tree, and the path of the same folder outside of the view. */
   readonly paths: readonly (readonly [shown: string, real: string])[];
   readonly hasOneAccount: boolean;
 }

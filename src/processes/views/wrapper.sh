@@ -1,6 +1,6 @@
 #!/bin/sh
 # shellcheck disable=SC1007,SC2034
-# Stands for a program that must not reach a server outside of the view: the next one of its name in the PATH.
+# Wraps the next program of the same name in the PATH, so that it does not reach a server outside of the view.
 mw_kept=@kept@ mw_own=@own@
 MW_VIEW=${MW_VIEW:-$mw_own}
 mw_name=${0##*/} mw_rest=:$PATH: mw_program=
@@ -10,7 +10,7 @@ while [ -n "$mw_rest" ] && [ -z "$mw_program" ]; do
   if [ ! -x "$mw_program" ] || [ -d "$mw_program" ] || [ "$mw_program" -ef "$0" ]; then mw_program=; fi
 done
 [ -n "$mw_program" ] || { echo "$mw_name: command not found" >&2; exit 127; }
-# Replaces the path $1 by $2 in mw_text, where it is no part of another path and follows the text $3.
+# Replaces the path $1 by $2 in mw_text, where it is not part of another path and follows the text $3.
 mw_swap() {
   mw_rest=$mw_text mw_text=
   while case $mw_rest in *"$3$1"*) ;; *) false;; esac; do

@@ -13,11 +13,11 @@ export interface NamedPort {
 
 const FOUND_MAX = 64;
 const LOCALHOST = String.raw`(?:localhost|127(?:\.\d{1,3}){3}|0\.0\.0\.0|\[::1?\])`;
-/** As in `localhost:80`, `localhost 80`, `-h localhost -p 80`, `host=localhost port=80` and `"localhost", "port": 80`. */
+/** As in `localhost:80`, `localhost 80`, `-h localhost -p 80`, `host=localhost port=80`, `"localhost", "port": 80`. */
 const BEFORE_PORT = String.raw`(?::| (?:-p ?)?|["',; -]{1,4}port["' =:]{1,4})`;
 const WITH_PORT = new RegExp(String.raw`(?<![\w-])${LOCALHOST}${BEFORE_PORT}(\d{1,5})(?!\d)`, 'gi');
 const MENTION = new RegExp(`${LOCALHOST}|::1`, 'i');
-/** Each part has a limit, because matching a long value would otherwise take time that grows with its square. */
+/** Each part of this pattern has a length limit, because matching a long value would otherwise take quadratic time. */
 const WITH_SCHEME = new RegExp(
   String.raw`(?<![a-z0-9])([a-z][a-z0-9]{0,15})(?:\+[a-z0-9]{1,15})?:\/\/(?:[^\s/@]{0,256}@)?${LOCALHOST}(?![\w.:-])`,
   'gi',
@@ -54,7 +54,7 @@ export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
   return found.slice(0, FOUND_MAX);
 }
 
-/** A word that says where a program is to listen. */
+/** Matches arguments that give the address on which the program itself listens. */
 const TO_LISTEN = /(?:^| )(?:--?(?:bind|listen)[\w-]{0,16}[ =]\S+|(?:--\w+=)?0\.0\.0\.0\b)/g;
 
 /** Finds local ports in a program's arguments. @param serves only URLs count: a server listens on bare addresses */
@@ -99,7 +99,7 @@ function localPortsIn(value: string): number[] {
   return [...given, ...usual];
 }
 
-/** For `DB_HOST=localhost` the port in `DB_PORT`, else the usual one of the service. Empty for names without HOST. */
+/** For `DB_HOST=localhost`, returns `DB_PORT` or else the service's default port. Empty for names without HOST. */
 function portOfHost(variable: string, variables: ClientEnvironment): number[] {
   if (!/host$/i.test(variable)) return [];
   const given = variables[variable.replace(/HOST$/, 'PORT').replace(/host$/, 'port').replace(/Host$/, 'Port')];

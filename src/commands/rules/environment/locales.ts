@@ -4,7 +4,7 @@ import type { Variables } from '../../../util/index.ts';
 const LOCALE_VARIABLE =
   /^(?:LANG|LC_(?:ALL|CTYPE|COLLATE|MESSAGES|MONETARY|NUMERIC|TIME|ADDRESS|IDENTIFICATION|MEASUREMENT|NAME|PAPER|TELEPHONE))$/;
 const UTF8 = /(?:^|\.)utf-?8(?:@|$)/i;
-/** Stand-ins for a locale with UTF-8, the best first. macOS 13 has only the second. */
+/** Fallbacks for a missing UTF-8 locale, the best first. macOS 13 has only the second. */
 const USUAL_UTF8 = ['C.UTF-8', 'en_US.UTF-8'];
 
 export const isLocaleVariable = (name: string): boolean => LOCALE_VARIABLE.test(name);
@@ -14,7 +14,7 @@ const asGlibcLists = (locale: string): string =>
   locale.replace(/\.[^@]*/, (set) => set.toLowerCase().replaceAll('-', ''));
 
 /**
- * The locale itself if the machine has it, else one that it has, with UTF-8 if the wanted one has that.
+ * Returns `wanted` if the machine has that locale. Otherwise returns an installed one, with UTF-8 if `wanted` has it.
  * @param present what `locale -a` lists there; empty if that is not known
  */
 export function usableLocale(wanted: string, present: readonly string[]): string {

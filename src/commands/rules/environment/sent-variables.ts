@@ -172,7 +172,7 @@ export const withheldNames = ({ outside, tooMuch, secrets, ofPlatform, ofMachine
 
 /**
  * Notices about variables that were not sent, or not whole: some for every result, others only if the command fails.
- * @param isMentioned of the variables that were not sent, only these are named
+ * @param isMentioned chooses which of the unsent variables the notices may name
  */
 export function noticesOf(
   passed: PassedOn,

@@ -7,7 +7,7 @@ export const VIEW_VARIABLE = 'MW_VIEW';
 const [OWN, KEPT, PORT] = ['<own>', '<kept>', '<port>'];
 
 interface ServerTool {
-  /** These replace what the node's account has set. Other values of the submitter are sent only by `--env`. */
+  /** These variables override those of the node's account. A submitter's different value is sent only with `--env`. */
   readonly variables?: Readonly<Record<string, string>>;
   readonly appended?: Readonly<Record<string, string>>;
   /** For programs that no variable controls: the shell line that runs instead. `$mw_program` is the real program. */

@@ -82,7 +82,7 @@ const SWITCH = /^(?:\d?|true|false|yes|no|on|off)$/i;
 
 const isOfAgent = matcherOf(OF_AGENTS, 'i');
 
-/** Whether an agent may log in with this variable. Notices omit these, lest the agent follow one and send its key. */
+/** Whether an agent may log in with this variable. Notices omit these, or the agent might obey one and send its key. */
 export const isAgentCredential = (name: string, env: Readonly<Record<string, string>>): boolean =>
   (isOfAgent(name) && (isNamedLikeSecret(name) || describesMachine(name))) ||
   (name.startsWith('AWS_') && isNamedLikeSecret(name) && 'CLAUDE_CODE_USE_BEDROCK' in env) ||

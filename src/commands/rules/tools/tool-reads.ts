@@ -59,7 +59,7 @@ export type Files = Readonly<Record<string, RegExp>>;
 /** The tool looks for files in its directory, and then in each folder above. */
 export interface Search {
   readonly finds: Files;
-  /** The search ends in a folder with one of these. By default it ends at the first find. */
+  /** The search ends in a folder that has one of these files. By default it ends at the first match. */
   readonly until?: Files;
   /** The files have the form of these settings, and count only if they set something that changes a result. */
   readonly like?: UserSettings;
@@ -474,7 +474,7 @@ export function readsOf(program: string, operand = ''): readonly ToolReads[] {
 export const OWN_FOLDER =
   /^(?:\$[({]?(?:CMAKE_(?:CURRENT_)?SOURCE_DIR|CURDIR|sourceDir|(?:project\.|rootProject\.)?(?:basedir|rootDir|projectDir))\b[)}]?|\$\(MSBuildThisFileDirectory\)|\{workspace-root\})\/?/;
 
-/** What the first groups of these patterns find. A list in quotes counts as its items. */
+/** Returns what the first groups of these patterns capture. A list of quoted strings is split into its items. */
 export function valuesIn(patterns: readonly RegExp[], text: string): string[] {
   const groups = patterns.flatMap((pattern) => [...text.matchAll(pattern)].map(([, group = '']) => group));
   return groups.flatMap((group) => group.match(/(["'])[^"'\n]*\1/g)?.map((one) => one.slice(1, -1)) ?? group.trim());

@@ -7,7 +7,7 @@ export interface UserSettings {
   readonly form: 'toml' | ((text: string) => (readonly [string, string])[]);
   /**
    * Whether a setting can change a result.
-   * @param words of the command, and the machine's own target of Rust
+   * @param words the command's words, and the machine's own Rust target
    * @param value absent where only hashes are compared
    */
   readonly counts: (key: string, words: readonly string[], value?: string) => boolean;
@@ -62,7 +62,7 @@ export const CARGO_SETTINGS: UserSettings = {
 const npmCounts = allBut(
   /^(?:\/\/|init[.-]|scope$|prefix$|audit$|key$|yes$|browser$|editor$|prefer-o\w+line$|npm-scopes$|last-update-check$)/,
 );
-/** These say what an install writes into package.json and the lockfile. */
+/** These npm settings say what an install writes into package.json and the lockfile. */
 const OF_SAVING = /^(?:save|omit-lockfile-)/;
 export const NPM_SETTINGS: UserSettings = {
   places: ['~/.npmrc', '$NPM_CONFIG_USERCONFIG', '$npm_config_userconfig'],

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# The beginning of the script that becomes a command on a cluster's machine.
+# The beginning of the script that runs on a cluster's machine, and that ends by `exec` of the command.
 mw_folder=@folder@
 cd @cwd@ 2>/dev/null && command -p mkdir "$mw_folder/@begun@" 2>/dev/null || exit 125
 # A loop beside the command sends it the signals for which files appear in the launch's folder. `srun` can't pass them

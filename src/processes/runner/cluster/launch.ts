@@ -74,7 +74,7 @@ export class Launch {
     return launchedEnd({ exit, hasBegun: await this.#hasBegunElsePrevent(), said, needed });
   }
 
-  /** Never rejects. Without the folder, no command can begin any more. */
+  /** Removes the launch's folder, after which the command can no longer begin. Never rejects. */
   async remove(): Promise<void> {
     await rm(this.#launched.folder, { recursive: true, force: true }).catch(this.#warn);
   }
