@@ -28,7 +28,7 @@ const CUT_OFF: readonly string[] = ['ECONNRESET', 'EPIPE'];
 /** How a daemon of an older release refuses an unknown method or option: these are zod's error messages. */
 const UNKNOWN = /^(method: Invalid discriminator value|Unrecognized keys?: )/;
 
-/** The connection of the CLI and the MCP server to the daemon. Jobs and followed logs survive a restart of it. */
+/** Connects the CLI and the MCP server to the daemon. Jobs and followed logs survive a restart of the daemon. */
 export class ApiClient {
   readonly #open: () => Promise<ApiConnection>;
   #connection: ApiConnection;

@@ -99,7 +99,7 @@ export class ApiConnection {
     });
   }
 
-  /** Closes it for good: ApiClient opens no other one. */
+  /** Closes the connection for good: ApiClient does not reconnect. */
   close(): void {
     this.mayComeBack = false;
     this.#channel.close('closed by this side');

@@ -28,7 +28,7 @@ const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 25;
 const START_REPORT_BYTES_MAX = 8192;
 
-/** Checks home (made if missing) and settings as a new daemon will, so `restart` stops none that it can't replace. */
+/** Makes and checks the home and checks the settings, so that `restart` stops no daemon that it can't replace. */
 export async function checkSettings(home: Home, flags: ConfigFlags): Promise<void> {
   const { loadConfig } = await import('../settings/load-config.ts');
   try {
@@ -111,11 +111,11 @@ interface Starting {
 }
 
 export async function installedService(home: Home): Promise<SystemService | null> {
-  // Imported only when needed, since most commands don't.
+  // This module is imported only here, since most commands don't need it.
   return existsSync(home.service) ? new (await import('./system-service.ts')).SystemService(home) : null;
 }
 
-/** Starts the daemon through the installed service, which stores new flags; without a usable service, detached. */
+/** Starts the daemon through the installed service, which stores new flags, or detached if no service is usable. */
 async function start(home: Home, options: LaunchOptions): Promise<Starting> {
   const service = await installedService(home);
   if (service === null) return startDetached(home, options);

@@ -92,7 +92,7 @@ export class JobSession {
     (name === 'stdout' ? this.#stdout : this.#stderr).drop();
   }
 
-  /** What was read of stdin if the job got none of it, such as one that was refused; null if the job got some. */
+  /** The bytes read from stdin if the job consumed none of them, as after a refusal; null if it consumed some. */
   unusedInput(): readonly Uint8Array[] | null {
     return this.#stdin === null ? [] : this.#stdin.unused;
   }

@@ -101,7 +101,7 @@ export function agentSessionOf(env: NodeJS.ProcessEnv): string | null {
   return null;
 }
 
-/** The locks of a command, with those that its project gives it; undefined if it has none. */
+/** A command's locks, including those from its project's settings; undefined if it has none. */
 export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {
   // The daemon refuses this if it is too old or the project's settings are wrong. The job itself reports that later.
   return ((await api.call('classify', { spec }).catch(nullIfRefused)) ?? spec).locks?.slice();

@@ -29,7 +29,7 @@ export interface LogsIo {
 export const gapText = (stream: LogStream, from: number, to: number): string =>
   `bytes ${from} to ${to} of ${stream === 'merged' ? 'the output' : stream} were dropped: the job wrote more than is kept (jobs.output_max_bytes), or the disk of its node was full`;
 
-/** Reads what a log has, across gaps. With `follow`, reads on until the job ends, also over lost links and reruns. */
+/** Reads a log, and skips its gaps. With `follow`, reads on until the job ends, also over lost links and reruns. */
 export async function readLogs(link: DaemonLink, request: LogsRequest, io: LogsIo): Promise<ApiResults['logs']> {
   let { job, offset } = request;
   let attempt: number | null = null;

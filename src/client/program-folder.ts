@@ -17,13 +17,13 @@ type PackedFile = readonly [path: string, isExecutable: boolean, base64: string]
 export const manifestOf = (root: string) =>
   JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string; files?: readonly string[] };
 
-/** Where an upgrade works. It lies beside the package, so that a rename puts the new one in place; npm skips such names. */
+/** An upgrade's folder lies beside the package, so that a rename installs the new one. npm ignores dot folders. */
 export function upgradePlaces(root: string): Readonly<Record<'folder' | 'lock' | 'fresh' | 'old', string>> {
   const folder = join(dirname(root), `.${basename(root)}.upgrade`);
   return { folder, lock: join(folder, 'lock'), fresh: join(folder, 'new'), old: join(folder, 'old') };
 }
 
-/** Several nodes may run from one package, so the lock lies with it. @throws MeshError `refused` if it is held */
+/** Locks the package, not the home, since several nodes may share it. @throws MeshError `refused` if it is locked */
 export function lockForUpgrade(root: string): Promise<Lock> {
   const { folder, lock } = upgradePlaces(root);
   mkdirSync(folder, { recursive: true });
@@ -44,7 +44,7 @@ function filesAt(root: string, path: string): PackedFile[] {
 
 export const sha256Of = (bytes: string | Buffer): string => createHash('sha256').update(bytes).digest('hex');
 
-/** The same for all copies of one build. Modes don't count, since npm changes them. */
+/** A hash that is the same for all copies of one build. File modes are left out, since npm changes them. */
 export const buildHashOf = (root: string): string =>
   sha256Of(JSON.stringify(filesAt(root, 'dist').map(([path, , content]) => [path, content])));
 
@@ -52,7 +52,7 @@ export const buildHashOf = (root: string): string =>
 export const packProgram = (root: string): Buffer =>
   gzipSync(JSON.stringify(['package.json', ...(manifestOf(root).files ?? [])].flatMap((path) => filesAt(root, path))));
 
-/** Writes the files through to the disk, so that a power cut after the rename finds them whole. */
+/** Unpacks a package and flushes each file, so that the files survive a power cut after the folder is renamed. */
 export function unpackProgram(packed: Buffer, to: string): void {
   const files = JSON.parse(gunzipSync(packed, { maxOutputLength: PACKAGE_BYTES_MAX }).toString()) as PackedFile[];
   for (const [path, isExecutable, content] of files) {
@@ -77,7 +77,7 @@ export function whyIrreplaceable(root: string): string | null {
   return `runs from ${root}, which is another account's or cannot be written. ${remedy}`;
 }
 
-/** Identifies a build, even if its version is not new. `hash` is of dist/cli.js, which names all other files by content. */
+/** Tells builds of one version apart. `hash` is that of dist/cli.js, which contains the hashes of all other files. */
 export interface Build {
   readonly version: string;
   readonly hash: string;
@@ -89,7 +89,7 @@ export const buildOf = (program: string): Build => ({
   hash: sha256Of(readFileSync(program)),
 });
 
-/** Copies the package at `root`, which has all that it needs on every platform. @param to a folder, made if missing */
+/** Copies the package at `root`, which is self-contained on every platform. @param to a folder, made if missing */
 export function copyPackage(root: string, to: string): void {
   for (const name of ['package.json', ...(manifestOf(root).files ?? [])]) {
     mkdirSync(dirname(join(to, name)), { recursive: true });

@@ -4,7 +4,7 @@ import { silentLogger } from '../util/index.ts';
 import type { Home } from '../settings/home-paths.ts';
 import { ProjectRegistry, TreeJobs } from '../sync/index.ts';
 
-/** Reads the projects that a node has sent, and its jobs whose changes are not all here. It needs no daemon. */
+/** Reads, without a daemon, the projects that a node has sent and its jobs whose changes have not all come back. */
 export function projectRecords({ workspaces }: Home) {
   const folder = join(workspaces, 'jobs');
   const jobs = existsSync(folder) ? new TreeJobs(folder, silentLogger).all : [];

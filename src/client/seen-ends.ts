@@ -20,7 +20,7 @@ export class SeenEnds {
     this.#session = encodeURIComponent(session);
   }
 
-  /** Marks a job's end as seen. @returns false if it already was, or can't be: reporting it would then repeat */
+  /** Marks a job's end as seen. @returns false if it was marked before or can't be marked, so a report may repeat */
   mark(job: string): boolean {
     ifThere(() => mkdirSync(this.#folder, { mode: 0o700 }), NOT_MADE);
     return ifThere(() => writeFileSync(this.#fileOf(job), '', { flag: 'wx' }), NOT_MADE) !== null;

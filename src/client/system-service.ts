@@ -50,7 +50,7 @@ const sumOf = (text: string): string => createHash('sha256').update(text).digest
 const serviceNameOf = (home: Home): string =>
   isUsualHome(home) ? 'meshwork' : `meshwork-${sumOf(home.path).slice(0, HASH_CHARS)}`;
 
-/** The PATH of a daemon that starts with the machine, made from that of a shell. */
+/** Turns a shell's PATH into one for a daemon that starts with the machine. */
 export function lastingSearchPath(path: string): string {
   const node = lastingPath(process.execPath);
   const given = path.split(delimiter).filter((folder) => !PASSING_FOLDER.test(folder) && !isShimFolder(folder));
@@ -71,13 +71,13 @@ function readRecord(home: Home): ServiceRecord | null {
 
 /** Installs, starts and removes the systemd or launchd service of this node's daemon. */
 export class SystemService {
-  /** systemd or launchd, as far as it concerns this service. */
+  /** Controls this service through systemd or launchd. */
   readonly host: ServiceHost;
   readonly scope: ServiceScope;
   readonly #home: Home;
   #record: ServiceRecord | null;
 
-  /** @param scope used if no service is installed yet @throws MeshError `io` if the record of one is damaged */
+  /** @param scope used if no service is installed yet @throws MeshError `io` if service.json is damaged */
   constructor(home: Home, scope: ServiceScope = 'user') {
     const record = readRecord(home);
     const Host = system.serviceManager === 'launchd' ? Launchd : Systemd;

@@ -1,11 +1,11 @@
 // How is a node joined together?
 //
 // This file starts and ends the daemon: it takes the lock of MESHWORK_HOME, reads the settings, opens the logs, and
-// waits for a signal or for `down`. `local-node.ts` then builds the parts of the node, which are the mesh, the origin and
-// executor of jobs, the runner and the ports, and gives each its neighbours. `local-projects.ts` does the same for
-// project files, and `sync-worker.ts` for the thread that moves them.
-// `control/` serves the socket through which the CLI, the MCP server and the page use the node. `doctor/` has the checks
-// of `meshwork doctor`; most of them run in the client's process, so that they work without a daemon.
+// waits for a signal or for `down`. `node-parts.ts` builds and connects the parts of the node: the mesh, the origin and
+// executor of jobs, the runner and the ports. `local-projects.ts` does the same for project files, and `sync-worker.ts`
+// for the thread that moves them. `local-node.ts` starts and stops the parts, and answers the requests of clients.
+// `control/` serves the socket through which the CLI, the MCP server and the page use the node. `doctor/` has the
+// checks of `meshwork doctor`; most of them run in the client's process, so that they work without a daemon.
 // No rule about jobs, files or trust belongs in this folder.
 
 import { randomBytes, randomInt } from 'node:crypto';
@@ -33,7 +33,7 @@ import { acquireLock } from '../settings/daemon-lock.ts';
 import type { NodeSetup } from './node-parts.ts';
 
 export interface DaemonFlags extends ConfigFlags {
-  /** Started by `up`, which learns from stderr why a start failed. */
+  /** True if `up` started the daemon in the background. `up` then reads from stderr why a start failed. */
   readonly detached: boolean;
 }
 

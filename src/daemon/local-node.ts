@@ -24,7 +24,7 @@ import { programHash } from '../platform/program-hash.ts';
 const COLLECT_MS_MAX = 8000;
 const TIDY_MS_MAX = 3000;
 
-/** Why a daemon ends. `comesBack`: another one takes over its runner and its jobs. */
+/** Why a daemon ends. `comesBack` is true if another daemon takes over its runner and its jobs. */
 export interface Ending {
   readonly why: string;
   readonly comesBack: boolean;
@@ -244,7 +244,7 @@ export class LocalNode {
 /** The hash is taken when the daemon starts, because an upgrade may replace the program later. */
 const program = programHash();
 
-/** What this node knows of itself and its peers, for `doctor`. Null in `own_paths` or `runner` means no trouble. */
+/** What this node knows of itself and its peers, for `doctor`. Null in `own_paths` or `runner` means no problem. */
 function findingsOf(parts: NodeParts): DoctorReport {
   const { name: ownName, config, login, audit, views, executorJobs } = parts;
   const [mesh, self] = [parts.mesh(), parts.self()];

@@ -237,7 +237,7 @@ export class LocalProjects implements ProjectSync {
     if (this.sessions.isIdle && executorJobs.runningJobs.length === 0) await views.tidy();
   }
 
-  /** Deletes project files that are too old or exceed their quota. If no job came lately, also the folders of `PathViews`. */
+  /** Deletes project files that are too old or over quota, and the folders of `PathViews` if no job came lately. */
   async #sweep(): Promise<void> {
     const { files, log, config, home } = this.#options;
     const shelfDays = config.jobs.keep_days;

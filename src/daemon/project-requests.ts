@@ -270,7 +270,7 @@ export class ProjectRequests {
     return [...names].toSorted().map((name) => ({ name, decision: decided[name] ?? null }));
   }
 
-  /** Which secrets of the project would be sent or not if these decisions held. */
+  /** Scans the project to find out which of its secrets would be sent or withheld under these decisions. */
   async #scanSecrets(project: Project, decided: ReadonlyMap<string, SecretDecision>) {
     const request = this.#options.projects.service.scanRequest(project, await settingsOf(project));
     const scan = { ...request, secrets: Object.fromEntries(decided) };

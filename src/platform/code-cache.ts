@@ -12,7 +12,7 @@ const SAVE_AFTER_MS = 2000;
 /** A file begins with a checksum, since V8 does not check the code and may crash on it if it is damaged. */
 const CHECKSUM_BYTES = 4;
 
-/** A program runs all the same without its cache, so a full or read-only disk is no error here. */
+/** Ignores any error of the cache, such as a full or read-only disk: the program also runs without it. */
 function orNull<T>(useCache: () => T): T | null {
   try {
     return useCache();

@@ -21,7 +21,7 @@ export function isSettled(stat: Pick<Stats, 'mtimeMs' | 'ctimeMs'>, startedMs: n
 
 /**
  * Waits until new files get a time that is not before `momentMs`, which may come from another node's clock, but at most
- * CLOCKS_APART_MS. @param probe path of a temporary file, by which it reads the disk's clock
+ * CLOCKS_APART_MS. @param probe path of a temporary file that is written to read the disk's clock
  */
 export async function waitForDiskClock(momentMs: number, probe: string): Promise<void> {
   const beganMs = Date.now();

@@ -45,7 +45,7 @@ export class MachineLoop {
   #draining = false;
   #timer: NodeJS.Timeout | undefined;
   #timerAtMs = Infinity;
-  /** Until then no deadline counts as passed, see CATCH_UP_MS. */
+  /** No deadline counts as passed before this time, see CATCH_UP_MS. */
   #catchUpUntilMs = Number.NEGATIVE_INFINITY;
   #stopped = false;
   readonly #onFault: (error: unknown) => void;
@@ -57,7 +57,7 @@ export class MachineLoop {
 
   /** Adds a state machine. @param timerInput the input that the machine gets when its deadline is reached */
   add<I, E>(machine: Machine<I, E>, timerInput: NoInfer<I>, carryOut: (effect: E) => void): RunningMachine<I> {
-    // After a fault the machine's timer is off until then. Otherwise a deadline that stays due would loop.
+    // After a fault, the machine's timer is off until this time. Otherwise a deadline that stays due would loop.
     let restUntilMs = 0;
     const post = (input: I): void =>
       this.#runInTurn(() => {
@@ -106,7 +106,7 @@ export class MachineLoop {
     this.#timer = setTimeout(() => this.#onTimeout(now + waitMs), waitMs);
   }
 
-  /** Runs each machine whose deadline has passed. After a standstill, messages that came meanwhile go first. */
+  /** Runs each machine whose deadline has passed. After a stall, messages that came meanwhile go first. */
   #onTimeout(dueMs: number): void {
     this.#timerAtMs = Infinity;
     const now = nowMs();

@@ -27,7 +27,7 @@ export class Pending<Key, Answer, About = null> {
     return [...this.#open].map(([key, { about }]) => [key, about]);
   }
 
-  /** Registers a request with a callback. Unlike the promise of `wait`, it runs before the next message is read. */
+  /** Registers a request. Unlike the promise of `wait`, its callback runs before the next message is read. */
   add(key: Key, about: About, resolve: (answer: Answer) => void): void {
     this.#open.set(key, { about, resolve });
   }

@@ -15,10 +15,7 @@ interface ReplaceOptions {
 
 export const temporaryOf = (path: string): string => `${path}.tmp`;
 
-/**
- * Replaces a file, which only its owner may read. If this process dies or the disk is full, the file is the old or the
- * new one, never a part.
- */
+/** Replaces a file atomically, even if this process dies or the disk is full. Only the owner may read the new file. */
 export function replaceFile(path: string, content: Content, { flush = false }: ReplaceOptions = {}): void {
   writeTemporary(path, content, { flush });
   try {

@@ -17,9 +17,9 @@ export interface Program {
   readonly cwd?: string;
   readonly timeoutMs: number;
   readonly outputBytesMax?: number;
-  /** A person or a job waits for the program, so it does not yield to jobs. */
+  /** True if a person or a job waits for the program, so that its priority is not lowered. */
   readonly isUrgent?: boolean;
-  /** Ends the program as if its time were over. */
+  /** Aborting this signal ends the program as a timeout does. */
   readonly signal?: AbortSignal;
   readonly user?: { readonly uid: number; readonly gid: number } | null | undefined;
 }

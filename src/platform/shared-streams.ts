@@ -29,7 +29,7 @@ export function keepFlagsOfSharedStreams(mayWait: boolean): void {
       return Object.assign(fd === 0 ? inputOf(fd) : outputOf(fd, mayWait && fd === 2), { fd });
     };
     let stream: Readable | Writable | undefined;
-    // Without a listener, an error of writing would end the process. The writer gets it as well.
+    // Without a listener, a write error would end the process. The caller of `write` still gets the error.
     const get = (): unknown => (stream ??= fd === 0 ? open() : open().on('error', () => undefined));
     Object.defineProperty(process, name, { ...ofNode, get });
   }
@@ -60,7 +60,7 @@ function flagsOf(fd: number): number {
   return octal === undefined ? fs.constants.O_RDWR : Number.parseInt(octal, 8);
 }
 
-/** Null if the call fails with an error of the system. */
+/** Returns null if the call fails with a system error. */
 function orNull<T>(ask: () => T): T | null {
   try {
     return ask();

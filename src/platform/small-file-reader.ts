@@ -4,7 +4,7 @@ import { MIB, RecentMap } from '../util/index.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { userFiles } from './user-files.ts';
 
-/** Only so much of a file is read. Real manifests and settings have a few kilobytes. */
+/** At most this much of a file is read. Real manifests and settings have a few kilobytes. */
 const FILE_BYTES_MAX = MIB;
 const KEPT_CHARS_MAX = 64 * 1024;
 const FILES_KEPT_MAX = 512;

@@ -1,5 +1,5 @@
 // How the daemon and the runner touch paths that a user or a peer names. A call on such a path may never return: macOS
-// holds it until somebody answers a dialog, and a dead network mount for good. So none is made on the main thread.
+// blocks it until somebody answers a dialog, and a dead network mount for ever. So none is made on the main thread.
 // Node.js has a pool of four threads, which journals need too, so these calls use at most IN_POOL_MAX. While those
 // hang, further calls go to a spare process with many threads, so that other folders can still be used.
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -164,9 +164,9 @@ class CallDispatcher {
 const lanes = new CallDispatcher();
 /** Calls on one path run one at a time, so that all jobs in a hanging folder block only one thread. */
 const queue = new KeyedQueue();
-/** When the call on each path began that is under way, in monotonic ms. The oldest comes first. */
+/** For each path, when its running call began, in monotonic ms. The oldest comes first. */
 const underWay = new Map<string, number>();
-/** When the newest call was asked for, of each path that has open calls. */
+/** For each path with open calls, when the newest one was requested. */
 const lastAsked = new Map<string, number>();
 let openCount = 0;
 
@@ -220,7 +220,7 @@ export async function whenAnswering(folder: string): Promise<void> {
   await whenThere(userFiles.readStart(folder, 0), UNREADABLE);
 }
 
-/** A job says that it waits for a path once a call on that has taken this long. */
+/** A job reports that it waits for a path once a call on that path has taken this long. */
 const TELL_AFTER_MS = 2000;
 /** A call must also be found waiting in this many checks in a row, since a stall of this process adds to its age. */
 const BLOCKED_CHECKS = 8;
@@ -281,7 +281,7 @@ export async function tellIfBlocked<T>(
   }
 }
 
-/** Since when each thread of this process has been at work that may block, in monotonic ms. */
+/** When each piece of work began that occupies a thread of this process and may block, in monotonic ms. */
 const heldThreads = new Map<Promise<unknown>, number>();
 
 /** Awaits work that occupies a thread of this process, and registers it meanwhile for `dieIfBlocked`. */

@@ -24,7 +24,7 @@ export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
   /** Whether several short items may be sent as one job (a group). They can't be left in the background then. */
   readonly groups?: boolean;
   readonly halt?: Halt | null;
-  /** Called when `halt` is reached while jobs are running or left. */
+  /** Called when `halt` is reached while jobs are still running or have not been started. */
   readonly onHalt?: (failed: number, finished: number) => void;
   /** Called for each job as it ends, in any order. If it throws, the batch ends. */
   readonly onEnd?: (job: Job<T, O>, run: RunReport) => void;
@@ -233,7 +233,7 @@ export class Batch<T, O extends JobOutput> {
     }
   }
 
-  /** When no job waits for a slot any more, copies idempotent jobs that take far longer than expected to other nodes. */
+  /** Once no job waits for a slot, copies idempotent jobs that take far longer than expected to other nodes. */
   #copyStragglers(): void {
     const running = [...this.#running];
     if (this.#isStopped || !this.#readAll || this.unstarted > 0 || running.some(({ isWaiting }) => isWaiting)) return;

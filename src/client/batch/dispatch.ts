@@ -31,7 +31,7 @@ export interface DispatchPlan {
 }
 
 interface Item extends GroupMember {
-  /** Its place in the order in which the items were submitted. */
+  /** The item's position in the order of submission. */
   readonly place: number;
   readonly estimateMs: number;
   spec: JobSpec;
@@ -43,7 +43,7 @@ interface Item extends GroupMember {
 }
 
 interface SentJob {
-  /** Whether the job is a group. It is reset if the group's last item proves slow. */
+  /** Whether the job is a group. It becomes false if the group's last item turns out to be slow. */
   isGroup: boolean;
   /** A job holds a slot while it is `starting` or `running`, and none while its changes come home. */
   stage: 'waiting' | 'starting' | 'running' | 'returning';
@@ -129,7 +129,7 @@ export class Dispatch {
     return [...this.#jobs.values()].filter(isMeant).length;
   }
 
-  /** How many of the first items in the line go into the next job. */
+  /** How many items from the front of the queue go into the next job. */
   #nextCount(): number {
     let chars = 0;
     const wanted = this.#line.slice(0, this.#sizes.next(this.#line.length));
@@ -213,7 +213,7 @@ export class Dispatch {
     }
   }
 
-  /** Puts items that a group has not begun back in the line. @param wasInVain the group has run nothing */
+  /** Puts the items that a group has not begun back in the queue. */
   #takeBack(items: readonly Item[], wasInVain: boolean): void {
     for (const item of items) {
       item.job = null;

@@ -14,7 +14,7 @@ export interface WorkLeft {
   readonly running: readonly { readonly ranMs: number; readonly estimateMs: number | null }[];
 }
 
-/** Estimates how long a batch still takes, by its finished jobs and what the history had said of them. */
+/** Estimates a batch's remaining time from its finished jobs: their real durations and the history's estimates. */
 export class Durations {
   #count = 0;
   #sumMs = 0;

@@ -23,7 +23,7 @@ class OutputSplitter {
     return this.#pending?.[index] === 0;
   }
 
-  /** Sets the items' byte counts; only the first call does. Buffered bytes are passed on without back pressure. */
+  /** Sets the items' byte counts, at the first call only. Buffered bytes are passed on without back pressure. */
   setSizes(sizes: readonly number[]): void {
     this.#pending ??= [...sizes];
     for (const bytes of this.#kept.splice(0)) void this.take(bytes);
@@ -81,7 +81,7 @@ export class GroupFollower<M extends GroupMember> {
     return this.#members;
   }
 
-  /** The member that receives the group's state events: the first, or once that is known, the last that has begun. */
+  /** The member that gets the group's state events: the first one until `isKnown`, then the last that has begun. */
   get current(): M | undefined {
     return this.isKnown ? this.#members.at(-1) : this.#members[0];
   }

@@ -10,7 +10,7 @@ export interface Halt {
   readonly unit: 'jobs' | 'percent';
 }
 
-/** A percentage counts only once this many jobs have finished: earlier it says nothing. */
+/** A percentage counts only once this many jobs have finished, since a share of fewer jobs means little. */
 const PERCENT_FINISHED_MIN = 3;
 
 /** Reads `now,fail=1`, `soon,fail=3`, `soon,fail=10%`, or `never`, which gives null. */

@@ -17,7 +17,7 @@ const TAKEN_MAX = 1024;
  */
 export class WaitingItems<T> {
   readonly #inOrder = new Map<number, Waiting<T>>();
-  /** Sorted only when needed, the longest last. Jobs that `takeFirst` took may still be in it. */
+  /** Sorted only when needed, the longest last. Items that `takeFirst` took may still be in it. */
   #byLength: Waiting<T>[] = [];
   #isSorted = true;
   #knownS = 0;

@@ -1,14 +1,12 @@
-/** Tracks the nodes of a split run: what each is doing, and how fast it has turned out to be. */
+/**
+ * Tracks the nodes of a split run, and decides which units go into the next part. A cost is the time that a unit adds
+ * to a run on the first node, which is this one if it takes part. A speed is relative to that node.
+ */
 import { MS_PER_SECOND } from '../../util/index.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
 import type { Started } from './part-jobs.ts';
 import type { Runner, Unit } from './runner.ts';
 import type { SuiteHistory } from './suite-history.ts';
-
-/**
- * Decides which units go into the next part. A cost is the time that a unit adds to a run on the first node, which is
- * this one if it takes part. A speed is relative to that node.
- */
 
 /** A node's first part is this fraction of its planned work, so a node at half its speed still ends in time. */
 const FIRST_SHARE = 2 / 3;
@@ -36,7 +34,7 @@ interface Lane {
 const costOf = (pieces: readonly Piece[]): number => pieces.reduce((sum, { costMs }) => sum + costMs, 0);
 export const unitsOf = (pieces: readonly Piece[]): Unit[] => pieces.flatMap(({ units }) => units);
 
-/** What failed last time comes first, then the longest. */
+/** Sorts the pieces that failed last time first, and otherwise the longest first. */
 export const inOrder = (pieces: readonly Piece[]): Piece[] =>
   pieces.toSorted((a, b) => Number(b.hasFailed) - Number(a.hasFailed) || b.costMs - a.costMs);
 
@@ -93,8 +91,8 @@ function takeWhile(pieces: readonly Piece[], bound: number, sizeOf: (piece: Piec
 }
 
 /**
- * Shares the time of a part's work out among its units. Runners leave the loading of a unit out of its time, so what
- * they do not account for is shared evenly. If units ran at once, their times shrink alike.
+ * Divides a part's work time among its units. Test runners don't count the time to load a unit, so unreported time is
+ * divided evenly. If units ran in parallel, all their times are scaled down by the same factor.
  */
 function sharesOfTime(reportedMs: readonly number[], workMs: number, width: number): number[] {
   const sum = reportedMs.reduce((all, ms) => all + ms, 0);
@@ -102,9 +100,9 @@ function sharesOfTime(reportedMs: readonly number[], workMs: number, width: numb
   return reportedMs.map((ms) => ((ms + extraMs) * workMs) / (sum + extraMs * reportedMs.length));
 }
 
-/** A part that is overdue is taken to need this share of its delay again. */
+/** An overdue part is assumed to need this fraction of its delay so far to finish. */
 const OVERDUE_SHARE = 0.5;
-/** However long a start was thought to take, this share of a part's time counts as work. */
+/** At least this fraction of a part's time counts as work, however long the runner's start is estimated to take. */
 const WORK_SHARE_MIN = 0.2;
 /** While costs are only guessed, a node must have run this many units before its measured speed is trusted. */
 const TELLING_UNITS_MIN = 8;
@@ -123,7 +121,7 @@ export interface Node {
   readonly width: number;
   /** The node's expected speed, from earlier runs or else from its cores. */
   readonly expected: number;
-  /** When it should have the project's files and a free slot. */
+  /** When the node is expected to have the project's files and a free slot. */
   readonly readyMs: number;
   readonly lacksBytes: number;
   part: Part | null;

@@ -43,7 +43,7 @@ export async function offerFor(spec: JobSpec, tookMs: number | null, known: Know
   const splitMs = history.costs_ms.reduce((sum, [, ms]) => sum + ms, 0);
   if ((tookMs ?? Math.max(lastMs, splitMs)) <= LONG_SUITE_MS || (tookMs !== null && history.was_hinted)) return none;
   const suite = await suiteOf(spec).catch((error: unknown) => {
-    // The job itself says what is wrong with the settings.
+    // Invalid settings are ignored here, because the job itself reports them.
     if (error instanceof RunsWhole || error instanceof MeshError) return null;
     throw error;
   });

@@ -231,7 +231,7 @@ export function ctest({ program, words }: Call): Runner {
   };
 }
 
-/** The unit that a case of a JUnit report belongs to: the one that its file, class, suite or name stands for. */
+/** Finds the unit of a JUnit test case by the case's file, class, suite or name. */
 function unitOf({ places }: JunitCase, units: ReadonlyMap<string, string>): string | undefined {
   for (const place of places) {
     // A class may lie within a module, as `tests.test_a.Case` does in `tests/test_a.py`.
@@ -249,7 +249,7 @@ export interface OwnLines {
   readonly junit: string | null;
 }
 
-/** The runner that `[split]` of a project describes. Without a report, each unit runs alone, and its exit code counts. */
+/** The runner that a project's `[split]` describes. Without `junit`, each unit runs alone and its exit code counts. */
 export function ownRunner({ list, run, junit }: OwnLines): Runner {
   const running = (words: string): string => run.replaceAll(/'{}'|"{}"|{}/g, () => words);
   const common = {

@@ -1,6 +1,6 @@
 /**
- * A split run that must outlive its caller's wait is itself a job on this node: `meshwork run --split`, started again.
- * So it has one id for its output, its end and its cancellation. It leaves its run object in a file.
+ * A split run that must outlive its caller's wait is wrapped in a job on this node, which runs `meshwork run --split`.
+ * That gives the run one id for its output, its end and its cancellation. The wrapper writes its run object to a file.
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';

@@ -77,7 +77,7 @@ export class PartOutput implements JobOutput {
     for (const [stream, bytes] of this.#kept.splice(0)) await write(stream, bytes);
   }
 
-  /** A file of "$mw/out"; null if the line left none. @throws if it has not arrived whole */
+  /** Reads a file of "$mw/out"; null if the shell line did not write it. @throws if it arrived incomplete */
   file(name: string): Buffer | null {
     const packed = Buffer.concat(this.#packed ?? []).toString('latin1');
     const section = packed.split('#').find((one) => one.startsWith(`${name}\n`));
@@ -93,7 +93,7 @@ export class PartOutput implements JobOutput {
         if (report === null) throw new Error('the runner wrote none');
         return report.toString();
       },
-      // Runners name a file by the directory that the shell shows, or by the real one.
+      // Test runners may print a path below `pwd` or below `pwd -P`, which has its symlinks resolved.
       relative: (path) => {
         const paths = isAbsolute(path) ? folders.map((folder) => relative(folder, path)) : [];
         return paths.toSorted((a, b) => a.length - b.length)[0] ?? normalize(path);

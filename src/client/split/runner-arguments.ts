@@ -2,7 +2,7 @@
 import { RunsWhole, type Word } from './runner.ts';
 import { line } from './shell-lines.ts';
 
-/** Each list holds names of options with spaces between them. A name that ends with `*` stands for all that begin so. */
+/** Each list holds option names, separated by spaces. A name that ends with `*` matches all names with that prefix. */
 interface Syntax {
   /** Options without a value (`flags`) and with one (`valued`). A word after any other may be a value or a filter. */
   readonly flags: string;
@@ -19,7 +19,6 @@ export const FILTERS = 'FILTERS';
 const isAmong = (names: string, name: string): boolean =>
   names.split(/\s+/).some((one) => (one.endsWith('*') ? name.startsWith(one.slice(0, -1)) : one === name));
 
-/** The user's arguments of a runner. */
 export class Arguments {
   readonly #all: { readonly name: string; readonly value: string; readonly text: string }[] = [];
 

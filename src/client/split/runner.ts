@@ -34,27 +34,27 @@ export interface Report {
 export interface LeftFiles {
   /** The file `report`. @throws if there is none */
   readonly report: () => string;
-  /** Makes a path of that node relative to the runner's directory. */
+  /** Makes a path of the node that ran the line relative to the test runner's directory. */
   readonly relative: (path: string) => string;
 }
 
 export interface Runner {
   readonly noun: 'file' | 'package' | 'test' | 'unit';
-  /** Whether it keeps all cores of a node busy. */
+  /** Whether the test runner keeps all cores of a node busy. */
   readonly isParallel: boolean;
-  /** The line that lists the units into REPORT, and how to read that. */
+  /** `list` is the shell line that writes the units to REPORT, and `units` parses that file. */
   readonly list: string;
   readonly units: (files: LeftFiles) => Unit[];
   /** The units that failed to load during the listing, for runners that load units in order to list them. */
   readonly unloaded?: (files: LeftFiles) => TestCase[];
-  /** The line that runs these units and writes REPORT and COVERAGE, and how to read the report. */
+  /** `run` gives the shell line that runs these units and writes REPORT and COVERAGE, and `read` parses REPORT. */
   readonly run: (ids: readonly string[]) => string;
   readonly read: (files: LeftFiles, ids: readonly string[]) => Report;
   /** The line that runs one test, or its unit if it has no name. */
   readonly alone: (test: TestCase) => string;
   /** Whether asking for the first unit also runs the second. */
   readonly alsoRuns?: (asked: string, other: string) => boolean;
-  /** At a terminal, the command would not end after one run. */
+  /** True if the command enters watch mode at a terminal, and so does not end after one run. */
   readonly watchesAtTerminal?: boolean;
   /** The JUnit file that the command asks for. */
   readonly junit?: string | undefined;
@@ -68,10 +68,10 @@ export interface Runner {
 export class RunsWhole extends Error {}
 
 export interface Word {
-  /** As it was written, with its quotes. */
+  /** The word as it was written, with its quotes. */
   readonly text: string;
   readonly value: string;
-  /** Only the shell knows its value. */
+  /** True if only the shell knows the word's value, as with `$NAME`. */
   readonly isDynamic: boolean;
 }
 
@@ -79,7 +79,7 @@ export interface Call {
   /** The words up to the runner's name, as they were written, such as `uv run pytest`. */
   readonly program: string;
   readonly words: readonly Word[];
-  /** The text of these files in the runner's directory, as far as they exist. */
+  /** Reads those of these files that exist in the test runner's directory, and joins their texts. */
   readonly settings: (names: readonly string[]) => Promise<string>;
 }
 

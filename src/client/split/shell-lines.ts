@@ -1,4 +1,4 @@
-/** Pieces of the shell lines that list and run units, and of what reads their reports. */
+/** Helpers that build the shell lines which list and run units, and that parse their reports. */
 import { quoteWord } from '../../util/index.ts';
 
 export const REPORT = '"$mw/out/report"';
@@ -10,5 +10,5 @@ export const literalPattern = (text: string): string => text.replaceAll(/[\\^$.*
 export const linesOf = (text: string): string[] => text.split(/\r?\n/).filter((one) => one.trim() !== '');
 export const jsonLines = (text: string): unknown[] => linesOf(text).map((one): unknown => JSON.parse(one));
 
-/** The start of a line that puts a small program into "$mw". */
+/** Writes a small program to "$mw". The result ends with `&&`, so more of the shell line must follow. */
 export const writing = (name: string, text: string): string => `printf %s ${quoteWord(text)} >"$mw/${name}" &&`;

@@ -25,11 +25,11 @@ import { asTyped, type Step } from './suite.ts';
 import { quoted } from './shell-lines.ts';
 import { readSuiteHistory, type SuiteHistory, writeSuiteHistory } from './suite-history.ts';
 
-/** What a suite that has never run is taken to need. */
+/** The assumed duration of a suite that has never run. */
 const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;
 /** Caps the test runner's start-up time, which is estimated from the listing: some runners load all tests to list. */
 const START_MS_MAX = 2.5 * MS_PER_SECOND;
-/** A split must be expected to save this much. */
+/** A suite is split only if that is expected to save this much time. */
 const GAIN_MS_MIN = 2 * MS_PER_SECOND;
 /** A node that lacks more bytes of the project than this gets its files while the suite is built and listed. */
 const EARLY_SYNC_BYTES_MIN = MIB;
@@ -98,7 +98,7 @@ export class SplitRun {
   /** How the run ends if it is cut short. */
   #cut: Pick<RunReport, 'reason' | 'error'> | null = null;
 
-  /** Runs nothing. @throws RunsWhole with the reason; MeshError */
+  /** Finds the suite and its nodes, but runs nothing yet. @throws RunsWhole with the reason; MeshError */
   static async prepare(api: BatchApi, asked: SplitAsked): Promise<SplitRun> {
     const { spec, home } = asked;
     const suite = await suiteOf(spec);
@@ -334,7 +334,7 @@ export class SplitRun {
     this.#exitCode ||= exitOf(run);
     if (report.ok) {
       await output.add('stdout', Buffer.from(report.value.text ?? ''));
-      // A part that has crashed says nothing of how long its units take.
+      // A part that crashed is not measured, since not all of its units ran.
       if (report.value.ran.size === units.length) this.#lanes.note(node, pieces, duration_ms, report.value.ran);
       for (const ms of report.value.ran.values()) this.#longestMs = Math.max(this.#longestMs, ms);
     }

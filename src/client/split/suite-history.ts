@@ -1,4 +1,4 @@
-/** What earlier runs of each suite took, in MESHWORK_HOME. It only saves time, so a damaged file counts as none. */
+/** Stores each suite's durations in MESHWORK_HOME. They only save time, so a damaged file counts as missing. */
 import { join } from 'node:path';
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
@@ -35,7 +35,7 @@ export async function readSuiteHistory(home: Home, suite: Named): Promise<SuiteH
   return historySchema.safeParse(parseJson(text ?? '')).data ?? historySchema.parse({});
 }
 
-/** Also forgets the suites that have not run for the longest time. @throws system errors */
+/** Saves a suite's history, and deletes the oldest files beyond SUITES_MAX. @throws system errors */
 export async function writeSuiteHistory(home: Home, suite: Named, history: SuiteHistory): Promise<void> {
   await mkdir(home.suites, { recursive: true, mode: 0o700 });
   replaceFile(fileOf(home, suite), JSON.stringify(history));

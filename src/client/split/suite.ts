@@ -41,7 +41,7 @@ export interface Step {
   /** The commands of `setup` that a user must also type to repeat the step by hand. */
   readonly typed: readonly string[];
   readonly isInScript: boolean;
-  /** It belongs to a script such as `pretest`. */
+  /** True if the step belongs to a `pre` or `post` script, such as `pretest`. */
   readonly isHook?: boolean;
 }
 
@@ -145,7 +145,7 @@ async function scriptSteps(
   if (call === null || call.elsewhere) return null;
   const passed = call.args.flatMap((arg) => words[args.indexOf(arg)] ?? []);
   const dashes = words.findIndex(({ value }) => value === '--');
-  // npm takes all options before `--` for its own, and some of them change what runs.
+  // npm treats all options before `--` as its own, and some of them change what runs.
   const ofManager =
     tool === 'npm' ? words.slice(0, dashes < 0 ? undefined : dashes) : words.filter((word) => !passed.includes(word));
   if (ofManager.some(({ value }) => /^-(?!-?$|s$|-silent$)/.test(value))) return null;
@@ -220,7 +220,7 @@ export async function findSuite(command: Command, cwd: string, own: OwnSuite | n
   return { runner: ownRunner(own), step: inRoot, ...around(step), isReplaced: same === undefined };
 }
 
-/** The line that a user types in the job's directory for a line of the runner. */
+/** Turns a shell line of the test runner into one that a user can type in the job's directory. */
 export function asTyped({ typed, isInScript }: Step, text: string): string {
   const needsNpx = isInScript && /^(?:vitest|jest|tsx) /.test(text);
   return [...typed, needsNpx ? `npx ${text}` : text].join(' && ');

@@ -1,4 +1,4 @@
-/** A suite passes only if each listed unit is in the report of its own part and of no other, and nothing there failed. */
+/** A suite passes only if each listed unit is in the report of its own part and of no other, and no test failed. */
 import { stripVTControlCharacters } from 'node:util';
 import { parseXml, XmlElement } from '@rgrove/parse-xml';
 import { append, MS_PER_SECOND, namesOf, type Result } from '../../util/index.ts';
@@ -14,7 +14,7 @@ export interface JudgedCase extends TestCase {
 }
 
 interface Failure extends Pick<JudgedCase, 'name' | 'file' | 'node' | 'message'> {
-  /** The line that runs it alone, here. */
+  /** The shell line that runs only this test, on this machine. */
   readonly rerun: string;
 }
 

@@ -326,8 +326,8 @@ const isAboutJob = (request: ApiRequest): request is Extract<ApiRequest, { metho
   ABOUT_JOB.some((method) => method === request.method);
 
 /**
- * Limits what a process inside a job may ask of the daemon; null: it may ask that. This prevents mistakes and is no
- * security boundary, since the client itself names its `parent`.
+ * Limits what a process inside a job may ask of the daemon; null if the request is allowed. This prevents mistakes and
+ * is no security boundary, since the client itself names its `parent`.
  */
 function refusalInsideJob(request: ApiRequest, parent: string | null, nested: NestedJobs): ApiErrorBody | null {
   const depth = parent === null ? null : nested.depthOf(parent);

@@ -135,7 +135,7 @@ const PROBE_WAIT_S = 10;
 /** What srun prints if Slurm accepted a job, but no machine became free in time. */
 const BUSY = /nodes are busy/;
 
-/** Whether `exec.launcher` can start commands. With Slurm, a tiny job looks for MESHWORK_HOME. Null without a launcher. */
+/** Checks that `exec.launcher`, if set, can start commands. With Slurm, a tiny job looks for MESHWORK_HOME. */
 export async function clusterFinding(home: Home, exec: Config['exec']): Promise<Finding | null> {
   const { launcher, launcher_options: options } = exec;
   if (launcher === '') return null;

@@ -1,4 +1,4 @@
-// `doctor`'s checks of this node's port and mDNS, and of each peer: link, version, clock, load, and whether it accepts jobs.
+// `doctor`'s checks of this node's port and mDNS, and of each peer's link, version, clock, load and acceptance of jobs.
 import { connect } from 'node:net';
 import { formatDuration, isOlderVersion, messageOf, olderNode, ownCommand, VERSION } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -15,7 +15,7 @@ const ANSWERS_SHOWN_MAX = 4;
 /** Refusals that are not faults: the node's owner chose them, or they are temporary. */
 const NO_FAULTS = new Set(['not_accepted', 'exec_off', 'denied', 'draining', 'full', 'overloaded', 'memory']);
 
-/** Leaves out peers that have left the mesh. Of a peer without a link, only the link is checked. */
+/** Checks each peer that has not left the mesh. If a peer has no link, only the link is checked. */
 export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<Check[]> {
   const { peers, local_network: advice = null } = report;
   const present = peers.filter(({ state }) => state !== 'left');
@@ -66,7 +66,7 @@ function clockFinding({ clock_ahead_ms: aheadMs }: PeerFindings): Finding {
   return fault('clock', found, system.setsClock);
 }
 
-/** Being overloaded is no fault. */
+/** Reports the peer's load. An overloaded peer passes the check, too. */
 function loadFinding({ overloaded_ms: overloadedMs }: PeerFindings): Finding {
   if (overloadedMs === null) return well('load', 'is not overloaded');
   return well('load', `has been overloaded for ${formatDuration(overloadedMs)}: it gets commands last`);
@@ -99,7 +99,7 @@ export async function whyTakesNone(api: ApiClient, id: string, spec: JobSpec): P
   };
 }
 
-/** A command that every node can run. */
+/** A job that does nothing, and that every node can run. */
 export const NOTHING: JobSpec = {
   command: { kind: 'line', line: ':' },
   cwd: '/',
@@ -124,7 +124,7 @@ const ANSWER_MS_MAX = 2000;
 const ANY_HOST = /^(0\.0\.0\.0|::|\*|)$/;
 const LOOPBACK = /^(127\.|::1$|localhost$)/;
 
-/** Whether the daemon's port answers, and is not only for this machine while peers are on others. */
+/** Checks that the daemon's port answers, and is not bound to loopback while peers are on other machines. */
 export async function portFinding({ listen: { host, port }, peers }: DoctorReport): Promise<Finding> {
   const at = `${host}:${port}`;
   const target = ANY_HOST.test(host) ? '127.0.0.1' : host;

@@ -16,7 +16,7 @@ import { NOTHING, whyTakesNone } from './peers.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { RunObject } from '../../protocol/control-socket.ts';
 
-/** Every byte once, which shows whether any is changed on the way. */
+/** Contains each byte value once, to show whether any of them is changed in transit. */
 const BYTES = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
 const SIZE: TerminalSize = { columns: 97, rows: 31 };
 const CODE = 42;
@@ -160,7 +160,7 @@ async function tryInProject(trial: Trial, execUser: string): Promise<Finding[]> 
   }
 }
 
-/** Takes one step after the other, so that one free slot is enough. */
+/** Runs the steps one after the other, so that one free slot is enough. */
 async function tryAll(trial: Trial): Promise<Finding[]> {
   const findings: Finding[] = [];
   for (const step of STEPS) {

@@ -51,8 +51,8 @@ export class LocalDirectories {
   }
 
   /**
-   * Finds the directory at the executor. `explicit`: at the same path, relative to the home if it lies there. Else it
-   * must be provably the same directory, or both must be clean checkouts of one commit.
+   * Finds the directory at the executor. If `explicit`, it has the same path, relative to the home if it lies there.
+   * Otherwise it must provably be the same directory, or both must be clean checkouts of one commit.
    */
   async resolve(evidence: CwdEvidence, explicit: boolean): Promise<Resolved> {
     return explicit ? this.#resolveExplicit(evidence) : this.#resolveProven(evidence);
@@ -112,7 +112,7 @@ export class LocalDirectories {
     return null;
   }
 
-  /** Null if the directory lies elsewhere. Also looks behind symbolic links, since a home directory may be one. */
+  /** The path relative to the home; null if it lies elsewhere. Also resolves symlinks, since the home may be one. */
   async #homeRelative(cwd: string): Promise<string | null> {
     // A service account may have `/` as its home. Paths relative to that mean nothing on other nodes.
     if (this.#home === '/') return null;

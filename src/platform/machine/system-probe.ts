@@ -95,7 +95,7 @@ export class MachineProbe {
     return facts;
   }
 
-  /** Called at most once a second, and takes far less than a millisecond on Linux. */
+  /** Measures the load, which takes less than a millisecond on Linux. */
   sampleLoad(): MeasuredLoad {
     const measured = this.#sampler.sample();
     if (this.#factsFile === null) return measured;
@@ -144,7 +144,7 @@ export class MachineProbe {
     this.#onFacts = () => undefined;
   }
 
-  /** Reports a change of the file. Searches for this machine's tools when they are needed for the first time. */
+  /** Reports a change of the facts file. If the file no longer lists tools, scans for the real ones, unless done. */
   async #pollFactsFile(): Promise<void> {
     if (this.#factsFile?.poll() !== true) return;
     this.#reportChangedFacts();
@@ -170,7 +170,7 @@ export class MachineProbe {
     this.#memory = (await system.askMemory?.()) ?? null;
   }
 
-  /** Checks some things every minute, all every hour, and reports changes. Does nothing while the last call runs. */
+  /** Detects the facts and reports changes; once an hour also GPUs and all versions. Calls never overlap. */
   async #detect(): Promise<void> {
     if (this.#probing) return;
     this.#probing = true;
@@ -249,7 +249,7 @@ export class MachineProbe {
   }
 }
 
-/** Compares without symbolic links, since /bin is often one to /usr/bin. True if both are null. */
+/** Compares two paths with symlinks resolved, since /bin often links to /usr/bin. True if both are null. */
 async function isSameFile(one: string | null, other: string | null): Promise<boolean> {
   if (one === null || other === null || one === other) return one === other;
   const realOf = (path: string): Promise<string | null> => whenThere(userFiles.realpath(path), UNREADABLE);

@@ -1,5 +1,4 @@
-// The developer tools that a node reports, and how to ask each for its version.
-/** Developer tools that a node searches for and reports. Others are searched in PATH when a job needs them. */
+// The developer tools that a node reports, and how to get their versions. Jobs may find other tools in the PATH.
 const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdump nasm gfortran rustc swiftc swift javac kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc tsc esbuild swc emcc wasm-pack`;
 const RUNTIMES = `node deno bun java python python3 pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono go

@@ -17,7 +17,7 @@ export interface WakeLockOptions {
   readonly nowMs?: () => number;
 }
 
-/** Keeps this machine from falling asleep, by one child process. */
+/** Runs a child process that keeps this machine from falling asleep. */
 export class WakeLock {
   readonly #options: WakeLockOptions;
   #child: ChildProcessByStdio<Writable, null, Readable> | null = null;
@@ -42,7 +42,7 @@ export class WakeLock {
 
   #start(): void {
     const { words = system.keepsAwake, path = process.env['PATH'] } = this.#options;
-    // `cat` ends with its stdin, so also when this process dies.
+    // `cat` exits when its stdin closes, which also happens if this process dies.
     const [program, ...args] = [...words, 'cat'];
     const child = spawn(program, args, { cwd: '/', env: { PATH: path }, stdio: ['pipe', 'ignore', 'pipe'] });
     this.#child = child;

@@ -14,7 +14,7 @@ export interface ServiceCommand {
 }
 
 export interface ServiceState {
-  /** The manager starts it by itself, at boot or at login. */
+  /** True if the manager starts the service by itself, at boot or at login. */
   readonly enabled: boolean;
   readonly pid: number | null;
 }
@@ -28,16 +28,16 @@ export interface ServiceHost {
   textOf(command: ServiceCommand): string;
   /** The reason why this service manager can't be used on this machine; null if it can. */
   whyUnusable(): Promise<string | null>;
-  /** Has the manager read the file, and start the service at each boot or login. Call this while it does not run. */
+  /** Has the manager read the file, and start the service at each boot or login. The service must not be running. */
   enable(): Promise<void>;
   /** @throws MeshError `daemon_start_failed` */
   start(): Promise<void>;
   /** Ends the service if it runs, and any further attempts to start it. */
   stop(): Promise<void>;
-  /** Has the manager forget the service, and removes the file. Call this while it does not run. */
+  /** Has the manager forget the service, and removes the file. The service must not be running. */
   remove(): Promise<void>;
   state(): Promise<ServiceState>;
-  /** False if it only starts when its user logs in. */
+  /** False if the service starts only when its user logs in. */
   startsAtBoot(): Promise<boolean>;
   /** Asks for a start at boot. @returns why that was refused; null if it was not */
   requestStartAtBoot(): Promise<string | null>;

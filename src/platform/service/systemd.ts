@@ -11,7 +11,7 @@ function unitFile(name: string, scope: ServiceScope): string {
   return join(scope === 'system' ? '/etc/systemd/system' : join(own, 'systemd/user'), `${name}.service`);
 }
 
-/** The variable by which systemctl finds the user's manager, if it is missing, as under cron or `su`. */
+/** Supplies XDG_RUNTIME_DIR if it is unset, as under cron or `su`. systemctl needs it to find the user's manager. */
 function managerEnvironment(scope: ServiceScope): NodeJS.ProcessEnv {
   if (scope === 'system' || process.env['XDG_RUNTIME_DIR'] !== undefined) return {};
   const folder = `/run/user/${process.getuid?.()}`;

@@ -8,7 +8,7 @@ export type LockResult =
   | { readonly ok: true; readonly release: () => void }
   | { readonly ok: false; readonly holder: number };
 
-/** Takes the runner's lock, unless a living process has it. The file has its pid and start time: Node.js has no flock. */
+/** Takes the runner's lock unless its holder lives. Node.js has no flock, so the file has a pid and a start time. */
 export function takeLock(file: string): LockResult {
   const self = system.process(process.pid);
   const content = `${process.pid} ${self?.startTag ?? ''}\n`;

@@ -21,7 +21,7 @@ export function encodeEntry(entry: object): Uint8Array {
 }
 
 /**
- * Reads all records that are intact; never throws. Behind `wholeBytes` there is only an incomplete line. `endsOpen` is
+ * Reads all records that are intact; never throws. After `wholeBytes` there is only an incomplete line. `endsOpen` is
  * true if the last record is complete except for its newline.
  */
 export function decodeJournal(content: Uint8Array) {

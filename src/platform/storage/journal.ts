@@ -76,7 +76,7 @@ class FileJournal {
   #synced = 0;
   #syncing: Promise<void> | null = null;
   #rewriting: Promise<void> | null = null;
-  /** Lines appended since a rewrite began. They are written behind the rewritten ones. */
+  /** Lines appended since a rewrite began. They are written after the rewritten ones. */
   #behindRewrite: Uint8Array[] = [];
 
   constructor(path: string, fd: number, bytes: number, bytesMax: number) {
@@ -91,7 +91,7 @@ class FileJournal {
   }
 
   /**
-   * The record survives a crash of this process at once, and a power cut only after `sync`.
+   * Appends a record. It survives a crash of this process at once, and a power cut only after `sync`.
    * @throws MeshError `io`, or `limit` if the record or the journal would be too large; nothing was appended then
    */
   append(entry: object): void {
@@ -126,8 +126,8 @@ class FileJournal {
   }
 
   /**
-   * Replaces the content by `entries`, which must not change meanwhile, and what is appended meanwhile. A crash leaves
-   * the old content or the new, MeshError `io` the old. Must not be called while `isRewriting`.
+   * Replaces the content by `entries`, which must not change meanwhile, plus later appends. A crash leaves the old
+   * content or the new; a MeshError `io` leaves the old. Must not be called while `isRewriting`.
    */
   rewrite(entries: readonly object[]): Promise<void> {
     assert(!this.#isClosed, 'rewrote a journal that was closed');

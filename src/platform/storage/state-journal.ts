@@ -4,7 +4,7 @@ import { type Journal, type OpenedJournal, openJournal } from './journal.ts';
 
 const REWRITE_GROWTH = 2;
 const DAMAGE_LOGGED_MAX = 20;
-/** How often the owners of journals write them anew, so that what is too old to be kept leaves the disk. */
+/** How often the owners of journals rewrite them, so that expired entries are removed from the disk. */
 export const COMPACTION_MS = DAY_MS;
 
 /** Opens a journal, or returns the error message. Without its journal, a node still runs foreground jobs. */
@@ -29,7 +29,7 @@ export interface StateJournalOptions<E> {
 
 /**
  * Keeps a state that lives in memory on the disk as well. The owner applies each entry to the state and appends it
- * here. If the disk refuses an entry, the whole state is written again once the disk takes a later one.
+ * here. If an append fails, the whole state is written again once a later append succeeds.
  */
 export class StateJournal<E extends object> {
   /** How many damaged lines and unrecognised entries were skipped when the journal was opened. */
@@ -38,12 +38,12 @@ export class StateJournal<E extends object> {
   readonly lacksEntries: boolean;
   readonly #options: StateJournalOptions<E>;
   #journal: Journal | null;
-  /** Why the journal lacks entries; null if it is complete. */
+  /** The error that kept entries out of the journal; null if the journal is complete. */
   #failing: string | null;
-  /** How many entries the disk has refused so far. A rewriting compares the number before and after. */
+  /** How many appends have failed so far. A rewrite compares the number before and after. */
   #refusals = 0;
   #rewriteAtBytes: number;
-  /** While the journal was being rewritten, the state changed in a way that no entry records. */
+  /** True if, during a rewrite, the state changed in a way that no entry records. */
   #rewriteAgain = false;
 
   constructor(opened: OpenedJournal | string, options: StateJournalOptions<E>) {
@@ -73,7 +73,7 @@ export class StateJournal<E extends object> {
     return this.#failing;
   }
 
-  /** @returns false if the disk refused the entry, which is in memory alone until a rewriting succeeds */
+  /** @returns false if the entry could not be written. It is then only in memory until a rewrite succeeds */
   append(entry: E): boolean {
     const journal = this.#journal;
     if (journal === null) return false;
@@ -115,7 +115,7 @@ export class StateJournal<E extends object> {
     try {
       await journal.rewrite(entries());
       this.#rewriteAtBytes = Math.max(rewriteBytesMin, journal.bytes * REWRITE_GROWTH);
-      // The rewritten journal is complete, unless the disk refused another entry meanwhile.
+      // The rewritten journal is complete, unless another append failed meanwhile.
       if (this.#refusals === refusals) this.#failing = null;
     } catch (error) {
       this.#rewriteAtBytes = journal.bytes + rewriteBytesMin;

@@ -22,10 +22,10 @@ const LOCAL_ADDRESSES: ReadonlyMap<string, Listener['on']> = new Map([
   ['00000000000000000000000001000000', 'ipv6'],
   ['00000000000000000000000000000000', 'both'],
 ]);
-/** The types of ext2 to ext4, XFS, Btrfs, tmpfs, F2FS, ZFS and overlayfs. */
+/** The statfs(2) types of ext2 to ext4, XFS, Btrfs, tmpfs, F2FS, ZFS and overlayfs. */
 const OWN_DISKS = [0xef53, 0x58465342, 0x9123683e, 0x01021994, 0xf2f52010, 0x2fc12fc1, 0x794c7630];
 
-/** A file of /proc, or '' if it can't be read. What is not UTF-8 becomes U+FFFD: other encodings are slow. */
+/** A file of /proc, or '' if it can't be read. Invalid UTF-8 becomes U+FFFD; other encodings are slow. */
 const readProc = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '';
 const allPids = (): number[] => readdirSync('/proc').flatMap((name) => (DIGITS.test(name) ? [Number(name)] : []));
 

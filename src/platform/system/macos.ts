@@ -24,7 +24,7 @@ const ZONE_STEP_MS = 900_000;
 const ZONE_MS_MAX = 56 * ZONE_STEP_MS;
 /** `kern.memorystatus_vm_pressure_level` is 1 while all is well, 2 as a warning, and 4 when memory is critical. */
 const PRESSURE_NORMAL = 1;
-/** So many paths fit on a command line of lsof. */
+/** At most this many paths are put on a command line of lsof. */
 const PATHS_PER_LSOF_MAX = 256;
 const XCODE_STUBS =
   'ar as c++ c++filt cc clang clang++ g++ gcc git gnumake gmake ld lldb make nm objdump pip3 python3 strip swift swiftc xcodebuild m4';
@@ -54,7 +54,7 @@ export class Macos implements System {
   process(pid: number): ProcessRow | null {
     if (!isIdInUse(pid)) return null;
     const said = this.#askNow(PS, '-p', String(pid), ...PS_COLUMNS);
-    // A process must not pass for dead because `ps` has failed: its lock would be taken.
+    // A process must not be taken for dead because `ps` has failed: another one would take over its lock.
     if (said === '' && isIdInUse(pid)) throw new Error(`${PS} says nothing about the process ${pid}`);
     return tableIn(said).rows[0] ?? null;
   }

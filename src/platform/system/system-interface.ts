@@ -7,7 +7,7 @@ export interface ProcessRow {
   readonly pgid: number;
   /** Session id. macOS does not tell it, so it equals `pgid` there. */
   readonly sid: number;
-  /** Tells a process from a later one with the same pid. It does not depend on the time zone. */
+  /** Distinguishes a process from a later one with the same pid. It does not depend on the time zone. */
   readonly startTag: string;
 }
 
@@ -69,7 +69,7 @@ export interface System {
   mayLive(row: ProcessRow): boolean;
   /** Lists the living processes, at least those from `fromPid` to `toPid`. It never blocks for a program. */
   processes(fromPid?: number, toPid?: number): Promise<ProcessTable>;
-  /** Tells the environment with which a process was started, with a NUL around each entry; '' if it is unknown. */
+  /** Returns a function that gives a process's initial environment, with a NUL around each entry; '' if unknown. */
   environments(): Promise<(pid: number) => string>;
   /** For each pid, the path of the file open as this descriptor. Empty on Linux, where `environments` is enough. */
   filesAt(descriptor: number): Promise<ReadonlyMap<number, string>>;
