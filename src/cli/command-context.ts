@@ -26,7 +26,7 @@ export interface CliParts {
   readonly answerHook: (agent: HookedAgent) => Promise<number>;
 }
 
-/** One call of the program. All of its commands share this. */
+/** The state of one run of the program, which all `CliCommand` objects share. */
 export interface Invocation {
   /** @throws MeshError if no command can use this MESHWORK_HOME */
   readonly context: () => CliContext;
@@ -103,7 +103,6 @@ export async function withApi<T>(open: Connect, use: (api: ApiClient) => Promise
 export const askDaemon = <M extends PlainMethod>(open: Connect, method: M, params: ApiParams<M>) =>
   withApi(open, (api) => api.call(method, params));
 
-/** Turns the error that no daemon runs into null, and throws all others. */
 export const ifDown = nullOn('daemon_not_running');
 
 interface StartOptions {
@@ -115,7 +114,7 @@ interface StartOptions {
   readonly isPassing?: boolean;
 }
 
-/** As `withApi`, but starts the daemon if none runs, and says so. */
+/** Like `withApi`, but starts the daemon if none runs, and reports that on stderr. */
 export async function withDaemon<T>(
   context: CliContext,
   use: (api: ApiClient) => Promise<T>,

@@ -12,7 +12,7 @@ export interface SplitCommand {
   readonly command: Command | undefined;
   /** The words that are meant for meshwork itself. */
   readonly own: readonly string[];
-  /** The user's command. None of its words is an option of meshwork, even if it looks so. */
+  /** The user's command. None of its words is an option of meshwork, even if it looks like one. */
   readonly words: readonly string[];
   /** Whether `--` stood before the user's command, so that all of its words are certainly meant for it. */
   readonly isMarked?: boolean;
@@ -69,7 +69,7 @@ function valuesOf(option: Option, rest: readonly string[]): readonly string[] {
   return rest.slice(0, end < 0 ? rest.length : end);
 }
 
-/** Options of meshwork that hardly any other program has. `--trace` is missing: pytest and others have it, too. */
+/** Options of meshwork that hardly any other program has. `--trace` is not listed: pytest and others have it. */
 const TELLING_OPTIONS: ReadonlySet<string> = new Set(['--on', '--need', '--no-sync']);
 
 /** A hint for a command that failed with an option that was probably meant for meshwork; null if there is none. */

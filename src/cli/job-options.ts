@@ -176,7 +176,7 @@ function directoryOf(given: string | undefined): string {
   return resolve(directoryAsShown(process.env['PWD'], currentFolder()), given ?? '');
 }
 
-/** These builtins change the shell that reads them, so no program could do their work. */
+/** These builtins change the shell that runs them, so they can't be run as programs. */
 const SHELL_WORDS: ReadonlySet<string> = new Set('. alias cd eval exec export set source unset'.split(' '));
 
 /** One word is a line for the shell. Several are a program, or an exported function, with its arguments. */
@@ -324,7 +324,7 @@ function checkedGlobs(flag: string, globs: readonly string[] = []): string[] {
   return [...globs];
 }
 
-/** Also refuses patterns with `..`, because these are relative to the project's root. */
+/** Like `checkedGlobs`, but also refuses `..`, because these patterns are relative to the project's root. */
 function checkedRootGlobs(flag: string, globs: readonly string[] | undefined): string[] {
   const checked = checkedGlobs(flag, globs);
   const outside = checked.find((glob) => glob.split('/').includes('..'));

@@ -6,11 +6,11 @@ import { listedCommand } from '../jobs/rules/part-title.ts';
 import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../jobs/rules/node-away-text.ts';
 import { type Cell, type Colour, fitted, headerOf, narrowed, painter, textTable, withoutColumn } from './text-table.ts';
 
-/** Ids are shown at least this long. Those of jobs of the same second only differ after that. */
+/** The least number of characters shown of an id. Jobs submitted in the same second differ only in later ones. */
 const ID_CHARS_MIN = 8;
 const COMMAND_CHARS_MIN = 20;
 const SESSION_CHARS = 6;
-/** Scripts rely on the places of these columns. */
+/** Scripts rely on the order of these columns. */
 const HEADERS = ['JOB', 'STATE', 'NODE', 'AGE', 'TOOK', 'FROM', 'PROJECT', 'SESSION', 'COMMAND'];
 /** Columns that say whose job it is. They are shown only if a job waits for another one. */
 const OWNERS = ['SESSION', 'PROJECT'];
@@ -61,7 +61,7 @@ function isLateNews(job: JobRecord, nowMs: number): boolean {
   return job.untold === true || (mayWait && nowMs - (job.finished_ms ?? 0) < LATE_SHOWN_MS);
 }
 
-/** The time since the job's command began, or since the end of a job that never ran. In the queue: its wait. */
+/** The time since a job's command began, since a job that never ran has ended, or that a queued job has waited. */
 export function ageText(job: JobRecord, nowMs: number): string {
   if (job.state === 'queued') return formatDuration(job.queue_ms);
   if (job.state !== 'finished' && job.attempts === 0) return '-';

@@ -15,7 +15,7 @@ import {
 import type { RunReport } from '../client/run-reports.ts';
 import { painter } from './text-table.ts';
 
-/** How much of each stream `--json` holds; beyond it head and tail are kept and `truncated` is set. */
+/** How much of each stream `--json` keeps. Of a longer stream the middle is dropped, and `truncated` is set. */
 const JSON_HEAD_BYTES_MAX = 12 * MIB;
 const JSON_TAIL_BYTES_MAX = 4 * MIB;
 
@@ -76,13 +76,13 @@ export function printAnswer({ json }: { readonly json: boolean }, document: obje
 /** A node as messages name it, such as `desk (k3j9x2ma)`. */
 export const nameAndId = (name: string, id: string): string => `${name} (${id.slice(0, ID_CHARS_SHOWN)})`;
 
-/** JSON without characters that a terminal may obey, because parts of it come from other nodes. */
+/** Formats JSON with all terminal control characters escaped, because parts of it come from other nodes. */
 export function jsonText(document: unknown, indent: number): string {
   // JSON.stringify leaves DEL, C1, separators and bidirectional control characters raw. Newlines are only its layout.
   return escapeControls(JSON.stringify(document, null, indent), '\n');
 }
 
-/** Prints `meshwork: ` and the text on stderr. Parts of the text may come from another node. */
+/** Prints `meshwork: ` and the text on stderr. Escapes control characters, which may come from another node. */
 export function printError(text: string): void {
   printErrorLines(`meshwork: ${escapeControls(withShortIds(text), '\n\t')}\n`);
 }
@@ -155,7 +155,7 @@ export const terminalColumns = (): number | null => (process.stdout.isTTY && pro
 export const colourWanted = (): boolean => process.stdout.isTTY && (process.env['NO_COLOR'] ?? '') === '';
 export const stderrColourWanted = (): boolean => process.stderr.isTTY && (process.env['NO_COLOR'] ?? '') === '';
 
-/** Stands for the answer if the user aborts the prompt by Ctrl-C or Ctrl-D, which leaves the line unfinished. */
+/** Used as the answer if the user aborts the prompt by Ctrl-C or Ctrl-D, which leaves the line unfinished. */
 const BROKEN_OFF = '\x03';
 
 /** Asks the person at the terminal once. @throws MeshError `refused` unless the answer is yes */
@@ -173,7 +173,7 @@ export async function requireYes(question: string): Promise<void> {
   }
 }
 
-/** As `requireYes`, for a command that has `--yes`. Also throws if nobody can be asked. */
+/** Like `requireYes`, for a command that has `--yes`. Also throws with `--json` or without a terminal. */
 export async function requireConsent(json: boolean, question: string): Promise<void> {
   if (!json && process.stdin.isTTY) return requireYes(question);
   const why = json ? '`--json` asks no questions' : 'there is no terminal to ask at';

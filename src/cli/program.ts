@@ -2,8 +2,8 @@
 //
 // This file defines the commands that people type most, and `other-commands.ts` the rest, which is loaded only when it
 // is needed. Commands lie in files named `…-command(s).ts`, and larger ones in a folder: `run/`, `map/`, `attach/` for
-// `shell` and `attach`, `add/` for installing meshwork through ssh, and `mesh/` for the daemon and its mesh. `help/` makes
-// the help, the manual page and the completions from the same definitions.
+// `shell` and `attach`, `add/` for installing meshwork through ssh, and `mesh/` for the daemon and its mesh. `help/`
+// makes the help, the manual page and the completions from the same definitions.
 // A command parses its words, asks the daemon through `src/client`, and prints the answer as text or as JSON. The
 // options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
 
@@ -38,7 +38,7 @@ const INSIDE_CLUSTER_JOB =
 /** Parses the command line, runs the subcommand and prints the result. @param argv without node and the script */
 export async function runCli(argv: readonly string[], parts: CliParts): Promise<number> {
   let split: SplitCommand = { command: undefined, own: argv, words: [] };
-  // Words behind `--` are no options, even if they look so.
+  // A `--json` after `--` is not an option of meshwork.
   const isJson = (): boolean => split.own.find((word) => word === '--json' || word === '--') === '--json';
   const context = (): CliContext => {
     const { home } = program.opts<{ home?: string }>();
@@ -215,7 +215,7 @@ async function shimsCommand({ home, cliPath, json }: CliContext, shell: Shell): 
       'bad_argument',
       `no PATH can hold ${home.path}, which has a colon: choose another MESHWORK_HOME`,
     );
-  // A shell within a job reads its start file, too, but needs no shims: it has its slot already.
+  // A shell inside a job also runs its startup file, but needs no shims, since the job has a slot already.
   const shims = process.env['MESHWORK_JOB_ID'] ? null : makeShims(home, cliPath, process.env);
   const code = shims === null ? '' : SHELL_CODE[shell](shims);
   if (json) printJson({ folder: shims?.folder ?? null, code });

@@ -21,7 +21,7 @@ export class ProgressBar {
     this.#stream = stream;
   }
 
-  /** Draws at most every REDRAW_MS. Without a terminal, prints a line every PLAIN_MS and for each tenth of the work. */
+  /** Draws at most every REDRAW_MS. Without a terminal, prints a line every `PLAIN_MS` and every 10% of the work. */
   show(line: () => string, share: number | null, last: boolean): void {
     const nowMs = performance.now();
     if (this.#stream.isTTY) {

@@ -22,7 +22,6 @@ const EXIT_KEPT = 1;
 
 const NAMES_MAX = 64;
 
-/** Adds `workspaces`, `unmark` and `secrets`. */
 export function addProjectCommands(program: CliCommand): void {
   const workspaces = program
     .subcommand('workspaces', "list or remove what this node keeps of other nodes' projects, and for its own")
@@ -89,7 +88,7 @@ export async function removeWorkspacesCommand(context: CliContext, names: string
   return names.every((name) => removed.includes(name)) ? 0 : EXIT_KEPT;
 }
 
-/** `secrets`: decides on files or variables, and lists this project's secrets. `ask` takes a decision back. */
+/** `secrets`: records a decision for files or variables, and lists this project's secrets. `ask` clears a decision. */
 export async function secretsCommand(context: CliContext, decision: Decision, files: string[]): Promise<void> {
   refuseEmptyNameOrTooMany(files, 'name');
   const ask = (api: ApiClient) => api.call('secrets', { cwd: currentFolder(), decision, files });
@@ -180,7 +179,7 @@ const EXIT_CONFLICTS = 1;
 /** Ids of jobs begin with a digit. A file with such a name is given as `./NAME`. */
 const JOB_NAME = /^\d[0-9A-Za-z]*$/;
 
-/** Adds the commands for what jobs changed in a project: `diff`, `undo` and `apply`. */
+/** Adds the commands that show, undo and apply a job's changes to a project. */
 export function addShelfCommands(program: CliCommand): void {
   const jobId = 'its id, or the beginning of it';
   const lastJob = `${jobId}; default: the last job or map that changed sources of this project`;
@@ -301,7 +300,7 @@ function withNotices(lines: readonly string[], notices: readonly string[], nothi
   return all.length === 0 ? nothing : withShortIds(all.join('\n'));
 }
 
-/** Comments above changes that are not in the project. `git apply` and patch(1) pass over such lines. */
+/** Comment lines printed above changes that are not applied to the project. `git apply` and patch(1) skip them. */
 const COMMENTS: Readonly<Record<DiffFile['state'], (job: string, path: string) => readonly string[]>> = {
   applied: () => [],
   held: (job) => [`# held back: \`${ownCommand(`apply ${job}`)}\` brings this change`],

@@ -87,7 +87,7 @@ async function showOnce(api: ApiClient, form: Form, node?: string): Promise<bool
   return true;
 }
 
-/** Jobs of the whole mesh, queued and ended ones too. Empty, without asking, if no node runs any. */
+/** Lists the jobs of the whole mesh, including queued and ended ones. Skips the request if no node runs a job. */
 async function jobsToShow(api: ApiClient, { nodes }: StatusReport): Promise<readonly JobRecord[]> {
   if (nodes.every(({ jobs_running: running, away }) => (running ?? 0) === 0 && away === undefined)) return [];
   // A command inside a job may look at the mesh, but not at other jobs.

@@ -35,7 +35,7 @@ export function textTable(rows: readonly Row[], paint: Paint): string {
   return rows.map((row) => row.map(cellText).join(' '.repeat(GAP)).trimEnd()).join('\n');
 }
 
-/** Cuts texts of the last column so that the table fits `columns`, if `charsMin` allows. Their `kept` side stays. */
+/** Cuts texts of the last column so that the table fits `columns`, if `charsMin` allows. The `kept` end stays. */
 export function fitted(
   rows: readonly Row[],
   columns: number | null,
@@ -47,7 +47,6 @@ export function fitted(
   return rows.map((row) => row.map((cell, at) => (at === before.length ? cutCell(cell, widthLeft, kept) : cell)));
 }
 
-/** Cuts the text of a cell that is wider than `width`, and marks the cut with `…`. */
 export function cutCell(cell: Cell, width: number, kept: 'start' | 'end'): Cell {
   if (displayWidth(cell.text) <= width) return cell;
   const left = cutToWidth(cell.text, width - 1, kept);
@@ -56,7 +55,7 @@ export function cutCell(cell: Cell, width: number, kept: 'start' | 'end'): Cell 
 
 /**
  * Leaves out columns until the table is no wider than the terminal, first those at the start of `leaveOut`.
- * @param cut shortens texts, which is tried before a column is left out; `isLastTry`: no further column may go
+ * @param cut shortens texts, which is tried before a column is left out; `isLastTry` if no more can be left out
  */
 export function narrowed(
   rows: readonly Row[],

@@ -76,7 +76,7 @@ const isUnfinished = (entry: BatchEntry): boolean => entry.outcome.run.state !==
 const nextStep = (unfinished: number, waitS: number): string =>
   `${unfinished === 1 ? '1 command goes' : `${unfinished} commands go`} on in the background; do not start them again. Call job_output with the job_id of an entry, until "end" and wait_s ${waitS} for its output and its end, job_list for all of them; job_cancel ends one.`;
 
-/** An entry while its outputs are fitted in; not a job's slot. `bare` is its JSON without output. */
+/** An entry while its outputs are being fitted in. `bare` is its JSON without output. */
 interface Slot {
   readonly entry: BatchEntry;
   readonly bare: JsonDocument;
@@ -171,7 +171,7 @@ function keepResults(entries: readonly BatchEntry[], openFile: () => OutputFile)
   }
 }
 
-/** An entry for the file of all results. Of a very long output it has both ends and, if there is a file, its path. */
+/** An entry for the file of all results. A very long output is given as its two ends and its file's path, if any. */
 function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
   const whole = (stream: 'stdout' | 'stderr'): Record<string, string> => {
     const { head, tail } = outcome[stream].text();

@@ -13,7 +13,7 @@ import { whenThere } from '../platform/if-there.ts';
 import type { SplitReport } from '../client/split/split-run.ts';
 import { jobFacts, jobNotices } from './job-facts.ts';
 
-/** How long to wait for a job's final state after its output has ended. That state comes by way of the job's origin. */
+/** How long to wait for a job's final state after its output has ended. That state comes via the job's origin. */
 const END_WAIT_MS_MAX = 2000;
 /** Characters that are reserved for notices and `next`, which are added after the rest was measured. */
 const SLACK_CHARS = 1500;
@@ -65,7 +65,7 @@ async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputWish): 
 export async function outputless(api: DaemonApi, wish: OutputWish, why: unknown): Promise<JsonDocument> {
   if (!(why instanceof MeshError) || !WITHOUT_OUTPUT.has(why.code)) throw why;
   const record = await api.call('job', { job: wish.job }).catch((error: unknown) => {
-    // The first error is about what the caller asked for, so it says more than this one.
+    // `why` concerns the output that the caller asked for, so it is more useful than this second error.
     throw hasCode(error, 'lost') ? error : why;
   });
   return {
@@ -113,7 +113,7 @@ interface ReadWish {
   readonly signal: AbortSignal;
 }
 
-/** A range of the output that the log no longer has: the bytes from `from` up to `to`. */
+/** A byte range of the output that the log no longer has. */
 interface Gap {
   readonly from: number;
   readonly to: number;
@@ -229,7 +229,7 @@ class Reading {
       /** The offset to read on from: after the last byte, or after a gap that follows it. */
       nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : this.offset + bytes,
       isEnd: isWhole && this.#behindGap === null && this.hasEnded,
-      /** The attempt that the job was run again in, if so. Its output starts at offset 0. */
+      /** The number of the new attempt if the job was run again, else null. Its output starts at offset 0. */
       runAgain: isWhole ? this.runAgain : null,
     };
   }

@@ -126,7 +126,7 @@ class CommandOutput implements JobOutput {
     else {
       // A job that waits again is on its way to another node.
       if (event.state === 'queued') this.#lost = null;
-      // Of a running command, `detail` would only say why it runs there. `describe` adds its last line of output.
+      // For a running command, `detail` only says why it runs there. `describe` adds its last line of output.
       const where = event.node === null ? '' : ` on ${event.node}`;
       this.#doing = event.state === 'running' || event.detail === '' ? `${event.state}${where}` : event.detail;
     }

@@ -32,7 +32,7 @@ const STRUCTURED_SINCE = '2025-06-18';
 /** The error code from the section "Resources" of the MCP specification. */
 const RESOURCE_NOT_FOUND = -32_002;
 const RESOURCE_ERROR_CHARS_MAX = 2000;
-/** Clients show no more of a progress message. */
+/** Clients show at most this many characters of a progress message. */
 const PROGRESS_CHARS_MAX = 200;
 /** The client library loses a progress message that it reads together with the result. This pause keeps them apart. */
 const AFTER_PROGRESS_MS = 50;
@@ -42,7 +42,7 @@ const ROOTS_MS_MAX = 3000;
 
 interface ServeOptions {
   readonly resources: JobResources;
-  /** The tool that the client's hooks call by name. It is in no list, so no model sees it. */
+  /** The tool that the client's hooks call by name. It is left out of the tool list, so no model sees it. */
   readonly hook: { readonly name: string; readonly answer: (args: unknown) => string };
   /** Gets the URIs of the client's folders, and again when they change. If null, the client is not asked. */
   readonly onRoots: ((uris: Promise<readonly string[]>) => void) | null;

@@ -43,7 +43,7 @@ export function clip(text: string, charsMax: number): string {
 }
 
 /**
- * Leaves out the middle of a text, so that it takes at most `charsMax` within JSON. `mark` stands for what is missing.
+ * Leaves out the middle of a text, so that it takes at most `charsMax` within JSON. `mark` replaces the removed part.
  * If `tail` is null, `head` is the whole text; else the middle is missing already.
  * In the result, `headChars` is how much of `head` comes before the mark, in UTF-16 units of the original text.
  */

@@ -114,7 +114,7 @@ export function notingEnds(tool: Tool, seen: SeenEnds): Tool {
   return { ...tool, run: (args, context) => seen.whileReading(() => tool.run(args, context).then(noted)) };
 }
 
-/** At least 1,000 commands are promised. The limit bounds the memory for one call's results. */
+/** A call must accept at least 1,000 commands. The limit bounds the memory for one call's results. */
 export const COMMANDS_MAX = 2000;
 const CAPABILITY_CHARS_MAX = 200;
 const VARIABLES_MAX = 256;

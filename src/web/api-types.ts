@@ -78,7 +78,7 @@ export interface Act {
 export interface Requests {
   readonly changes: [{ readonly version: number }, Changes];
   readonly job: [{ readonly job: string }, { readonly record: JobRecord; readonly row: Row; readonly digest: string }];
-  /** Without `offset`, the end of the output so far. */
+  /** Without `offset`, the response has only the end of the output so far. */
   readonly output: [{ readonly job: string; readonly offset?: number }, Output];
   readonly diff: [{ readonly job: string }, DiffReport];
   readonly act: [Act, { readonly lines: readonly string[]; readonly job: string }];

@@ -6,10 +6,10 @@ import type { Changes, Result, Row } from './api-types.ts';
 import { listedCommand, readPartTitle } from '../jobs/rules/part-title.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 
-/** The oldest jobs beyond so many are forgotten. */
+/** The most jobs that are kept. Beyond that, the oldest are dropped. */
 const ROWS_MAX = 20_000;
 const ROWS_PER_ANSWER_MAX = 2500;
-/** An answer to the page waits this long for the nodes. What a slower node says goes into the next answer. */
+/** An answer to the page waits this long for the nodes. A slower node's data goes into the next answer. */
 const NODES_MS_MAX = 150;
 /** This is the least time between two requests to a node, however many pages are open. */
 const ASK_MS_MIN = 250;
@@ -19,7 +19,7 @@ const NAMES_SHOWN_MAX = 3;
 const VERSIONS_PER_MS_MAX = 1000;
 /** Requests to a node overlap by this time, since a job's end may be recorded a moment after the time that it names. */
 const OVERLAP_MS = 2000;
-/** A node is asked for its load this often, and for so many seconds of it. */
+/** A node is asked for its load samples every SAMPLES_MS. Each request covers the last SAMPLED_S seconds. */
 const SAMPLES_MS = 10_000;
 const SAMPLED_S = 3600;
 /** The start of a running job is worked out from two clocks, and so differs a little each time. */
@@ -46,7 +46,7 @@ interface Watched {
   fault: string | null;
 }
 
-/** Gathers the jobs and the load of all nodes while a page asks, and tells each page what is new to it. */
+/** Collects the jobs and the load of all nodes while a page polls, and gives each page the changes it has not seen. */
 export class Feed {
   readonly #api: () => Promise<FeedApi>;
   /** In the order of their versions. A null row stands for a job that pages are to forget. */
@@ -172,7 +172,7 @@ export class Feed {
     this.#forgetOldest();
   }
 
-  /** Stores a record from node `by`. The origin's wins; the executor's counts until then, or if the origin is away. */
+  /** Stores a record from node `by`. The executor's counts only until the origin reports one, or while that is away. */
   #keep(record: JobRecord, by: string, nowMs: number): void {
     const known = this.#rows.get(record.job);
     // No member can take over another's job by naming its id. Only this node's own record may change a job's origin.

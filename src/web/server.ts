@@ -59,7 +59,7 @@ export class PageServer {
   readonly #strangers = new Set<Socket>();
   #token: string | null = newSecret();
 
-  /** @param folder has the files of the page, as the build has made them */
+  /** @param folder the folder with the built files of the page */
   constructor(folder: string, answers: Readonly<Record<string, Answer>>) {
     this.#answers = new Map(Object.entries(answers).map(([name, answer]) => [`/api/${name}`, answer]));
     this.#files = new Map(
@@ -75,7 +75,7 @@ export class PageServer {
     this.whenEntered = new Promise((resolve) => this.#server.once('entered', resolve));
   }
 
-  /** @param port 0: any that is free @returns the address that lets a browser in @throws MeshError `port_in_use` */
+  /** @param port 0 picks a free one @returns the URL with the one-time token @throws MeshError `port_in_use` */
   async listen(port: number): Promise<string> {
     try {
       await once(this.#server.listen(port, HOST), 'listening');

@@ -44,7 +44,7 @@ export async function startUi(options: UiOptions) {
   void server.whenEntered.then(removeFolder);
   return {
     address,
-    /** Has the user's browser open the page. @param onFailure gets why that did not work */
+    /** Opens the page in the user's browser. @param onFailure is called with the reason if that fails */
     open(onFailure: (why: string) => void): void {
       // Other accounts can read a browser's arguments, so the address goes into a file that only the user can read.
       // It lies in the home directory, since snap browsers, as on Ubuntu, can read neither /tmp nor hidden folders.

@@ -22,7 +22,7 @@ export interface AddOptions {
 }
 
 interface Added {
-  /** `added`: it was no member. `updated`: it had another build of meshwork. `none`: it had this very build. */
+  /** `added`: the machine was not a member. `updated`: it had another build of meshwork. `none`: it had this build. */
   readonly change: 'added' | 'updated' | 'none';
   readonly node: string;
   readonly name: string;
@@ -35,7 +35,6 @@ interface Added {
 /** The result of all steps. `remote` is the machine that still keeps its earlier version; null if none was replaced. */
 type Steps = Added & { readonly remote: RemoteNode | null };
 
-/** What all steps of one `meshwork add` share. */
 interface Adding {
   readonly api: ApiClient;
   readonly cliPath: string;
@@ -82,7 +81,7 @@ export async function link(id: string, sshUrl: string, { api, host, say }: Addin
   return address;
 }
 
-/** Waits until the status of a node has what `find` looks for. @throws MeshError `timeout` after SEEN_MS_MAX */
+/** Waits until the status of a node has what `find` looks for. @throws MeshError `timeout` after `SEEN_MS_MAX` */
 async function waitForStatus<T>(api: ApiClient, id: string, find: (node: NodeReport) => T | null): Promise<T> {
   const findIn = ({ nodes }: StatusReport): T | null => nodes.filter((one) => one.id === id).map(find)[0] ?? null;
   const found = await pollFor(() => api.call('status', {}).then(findIn), POLL_MS, SEEN_MS_MAX);
@@ -90,7 +89,7 @@ async function waitForStatus<T>(api: ApiClient, id: string, find: (node: NodeRep
   throw new MeshError('timeout', `nothing was heard of its node within ${SEEN_MS_MAX / 1000} s`);
 }
 
-/** Waits for a step, or until `stop` is aborted. Only for steps that change nothing, since an aborted step is not undone. */
+/** Waits for a step unless `stop` is aborted. The step must change nothing, since an aborted one is not undone. */
 async function orStop<T>(stop: AbortSignal, waited: Promise<T>): Promise<T> {
   const stopped = stop.aborted ? Promise.resolve() : once(stop, 'abort');
   return Promise.race([waited, stopped.then(() => Promise.reject<T>(stop.reason as Error))]);
@@ -171,7 +170,7 @@ async function takeSteps(token: string, adding: Adding): Promise<Steps> {
   if (options.linkKey === true) await allowLinkKey(adding);
   const address = await orStop(stop, link(id, sshUrl, adding));
   const needsAgent = address === sshUrl && !(await orStop(stop, linksWithoutAgent(to, sshKey)));
-  // The other machine wrote these notices, and "here" in them means that machine, so they get its name in front.
+  // The other machine wrote these notices, and "here" in them means that machine, so each is prefixed with its name.
   const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);
   const notices = [...itsNotices, ...hintsAfterAdding(survey, host, needsAgent)];
   return { remote, change: 'added', node: id, name, host, address, notices };
@@ -208,7 +207,7 @@ async function startNode(remote: RemoteNode, { hasHome }: MachineSurvey, adding:
     undo.push({ what: 'its node', act: () => remote.command(words) });
     await remote.command(['up', ...(name === undefined ? [] : ['--name', name])]);
   } else {
-    // This is undone last, when the earlier version is in its place again. The node gets its new name when it joins.
+    // This undo step runs last, after the earlier version is restored. The node gets its new name when it joins.
     undo.unshift({ what: 'its node', act: () => remote.restartOld(ownNameIn(running)) });
     await remote.command(['restart']);
   }
@@ -265,7 +264,7 @@ const hintsAfterAdding = ({ findsLocalBin }: MachineSurvey, host: string, needsA
 ];
 
 /**
- * Installs this machine's build on a member that `add` made before, if it has another one. The member's jobs run on.
+ * Installs this machine's build on a member that `add` made before, if the builds differ. The member's jobs go on.
  * Also starts its node if that is down, and links it again if it can't be reached.
  */
 async function updateMember(survey: MachineSurvey, adding: Adding): Promise<Steps> {
@@ -287,7 +286,7 @@ async function updateMember(survey: MachineSurvey, adding: Adding): Promise<Step
   }
   const isSame = survey.installed?.hash === own.hash;
   if (!isSame) {
-    // This is undone last, when the earlier version is in its place again.
+    // This undo step runs last, after the earlier version is restored.
     if (running !== null) undo.unshift({ what: 'its node', act: () => remote.restartOld(ownNameIn(running)) });
     await install(survey, adding);
     await remote.command(['restart']);

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Replaces the package and the program of another machine, and takes that back. PATH.old is what was there before, and
+# Replaces the package and the program on another machine, and can undo that. PATH.old is what was there before, and
 # the folder PATH.none says that there was nothing.
 lib=@lib@ bin=@bin@
 put_in_place() {

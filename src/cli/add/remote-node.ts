@@ -20,7 +20,7 @@ export interface MachineSurvey {
   /** Version of that Node.js, or of one that is too old; '' if there is none. */
   readonly nodeVersion: string;
   readonly freeBytes: number;
-  /** MESHWORK_HOME as a login there sets it, else ''. */
+  /** The value of MESHWORK_HOME in a login shell on the machine; '' if it is not set. */
   readonly meshworkHome: string;
   /** Whether MESHWORK_HOME exists already, with a node or only settings. If so, undoing `add` never removes it. */
   readonly hasHome: boolean;

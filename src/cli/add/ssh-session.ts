@@ -61,7 +61,7 @@ export class SshSession {
     return join(this.folder, 's');
   }
 
-  /** Logs in, for which ssh may ask questions at the terminal. `stop` ends the login, or later the script that runs. */
+  /** Logs in, for which ssh may ask questions at the terminal. `stop` aborts the login or a running script. */
   static async open(to: SshDestination, options: readonly string[], stop: AbortSignal): Promise<SshSession> {
     const session = new SshSession(to, options, stop);
     try {
@@ -96,14 +96,14 @@ export class SshSession {
     this.#stop = undefined;
   }
 
-  /** After its ssh was ended here, waits until the script has ended there, too, but no longer than STEP_S_MAX. */
+  /** Waits at most STEP_S_MAX for a script that still runs on the other machine after its local ssh was ended. */
   async waitForScript(): Promise<void> {
     // Ctrl-C also ends the ssh to a jump host. The shared connection then breaks within 1 s; later scripts reconnect.
     const wait = `n=0; while sleep 1; [ -e ${this.#mark} ] && [ $n -lt ${STEP_S_MAX} ]; do n=$((n + 1)); done`;
     await execa('ssh', [...PLAIN_SESSION, ...this.#words, `sh -c ${quote(wait)}`], { input: '', reject: false });
   }
 
-  /** Runs a script that must succeed. @throws MeshError `io` */
+  /** @throws MeshError `io` if the script fails */
   async must(what: string, script: string, input: string | Readable = ''): Promise<string> {
     const { code, stdout, stderr } = await this.run(script, { input });
     if (code === 0) return stdout;

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Runs as a child of a login shell. Each line that counts has a mark, since profiles may print, too.
+# Runs as a child of a login shell. Each line of the report has a prefix, since profiles may print, too.
 is_new_enough='const [a, b] = process.versions.node.split("."); process.exit(a > 20 || (a == 20 && b >= 19) ? 0 : 1)'
 # Prints the id of a mesh and how many members it has, from the trust.json that is named.
 read_trust='const { mesh_id, statements } = JSON.parse(fs.readFileSync(process.argv[1], "utf8"));

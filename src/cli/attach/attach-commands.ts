@@ -1,4 +1,4 @@
-// `meshwork attach` follows a running job and lets the user type into it; `meshwork shell` starts a shell as such a job.
+// `meshwork attach` follows a running job and forwards keys to it; `meshwork shell` starts a shell as such a job.
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { homedir } from 'node:os';
@@ -76,7 +76,7 @@ async function attachCommand(
   });
 }
 
-/** The default job: the newest detached shell, else the newest unfinished job. Prefers this node's, then unqueued. */
+/** Picks the newest detached shell, else the newest unfinished job. This node's jobs come first, queued ones last. */
 async function lastJob(api: ApiClient): Promise<JobRecord> {
   const [{ jobs, notices }, { local_node: self }] = await Promise.all([
     api.call('jobs', { all: false }),
@@ -125,7 +125,7 @@ function greetingOf({ job, command, executed_on: node }: JobRecord, seen: Steere
   return `${what}${why === undefined ? '' : `, without your keys: ${why}`}; Ctrl-C leaves it running`;
 }
 
-/** Shows the output from `offset` on, and passes keys on if the job takes them. @returns whether the user has left */
+/** Shows the output from `offset` on, and forwards keys if the job accepts them. @returns whether the user has left */
 async function follow(api: ApiClient, record: JobRecord, seen: Steered | null, offset: number): Promise<boolean> {
   const { job } = record;
   const takesKeys = seen !== null && seen.modes !== null && seen.barred === undefined;
@@ -167,7 +167,7 @@ async function follow(api: ApiClient, record: JobRecord, seen: Steered | null, o
   }
 }
 
-/** Gives the terminal to the job, whose program draws itself anew. Resolves when the user leaves. */
+/** Connects the terminal to the job and has its program redraw the screen. Resolves when the user leaves. */
 function lend(terminal: LentTerminal, steer: Steer, modes: readonly string[]): Promise<'left'> {
   return new Promise((resolve) => {
     const resize = (size: TerminalSize): void =>

@@ -4,7 +4,7 @@ import { pause, within } from '../../platform/pause.ts';
 import type { Steered, Steering } from '../../client/types.ts';
 import { printError } from '../output.ts';
 
-/** How long this process waits to hear that the command has stopped. The daemon goes on trying without it. */
+/** How long this process waits for confirmation that the command has stopped. The daemon keeps trying after that. */
 const STOP_MS_MAX = 500;
 /** These errors are not reported: the command has ended, or `fg` came before the command could be stopped. */
 const NOTHING_TO_TELL: readonly ErrorCode[] = ['job_finished', 'cancelled', 'lost'];
@@ -117,12 +117,12 @@ export function watchLeaveKeys(pass: TakeKeys, leave: () => void, holds: boolean
 }
 
 const ASK_MS = 100;
-/** Output after such a pause may be a prompt, even if it is a whole line. */
+/** Output that follows a pause of this length may be a prompt, even if it is a whole line. */
 const QUIET_MS = 1000;
 /** Limits how often the job's node is asked whether the command reads input, since each request starts a process. */
 const ASKS_PER_S = 2;
 const ASKS_AT_ONCE = 12;
-/** How long a possible prompt is delayed until that request is answered, so that a password is not echoed here. */
+/** The longest delay of a possible prompt while the job's node is asked. It keeps a password from being echoed here. */
 const PROMPT_MS_MAX = 1000;
 const NEVER_ANSWERED: readonly string[] = ['protocol_mismatch', 'not_permitted', 'bad_argument'];
 

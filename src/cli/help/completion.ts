@@ -10,7 +10,7 @@ import zsh from './complete.zsh' with { type: 'text' };
 import { CliCommand, type Connect, withApi } from '../command-context.ts';
 import { printLine, printText } from '../output.ts';
 
-/** The completion script of each shell. The scripts ask `meshwork complete` what may stand at the cursor. */
+/** The completion script of each shell. The scripts ask `meshwork complete` for the candidates at the cursor. */
 const COMPLETION_SCRIPTS = new Map(Object.entries({ bash, zsh, fish }));
 const SHELLS = [...COMPLETION_SCRIPTS.keys()];
 
@@ -184,6 +184,6 @@ const examplesFor = (command: Command): readonly string[] =>
     '.fi',
   ]);
 
-/** Escapes what roff would obey or change, such as a dot at the start, or a hyphen that may become a dash. */
+/** Escapes characters that roff would interpret, such as a dot at the start, or a hyphen that may become a dash. */
 const text = (plain: string): string =>
   plain.replaceAll('\\', '\\e').replaceAll('-', '\\-').replaceAll('"', '\\(dq').replace(/^[.']/, '\\&$&');

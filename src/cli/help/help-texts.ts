@@ -22,7 +22,7 @@ export const HELP: HelpConfiguration = {
   commandUsage: (command) => withoutAlias(new Help().commandUsage(command), command),
 };
 
-/** Sorts the commands by GROUPS. Call it once all of them are there. */
+/** Sorts the commands by GROUPS. Call this after all commands have been added. */
 export function groupCommands(program: Command): void {
   program.commandsGroup(REST).helpCommand(true);
   const order = Object.values(GROUPS).flat();

@@ -7,13 +7,13 @@ interface Item {
   readonly arg: string;
   /** From 1, in the order of the arguments. */
   readonly seq: number;
-  /** From 1 to `-j`. No two jobs that are under way have the same. */
+  /** A number from 1 to `-j` that is unique among the jobs in progress. */
   readonly slot: number;
 }
 
 const withoutExtension = (path: string): string => path.replace(/\.[^/.]*$/, '');
 
-/** GNU parallel's placeholders. Unlike there, `{/}` of `dir/` is `dir`, so `rm -r out/{/}` can't delete `out`. */
+/** GNU parallel's placeholders, except that `{/}` of `dir/` is `dir`, so that `rm -r out/{/}` can't delete `out`. */
 const VALUES: Readonly<Record<string, (item: Item) => string>> = {
   '{}': ({ arg }) => arg,
   '{.}': ({ arg }) => withoutExtension(arg),

@@ -23,7 +23,7 @@ export async function meshIfAll(connect: Connect, { on, isShell }: JobOptions): 
   return status.nodes.some(({ name, state }) => name.toLowerCase() === ALL && state !== 'left') ? null : status;
 }
 
-/** `run --on all`: runs the command on each node that takes jobs, at once. @returns the highest exit code */
+/** `run --on all`: runs the command in parallel on each node that accepts jobs. @returns the highest exit code */
 export async function runOnEveryNode(call: JobCall, status: StatusReport): Promise<number> {
   const { connect, words, options, json } = call;
   const other = (['tty', 'trace', 'background'] as const).find((name) => options[name] === true);
@@ -59,7 +59,6 @@ const specOn = ({ id }: NodeReport, spec: JobSpec): JobSpec => ({
   target: { kind: 'node', node: id },
 });
 
-/** The nodes that would refuse the command because they lack its folder. */
 async function lackingFolder(api: ApiClient, spec: JobSpec, nodes: readonly NodeReport[]): Promise<NodeReport[]> {
   const asked = nodes.map(async (node) => {
     if (!node.reachable) return [];
@@ -107,7 +106,7 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
   const [spool, reach] = [new Spool(), new ReachLine(printDimError)];
   const runs: NodeRun[] = [];
   let endedBy: string | null = null;
-  // SIGPIPE stands for a reader that has gone, as in `run --on all … | head`.
+  // SIGPIPE means that the reader of the output has gone, as in `run --on all … | head`.
   const end = (signal: StopSignal | 'SIGPIPE'): void => {
     endedBy ??= signal;
     batch.stop(signal === 'SIGPIPE' ? true : signal);

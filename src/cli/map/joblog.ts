@@ -27,7 +27,7 @@ interface JoblogOutcome {
   readonly command: string;
 }
 
-/** One line, without the newline. Newlines of a command are NUL bytes, as GNU parallel has them. */
+/** Formats one line, without its newline. Newlines in the command become NUL bytes, as in GNU parallel. */
 export function joblogLine({ seq, command, startMs, runtimeMs, run }: JoblogEntry): string {
   const start = (startMs / MS_PER_SECOND).toFixed(3);
   const runtime = (runtimeMs / MS_PER_SECOND).toFixed(3).padStart(RUNTIME_WIDTH);
@@ -45,7 +45,7 @@ export function joblogEnd(result: RunReport): { readonly exitCode: number; reado
   return signal > 0 ? { exitCode: 0, signal } : { exitCode: exitCodeOf(result), signal: 0 };
 }
 
-/** Each job's end in a joblog of meshwork or GNU parallel, by its number. `cut` is an incomplete last line, or ''. */
+/** Reads the results in a joblog of meshwork or GNU parallel, by job number. `cut` is an incomplete last line or ''. */
 export function parseJoblog(text: string, path: string): { jobs: Map<number, JoblogOutcome>; cut: string } {
   const jobs = new Map<number, JoblogOutcome>();
   const [first = '', ...lines] = text.replace(/^\uFEFF/, '').split('\n');
@@ -79,7 +79,7 @@ export class Joblog {
   readonly #path: string;
   readonly #fd: number;
 
-  /** Opens the log. Without `resume`, empties it first, as GNU parallel does, but changes no file that is no joblog. */
+  /** Opens the log, and empties it unless `resume` is set, as GNU parallel does. Any other kind of file is refused. */
   constructor(path: string, resume: boolean) {
     this.#path = path;
     let fd: number | null = null;

@@ -85,7 +85,7 @@ export async function mapCommand({ connect, words, json }: CliContext, options: 
   }
 }
 
-/** Reads the command. @throws MeshError if it can't take one of the arguments that are known already */
+/** @throws MeshError if one of the `given` arguments can't be inserted into it safely */
 function checkedCommand(words: readonly string[], given: readonly string[]): CommandTemplate {
   const command = new CommandTemplate(words);
   for (const [at, arg] of given.entries()) {

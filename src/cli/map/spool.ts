@@ -28,7 +28,7 @@ type Piece =
 export class Spool {
   /** Set by the caller: whether the job to print next has not begun. Call `wake` when this becomes true. */
   mustOverflow: () => boolean = () => false;
-  /** Whether an output found no space, and none has become free since. */
+  /** Whether `keep` has run out of space, and none has been freed since. */
   full = false;
   readonly #limits: SpoolLimits;
   #memoryBytes = 0;
@@ -127,7 +127,7 @@ export class HeldOutput {
   readonly #spool: Spool;
   #pieces: Piece[] = [];
   #buffer = new HeadAndTail(BLOCK_BYTES, 0);
-  /** Set while a `push` waits for space. Later ones wait for that one, so that their order is kept. */
+  /** Set while a `push` waits for space. Later pushes wait for this promise, which keeps their order. */
   #blocked: Promise<void> | null = null;
   #write: OutputHandler | null = null;
   #discarded = false;

@@ -9,7 +9,6 @@ import { quote } from '../argument-bytes.ts';
 import { restartDaemon } from './mesh-commands.ts';
 import { flagWords, NAME_RULE } from './up-flags.ts';
 
-/** Adds the commands that change a node's name and its rights. */
 export function addMemberCommands(program: CliCommand): void {
   const which = 'its name, or the start of its id';
   program
@@ -115,7 +114,7 @@ export function addDrainCommands(program: CliCommand): void {
     .runs((context, node?: string) => drainCommand(context, node, false));
 }
 
-/** `drain` and `undrain`. @param typed the node as the user names it; undefined: this one */
+/** `drain` and `undrain`. @param typed the node's name or id as the user typed it; undefined means this node */
 async function drainCommand(context: CliContext, typed: string | undefined, drain: boolean): Promise<void> {
   const params = { drain, ...(typed === undefined ? {} : { node: typed }) };
   const report = await askDaemon(context.connect, 'drain', params);

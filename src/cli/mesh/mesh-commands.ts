@@ -120,7 +120,7 @@ async function requireFlags(api: ApiClient, options: UpOptions): Promise<void> {
   throw new MeshError('already_running', `${text}: ${remedy}`);
 }
 
-/** `down`: ends the daemon, with `drain` after its jobs. Its service starts it again only at the next boot or login. */
+/** `down`: ends the daemon; `drain` lets jobs finish first. The service restarts it only at the next boot or login. */
 async function downCommand(context: CliContext, { drain = false }: { readonly drain?: boolean }): Promise<void> {
   const api = await context.connect().catch(ifDown);
   if (api !== null && drain) await nameEndlessJobs(api);
@@ -233,7 +233,7 @@ async function leaveCommand(context: CliContext, options: LeaveOptions): Promise
     return printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
   }
   const isPassing = purge && !(await isDaemonRunning(context));
-  // A daemon started only for this gets the UNHEARD flags, unless a service would keep them for later starts.
+  // A daemon started only for this gets the `UNHEARD` flags, unless a service would keep them for later starts.
   const flags = isPassing && (await installedService(context.home)) === null ? UNHEARD : [];
   const leave = (api: ApiClient) => api.call('leave', { force, purge });
   const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch((error: unknown) =>
@@ -281,7 +281,7 @@ export async function removeNode(context: CliContext): Promise<string> {
 /** Longer than any token with all its addresses. */
 const TOKEN_CHARS_MAX = 4096;
 
-/** The token for `join`: `word`, or if that is missing or `-`, what stdin holds: no other account can see that. */
+/** The token for `join`. If `word` is missing or `-`, the token is read from stdin, which other accounts can't see. */
 export async function tokenOf(word: string | undefined, stdin: () => Readable & { isTTY?: boolean }): Promise<string> {
   const token = word === undefined || word === '-' ? await readToken(stdin()) : word;
   if (token === '') {

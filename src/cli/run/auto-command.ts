@@ -29,7 +29,7 @@ import { printError } from '../output.ts';
 import { terminalSize } from './terminal.ts';
 import { inOneLine } from './run-report.ts';
 
-/** How long to wait for the daemon. This is generous, since it is busy just when limiting heavy commands matters. */
+/** How long to wait for the daemon. The limit is generous: the daemon is busiest when slots matter most. */
 const ANSWER_MS_MAX = 5000;
 /** The longest explanation of why a command got no job, if stderr is not a terminal. */
 const CAUSE_CHARS_MAX = 135;
@@ -155,8 +155,8 @@ export async function runWithoutJob({ connect, words, options }: JobCall, why: s
 
 /**
  * Runs the command here, as a child with the environment, terminal and streams of this process. `why` is shown unless
- * it is ''. `begun` is what this process has read of its stdin already, which the command gets first. It also gets
- * the descriptors in `open`.
+ * it is ''. `begun` is what this process has read of its stdin already, which the command gets first. The command also
+ * inherits the descriptors in `open`.
  */
 export async function runInPlace(
   spec: JobSpec,

@@ -35,7 +35,7 @@ export const NOTHING_SEEN: ChangesSeen = {
   leftCount: 0,
 };
 
-/** Adds a job's changes to the totals. @param notices the job's; files that these name already are not listed again */
+/** Adds a job's changes to the totals. @param notices the job's notices; files named in them are not listed again */
 export function addChanges(
   seen: ChangesSeen,
   changes: Changes,

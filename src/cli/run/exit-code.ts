@@ -36,8 +36,8 @@ function closeStdio(): void {
 }
 
 /**
- * Has `act` handle the first signal. A second one ends this process at once, and the daemon then ends its jobs.
- * @param isTaken may handle a signal itself, which then does not count
+ * Calls `act` for the first signal. A second one ends this process at once, and the daemon then ends its jobs.
+ * @param isTaken returns true if it has handled a signal itself; that signal is then not counted
  */
 export function onSignal(
   act: (signal: StopSignal) => void,

@@ -15,7 +15,7 @@ let isLineBegun = false;
 let waiting: readonly (() => void)[] = [];
 let shown: readonly string[] = [];
 
-/** Whether `showNotice` has taken this notice, so that the job's result need not repeat it. */
+/** Whether this notice was passed to `showNotice`, so that the job's result need not repeat it. */
 export const wasShown = (notice: string): boolean => shown.includes(notice);
 
 /** Prints a notice on stderr: at once, or when the job's program gives the screen back, or when this process ends. */
@@ -59,7 +59,7 @@ const ASK_AGAIN_MS = 500;
 
 interface Loss {
   readonly fate: Away['fate'];
-  /** When what `fate` announces will happen, on this process's clock. */
+  /** The time at which the job's `fate` takes effect, on this process's clock. */
   readonly atMs: number;
   /** Null once the line was printed. */
   timer: NodeJS.Timeout | null;

@@ -4,7 +4,7 @@ import { askDaemon, type Connect } from '../command-context.ts';
 import { signalExitCode } from './exit-code.ts';
 import { commandText } from '../argument-bytes.ts';
 
-/** During a shorter command, its user has most likely stayed at the terminal. */
+/** Shorter commands get no notification, since the user has most likely stayed at the terminal. */
 const LONG_MS = 60 * MS_PER_SECOND;
 const COMMAND_CHARS_MAX = 80;
 
@@ -44,7 +44,7 @@ export async function ringing(
   return code;
 }
 
-/** False if the daemon can't say: the command has ended, and its result must not depend on the daemon. */
+/** Reads the setting `notify`. Errors count as false: the finished command's result must not depend on the daemon. */
 const isWantedBySettings = (connect: Connect): Promise<boolean> =>
   askDaemon(connect, 'settings', {})
     .then(({ notify }) => notify === true)

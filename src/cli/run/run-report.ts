@@ -47,7 +47,7 @@ function failureOf(result: RunObject): string[] {
   return reason === 'timeout' ? [`the command reached its time limit on ${node} and was ended`] : [];
 }
 
-/** Says so if a job was cancelled, because its exit code of 130 alone looks like a Ctrl-C here. */
+/** The message for a cancelled job. It is needed because its exit code of 130 alone looks like a Ctrl-C here. */
 function cancellationOf({ error, reason, executed_on: node }: RunObject): string[] {
   if (reason !== 'cancelled' || error !== undefined) return [];
   return [`the job was cancelled${node === null ? ' before it ran' : ` on ${node}`}`];
@@ -119,7 +119,7 @@ const WAIT_MS_MIN = 1000;
 export const ownNameOf = (api: ApiClient): Promise<string | null> =>
   api.call('settings', {}).then(({ name }) => name, nullIfRefused);
 
-/** The other node on which the command itself failed; null if it did not fail so, ran on this node or got Ctrl-C. */
+/** The other node on which the command itself failed; null if it did not fail, ran on this node or got Ctrl-C. */
 async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<string | null> {
   const { reason, return_code: code, executed_on: node } = result;
   if ((reason !== 'exited' && reason !== 'signaled') || code === 0 || code === signalExitCode('SIGINT')) return null;
@@ -130,7 +130,7 @@ async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<s
 export function summaryOf(result: RunObject, ownName: string | null): string | null {
   const { executed_on: node, duration_ms: tookMs, queue_ms: queuedMs } = result;
   if (node === null || result.state !== 'finished' || result.reason === 'refused') return null;
-  // These ends get no summary, so that the error stays the last line.
+  // These results get no summary, so that the error stays the last line.
   if (result.reason === 'unknown' || result.reason === 'lost' || isExitHidden(result)) return null;
   const where = node === ownName ? 'here' : `on ${escapeControls(node)}`;
   const ran = `${endOf(result)}${where} ${result.reason === 'exited' ? 'in' : 'after'} ${formatDuration(tookMs)}`;
@@ -155,7 +155,7 @@ function endOf({ reason, return_code: code, signal }: RunObject): string {
 
 const ordinal = (count: number): string => ['', 'first', 'second', 'third'][count] ?? `${count}th`;
 
-/** Tells the user who has left a job how to come back. @returns the exit code */
+/** Tells the user who has detached from a job how to attach again. @returns the exit code */
 export function reportLeft(job: string): number {
   // The cursor is wherever the job's program has put it.
   if (process.stderr.isTTY) process.stderr.write('\n');
@@ -213,7 +213,7 @@ export function endLine(result: RunObject, remarks: readonly string[]): string |
   return `${inOneLine([what], '', LINE_CHARS_MAX - whereAll.length - 2).trimEnd()}: ${whereAll}`;
 }
 
-/** What `run --trace` prints: each step that took place, how long it took, and what there is to say of it. */
+/** What `run --trace` prints: each step that took place, with its duration and details. */
 export function traceView(trace: JobTrace, { executed_on: node, changes }: RunObject, wholeMs: number): string {
   const { sent_files: sentFiles = 0, sent_bytes: sentBytes = 0 } = trace;
   const { returned, deleted } = changeCounts(changes);
@@ -242,7 +242,7 @@ export function traceView(trace: JobTrace, { executed_on: node, changes }: RunOb
 
 const files = (count: number): string => (count === 1 ? '1 file' : `${count.toLocaleString('en-US')} files`);
 
-/** `trace` for the run object of a job that has ended; nothing if its daemon can't tell. */
+/** Fetches the field `trace` for the run object of a finished job; empty if the daemon does not have it. */
 export async function traceOf(api: ApiClient, { job_id: job }: RunObject): Promise<{ readonly trace?: JobTrace }> {
   const { trace } = (await api.call('job', { job }).catch(nullIfRefused)) ?? {};
   return trace === undefined ? {} : { trace };

@@ -62,7 +62,6 @@ export function splitCommand({ connect, home, json, words, options }: JobCall): 
   });
 }
 
-/** The notices, the failures and the summary. */
 function endLines({ notices, tests, route, error, reason }: SplitReport): string[] {
   if (reason === 'cancelled') return [...notices, 'the run was cancelled'];
   const failures = tests.failures.slice(0, FAILURES_SHOWN_MAX).map(({ name, file, node, message, rerun }) => {

@@ -18,11 +18,11 @@ const CTRL_C = 3;
 const CTRL_Z = 0x1a;
 const CTRL_BACKSLASH = 0x1c;
 const FOREGROUND_POLL_MS = 200;
-/** So many Ctrl-C within this time end the job, whatever its command does with them. */
+/** Pressing Ctrl-C `ENDING_COUNT` times within `ENDING_MS` cancels the job, whatever its command does with the key. */
 const ENDING_COUNT = 3;
 const ENDING_MS = 1000;
 
-/** Unless an option decides, true if stdin, stdout and stderr are the terminal, and this process in its foreground. */
+/** By default a job gets a terminal if stdin, stdout and stderr are one, and this process is in the foreground. */
 export function getsTerminal({ tty, n: isWithoutStdin }: JobOptions, json: boolean): boolean {
   if (tty !== undefined) return tty;
   if (isWithoutStdin === true || json || isStdinNull()) return false;
@@ -65,7 +65,6 @@ function ownSttyWords(): string[] {
   return status === 0 ? sttyWordsOf(stdout) : [];
 }
 
-/** What the terminal needs from the job that it is lent to. */
 interface Borrower {
   readonly steer: Steer;
   readonly resize: (size: TerminalSize) => void;
@@ -76,8 +75,8 @@ interface Borrower {
 }
 
 /**
- * The terminal that is lent to a job. While the command waits for a node, Ctrl-C ends the wait. Once it runs and
- * wants keys (see KeyDemand), the terminal is in raw mode, so that the command gets every key, Ctrl-C too. In the end
+ * The user's terminal as a job uses it. While the command waits for a node, Ctrl-C ends the wait. Once it runs and
+ * reads keys (see `KeyDemand`), the terminal is in raw mode, so that the command gets every key, Ctrl-C too. In the end
  * that mode is always reset. While this process is stopped or in the background, the terminal is the shell's.
  */
 export class LentTerminal {
@@ -141,7 +140,7 @@ export class LentTerminal {
     if (!system.isInForeground()) this.onContinue();
   }
 
-  /** Joins a program that runs already and has set these modes, and has it draw itself anew. */
+  /** Joins a running program that has set these terminal modes, and has it redraw the screen. */
   takeUp(modes: readonly string[]): void {
     this.#modes = new TerminalModes(modes);
     this.#setRaw(true);
@@ -167,7 +166,7 @@ export class LentTerminal {
   show(bytes: Uint8Array, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
     this.#setRunning(true);
-    // Output that may be a prompt is delayed (see KeyDemand), and the queue keeps later output from overtaking it.
+    // Output that may be a prompt is delayed (see `KeyDemand`), and the queue keeps later output from overtaking it.
     return this.#output.take('', () => this.#showNext(text, write));
   }
 
@@ -190,7 +189,7 @@ export class LentTerminal {
     process.stdin.pause();
   }
 
-  /** Takes the terminal again once this process is in the foreground. After `bg`, no signal tells of a later `fg`. */
+  /** Takes the terminal again in the foreground. This polls, since `fg` after `bg` sends no signal. */
   readonly onContinue = (): void => {
     clearTimeout(this.#pollAgain);
     if (this.#job === null) return;

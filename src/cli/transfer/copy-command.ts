@@ -15,7 +15,7 @@ import { ownJobSpec } from '../job-options.ts';
 /** How many bytes are kept of the beginning, and of the end, of the stderr of the sender or the receiver. */
 const SAID_BYTES_MAX = MIB;
 
-/** A path on a node; null is this machine. The path has a slash, so that no program takes it for an option. */
+/** A path on `node`, or here if that is null. The path has a slash, so that no program takes it for an option. */
 interface Place {
   readonly node: NodeReport | null;
   readonly path: string;

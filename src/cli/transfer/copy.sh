@@ -54,7 +54,7 @@ is_same() {
   fi
 }
 
-# place NEW OLD. What has other content is kept under a numbered name, as `cp --backup=numbered` does.
+# place NEW OLD. If OLD has other content, it is kept under a numbered name, as `cp --backup=numbered` does.
 place() {
   if is_folder "$1" && [ -d "$2" ]; then
     chmod u+w "$1" && each place "$1" "$2"
@@ -70,7 +70,7 @@ place() {
   if is_folder "$1" && [ ! -w "$1" ]; then chmod u+w "$1" && mv "$1" "$2" && chmod u-w "$2"; else mv -f "$1" "$2"; fi
 }
 
-# receive PATH NAME TOKEN. All is unpacked beside its place, and moved there only if the token has come.
+# receive PATH NAME TOKEN. Unpacks beside the target, and moves the files into place only if the token arrived.
 receive() {
   to=$1
   if [ -d "$to" ]; then to=${to%/}/$2; fi
@@ -88,7 +88,7 @@ receive() {
   "f$3") new=$work/new/$2 ;;
   *) exit 1 ;;
   esac
-  # The files get another owner, in whose name they must not run.
+  # Clear setuid and setgid: the files have a new owner, and must not run with that owner's rights.
   find "$new" -type f \( -perm -4000 -o -perm -2000 \) -exec chmod ug-s {} + && check "$new" "$to" && place "$new" "$to"
 }
 

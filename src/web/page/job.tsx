@@ -246,7 +246,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
 /** The most conflicts that get a "Take the version that lost" button. Once one is applied, the next gets its own. */
 const LOSERS_SHOWN_MAX = 10;
 
-/** A button may give way to another one between the two clicks of a double click, so only the first one counts. */
+/** Ignores the second click of a double click, since another button may have replaced this one in between. */
 const onFirstClick =
   (act: () => unknown) =>
   ({ detail: clicks }: MouseEvent): void =>

@@ -200,7 +200,6 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
   );
 }
 
-/** Shows how long commands ran on other machines, by day and project. */
 export function Gains({ rows }: { readonly rows: readonly Row[] }): JSX.Element {
   const gains = useMemo(() => offloadedTimesOf(rows), [rows]);
   const most = Math.max(1, ...gains.map(({ ms }) => ms));

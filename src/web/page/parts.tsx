@@ -5,7 +5,7 @@ import type { Result, Row } from '../api-types.ts';
 
 /** Small pieces that several parts of the page show. */
 
-/** Each result has a sign and a word, so that nobody needs its colour. */
+/** Each result has a sign and a word, so that colour is never the only cue. */
 export const SIGNS: Readonly<Record<Result, string>> = {
   ok: '✓',
   failed: '✕',

@@ -48,7 +48,7 @@ interface JobBarProps extends Readonly<Record<'left' | 'top' | 'width', number>>
   readonly view: View;
 }
 
-/** Draws the bar of one job. That of a failed job is always wide enough for its sign. */
+/** Draws the bar of one job. A failed job's bar is always wide enough for its sign. */
 function JobBar({ row, view, left, top, width }: JobBarProps): JSX.Element {
   const { result, command, text } = row;
   const isMark = result === 'failed' && width < LABEL_PX_MIN;
@@ -186,7 +186,6 @@ function focusNextBar(event: KeyboardEvent, step: 1 | -1): void {
   next.focus();
 }
 
-/** Handlers that move the time line by a drag, by the wheel and by keys. */
 function useMoving(view: View, setSpan: (span: Span) => void, axis: { readonly current: HTMLElement | null }) {
   const drag = useRef<{ readonly x: number; readonly toMs: number; hasMoved: boolean } | null>(null);
   const { fromMs, toMs, widthPx, nowMs } = view;
