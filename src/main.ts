@@ -49,6 +49,6 @@ export async function main(words: readonly string[], cliPath: string): Promise<n
   const [command = '', agent = '', ...others] = words;
   if (command === 'hook' && others.length === 0 && (agent === 'claude' || agent === 'codex')) return answerHook(agent);
   // Only the plugin for Claude Code calls this.
-  if (command === 'claude-news') return (await import('./agents/job-news.ts')).tellJobNews(process.env);
+  if (command === 'claude-news') return (await import('./agents/job-news.ts')).reportEndedJobs(process.env);
   return (await import('./cli/program.ts')).runCli(words, partsOf(cliPath));
 }

@@ -1,18 +1,18 @@
 import { join, resolve } from 'node:path';
 import { isAtOrBelow, MS_PER_SECOND } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
-import { type ClaudeRules, placesOf, readClaudeRules, readSessionShell, realFolder } from './claude-settings.ts';
+import { type ClaudeRules, claudePaths, readClaudeRules, readSessionShell, realFolder } from './claude-settings.ts';
 import { allowChanged } from './hook-command.ts';
 import { type PlainCommand, rewriteLine, type ShellCall } from './shell-call.ts';
 import { defaultClassPatterns } from '../commands/rules/default-class-patterns.ts';
 
 const SLOT_WAIT_MS_MAX = 300 * MS_PER_SECOND;
 /** Claude Code's default and maximum timeout for a Bash call, unless its environment variables set others. */
-const DEFAULT_MS = 120 * MS_PER_SECOND;
-const MOST_MS = 600 * MS_PER_SECOND;
+const BASH_DEFAULT_MS = 120 * MS_PER_SECOND;
+const BASH_MS_MAX = 600 * MS_PER_SECOND;
 
 /** Options of `claude` that hold permission rules. Hooks can't see those rules. */
-const RULES_OF_ITS_OWN = /\s--(?:disallowed-?tools|(?:managed-)?settings|setting-sources)\b/i;
+const PERMISSION_OPTIONS = /\s--(?:disallowed-?tools|(?:managed-)?settings|setting-sources)\b/i;
 
 /**
  * Answers Claude Code's `PreToolUse` hook for Bash. A heavy command that Claude Code would run without a permission
@@ -31,7 +31,7 @@ export function answerClaude(
     return '';
   }
   if (input.run_in_background === true) return '';
-  const places = placesOf(env, cwd);
+  const places = claudePaths(env, cwd);
   const line = rewriteLine(input.command, () =>
     readSessionShell(join(places.config, 'shell-snapshots'), env['SHELL'] ?? ''),
   );
@@ -44,7 +44,7 @@ export function answerClaude(
   const rules = readClaudeRules(places);
   const texts = [input.command, line.command];
   if (rules === null || !runsUnasked(line.call, { texts, cwd: folder, mode, rules })) return '';
-  if (RULES_OF_ITS_OWN.test(system.commandLineOf(claudePid))) return '';
+  if (PERMISSION_OPTIONS.test(system.commandLineOf(claudePid))) return '';
   return allowChanged({ ...input, command: line.command, timeout: timeoutWithWait(input.timeout, env) });
 }
 
@@ -64,19 +64,19 @@ function bashInput(given: unknown): BashInput | null {
 
 /** Adds the time to wait for a slot, up to Claude Code's own limit for timeouts. */
 function timeoutWithWait(givenMs: number | undefined, env: NodeJS.ProcessEnv): number {
-  const own = givenMs ?? (Number(env['BASH_DEFAULT_TIMEOUT_MS']) || DEFAULT_MS);
-  return Math.max(own, Math.min(own + SLOT_WAIT_MS_MAX, Number(env['BASH_MAX_TIMEOUT_MS']) || MOST_MS));
+  const baseMs = givenMs ?? (Number(env['BASH_DEFAULT_TIMEOUT_MS']) || BASH_DEFAULT_MS);
+  return Math.max(baseMs, Math.min(baseMs + SLOT_WAIT_MS_MAX, Number(env['BASH_MAX_TIMEOUT_MS']) || BASH_MS_MAX));
 }
 
 /** In these permission modes, Claude Code runs a command without a prompt only if a rule allows it. */
-const BY_RULES: readonly string[] = ['default', 'acceptEdits', 'dontAsk', 'auto'];
+const RULE_BASED_MODES: readonly string[] = ['default', 'acceptEdits', 'dontAsk', 'auto'];
 /** Wildcard rules that Claude Code was seen to honour in auto mode. It ignores broad ones, such as `npm run *`. */
 const KEPT_IN_AUTO =
   /^(?:(?:make|ninja|cargo|gradle|mvn|tsc|eslint|pytest|tox|just)\b|(?:go|npm|pnpm|yarn|bun) test\b|npm run \w)/;
 /** Permission rules for these tools also apply to the files that a shell command names. */
 const FILE_TOOLS: readonly string[] = ['Read', 'Edit', 'Write', 'MultiEdit', 'NotebookEdit', 'Glob', 'Grep'];
 /** `rm` of a home, a root or a path that the shell computes. Claude Code asks about that in every mode. */
-const REMOVES_MUCH = /\brm(?:dir)?\s(?:[^;&|]*\s)?["']?(?:[/~$*]|\.)/;
+const RISKY_REMOVAL = /\brm(?:dir)?\s(?:[^;&|]*\s)?["']?(?:[/~$*]|\.)/;
 /** Programs that filter a pipe. With only these options, and at most `words` other arguments, they read no file. */
 const FILTERS: ReadonlyMap<string, { readonly options: RegExp; readonly words: number }> = new Map([
   ['head', { options: /^-(?:[nc]?\d*)$/, words: 0 }],
@@ -98,8 +98,8 @@ export function runsUnasked(
   { texts, cwd, mode, rules }: { texts: readonly string[]; cwd: string; mode: string; rules: ClaudeRules },
 ): boolean {
   if (texts.some((text) => rules.stop.some((rule) => mayForbid(rule, text, cwd, commands !== null)))) return false;
-  if (mode === 'bypassPermissions') return !REMOVES_MUCH.test(line);
-  if (!BY_RULES.includes(mode) || commands === null) return false;
+  if (mode === 'bypassPermissions') return !RISKY_REMOVAL.test(line);
+  if (!RULE_BASED_MODES.includes(mode) || commands === null) return false;
   const allow = rules.allow.filter((rule) => mode !== 'auto' || isNarrowEnoughForAutoMode(rule));
   return commands.every((command) => isFilter(command) || (!isFileCommand(command) && allow.some(allowing(command))));
 }

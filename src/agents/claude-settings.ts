@@ -1,23 +1,23 @@
 // Reads the permission rules from Claude Code's settings files, and the shell state that it has saved.
 import { readdirSync, readFileSync, realpathSync, statSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { withoutMark } from '../util/index.ts';
-import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { withoutBom } from '../util/index.ts';
+import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
 import type { SessionShell } from './shell-call.ts';
 
-type ClaudePlaces = ReturnType<typeof placesOf>;
+type ClaudePaths = ReturnType<typeof claudePaths>;
 
 /** Settings that an organization's macOS profile installs. They are not JSON. */
 const PROFILE = '/Library/Managed Preferences/com.anthropic.claudecode.plist';
 
-export function placesOf(env: NodeJS.ProcessEnv, cwd: string) {
+export function claudePaths(env: NodeJS.ProcessEnv, cwd: string) {
   const home = env['HOME'] ?? '/';
-  const own = env['CLAUDE_CONFIG_DIR'];
+  const configDir = env['CLAUDE_CONFIG_DIR'];
   return {
-    config: own ?? join(home, '.claude'),
+    config: configDir ?? join(home, '.claude'),
     /** The file in which Claude Code records which projects the user trusts. */
-    state: join(own ?? home, '.claude.json'),
+    state: join(configDir ?? home, '.claude.json'),
     project: env['CLAUDE_PROJECT_DIR'] ?? cwd,
     /** Folders with settings of an organization. */
     managed: ['/etc/claude-code', '/Library/Application Support/ClaudeCode'],
@@ -38,7 +38,7 @@ interface Settings {
 }
 
 /** A project's permission rules; null if they can't be known, as when Claude Code's sandbox applies other rules. */
-export function readClaudeRules({ config, state, project, managed }: ClaudePlaces): ClaudeRules | null {
+export function readClaudeRules({ config, state, project, managed }: ClaudePaths): ClaudeRules | null {
   try {
     if (ifThere(() => statSync(PROFILE)) !== null) return null;
     const checkout = mainCheckout(project);
@@ -51,9 +51,9 @@ export function readClaudeRules({ config, state, project, managed }: ClaudePlace
     const ofOrganization = [join(config, 'remote-settings.json'), ...managed.flatMap(settingsFiles)].map(readSettings);
     const all = [...ofUser, ...ofProject, ...ofOrganization];
     if (all.some(({ sandbox }) => sandbox?.enabled === true)) return null;
-    const isOwnAlone = ofOrganization.some((settings) => settings.allowManagedPermissionRulesOnly === true);
+    const isManagedOnly = ofOrganization.some((settings) => settings.allowManagedPermissionRulesOnly === true);
     // A project's `allow` rules apply only after the user has marked the project as trusted.
-    const allowing = isOwnAlone
+    const allowing = isManagedOnly
       ? ofOrganization
       : [...ofUser, ...ofOrganization, ...(trustsAnyOf(state, [project, checkout]) ? ofProject : [])];
     return {
@@ -65,7 +65,7 @@ export function readClaudeRules({ config, state, project, managed }: ClaudePlace
   }
 }
 
-const readJson = (file: string): unknown => JSON.parse(withoutMark(ifThere(() => readFileSync(file, 'utf8')) ?? '{}'));
+const readJson = (file: string): unknown => JSON.parse(withoutBom(ifThere(() => readFileSync(file, 'utf8')) ?? '{}'));
 const readSettings = (file: string): Settings => readJson(file) as Settings;
 
 const settingsFiles = (folder: string): string[] => [
@@ -105,8 +105,8 @@ export function readSessionShell(folder: string, shell: string): SessionShell {
 }
 
 /** The text of an agent's file; '' if the file is missing or out of this process's reach. */
-export const textIfSeen = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '';
+export const textOrEmpty = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
 
 /** A folder with all links followed; null if there is none. */
 export const realFolder = (folder: string): string | null =>
-  ifThere(() => (statSync(folder).isDirectory() ? realpathSync(folder) : null), UNSEEN);
+  ifThere(() => (statSync(folder).isDirectory() ? realpathSync(folder) : null), NO_ACCESS);

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
 import { resolveHome } from '../client/home-paths.ts';
-import { readSessionShell, textIfSeen } from './claude-settings.ts';
+import { readSessionShell, textOrEmpty } from './claude-settings.ts';
 import { allowChanged, hookCommand } from './hook-command.ts';
 import { rewriteLine } from './shell-call.ts';
 
@@ -16,7 +16,7 @@ export const codexHome = (env: NodeJS.ProcessEnv): string => env['CODEX_HOME'] |
  * sandboxed command can't reach the daemon, and if it could, it would escape from the sandbox.
  */
 export function answerCodex(event: unknown, env: NodeJS.ProcessEnv, onUnknown: (field: string) => void): string {
-  const { cwd, transcript_path: record, tool_input: input } = (event ?? {}) as Readonly<Record<string, unknown>>;
+  const { cwd, transcript_path: transcript, tool_input: input } = (event ?? {}) as Readonly<Record<string, unknown>>;
   const { command } = (input ?? {}) as { readonly command?: unknown };
   if (typeof command !== 'string' || typeof cwd !== 'string') {
     onUnknown(typeof cwd === 'string' ? 'tool_input' : 'cwd');
@@ -30,10 +30,10 @@ export function answerCodex(event: unknown, env: NodeJS.ProcessEnv, onUnknown: (
   const folders = [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))];
   if (line === null || hasUserRule(line.call.names, folders)) return '';
   // Some sessions have no transcript file. Then it is unknown whether there is a sandbox, so nothing is rewritten.
-  if (typeof record !== 'string') return '';
-  const isFree = hasFullAccess(record);
-  if (isFree === null) onUnknown('transcript_path');
-  return isFree === true ? allowChanged({ command: off + line.command }) : '';
+  if (typeof transcript !== 'string') return '';
+  const isUnsandboxed = hasFullAccess(transcript);
+  if (isUnsandboxed === null) onUnknown('transcript_path');
+  return isUnsandboxed === true ? allowChanged({ command: off + line.command }) : '';
 }
 
 /** The entry point for codex-main.ts: `meshwork hook codex` without the rest of meshwork. @returns the exit code */
@@ -41,14 +41,14 @@ export const answerCodexHook = (): Promise<number> => hookCommand('codex', answe
 
 /** Whether the daemon waits to learn if this line, which has failed on another node, passes here. */
 function hasFailedThere(line: string, env: NodeJS.ProcessEnv): boolean {
-  return textIfSeen(join(resolveHome(undefined, env).shims, 'failed')).includes(` ${line}\n`);
+  return textOrEmpty(join(resolveHome(undefined, env).shims, 'failed')).includes(` ${line}\n`);
 }
 
 /** Whether the user has a Codex rule for one of these programs. The rule would not match a rewritten command. */
 function hasUserRule(names: readonly string[], folders: readonly string[]): boolean {
   const filesIn = (rules: string): string[] =>
-    (ifThere(() => readdirSync(rules), UNSEEN) ?? []).map((name) => join(rules, name));
-  const texts = folders.flatMap((folder) => filesIn(join(folder, 'rules'))).map(textIfSeen);
+    (ifThere(() => readdirSync(rules), NO_ACCESS) ?? []).map((name) => join(rules, name));
+  const texts = folders.flatMap((folder) => filesIn(join(folder, 'rules'))).map(textOrEmpty);
   return names.some((name) => texts.some((text) => text.includes(`"${name}"`)));
 }
 
@@ -57,7 +57,7 @@ const NO_SANDBOX = { sandbox_policy: 'danger-full-access', permission_profile: '
 
 /** Whether the session's transcript shows that its latest turn has no sandbox; null if it does not say. */
 function hasFullAccess(recordFile: string): boolean | null {
-  const bytes = ifThere(() => readFileSync(recordFile), UNSEEN) ?? Buffer.alloc(0);
+  const bytes = ifThere(() => readFileSync(recordFile), NO_ACCESS) ?? Buffer.alloc(0);
   // Text of the conversation can't match this string, since its quotes are escaped in the JSON.
   const at = bytes.lastIndexOf('"type":"turn_context"');
   if (at === -1) return null;

@@ -1,6 +1,6 @@
 import { readFileSync, writeSync, appendFileSync } from 'node:fs';
 import { messageOf, KIB } from '../util/index.ts';
-import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { resolveHome } from '../client/home-paths.ts';
 
 /** With this exit code, agents show the hook's stderr and still run the command. Only 2 would block it. */
@@ -29,7 +29,7 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
 }
 
 const LOG_BYTES_MAX = 64 * KIB;
-const UNWRITABLE = [...UNSEEN, 'EROFS', 'ENOSPC', 'EDQUOT'];
+const UNWRITABLE = [...NO_ACCESS, 'EROFS', 'ENOSPC', 'EDQUOT'];
 
 /** Makes a function that logs to `file`, once per field, that an agent sent a field in an unknown format. */
 export const noteUnknown =

@@ -28,10 +28,10 @@ type Simple = Extract<Part, { type: 'Command' }>;
 
 /** Claude Code was seen to ignore these assignments when it searches for a rule that allows a command. */
 const HARMLESS_VARIABLE = /^(?:CI|NODE_ENV)=\w*$/;
-const MOVES = new Set(['cd', 'pushd', 'popd']);
+const CD_COMMANDS = new Set(['cd', 'pushd', 'popd']);
 const OWN_CALL = /(?:^|[\s;&|('"/])(?:meshwork|mw)(?=\s|$)|\bMESHWORK=/;
 /** Unquoted, these mean something else in zsh than in bash: zsh splits no variables, and its `**` is recursive. */
-const READ_OTHERWISE_BY_ZSH = new Set(['SimpleExpansion', 'ParameterExpansion', 'Glob', 'ExtendedGlob']);
+const DIFFERS_IN_ZSH = new Set(['SimpleExpansion', 'ParameterExpansion', 'Glob', 'ExtendedGlob']);
 
 /**
  * Parses a line for an agent's shell. Returns null if the line would behave differently in `meshwork run --auto`, which
@@ -44,7 +44,7 @@ export function readShellCall(text: string, isZsh: boolean): ShellCall | null {
   const lead = leadingFolder(first);
   const nodes = nodesOf(script).filter(({ node }) => lead === null || !('pos' in node) || node.pos >= lead.end);
   const line = text.slice(lead?.end ?? 0).trim();
-  if (OWN_CALL.test(line) || nodes.some((found) => needsAgentShell(found) || (isZsh && isReadOtherwiseByZsh(found))))
+  if (OWN_CALL.test(line) || nodes.some((found) => needsAgentShell(found) || (isZsh && differsInZsh(found))))
     return null;
   const names = nodes.flatMap(({ node }) =>
     node.type === 'Command' && node.name !== undefined ? node.name.value : [],
@@ -83,12 +83,12 @@ function leadingFolder(first: Part): { readonly directory: string; readonly end:
 /** Whether a syntax node changes the directory, runs in the background or is a here-document (of any content). */
 function needsAgentShell({ node, isInSubshell }: LineNode): boolean {
   if (node.type === 'Statement') return node.background === true;
-  if (node.type === 'Command') return !isInSubshell && MOVES.has(node.name?.value ?? '');
+  if (node.type === 'Command') return !isInSubshell && CD_COMMANDS.has(node.name?.value ?? '');
   return node.type === 'HereDoc' || node.type === 'Coproc';
 }
 
-const isReadOtherwiseByZsh = ({ node }: LineNode): boolean =>
-  node.type === 'Word' && node.parts?.some(({ type }) => READ_OTHERWISE_BY_ZSH.has(type)) === true;
+const differsInZsh = ({ node }: LineNode): boolean =>
+  node.type === 'Word' && node.parts?.some(({ type }) => DIFFERS_IN_ZSH.has(type)) === true;
 
 /** The commands that begin at position `from` or later; null if one of them is not a `PlainCommand`. */
 function plainCommands(script: Script, from: number): PlainCommand[] | null {

@@ -1,11 +1,11 @@
 // Preserves command-line arguments that are not valid UTF-8, which Node.js would otherwise corrupt.
 import { readFileSync } from 'node:fs';
-import { escapedText, MeshError } from '../util/index.ts';
+import { losslessText, MeshError } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 
 /**
  * Restores bytes that are not UTF-8 in the last arguments of this process, which Node.js replaces. Each becomes a lone
- * surrogate, see `escapedText`. Throws MeshError `bad_argument` if the system does not show these bytes.
+ * surrogate, see `losslessText`. Throws MeshError `bad_argument` if the system does not show these bytes.
  */
 export function wordsAsTyped(words: readonly string[]): readonly string[] {
   const unclear = words.find((word) => word.includes('\uFFFD'));
@@ -15,35 +15,35 @@ export function wordsAsTyped(words: readonly string[]): readonly string[] {
     return typed
       .split('\0')
       .slice(-words.length - 1, -1)
-      .map(escapedText);
+      .map(losslessText);
   throw new MeshError(
     'bad_argument',
     `${unclear} is not UTF-8, and this system does not show its original bytes; nothing was run`,
   );
 }
 
-const LONE = /\p{Surrogate}/u;
-const EACH_LONE = /\p{Surrogate}/gu;
+const SURROGATE = /\p{Surrogate}/u;
+const SURROGATES = /\p{Surrogate}/gu;
 
 /** Quotes a word for a POSIX shell (XCU 2.2.2), or for bash if it is not UTF-8. */
 export function quote(text: string): string {
   if (/^[A-Za-z0-9_./:@%+,-]+$/.test(text)) return text;
-  if (!LONE.test(text)) return `'${text.replaceAll("'", `'\\''`)}'`;
+  if (!SURROGATE.test(text)) return `'${text.replaceAll("'", `'\\''`)}'`;
   const octal = (byte: string): string => `\\${(byte.charCodeAt(0) & 0xff).toString(8)}`;
-  return `$'${text.replaceAll(/[\\']/g, String.raw`\$&`).replaceAll(EACH_LONE, octal)}'`;
+  return `$'${text.replaceAll(/[\\']/g, String.raw`\$&`).replaceAll(SURROGATES, octal)}'`;
 }
 
-export const isUtf8 = (text: string): boolean => !LONE.test(text);
+export const isUtf8 = (text: string): boolean => !SURROGATE.test(text);
 
 /** Replaces bytes that are not UTF-8 by U+FFFD, for people and for JSON. */
-export const wellFormed = (text: string): string => text.replaceAll(EACH_LONE, '\uFFFD');
+export const wellFormed = (text: string): string => text.replaceAll(SURROGATES, '\uFFFD');
 
 /** The bytes of an argument as typed. Lone surrogates in the text stand for those that are not UTF-8. */
 export const bytesOfArgument = (text: string): Buffer =>
   Buffer.concat(
     text
       .split(/(\p{Surrogate})/u)
-      .map((part) => (LONE.test(part) ? Buffer.of(part.charCodeAt(0) & 0xff) : Buffer.from(part))),
+      .map((part) => (SURROGATE.test(part) ? Buffer.of(part.charCodeAt(0) & 0xff) : Buffer.from(part))),
   );
 
 /** The words of a job as one line for a shell: several are quoted, a single one stays as it is if it is UTF-8. */

@@ -1,6 +1,6 @@
 // How a command of the command line is declared, what all of them share, and how they reach or start the daemon.
 import { Command, type CommandOptions } from 'commander';
-import { hasCode, MeshError, nullOn, ownCommand } from '../util/index.ts';
+import { hasCode, MeshError, nullOn, cliCommand } from '../util/index.ts';
 import { bringDown, ensureDaemon, type Home, stopService } from '../client/daemon-control.ts';
 import type { HookedAgent } from '../agents/hook-command.ts';
 import type { ApiClient, ApiParams, Check, PlainMethod } from '../client/types.ts';
@@ -68,7 +68,7 @@ export class CliCommand extends Command {
   }
 }
 
-export const repeat = (value: string, previous: readonly string[] | undefined): readonly string[] => [
+export const collect = (value: string, previous: readonly string[] | undefined): readonly string[] => [
   ...(previous ?? []),
   value,
 ];
@@ -103,7 +103,7 @@ export async function withApi<T>(open: Connect, use: (api: ApiClient) => Promise
 export const askDaemon = <M extends PlainMethod>(open: Connect, method: M, params: ApiParams<M>) =>
   withApi(open, (api) => api.call(method, params));
 
-export const ifDown = nullOn('daemon_not_running');
+export const nullIfDown = nullOn('daemon_not_running');
 
 interface StartOptions {
   /** Flags of `up` for a daemon that this call starts. */
@@ -125,7 +125,7 @@ export async function withDaemon<T>(
     if (started) {
       const { name, listen, mdns } = await api.call('settings', {});
       const has = `name ${name}, listen ${listen}, mDNS ${mdns ? 'on' : 'off'}`;
-      const change = `. To change that, give the flags of \`up\` to \`${ownCommand('restart')}\``;
+      const change = `. To change that, give the flags of \`up\` to \`${cliCommand('restart')}\``;
       process.stderr.write(`started this node's daemon (${has})${isPassing ? ' for a moment' : change}\n`);
     }
     return await use(api);

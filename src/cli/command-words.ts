@@ -70,12 +70,12 @@ function valuesOf(option: Option, rest: readonly string[]): readonly string[] {
 }
 
 /** Options of meshwork that hardly any other program has. `--trace` is not listed: pytest and others have it. */
-const TELLING_OPTIONS: ReadonlySet<string> = new Set(['--on', '--need', '--no-sync']);
+const DISTINCTIVE_OPTIONS: ReadonlySet<string> = new Set(['--on', '--need', '--no-sync']);
 
 /** A hint for a command that failed with an option that was probably meant for meshwork; null if there is none. */
 export function misplacedOption({ command, words, isMarked }: SplitCommand): string | null {
   const [program = ''] = words;
-  const option = words.slice(1).find((word) => TELLING_OPTIONS.has(word.split('=')[0] ?? ''));
+  const option = words.slice(1).find((word) => DISTINCTIVE_OPTIONS.has(word.split('=')[0] ?? ''));
   if (!takesCommand(command) || isMarked === true || option === undefined) return null;
   return `${option} stands behind \`${program}\`, so it went to that program. An option of meshwork stands before the command: \`meshwork ${command?.name()} ${option} … -- ${program} …\``;
 }

@@ -5,10 +5,10 @@ import { jobSpecOf, type JobOptions } from './job-options.ts';
 import { getsTerminal, terminalSize } from './run/terminal.ts';
 import { type CliContext, askDaemon } from './command-context.ts';
 import { printReport } from './output.ts';
-import { checkRunsHere, namedOpenFiles, openFilesText } from './run/open-files.ts';
+import { checkRunsHere, referencedFds, openFilesText } from './run/open-files.ts';
 
 /** A node's score is a sum of estimated times. Parts below this many seconds are not shown. */
-const TERM_S_MIN = 0.05;
+const SCORE_PART_S_MIN = 0.05;
 type ExplainCandidate = ExplainReport['candidates'][number];
 
 const TERM_TEXTS: Readonly<Record<string, string>> = {
@@ -21,7 +21,7 @@ const TERM_TEXTS: Readonly<Record<string, string>> = {
 /** `explain`: shows where a command would run, with the score of each node that could take it. Runs nothing. */
 export async function explainCommand({ connect, json, words }: CliContext, options: JobOptions): Promise<number> {
   const spec = { ...jobSpecOf(words, options, false), terminal: getsTerminal(options, json) ? terminalSize() : null };
-  const open = namedOpenFiles(words);
+  const open = referencedFds(words);
   if (open.length > 0) await checkRunsHere(open, options, connect);
   const isHere = open.length > 0;
   const answer = await askDaemon(connect, 'explain', { spec: isHere ? { ...spec, target: { kind: 'local' } } : spec });
@@ -55,7 +55,7 @@ export function explainView(report: ExplainReport): string {
   if (report.candidates.length > 0) lines.push('', 'candidates, best score first:');
   for (const candidate of report.candidates) {
     const terms = Object.entries(candidate.terms)
-      .filter(([, seconds]) => seconds >= TERM_S_MIN)
+      .filter(([, seconds]) => seconds >= SCORE_PART_S_MIN)
       .map(([name, seconds]) => `${formatDuration(seconds * MS_PER_SECOND)} ${TERM_TEXTS[name] ?? name}`);
     const sum = terms.length > 1 ? `: ${terms.join(', ')}` : '';
     const mark = candidate.chosen ? '>' : ' ';
@@ -85,8 +85,8 @@ export function explainView(report: ExplainReport): string {
 /** The speed of a node's link, if that adds noticeably to its score. */
 function linkText({ terms, rtt_ms: rttMs = 0, link_bytes_per_s: rate, sync_bytes: bytes }: ExplainCandidate): string {
   const parts = [
-    ...((terms['rtt'] ?? 0) < TERM_S_MIN ? [] : [`${Math.round(rttMs)} ms there and back`]),
-    ...(rate === undefined || (bytes ?? 0) / rate < TERM_S_MIN ? [] : [`${formatSize(rate)}/s`]),
+    ...((terms['rtt'] ?? 0) < SCORE_PART_S_MIN ? [] : [`${Math.round(rttMs)} ms there and back`]),
+    ...(rate === undefined || (bytes ?? 0) / rate < SCORE_PART_S_MIN ? [] : [`${formatSize(rate)}/s`]),
   ];
   return parts.length === 0 ? '' : `  (link: ${parts.join(', ')})`;
 }

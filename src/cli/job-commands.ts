@@ -1,15 +1,15 @@
 // `jobs`, `wait`, `cancel` and `logs`: the commands for jobs that were submitted before.
-import { escapeControls, MeshError, ownCommand } from '../util/index.ts';
-import { nodeNamed } from '../client/nodes.ts';
+import { escapeControls, MeshError, cliCommand } from '../util/index.ts';
+import { requireNode } from '../client/nodes.ts';
 import { runObjectOf } from '../jobs/rules/run-object.ts';
 import type { ApiClient, ApiResults, JobRecord, JobsReport, LogStream, RunObject } from '../client/types.ts';
-import { addChanges, NOTHING_SEEN, printChanges } from './run/changes-view.ts';
+import { addChanges, EMPTY_TOTALS, printChanges } from './run/changes-view.ts';
 import { shownFolder } from '../platform/current-folder.ts';
 import { withApi, type CliContext } from './command-context.ts';
 import { exitCodeOf, signalExitCode } from './run/exit-code.ts';
 import { colourWanted, JsonOutput, printError, printJson, printLine, terminalColumns, withOutput } from './output.ts';
-import { tellingNews, writeJobOutput } from './run/live-notices.ts';
-import { endOfReader, reportEnd, reportOutputFault } from './run/run-report.ts';
+import { withLiveNotices, writeJobOutput } from './run/live-notices.ts';
+import { outputExitCode, reportEnd, reportOutputError } from './run/run-report.ts';
 import { offsetOfTail } from '../client/log-tail.ts';
 import { gapText, type LogsIo } from '../client/logs.ts';
 import { jobsView, stateText } from './jobs-view.ts';
@@ -31,7 +31,7 @@ export async function jobsCommand({ connect, json }: CliContext, { all = false, 
 
 /** Lists the jobs that run, ran or wait on a node. Fetches all jobs, since the short list may lack its ended ones. */
 async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<JobsReport> {
-  const { id } = nodeNamed(typed, await api.call('status', {}));
+  const { id } = requireNode(typed, await api.call('status', {}));
   const report = await api.call('jobs', { all: true });
   const its = report.jobs.filter((job) => job.executed_on_id === id || job.waits_at?.some((node) => node === id));
   const older = new Set(all ? [] : its.filter(({ state }) => state === 'finished').slice(ENDED_SHOWN_MAX));
@@ -42,11 +42,11 @@ async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<Jobs
 export async function waitCommand({ connect, json }: CliContext, job: string): Promise<number> {
   return withApi(connect, async (api) => {
     const ended = api.call('wait', { job, wait_ms: null });
-    const result = runObjectOf(await (json ? ended : tellingNews(api, job, ended, 'reach')));
+    const result = runObjectOf(await (json ? ended : withLiveNotices(api, job, ended, 'reach')));
     if (json) printJson(await withLogs(api, result));
     else {
       reportEnd(result, false);
-      printChanges(addChanges(NOTHING_SEEN, result.changes, result.executed_on), shownFolder(), null);
+      printChanges(addChanges(EMPTY_TOTALS, result.changes, result.executed_on), shownFolder(), null);
     }
     return exitCodeOf(result);
   });
@@ -118,19 +118,19 @@ export async function logsCommand(
     const lines = json ? jsonLines(stream, offset) : null;
     const request = { job, stream, offset, follow: options.follow === true };
     try {
-      if (lines === null && process.stderr.isTTY) await sayWhatItWaitsFor(api, job);
+      if (lines === null && process.stderr.isTTY) await printWaitReason(api, job);
       const reading = api.logs(request, lines ?? plainOutput(stream));
-      const read = await (request.follow ? tellingNews(api, job, reading, json ? 'notices' : undefined) : reading);
+      const read = await (request.follow ? withLiveNotices(api, job, reading, json ? 'notices' : undefined) : reading);
       lines?.end(read);
       return 0;
     } catch (error) {
-      return endOfReader(error);
+      return outputExitCode(error);
     }
   });
 }
 
 /** If the job's command has not begun, says on stderr why there is no output yet. */
-async function sayWhatItWaitsFor(api: ApiClient, job: string): Promise<void> {
+async function printWaitReason(api: ApiClient, job: string): Promise<void> {
   const record = await api.call('job', { job });
   if (record.state === 'finished' || record.state === 'running') return;
   printError(`not running yet: ${stateText(record)}${record.detail === '' ? '' : ` (${record.detail})`}`);
@@ -142,7 +142,7 @@ async function lastJob(api: ApiClient): Promise<string> {
   // Ids begin with the time of submission.
   const [last] = jobs.filter(({ origin_id: origin }) => origin === self).toSorted((a, b) => (a.job < b.job ? 1 : -1));
   if (last === undefined) {
-    const text = `no job that was submitted on this node is kept: give an id, as \`${ownCommand('jobs')}\` shows it`;
+    const text = `no job that was submitted on this node is kept: give an id, as \`${cliCommand('jobs')}\` shows it`;
     throw new MeshError('job_unknown', text);
   }
   if (process.stderr.isTTY) printError(`job ${last.job}: ${last.command.split('\n')[0]}`);
@@ -167,7 +167,7 @@ function jsonLines(stream: LogStream, from: number) {
     if (bytes.byteLength === 0) return;
     const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
     if (!printJson({ stream, offset, bytes: bytes.byteLength, text }, 0)) {
-      process.exit(reportOutputFault() ?? signalExitCode('SIGPIPE'));
+      process.exit(reportOutputError() ?? signalExitCode('SIGPIPE'));
     }
     offset += bytes.byteLength;
   };

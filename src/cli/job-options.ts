@@ -7,11 +7,11 @@ import { ARCH_ALIASES, MeshError, MIB, OS_ALIASES, parseDuration, parseSize, spl
 import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
 import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client/types.ts';
 import { exportedFunctions } from '../protocol/inherited-variables.ts';
-import { environmentOf, jobTemplateOf, locksAsked, sessionOf } from '../client/job-spec.ts';
+import { environmentOf, jobTemplateOf, checkedLocks, sessionOf } from '../client/job-spec.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX, PRIORITY_MAX, RETRIES_MAX } from '../protocol/limits.ts';
 import { commandText, isUtf8, quote, wellFormed } from './argument-bytes.ts';
 import { CAPABILITY } from './command-words.ts';
-import { type CliContext, repeat } from './command-context.ts';
+import { type CliContext, collect } from './command-context.ts';
 
 export interface JobOptions extends SyncOptions {
   readonly on?: string;
@@ -60,12 +60,12 @@ export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'
     .option('--on <node>', 'run it on this node: its name, or the start of its id; for `run` also all')
     .option('--os <os>', 'linux, darwin (macos) or any; default: like this machine')
     .option('--arch <arch>', 'x64 (x86_64, amd64), arm64 (aarch64) or any; default: like this machine')
-    .option('--need <capability>', 'require tool:NAME, gpu or label:KEY=VALUE; may be repeated', repeat)
-    .option('--lock <name>', 'hold this name: on each node one job does at a time; may be repeated', repeat)
+    .option('--need <capability>', 'require tool:NAME, gpu or label:KEY=VALUE; may be repeated', collect)
+    .option('--lock <name>', 'hold this name: on each node one job does at a time; may be repeated', collect)
     .option('--cpus <n>', 'reserve this many cores on its node while it runs')
     .option('--mem <size>', 'reserve this much memory on its node while it runs, such as 512M or 2G')
     .option('--timeout <duration>', 'end the command after it has run for this time, such as 90s or 1h30m')
-    .option('--env <name[=value]>', 'set a variable; without a value, to the one it has here; may be repeated', repeat)
+    .option('--env <name[=value]>', 'set a variable; without a value, to the one it has here; may be repeated', collect)
     .option('--cwd <dir>', 'directory to run in; default: the current one')
     .option('--local', 'run on this machine')
     .option(
@@ -132,7 +132,7 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
       idempotent: options.idempotent === true,
       priority: wholeNumber('--priority', options.priority, -PRIORITY_MAX, PRIORITY_MAX),
       sync: syncSpecOf(options, cwd),
-      ...locksAsked(options.lock, '--lock'),
+      ...checkedLocks(options.lock, '--lock'),
       ...(options.ports === false ? { ports: 'none' } : {}),
       ...(options.isShell === true ? { shell: true } : {}),
       ...(options.record === false ? { unrecorded: true } : {}),
@@ -145,7 +145,7 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
  * or ports. Being a job, it needs the same rights as any other command, and appears in the audit log.
  * @param serves the meshwork command that the job works for; lists of jobs show this as its command
  */
-export const ownJobSpec = (serves: string, node: string, words: readonly string[], stdin: boolean): JobSpec => ({
+export const helperJobSpec = (serves: string, node: string, words: readonly string[], stdin: boolean): JobSpec => ({
   ...jobSpecOf(words, { on: node, cwd: homedir(), sync: false, ports: false }, stdin),
   in_home: true,
   serves,
@@ -177,7 +177,7 @@ function directoryOf(given: string | undefined): string {
 }
 
 /** These builtins change the shell that runs them, so they can't be run as programs. */
-const SHELL_WORDS: ReadonlySet<string> = new Set('. alias cd eval exec export set source unset'.split(' '));
+const SHELL_BUILTINS: ReadonlySet<string> = new Set('. alias cd eval exec export set source unset'.split(' '));
 
 /** One word is a line for the shell. Several are a program, or an exported function, with its arguments. */
 function commandOf(words: readonly string[], { out, include, exclude, shim }: JobOptions): Command {
@@ -194,7 +194,7 @@ function commandOf(words: readonly string[], { out, include, exclude, shim }: Jo
     throw badCommand(`${first} sets a variable only in a shell line: use --env, or ${remedy}`);
   if (shim !== true && Object.hasOwn(exportedFunctions(process.env), first))
     return { kind: 'line', line: words.map(quote).join(' ') };
-  if (SHELL_WORDS.has(first))
+  if (SHELL_BUILTINS.has(first))
     throw badCommand(`${first} works only in a shell line: ${remedy}, as in \`meshwork run -- 'cd src && make'\``);
   return { kind: 'argv', argv: [first, ...rest] };
 }

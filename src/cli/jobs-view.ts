@@ -1,9 +1,9 @@
 // Formats the table that `meshwork jobs` prints, and the texts for a job's state and age that other commands share.
-import { escapeControls, formatDuration, HOUR_MS, namesOf, ownCommand, withShortIds } from '../util/index.ts';
+import { escapeControls, formatDuration, HOUR_MS, namesOf, cliCommand, withShortIds } from '../util/index.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
 import { listedCommand } from '../jobs/rules/part-title.ts';
-import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../jobs/rules/node-away-text.ts';
+import { adviceOf, awayText, endedByShutdown, hasPendingChanges, lateText } from '../jobs/rules/node-away-text.ts';
 import { type Cell, type Colour, fitted, headerOf, narrowed, painter, textTable, withoutColumn } from './text-table.ts';
 
 /** The least number of characters shown of an id. Jobs submitted in the same second differ only in later ones. */
@@ -13,9 +13,9 @@ const SESSION_CHARS = 6;
 /** Scripts rely on the order of these columns. */
 const HEADERS = ['JOB', 'STATE', 'NODE', 'AGE', 'TOOK', 'FROM', 'PROJECT', 'SESSION', 'COMMAND'];
 /** Columns that say whose job it is. They are shown only if a job waits for another one. */
-const OWNERS = ['SESSION', 'PROJECT'];
+const OWNER_COLUMNS = ['SESSION', 'PROJECT'];
 /** The columns that are dropped in a narrow terminal, in this order. */
-const LEFT_OUT = ['AGE', 'TOOK', 'FROM'];
+const OPTIONAL_COLUMNS = ['AGE', 'TOOK', 'FROM'];
 const PORTS_SHOWN_MAX = 2;
 const LATE_SHOWN_MAX = 5;
 const LATE_SHOWN_MS = HOUR_MS;
@@ -31,12 +31,12 @@ export function jobsView(report: JobsReport, nowMs: number, columns: number | nu
     const rows = [header, ...report.jobs.map((job) => cellsOf(job, idChars, nowMs))];
     const isContended = report.jobs.some(({ waits_for: waitsFor = [] }) => waitsFor.length > 0);
     const shown = isContended
-      ? fittedTo(rows, columns, [...LEFT_OUT, ...OWNERS])
-      : fittedTo(OWNERS.reduce(withoutColumn, rows), columns, LEFT_OUT);
+      ? fittedTo(rows, columns, [...OPTIONAL_COLUMNS, ...OWNER_COLUMNS])
+      : fittedTo(OWNER_COLUMNS.reduce(withoutColumn, rows), columns, OPTIONAL_COLUMNS);
     lines.push(textTable(shown, paint), ...report.jobs.flatMap((job) => portLines(job, idChars)));
   }
-  if (report.more > 0) lines.push(paint('dim', `and ${report.more} more (\`${ownCommand('jobs --all')}\`)`));
-  const late = report.jobs.filter((job) => isLateNews(job, nowMs)).slice(0, LATE_SHOWN_MAX);
+  if (report.more > 0) lines.push(paint('dim', `and ${report.more} more (\`${cliCommand('jobs --all')}\`)`));
+  const late = report.jobs.filter((job) => needsLateNotice(job, nowMs)).slice(0, LATE_SHOWN_MAX);
   const notices = [...report.notices, ...awayNotices(report.jobs), ...late.map(lateText)];
   for (const notice of notices) lines.push(paint('yellow', `! ${escapeControls(withShortIds(notice))}`));
   return lines.join('\n');
@@ -56,8 +56,8 @@ export const awayNotices = (jobs: readonly JobRecord[]): string[] => [
 ];
 
 /** Whether to mention a late result: until a command has reported it, or for LATE_SHOWN_MS if changes may wait. */
-function isLateNews(job: JobRecord, nowMs: number): boolean {
-  const mayWait = hasLeftChanges(job) || (job.late && adviceOf(job) !== undefined);
+function needsLateNotice(job: JobRecord, nowMs: number): boolean {
+  const mayWait = hasPendingChanges(job) || (job.late && adviceOf(job) !== undefined);
   return job.untold === true || (mayWait && nowMs - (job.finished_ms ?? 0) < LATE_SHOWN_MS);
 }
 
@@ -130,6 +130,6 @@ export function stateText(record: JobRecord): string {
   const late = record.late ? ' (late)' : '';
   if (record.reason === 'exited') return `exit ${record.return_code ?? '?'}${late}`;
   if (record.reason === 'signaled') return `${record.signal ?? 'signal'}${late}`;
-  if (record.reason === 'lost' && endedByDown(record)) return `node went down${late}`;
+  if (record.reason === 'lost' && endedByShutdown(record)) return `node went down${late}`;
   return record.reason === null ? 'finished' : `${record.reason}${late}`;
 }

@@ -22,9 +22,9 @@ const JSON_TAIL_BYTES_MAX = 4 * MIB;
 /** Why stdout or stderr could not be written, such as a full disk. A reader that has gone does not count. */
 let fault: string | null = null;
 
-export const outputFault = (): string | null => fault;
+export const outputError = (): string | null => fault;
 
-/** Records why writing failed, for `outputFault`, and rethrows the error. */
+/** Records why writing failed, for `outputError`, and rethrows the error. */
 function writeFailed(error: unknown): never {
   if (systemCodeOf(error) !== 'EPIPE') fault ??= messageOf(error);
   throw error;
@@ -32,7 +32,7 @@ function writeFailed(error: unknown): never {
 
 export type OutStream = NodeJS.WriteStream & { readonly fd: number };
 
-/** Writes, and waits while the stream is full. Rejects if writing fails; see `outputFault`. */
+/** Writes, and waits while the stream is full. Rejects if writing fails; see `outputError`. */
 export async function writeTo(stream: OutStream, bytes: Uint8Array): Promise<void> {
   // Node.js ignores partial writes to a file, so files are written by `writeAll` instead of through the stream.
   const isFile = !((stream as object) instanceof Socket) && !isPipeOrSocket(stream.fd);
@@ -104,7 +104,7 @@ export function noteRawTerminal(isRaw: boolean): void {
   isTerminalRaw = isRaw;
 }
 
-/** @returns false if writing failed. `outputFault` says why, unless the reader has gone */
+/** @returns false if writing failed. `outputError` says why, unless the reader has gone */
 function writeWhole(fd: number, text: string): boolean {
   try {
     writeAll(fd, Buffer.from(text, 'utf8'));
@@ -156,7 +156,7 @@ export const colourWanted = (): boolean => process.stdout.isTTY && (process.env[
 export const stderrColourWanted = (): boolean => process.stderr.isTTY && (process.env['NO_COLOR'] ?? '') === '';
 
 /** Used as the answer if the user aborts the prompt by Ctrl-C or Ctrl-D, which leaves the line unfinished. */
-const BROKEN_OFF = '\x03';
+const ABORTED = '\x03';
 
 /** Asks the person at the terminal once. @throws MeshError `refused` unless the answer is yes */
 export async function requireYes(question: string): Promise<void> {
@@ -164,9 +164,9 @@ export async function requireYes(question: string): Promise<void> {
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {
     // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the prompt. Both mean no.
-    const closed = once(lines, 'close').then(() => BROKEN_OFF);
-    const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(() => BROKEN_OFF);
-    if (answer === BROKEN_OFF) process.stderr.write('\n');
+    const closed = once(lines, 'close').then(() => ABORTED);
+    const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(() => ABORTED);
+    if (answer === ABORTED) process.stderr.write('\n');
     if (!/^y(?:es)?$/i.test(answer.trim())) throw new MeshError('refused', 'nothing was changed');
   } finally {
     lines.close();

@@ -8,11 +8,11 @@
 // options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
 
 import { Argument, type Command, CommanderError } from 'commander';
-import { COMMIT, MeshError, nameOwnHome, VERSION } from '../util/index.ts';
+import { COMMIT, MeshError, setCommandHome, VERSION } from '../util/index.ts';
 import { PROTOCOLS } from '../protocol/version.ts';
 import { NO_HOME } from '../protocol/launch-files.ts';
 import { connectNextDaemon, type ApiClient } from '../client/api-client.ts';
-import { isUsualHome, resolveHome } from '../client/daemon-control.ts';
+import { isDefaultHome, resolveHome } from '../client/daemon-control.ts';
 import { quote, wordsAsTyped } from './argument-bytes.ts';
 import { misplacedOption, splitAtCommand, type SplitCommand } from './command-words.ts';
 import { shownFolder } from '../platform/current-folder.ts';
@@ -21,14 +21,14 @@ import { CliCommand, type CliContext, type CliParts, givenJobId } from './comman
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { explainCommand } from './explain-command.ts';
 import { firstWord, QUICK } from './first-word.ts';
-import { DAILY_HELP, HELP, usageFault } from './help/help-texts.ts';
+import { DAILY_HELP, HELP, usageErrorText } from './help/help-texts.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
 import { cancelCommand, jobsCommand, logsCommand, waitCommand } from './job-commands.ts';
 import type { MapOptions } from './map/map-command.ts';
 import { printError, printJson, printText } from './output.ts';
-import { ringing } from './run/notify.ts';
+import { notifyAfter } from './run/notify.ts';
 import { runCommand } from './run/run-command.ts';
-import { reportFailure, reportOutputFault, reportRefusal } from './run/run-report.ts';
+import { reportFailure, reportOutputError, reportRefusal } from './run/run-report.ts';
 import { statusCommand } from './status-command.ts';
 import { makeShims, SHELL_CODE } from '../agents/shims/folder.ts';
 
@@ -44,7 +44,7 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     const { home } = program.opts<{ home?: string }>();
     const ours = resolveHome(home, process.env);
     if (ours.path === NO_HOME) throw new MeshError('refused', INSIDE_CLUSTER_JOB);
-    nameOwnHome(isUsualHome(ours) ? null : quote(ours.path));
+    setCommandHome(isDefaultHome(ours) ? null : quote(ours.path));
     const connect = (): Promise<ApiClient> => connectNextDaemon(ours);
     return { home: ours, cliPath: parts.cliPath, json: isJson(), connect, words: split.words };
   };
@@ -74,17 +74,17 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
   }
   const misplaced = invocation.exitCode === 0 ? null : misplacedOption(split);
   if (misplaced !== null) printError(misplaced);
-  return reportOutputFault() ?? invocation.exitCode;
+  return reportOutputError() ?? invocation.exitCode;
 }
 
 /** Reports why a command has failed. @returns the exit code */
 function reportThrown(error: unknown, json: boolean, program: Command, command: Command | undefined): number {
-  if (error instanceof CommanderError) return usageEnd(error, json, program, command);
+  if (error instanceof CommanderError) return reportUsage(error, json, program, command);
   return command?.name() === 'run' ? reportRefusal(error, json, shownFolder()) : reportFailure(error, json);
 }
 
 /** Reports a wrong command line, or shows the help if no command was given. @returns the exit code */
-function usageEnd(error: CommanderError, json: boolean, program: Command, command: Command | undefined): number {
+function reportUsage(error: CommanderError, json: boolean, program: Command, command: Command | undefined): number {
   const [first, topic] = program.args;
   // After `help`, commander ends with whatever process.exitCode was before.
   const wasHelpAsked =
@@ -99,7 +99,7 @@ function usageEnd(error: CommanderError, json: boolean, program: Command, comman
   // `ls` and `ps` are aliases of meshwork commands, but the user may have meant the programs of these names.
   const mayBeProgram = error.code === 'commander.unknownCommand' || ['ls', 'ps'].includes(program.args[0] ?? '');
   const run = mayBeProgram ? '. To run a program: `meshwork run -- COMMAND`' : '';
-  const refusal = new MeshError('bad_argument', `${usageFault(error, command)}; see \`${where}\`${run}`);
+  const refusal = new MeshError('bad_argument', `${usageErrorText(error, command)}; see \`${where}\`${run}`);
   return reportThrown(refusal, json, program, command);
 }
 
@@ -162,7 +162,7 @@ function addJobCommands(program: CliCommand): void {
       'job=$(meshwork run --background -- ./train.sh) && meshwork logs -f $job',
     );
   addJobOptions(run, 'run').runs((context, options: JobOptions) =>
-    ringing({ ...context, notify: options.notify }, () => runCommand({ ...context, options })),
+    notifyAfter({ ...context, notify: options.notify }, () => runCommand({ ...context, options })),
   );
   const map = program
     .subcommand('map', 'run a command for each argument or line of stdin, which replaces {}; output stays in order')
@@ -182,7 +182,7 @@ function addJobCommands(program: CliCommand): void {
       'ls *.wav | meshwork map --bar --joblog flac.log --halt soon,fail=3 -- flac --best {}',
     );
   addJobOptions(map, 'map').runs((context, options: MapOptions) =>
-    ringing({ ...context, notify: options.notify }, async () =>
+    notifyAfter({ ...context, notify: options.notify }, async () =>
       (await import('./map/map-command.ts')).mapCommand(context, options),
     ),
   );

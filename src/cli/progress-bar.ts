@@ -2,11 +2,11 @@ import { escapeControls, formatDuration, MS_PER_SECOND } from '../util/index.ts'
 import type { JobEvent } from '../client/types.ts';
 import type { Progress } from '../client/batch/batch.ts';
 import { printDimError } from './output.ts';
-import { ReachLine, showNotice } from './run/live-notices.ts';
+import { LinkReporter, showNotice } from './run/live-notices.ts';
 
 const REDRAW_MS = 200;
-const PLAIN_MS = 30 * MS_PER_SECOND;
-const PLAIN_SHARE = 0.1;
+const NO_TTY_EVERY_MS = 30 * MS_PER_SECOND;
+const NO_TTY_STEP = 0.1;
 const CLEAR_LINE = '\r\u001B[K';
 const COLUMNS_DEFAULT = 80;
 
@@ -21,7 +21,7 @@ export class ProgressBar {
     this.#stream = stream;
   }
 
-  /** Draws at most every REDRAW_MS. Without a terminal, prints a line every `PLAIN_MS` and every 10% of the work. */
+  /** Draws at most every REDRAW_MS. Without a terminal, prints a line every `NO_TTY_EVERY_MS` and every 10% of the work. */
   show(line: () => string, share: number | null, last: boolean): void {
     const nowMs = performance.now();
     if (this.#stream.isTTY) {
@@ -32,7 +32,7 @@ export class ProgressBar {
     } else {
       // The end is shown only once, by the last call.
       if (!last && share === 1) return;
-      const due = nowMs - this.#lastMs >= PLAIN_MS || (share !== null && share - this.#lastShare >= PLAIN_SHARE);
+      const due = nowMs - this.#lastMs >= NO_TTY_EVERY_MS || (share !== null && share - this.#lastShare >= NO_TTY_STEP);
       if (!last && this.#lastMs !== -Infinity && !due) return;
       this.#stream.write(`${line()}\n`);
       this.#lastShare = share ?? 0;
@@ -74,21 +74,21 @@ function leftOf({ remainingMs: left, complete, finished, arguments: total }: Pro
   return [`${complete ? 'about' : 'at least'} ${formatDuration(left)} left`];
 }
 
-const QUIET_MS = 300;
-const PLAIN_QUIET_MS = 10 * MS_PER_SECOND;
-const SLOT_QUIET_MS = 3 * MS_PER_SECOND;
+const DELAY_MS = 300;
+const NO_TTY_DELAY_MS = 10 * MS_PER_SECOND;
+const QUEUED_DELAY_MS = 3 * MS_PER_SECOND;
 const SYNC_REDRAW_MS = 250;
 
 /** Shows why a job does not run yet: in a line that is redrawn, or without a terminal in one that is printed once. */
 export class WaitLine {
   readonly #bar: ProgressBar | null;
   readonly #print: (line: string) => void;
-  readonly #reach = new ReachLine((line) => {
+  readonly #reach = new LinkReporter((line) => {
     this.#bar?.clear();
     showNotice(line, printDimError);
   });
   #text = '';
-  #hasSaidWait = false;
+  #hasReportedWait = false;
   #preparingSinceMs: number | null = null;
   #timer: NodeJS.Timeout | null = null;
 
@@ -106,19 +106,19 @@ export class WaitLine {
     if (event.state === 'running') return this.clear();
     this.#text = waitText(event);
     this.#preparingSinceMs = event.state === 'preparing' ? (this.#preparingSinceMs ?? performance.now()) : null;
-    this.#timer ??= setTimeout(this.#draw, this.#bar === null ? PLAIN_QUIET_MS : QUIET_MS).unref();
+    this.#timer ??= setTimeout(this.#draw, this.#bar === null ? NO_TTY_DELAY_MS : DELAY_MS).unref();
   }
 
   /** The terse form of `onEvent`: one line, only if the job is queued, since agents mistake silence for slowness. */
   onEventBriefly(event: JobEvent): void {
-    if (event.kind !== 'state' || this.#hasSaidWait) return;
+    if (event.kind !== 'state' || this.#hasReportedWait) return;
     if (event.state !== 'queued') return this.clear();
     if (!event.detail.startsWith('waits ')) return;
     this.#text = waitText(event);
     this.#timer ??= setTimeout(() => {
-      this.#hasSaidWait = true;
+      this.#hasReportedWait = true;
       this.#print(this.#text);
-    }, SLOT_QUIET_MS).unref();
+    }, QUEUED_DELAY_MS).unref();
   }
 
   /** Prints a notice that must not wait for the job's end, and that stays on the screen. */

@@ -5,7 +5,7 @@ import {
   formatDuration,
   formatSize,
   MeshError,
-  ownCommand,
+  cliCommand,
   pathWord,
   withShortIds,
 } from '../util/index.ts';
@@ -168,8 +168,8 @@ export function secretsView(report: SecretsReport): string {
   return [
     lines.length === 0 ? `${root}: no untracked secrets` : `${root}:`,
     ...lines.map((line) => `  ${line}`),
-    ...(open ? [`decide with \`${ownCommand('secrets send FILE…')}\` or \`${ownCommand('secrets skip FILE…')}\``] : []),
-    ...(isHeld ? [`variables like these are not sent before \`${ownCommand('secrets send NAME…')}\``] : []),
+    ...(open ? [`decide with \`${cliCommand('secrets send FILE…')}\` or \`${cliCommand('secrets skip FILE…')}\``] : []),
+    ...(isHeld ? [`variables like these are not sent before \`${cliCommand('secrets send NAME…')}\``] : []),
     ...report.notices.map((notice) => `! ${escapeControls(notice)}`),
   ].join('\n');
 }
@@ -273,7 +273,7 @@ export function applyView({ job, changes, notices }: ApplyReport): string {
 function undoView({ job, changes, notices }: ApplyReport): string {
   const lines = fileLines(changes, 'put back', 'removed');
   if (changes.returned.length + changes.deleted.length > 0) {
-    lines.push(`\`${ownCommand(`apply ${job}`)}\` makes these changes again`);
+    lines.push(`\`${cliCommand(`apply ${job}`)}\` makes these changes again`);
   }
   return withNotices(lines, notices, `nothing was left to undo of ${job}`);
 }
@@ -303,11 +303,11 @@ function withNotices(lines: readonly string[], notices: readonly string[], nothi
 /** Comment lines printed above changes that are not applied to the project. `git apply` and patch(1) skip them. */
 const COMMENTS: Readonly<Record<DiffFile['state'], (job: string, path: string) => readonly string[]>> = {
   applied: () => [],
-  held: (job) => [`# held back: \`${ownCommand(`apply ${job}`)}\` brings this change`],
+  held: (job) => [`# held back: \`${cliCommand(`apply ${job}`)}\` brings this change`],
   conflict: (job, path) => [
-    `# lost a conflict: \`${ownCommand(`apply ${job} ${escapeControls(pathWord(path))}`)}\` brings this version`,
+    `# lost a conflict: \`${cliCommand(`apply ${job} ${escapeControls(pathWord(path))}`)}\` brings this version`,
   ],
-  undone: (job) => [`# undone: \`${ownCommand(`apply ${job}`)}\` makes this change again`],
+  undone: (job) => [`# undone: \`${cliCommand(`apply ${job}`)}\` makes this change again`],
 };
 
 /** A file's patch without its last newline. @param paint null without a terminal: programs need the exact bytes */

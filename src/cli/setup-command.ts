@@ -1,6 +1,6 @@
 import { dirname } from 'node:path';
 import { Argument } from 'commander';
-import { escapeControls, MeshError, ownCommand } from '../util/index.ts';
+import { escapeControls, MeshError, cliCommand } from '../util/index.ts';
 import { resolveHome } from '../client/daemon-control.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
 import type { CliCommand, CliContext } from './command-context.ts';
@@ -34,7 +34,7 @@ export function addSetupCommand(program: CliCommand): void {
 
 /** `setup`: makes the changes that the user agrees to, then tests the agent's hook. `--remove` tests nothing. */
 async function setupCommand(context: CliContext, agent: Agent, options: SetupCommandOptions): Promise<void> {
-  const { agentClients, makeChanges, faultOf } = await import('../agents/setup/setup.ts');
+  const { agentClients, makeChanges, testHook } = await import('../agents/setup/setup.ts');
   const { remove: isRemoval = false, statusLine: wantsStatusLine = false } = options;
   if (wantsStatusLine && agent !== 'claude') {
     throw new MeshError('bad_argument', '--status-line is for Claude Code alone; nothing was changed');
@@ -59,10 +59,10 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
     if (options.yes !== true) await requireConsent(context.json, `${effect}\nMake these changes?`);
     makeChanges(changes);
   }
-  const fault = isRemoval ? null : await faultOf(client);
+  const fault = isRemoval ? null : await testHook(client);
   if (fault !== null) {
     if (!context.json) for (const notice of notices) printLine(`! ${escapeControls(notice)}`);
-    const undo = `\`${ownCommand(`setup ${agent} --remove`)}\` takes it out again`;
+    const undo = `\`${cliCommand(`setup ${agent} --remove`)}\` takes it out again`;
     throw new MeshError('refused', `${client.name} is set up, but ${fault.why}. ${undo}`);
   }
   const removed = changes.length > 0 ? 'no longer has anything of meshwork' : 'had nothing of setup';

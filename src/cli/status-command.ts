@@ -1,6 +1,6 @@
 // `meshwork status`: shows the nodes and their jobs, once or every second.
-import { escapeControls, hasCode, nullOn, ownCommand } from '../util/index.ts';
-import { nodeNamed } from '../client/nodes.ts';
+import { escapeControls, hasCode, nullOn, cliCommand } from '../util/index.ts';
+import { requireNode } from '../client/nodes.ts';
 import type { ApiClient, JobRecord, NodeReport, StatusReport } from '../client/types.ts';
 import { pause } from '../platform/pause.ts';
 import { withApi, type CliContext, askDaemon } from './command-context.ts';
@@ -23,7 +23,7 @@ import { ageText, awayNotices, idCharsOf } from './jobs-view.ts';
 
 const WATCH_MS = 1000;
 /** Moves the cursor to the top left. Each line then clears its own rest, which flickers less than clearing all. */
-const HOME = '\u001B[H';
+const CURSOR_HOME = '\u001B[H';
 const END_OF_LINE = '\u001B[K';
 const REST_OF_SCREEN = '\u001B[J';
 
@@ -40,7 +40,7 @@ export async function statusCommand(
 ): Promise<void> {
   if (options.short === true) {
     const status = await askDaemon(context.connect, 'status', {});
-    printLine(shortStatus(status, node === undefined ? undefined : nodeNamed(node, status)));
+    printLine(shortStatus(status, node === undefined ? undefined : requireNode(node, status)));
   } else if (options.watch === true) await watchStatus(context, node);
   else await withApi(context.connect, (api) => showOnce(api, context.json ? 'json' : 'text', node));
 }
@@ -52,7 +52,7 @@ type Form = 'json' | 'lines' | 'text' | 'screen';
 async function watchStatus({ connect, json }: CliContext, node?: string): Promise<void> {
   const form = json ? 'lines' : process.stdout.isTTY ? 'screen' : 'text';
   const quit = new AbortController();
-  const releaseKeys = form === 'screen' && process.stdin.isTTY ? takeKeys(() => quit.abort()) : null;
+  const releaseKeys = form === 'screen' && process.stdin.isTTY ? listenForKeys(() => quit.abort()) : null;
   let api: ApiClient | null = null;
   try {
     api = await connect();
@@ -63,7 +63,7 @@ async function watchStatus({ connect, json }: CliContext, node?: string): Promis
       } catch (error) {
         if (!hasCode(error, 'lost', 'daemon_not_running')) throw error;
         if (api !== null)
-          printError(`the daemon has ended; waiting for the next one (\`${ownCommand('up')}\` starts it)`);
+          printError(`the daemon has ended; waiting for the next one (\`${cliCommand('up')}\` starts it)`);
         api?.close();
         api = null;
       }
@@ -77,13 +77,13 @@ async function watchStatus({ connect, json }: CliContext, node?: string): Promis
 /** @returns false if stdout has no reader any more */
 async function showOnce(api: ApiClient, form: Form, node?: string): Promise<boolean> {
   const mesh = await api.call('status', {});
-  const only = node === undefined ? null : nodeNamed(node, mesh);
+  const only = node === undefined ? null : requireNode(node, mesh);
   const status = only === null ? mesh : { ...mesh, nodes: [only], nearby: [] };
   if (form === 'json' || form === 'lines') return printJson(status, form === 'json' ? 2 : 0);
   const jobs = (await jobsToShow(api, status)).filter((job) => only === null || job.executed_on_id === only.id);
   const view = statusView(status, jobs, terminalColumns(), colourWanted());
   if (form === 'text') return printLine(view);
-  printText(`${HOME}${view.replaceAll('\n', `${END_OF_LINE}\n`)}${END_OF_LINE}\n${REST_OF_SCREEN}`);
+  printText(`${CURSOR_HOME}${view.replaceAll('\n', `${END_OF_LINE}\n`)}${END_OF_LINE}\n${REST_OF_SCREEN}`);
   return true;
 }
 
@@ -95,7 +95,7 @@ async function jobsToShow(api: ApiClient, { nodes }: StatusReport): Promise<read
 }
 
 /** Reads single keys: `q` quits, Ctrl-C and Ctrl-Z work as usual. @returns a function that restores the terminal */
-function takeKeys(quit: () => void): () => void {
+function listenForKeys(quit: () => void): () => void {
   const makeRaw = (): void => void process.stdin.setRawMode(true);
   const release = (): void => {
     process.off('SIGCONT', makeRaw);
@@ -168,7 +168,7 @@ export function statusView(
     const table = fitted(runningRows(running.slice(0, JOBS_SHOWN_MAX)), columns, LAST_COLUMN);
     lines.push('', textTable(table, paint));
     const more = running.length - JOBS_SHOWN_MAX;
-    if (more > 0) lines.push(paint('dim', `and ${more} more (\`${ownCommand('jobs')}\`)`));
+    if (more > 0) lines.push(paint('dim', `and ${more} more (\`${cliCommand('jobs')}\`)`));
   }
   if (status.nearby.length > 0) {
     lines.push('', paint('dim', wrapped(`Nearby, not joined (${howToInvite(status)}):`, columns)));
@@ -184,7 +184,7 @@ export function statusView(
 function howToInvite({ nodes, local_node: own }: StatusReport): string {
   const admins = nodes.filter(({ roles }) => roles.includes('admin'));
   if (admins.length === 0 || admins.some(({ id }) => id === own)) {
-    return `invite one with \`${ownCommand('invite')}\`, then \`meshwork join\` there`;
+    return `invite one with \`${cliCommand('invite')}\`, then \`meshwork join\` there`;
   }
   const names = admins.map(({ name }) => escapeControls(name)).join(' or ');
   return `invite one with \`meshwork invite\` on ${names}, then \`meshwork join\` there`;
@@ -220,9 +220,9 @@ function slotsText({ slots, jobs_slotless: slotless }: NodeReport, running: numb
 }
 
 function cellsOf(node: NodeReport, isLocal: boolean, hasBars: boolean): Cell[] {
-  const gone = node.state === 'dead' || node.state === 'left' || node.stopped === true;
+  const isDown = node.state === 'dead' || node.state === 'left' || node.stopped === true;
   const known = (value: number | null, text: (value: number) => string): string =>
-    value === null || gone ? '-' : text(value);
+    value === null || isDown ? '-' : text(value);
   return [
     { text: `${isLocal ? '*' : ' '} ${escapeControls(node.name)}`, colour: 'bold' },
     stateCell(node),

@@ -10,7 +10,7 @@
 import { statSync } from 'node:fs';
 import { hasCode, MeshError, systemCodeOf } from '../util/index.ts';
 import { DEFAULT_TIMINGS } from '../protocol/timings.ts';
-import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import type { ApiHello, ApiParams, ApiResults } from '../protocol/control-socket.ts';
 import type { JobSpec } from '../protocol/job-spec.ts';
@@ -21,18 +21,18 @@ import { JobSession, type JobHandle, type JobIo, NO_IO } from './job-session.ts'
 import { readLogs, type LogsIo, type LogsRequest } from './logs.ts';
 
 /** How long clients wait for a daemon that went away: as long as a start or `restart` may take. */
-const COME_BACK_MS = DEFAULT_TIMINGS.restoreMs;
-const COME_BACK_POLL_MS = 50;
+const RECONNECT_MS = DEFAULT_TIMINGS.restoreMs;
+const RECONNECT_POLL_MS = 50;
 /** What reading and writing fail with if the other side has closed the socket. */
-const CUT_OFF: readonly string[] = ['ECONNRESET', 'EPIPE'];
+const SOCKET_CLOSED_CODES: readonly string[] = ['ECONNRESET', 'EPIPE'];
 /** How a daemon of an older release refuses an unknown method or option: these are zod's error messages. */
-const UNKNOWN = /^(method: Invalid discriminator value|Unrecognized keys?: )/;
+const UNKNOWN_REQUEST = /^(method: Invalid discriminator value|Unrecognized keys?: )/;
 
 /** Connects the CLI and the MCP server to the daemon. Jobs and followed logs survive a restart of the daemon. */
 export class ApiClient {
   readonly #open: () => Promise<ApiConnection>;
   #connection: ApiConnection;
-  #comingBack: Promise<ApiConnection> | null = null;
+  #reconnecting: Promise<ApiConnection> | null = null;
   #ended = false;
 
   /** @internal use connectDaemon */
@@ -51,20 +51,20 @@ export class ApiClient {
 
   /** True if the connection is closed and the client is not connecting again. */
   get closed(): boolean {
-    return this.#connection.closed && this.#comingBack === null;
+    return this.#connection.closed && this.#reconnecting === null;
   }
 
   /** @throws MeshError with the daemon's code; `protocol_mismatch` if the daemon's release does not have the method */
   async call<M extends PlainMethod>(method: M, params: ApiParams<M>): Promise<ApiResults[M]> {
     for (;;) {
-      const connection = this.#comingBack === null ? this.#connection : await this.#comingBack;
+      const connection = this.#reconnecting === null ? this.#connection : await this.#reconnecting;
       try {
         return (await connection.request(method, params)) as ApiResults[M];
       } catch (error) {
         // Only a wait without a limit is repeated at the next daemon. Callers repeat other requests themselves.
         const waitsForEnd = method === 'wait' && 'wait_ms' in params && params.wait_ms === null;
-        if (waitsForEnd && connection.closed && connection.mayComeBack) await this.#nextConnection();
-        else if (error instanceof MeshError && UNKNOWN.test(error.message))
+        if (waitsForEnd && connection.closed && connection.canReconnect) await this.#nextConnection();
+        else if (error instanceof MeshError && UNKNOWN_REQUEST.test(error.message))
           throw olderDaemonError(connection.daemon, error);
         else throw error;
       }
@@ -89,8 +89,8 @@ export class ApiClient {
 
   get #link(): DaemonLink {
     return {
-      connection: () => (this.#comingBack === null ? this.#connection : this.#comingBack),
-      comeBack: () => this.#nextConnection(),
+      connection: () => (this.#reconnecting === null ? this.#connection : this.#reconnecting),
+      reconnect: () => this.#nextConnection(),
       call: (method, params) => this.call(method, params),
     };
   }
@@ -98,15 +98,15 @@ export class ApiClient {
   /** Reconnects after a lost connection. Concurrent callers share the same new connection. */
   #nextConnection(): Promise<ApiConnection> {
     if (!this.#connection.closed) return Promise.resolve(this.#connection);
-    this.#comingBack ??= this.#reconnect().finally(() => (this.#comingBack = null));
-    return this.#comingBack;
+    this.#reconnecting ??= this.#reconnect().finally(() => (this.#reconnecting = null));
+    return this.#reconnecting;
   }
 
-  /** Throws `lost` after COME_BACK_MS, or at once if the daemon has said that no new daemon will replace it. */
+  /** Throws `lost` after RECONNECT_MS, or at once if the daemon has said that no new daemon will replace it. */
   async #reconnect(): Promise<ApiConnection> {
     const reason = await this.#connection.whenClosed;
-    const deadlineMs = performance.now() + COME_BACK_MS;
-    while (!this.#ended && this.#connection.mayComeBack && performance.now() < deadlineMs) {
+    const deadlineMs = performance.now() + RECONNECT_MS;
+    while (!this.#ended && this.#connection.canReconnect && performance.now() < deadlineMs) {
       try {
         const connection = await this.#open();
         this.#connection = connection;
@@ -114,7 +114,7 @@ export class ApiClient {
         return connection;
       } catch (error) {
         if (hasCode(error, 'protocol_mismatch')) throw error;
-        await pause(COME_BACK_POLL_MS);
+        await pause(RECONNECT_POLL_MS);
       }
     }
     throw connectionLost(reason);
@@ -128,15 +128,15 @@ export async function connectNextDaemon(home: Pick<Home, 'controlSocket' | 'rest
       return await connectDaemon(home.controlSocket, 'cli');
     } catch (error) {
       // The daemon that is shutting down may still have accepted the connection.
-      const isCutOff = error instanceof MeshError && CUT_OFF.includes(systemCodeOf(error.cause));
+      const isCutOff = error instanceof MeshError && SOCKET_CLOSED_CODES.includes(systemCodeOf(error.cause));
       const isGone = isCutOff || hasCode(error, 'daemon_not_running', 'lost');
-      const since = ifThere(() => statSync(home.restarting), UNSEEN)?.mtimeMs ?? 0;
-      const isComing = Math.abs(Date.now() - since) < COME_BACK_MS;
-      if (!isGone || (isLastTry && !isComing)) throw error;
+      const since = ifThere(() => statSync(home.restarting), NO_ACCESS)?.mtimeMs ?? 0;
+      const isRestarting = Math.abs(Date.now() - since) < RECONNECT_MS;
+      if (!isGone || (isLastTry && !isRestarting)) throw error;
       // The next daemon removes the restart marker once it listens, which may have been after this try.
-      isLastTry = !isComing;
+      isLastTry = !isRestarting;
     }
-    if (!isLastTry) await pause(COME_BACK_POLL_MS);
+    if (!isLastTry) await pause(RECONNECT_POLL_MS);
   }
 }
 

@@ -2,7 +2,7 @@ import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
 import type { ErrorCode, Result } from '../util/index.ts';
-import { err, KIB, MeshError, messageOf, ok, ownCommand, systemCodeOf, withoutShims } from '../util/index.ts';
+import { err, KIB, MeshError, messageOf, ok, cliCommand, systemCodeOf, withoutShims } from '../util/index.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
 import { withoutJobServer } from '../protocol/inherited-variables.ts';
 import { fileFault } from '../platform/file-fault.ts';
@@ -39,13 +39,13 @@ export class ApiConnection {
   readonly daemon: { readonly pid: number; readonly version: string };
   readonly whenClosed: Promise<string>;
   /** False if the daemon said that no new daemon will replace it, or if this side closed the connection. */
-  mayComeBack = true;
+  canReconnect = true;
   readonly #channel: FrameSocket;
   readonly #hello: DaemonHello;
   readonly #pending = new Pending<number, Result<unknown, MeshError>, OpenRequest>();
   #lastId = 0;
   /** The id of the last request that a restarting daemon acted on. Later submissions can safely be sent again. */
-  #lastTaken = Infinity;
+  #lastHandledId = Infinity;
   #isEnvironmentSent = false;
   #settleClosed: (reason: string) => void = () => undefined;
 
@@ -76,14 +76,14 @@ export class ApiConnection {
     more?: ClientEnvironment,
   ): Promise<unknown> {
     const { rounds: knowsRounds = false, locks: knowsLocks = false } = this.#hello;
-    if ((!knowsRounds && needsRounds(method, params)) || (!knowsLocks && needsFourthRelease(method, params)))
+    if ((!knowsRounds && needsRounds(method, params)) || (!knowsLocks && needsLockSupport(method, params)))
       return Promise.reject(olderDaemonError(this.daemon));
     if ((!this.#isEnvironmentSent || more !== undefined) && NEEDS_ENVIRONMENT.has(method)) {
       const variables = ownEnvironment();
       if (variables === null) return Promise.reject(environmentTooLarge());
       this.#isEnvironmentSent = more === undefined;
       // An older daemon refuses the `environment` request, which is harmless: it treats the environment as before.
-      mayFail(this.request('environment', { variables: { ...variables, ...more } }));
+      ignoreFailure(this.request('environment', { variables: { ...variables, ...more } }));
     }
     if (this.closed) return Promise.reject(connectionLost('the connection is closed'));
     const id = ++this.#lastId;
@@ -93,7 +93,7 @@ export class ApiConnection {
         if (answer.ok) resolve(dropsContext ? withoutLimitsNotice(answer.value) : answer.value);
         else reject(answer.error);
       });
-      const known = knowsRounds ? params : withoutContext(params);
+      const known = knowsRounds ? params : withoutNewFields(params);
       if (this.#channel.sendControl({ t: 'request', id, method, params: known })) return;
       this.#pending.settle(id, err(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run')));
     });
@@ -101,15 +101,15 @@ export class ApiConnection {
 
   /** Closes the connection for good: ApiClient does not reconnect. */
   close(): void {
-    this.mayComeBack = false;
+    this.canReconnect = false;
     this.#channel.close('closed by this side');
   }
 
   onMessage(message: Exclude<ApiDaemonMessage, DaemonHello>): void {
     if (message.t === 'bye') {
-      this.mayComeBack = message.comes_back;
-      if (message.comes_back) this.#lastTaken = message.last_request ?? Infinity;
-    } else if (message.t === 'event') this.#pending.aboutOf(message.id)?.onEvent(message.event);
+      this.canReconnect = message.comes_back;
+      if (message.comes_back) this.#lastHandledId = message.last_request ?? Infinity;
+    } else if (message.t === 'event') this.#pending.contextOf(message.id)?.onEvent(message.event);
     else if (message.ok) this.#pending.settle(message.id, ok(message.result));
     else this.#pending.settle(message.id, err(new MeshError(message.error.code as ErrorCode, message.error.message)));
   }
@@ -117,7 +117,7 @@ export class ApiConnection {
   onClose(reason: string): void {
     const error = connectionLost(reason);
     for (const [id, { method }] of this.#pending.entries())
-      this.#pending.settle(id, err(method === 'submit' && id > this.#lastTaken ? daemonRestarting() : error));
+      this.#pending.settle(id, err(method === 'submit' && id > this.#lastHandledId ? daemonRestarting() : error));
     this.#settleClosed(reason);
   }
 }
@@ -128,15 +128,15 @@ export type PlainMethod = Exclude<ApiMethod, 'environment' | 'submit' | 'attach'
 export interface DaemonLink {
   /** Returns a promise only while the client is connecting again. */
   connection(): ApiConnection | Promise<ApiConnection>;
-  /** Rejects with `lost` if the daemon does not come back within COME_BACK_MS. */
-  comeBack(): Promise<ApiConnection>;
+  /** Rejects with `lost` if the daemon does not come back within RECONNECT_MS. */
+  reconnect(): Promise<ApiConnection>;
   call<M extends PlainMethod>(method: M, params: ApiParams<M>): Promise<ApiResults[M]>;
 }
 
 const noDaemonText = (code: string, controlSocket: string): string =>
   code === 'ENOTDIR'
     ? `no daemon runs here, and none can: MESHWORK_HOME ${dirname(controlSocket)} is a file, or lies below one. Give a folder with --home or MESHWORK_HOME`
-    : `no daemon runs here: start it with \`${ownCommand('up')}\``;
+    : `no daemon runs here: start it with \`${cliCommand('up')}\``;
 
 export const connectionLost = (reason: string): MeshError =>
   new MeshError(
@@ -157,13 +157,13 @@ function needsRounds(method: ApiMethod, params: unknown): boolean {
 }
 
 /** Whether a job has an option that a daemon without `locks` in its hello would ignore, such as `unrecorded`. */
-function needsFourthRelease(method: ApiMethod, params: unknown): boolean {
+function needsLockSupport(method: ApiMethod, params: unknown): boolean {
   const { locks, unrecorded, forward } = (params as Partial<ApiParams<'submit'>>).spec ?? {};
   return method === 'submit' && (locks !== undefined || unrecorded === true || forward !== undefined);
 }
 
 /** Removes newer fields from a job's spec, since the daemon of the first release refuses fields it does not know. */
-function withoutContext(params: unknown): unknown {
+function withoutNewFields(params: unknown): unknown {
   const { spec } = params as Partial<ApiParams<'explain'>>;
   const later = { context: undefined, typed: undefined, keeps_leftovers: undefined, in_home: undefined };
   return spec === undefined ? params : { ...(params as object), spec: { ...spec, ...later } };
@@ -171,12 +171,12 @@ function withoutContext(params: unknown): unknown {
 
 function withoutLimitsNotice(result: unknown): ApiResults['submit'] {
   const ran = result as ApiResults['submit'];
-  const notice = `the command did not get your shell's \`ulimit\`, since the running daemon is older than this program: run \`${ownCommand('restart')}\``;
+  const notice = `the command did not get your shell's \`ulimit\`, since the running daemon is older than this program: run \`${cliCommand('restart')}\``;
   return { ...ran, notices: [...ran.notices, notice] };
 }
 
 export function olderDaemonError({ version, pid }: ApiConnection['daemon'], cause?: unknown): MeshError {
-  const text = `the running daemon (version ${version}, pid ${pid}) is older than this program and does not know this command or one of its options; nothing was changed. Run \`${ownCommand('restart')}\`: jobs run on meanwhile`;
+  const text = `the running daemon (version ${version}, pid ${pid}) is older than this program and does not know this command or one of its options; nothing was changed. Run \`${cliCommand('restart')}\`: jobs run on meanwhile`;
   return new MeshError('protocol_mismatch', text, cause);
 }
 
@@ -200,7 +200,7 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
   return new Promise((resolve, reject) => {
     const socket = connect(socketAddress(controlSocket));
     const timer = deadline(() => {
-      const text = `the daemon did not answer within ${HELLO_TIMEOUT_MS / 1000} s: \`${ownCommand('doctor')}\` says what to do`;
+      const text = `the daemon did not answer within ${HELLO_TIMEOUT_MS / 1000} s: \`${cliCommand('doctor')}\` says what to do`;
       reject(new MeshError('timeout', text));
       channel.close('no hello');
     }, HELLO_TIMEOUT_MS);
@@ -216,7 +216,7 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
       onControl: (json) => {
         // The cast is safe: the daemon is this user's own, and another version is refused by its hello.
         const message = JSON.parse(json) as ApiDaemonMessage;
-        if (message.t === 'hello') welcomed(message);
+        if (message.t === 'hello') onHello(message);
         else connection?.onMessage(message);
         return null;
       },
@@ -227,10 +227,10 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
         reject(connectionLost(why));
       },
     });
-    const welcomed = (hello: DaemonHello): void => {
+    const onHello = (hello: DaemonHello): void => {
       clearTimeout(timer);
       if (hello.protocol !== PROTOCOL_VERSION) {
-        const text = `the running daemon (version ${hello.version}) speaks protocol ${hello.protocol}, this program ${PROTOCOL_VERSION}: run \`${ownCommand('down')}\` and \`${ownCommand('up')}\``;
+        const text = `the running daemon (version ${hello.version}) speaks protocol ${hello.protocol}, this program ${PROTOCOL_VERSION}: run \`${cliCommand('down')}\` and \`${cliCommand('up')}\``;
         reject(new MeshError('protocol_mismatch', text));
         channel.close('protocol mismatch');
         return;
@@ -245,4 +245,4 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
 }
 
 /** Ignores a promise's outcome, without an unhandled rejection. Each caller says why a failure is acceptable. */
-export const mayFail = (call: Promise<unknown>): void => void Promise.allSettled([call]);
+export const ignoreFailure = (call: Promise<unknown>): void => void Promise.allSettled([call]);

@@ -3,7 +3,7 @@ import { spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import type { ErrorCode } from '../util/index.ts';
-import { isTable, MeshError, messageOf, namesOf, nullOn, ownCommand, parseJson, withoutShims } from '../util/index.ts';
+import { isTable, MeshError, messageOf, namesOf, nullOn, cliCommand, parseJson, withoutShims } from '../util/index.ts';
 import { environmentOf } from '../platform/system/linux.ts';
 import { pause, pollFor } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -11,14 +11,14 @@ import { type ApiClient, connectDaemon } from './api-client.ts';
 import type { ConfigFlags } from '../settings/load-config.ts';
 import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
 import type { SystemService } from './system-service.ts';
-import { ensureHome, type Home, isUsualHome } from '../settings/home-paths.ts';
+import { ensureHome, type Home, isDefaultHome } from '../settings/home-paths.ts';
 import type { DoctorReport, PeerFindings } from '../protocol/doctor.ts';
-import { mayBeBarred } from '../platform/local-network-advice.ts';
+import { mayBeBlocked } from '../platform/local-network-advice.ts';
 
 // The CLI may not import src/settings, so it gets these from here.
 export { mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
-export { type Home, isUsualHome, resolveHome } from '../settings/home-paths.ts';
-export { keepName } from '../settings/host-name.ts';
+export { type Home, isDefaultHome, resolveHome } from '../settings/home-paths.ts';
+export { saveName } from '../settings/host-name.ts';
 
 /** Whether a process runs. A zombie, which has ended but was not reaped by its parent, does not count. */
 export const isRunning = (pid: number): boolean => system.process(pid) !== null;
@@ -44,8 +44,8 @@ export async function checkSettings(home: Home, flags: ConfigFlags): Promise<voi
 const DAEMON_LINE = / --home (.+) up --foreground(?: |$)/;
 
 /** Finds another home in which this user's node runs, so that no second node is started by mistake; else null. */
-export function nodeElsewhere(home: Home): string | null {
-  if (!isUsualHome(home) || existsSync(home.identity)) return null;
+export function otherNodeHome(home: Home): string | null {
+  if (!isDefaultHome(home) || existsSync(home.identity)) return null;
   for (const { pid, line } of system.ownCommandLines()) {
     const path = DAEMON_LINE.exec(line)?.[1];
     if (path === undefined) continue;
@@ -97,7 +97,7 @@ export async function ensureDaemon(
     }
     await pause(POLL_MS);
   }
-  const remedy = `\`${ownCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`;
+  const remedy = `\`${cliCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`;
   throw new MeshError('daemon_start_failed', `the daemon did not become ready within ${waitMsMax / 1000} s: ${remedy}`);
 }
 
@@ -181,7 +181,7 @@ export async function bringDown(api: ApiClient, drain: boolean): Promise<number>
   try {
     const { jobs_ended: jobsEnded } = await api.call('down', { drain });
     await api.whenClosed;
-    await processGone(api.daemon.pid);
+    await waitForExit(api.daemon.pid);
     return jobsEnded;
   } finally {
     // If the daemon refused, an open connection would keep this process alive.
@@ -197,9 +197,9 @@ export async function stopService(home: Home): Promise<'boot' | 'login' | null> 
 }
 
 /** Waits until the daemon's process has ended. @throws MeshError `timeout` */
-export async function processGone(pid: number): Promise<void> {
+export async function waitForExit(pid: number): Promise<void> {
   if (await pollFor(() => !isRunning(pid) || null, POLL_DOWN_MS, DOWN_TIMEOUT_MS)) return;
-  const remedy = `\`${ownCommand('doctor')}\` says what to do`;
+  const remedy = `\`${cliCommand('doctor')}\` says what to do`;
   throw new MeshError('timeout', `the daemon (pid ${pid}) is still going down: ${remedy}`);
 }
 
@@ -225,14 +225,14 @@ export async function linkNotices(api: ApiClient): Promise<string[]> {
   const peers = report.peers.filter(({ state }) => state !== 'left');
   const unlinked = peers.filter(({ reachable }) => !reachable).map(({ name }) => name);
   // macOS may block only outgoing connections, so a peer can be linked although this node could not dial it.
-  const barred = peers.filter(({ dials }) => mayBeBarred(dials) && dials.every(({ kind }) => kind !== 'linked'));
+  const blocked = peers.filter(({ dials }) => mayBeBlocked(dials) && dials.every(({ kind }) => kind !== 'linked'));
   const names = [
-    ...barred.map(({ name }) => name),
-    ...report.unanswered.filter((dial) => mayBeBarred([dial])).map(({ address }) => address),
+    ...blocked.map(({ name }) => name),
+    ...report.unanswered.filter((dial) => mayBeBlocked([dial])).map(({ address }) => address),
   ];
   const advice = names.length === 0 ? null : (report.local_network ?? null);
   return [
-    ...(unlinked.length === 0 ? [] : [`no link stands to ${namesOf(unlinked)}: \`${ownCommand('doctor')}\` says why`]),
+    ...(unlinked.length === 0 ? [] : [`no link stands to ${namesOf(unlinked)}: \`${cliCommand('doctor')}\` says why`]),
     ...(advice === null ? [] : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`]),
   ];
 }

@@ -1,12 +1,12 @@
 import type { Readable } from 'node:stream';
 import { once } from 'node:events';
-import { hasCode, type JobId, MeshError, messageOf, ownCommand, nullOn } from '../util/index.ts';
+import { hasCode, type JobId, MeshError, messageOf, cliCommand, nullOn } from '../util/index.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../protocol/control-socket.ts';
 import type { JobSpec, TerminalSize } from '../protocol/job-spec.ts';
 import type { StopSignal } from '../protocol/jobs.ts';
 import type { Steered, Steering } from '../protocol/steering.ts';
 import { STREAM_WINDOW_BYTES, type StreamMux } from '../protocol/stream-mux.ts';
-import { connectionLost, daemonRestarting, mayFail, type ApiConnection, type DaemonLink } from './connection.ts';
+import { connectionLost, daemonRestarting, ignoreFailure, type ApiConnection, type DaemonLink } from './connection.ts';
 import { InputFeed, OutputReader, type OutputHandler } from './streams.ts';
 
 /** How many daemons in a row may turn a job away because they are being restarted. */
@@ -59,7 +59,7 @@ export class JobSession {
     this.result = this.#run();
     // A caller may await only `result`, which rejects too.
     this.job = Promise.race([accepted, this.result.then(({ job_id: job }) => job)]);
-    mayFail(this.job);
+    ignoreFailure(this.job);
   }
 
   /** Ends the job's processes; `result` then resolves. Only the first call counts. @param signal for the command */
@@ -78,7 +78,7 @@ export class JobSession {
   resize(size: TerminalSize): void {
     this.#size = size;
     // If this fails, the job has ended, or `#onAccepted` sends the size again.
-    if (this.#id !== null) mayFail(this.#link.call('resize', { job: this.#id, size }));
+    if (this.#id !== null) ignoreFailure(this.#link.call('resize', { job: this.#id, size }));
   }
 
   /** Stops or continues the command, or has it draw its terminal anew. @throws MeshError */
@@ -129,7 +129,7 @@ export class JobSession {
           continue;
         }
         // A job without an id can't be found again. Reconnect anyway: later jobs of its batch need the new daemon.
-        if (connection.closed && connection.mayComeBack && this.#id === null) mayFail(this.#link.comeBack());
+        if (connection.closed && connection.canReconnect && this.#id === null) ignoreFailure(this.#link.reconnect());
         if (!connection.closed || this.#id === null) throw error;
         connection = await this.#waitForDaemon(this.#id, error);
         answer = this.#attach(connection, this.#id);
@@ -140,7 +140,7 @@ export class JobSession {
   #submit(connection: ApiConnection): Promise<RunObject> {
     // A closed connection would end the streams while they are being opened.
     if (connection.closed) {
-      return Promise.reject(connection.mayComeBack ? daemonRestarting() : connectionLost('the connection is closed'));
+      return Promise.reject(connection.canReconnect ? daemonRestarting() : connectionLost('the connection is closed'));
     }
     const { mux } = connection;
     const { stdin } = this.#io;
@@ -160,12 +160,12 @@ export class JobSession {
     const offsets = { stdout_offset: this.#stdout.receivedBytes, stderr_offset: this.#stderr.receivedBytes };
     const { mux } = connection;
     const streams = { stdout: this.#stdout.open(mux), stderr: this.#stderr.open(mux) };
-    const params = { job, streams, ...this.#feedAgain(mux), ...offsets, window_bytes: STREAM_WINDOW_BYTES };
+    const params = { job, streams, ...this.#reattachStdin(mux), ...offsets, window_bytes: STREAM_WINDOW_BYTES };
     return this.#request(connection, 'attach', params);
   }
 
   /** Connects stdin to the new daemon: always for a terminal, otherwise only if the old daemon consumed none of it. */
-  #feedAgain(mux: StreamMux): { readonly stdin_stream?: number } {
+  #reattachStdin(mux: StreamMux): { readonly stdin_stream?: number } {
     const { stdin } = this.#io;
     if (stdin === null) return {};
     const id = mux.nextId();
@@ -196,7 +196,7 @@ export class JobSession {
     if (this.#cancelled.signal.aborted) this.#tryToCancel(job);
     if (this.#size !== null) this.resize(this.#size);
     // If this fails, the job has ended, or the next daemon is asked again.
-    if (this.#wasContinued) mayFail(this.steer({ act: 'continue' }));
+    if (this.#wasContinued) ignoreFailure(this.steer({ act: 'continue' }));
     if (!first) return;
     this.#accepted(job);
     this.#io.onEvent?.({ kind: 'accepted', job });
@@ -204,19 +204,19 @@ export class JobSession {
 
   /** Waits for a new daemon after the last one did not accept the job. Throws if none comes or the job is cancelled. */
   async #waitToSubmit(last: ApiConnection): Promise<ApiConnection> {
-    const next = await this.#unlessCancelled(last.whenClosed.then(() => this.#link.comeBack()));
+    const next = await this.#unlessCancelled(last.whenClosed.then(() => this.#link.reconnect()));
     if (next !== null) return next;
     if (this.#cancelled.signal.aborted) {
       const text = "its end was asked for while this machine's daemon was being restarted; nothing was run";
       throw new MeshError('cancelled', text);
     }
-    const text = `this machine's daemon went away and did not come back: start it with \`${ownCommand('up')}\`; nothing was run`;
+    const text = `this machine's daemon went away and did not come back: start it with \`${cliCommand('up')}\`; nothing was run`;
     throw new MeshError('refused', text);
   }
 
   /** Waits for the next daemon. Throws if none comes, or at once if the job has got only a part of a piped stdin. */
   async #waitForDaemon(job: JobId, lost: unknown): Promise<ApiConnection> {
-    const remedy = `what became of it: \`${ownCommand('jobs')}\` and \`${ownCommand(`logs ${job}`)}\`, once the daemon runs (\`${ownCommand('up')}\`)`;
+    const remedy = `what became of it: \`${cliCommand('jobs')}\` and \`${cliCommand(`logs ${job}`)}\`, once the daemon runs (\`${cliCommand('up')}\`)`;
     const isGiven = this.#stdin === null || this.#stdin.done || this.#stdin.isUntouched;
     if (!isGiven && this.#spec.terminal === null) {
       const text = `the connection to this machine's daemon was lost while job ${job} was being given its stdin, so the job is ended`;
@@ -224,7 +224,7 @@ export class JobSession {
     }
     const detail = "this machine's daemon went away; waiting for it to come back";
     this.#io.onEvent?.({ kind: 'state', state: 'running', node: null, detail });
-    const next = await this.#unlessCancelled(this.#link.comeBack());
+    const next = await this.#unlessCancelled(this.#link.reconnect());
     if (next !== null) return next;
     const how = this.#cancelled.signal.aborted ? 'its end was asked for meanwhile' : 'it did not come back';
     const fate = `job ${job} is ended when it starts again, or by the node it runs on`;
@@ -242,7 +242,7 @@ export class JobSession {
   #tryToCancel(job: JobId): void {
     const signal = this.#stopSignal;
     // If these fail, the job has ended already, or the daemon is gone and `#onAccepted` cancels again.
-    if (signal !== 'SIGTERM') mayFail(this.#link.call('signal', { job, signal }));
-    mayFail(this.#link.call('cancel', { job }));
+    if (signal !== 'SIGTERM') ignoreFailure(this.#link.call('signal', { job, signal }));
+    ignoreFailure(this.#link.call('cancel', { job }));
   }
 }

@@ -14,7 +14,7 @@ import { nullIfRefused } from './run-reports.ts';
 
 export type JobTemplate = Omit<JobSpec, 'command'>;
 
-type Asked = Pick<JobSpec, 'cwd' | 'env' | 'submitter'> &
+type TemplateOptions = Pick<JobSpec, 'cwd' | 'env' | 'submitter'> &
   Partial<Omit<JobTemplate, 'requires' | 'sync'>> & {
     readonly requires: Partial<Requirements>;
     /** Null: the project's files don't travel. */
@@ -31,7 +31,7 @@ export const REQUIRES_NOTHING: Requirements = {
 const SENDS_PROJECT: SyncSpec = { root: null, include: [], exclude: [], outputs: [], returns: true, clean: false };
 
 /** Fills in the defaults of a job. A new option gets its default here, and is set by the client that offers it. */
-export const jobTemplateOf = ({ requires, sync, ...asked }: Asked): JobTemplate => ({
+export const jobTemplateOf = ({ requires, sync, ...asked }: TemplateOptions): JobTemplate => ({
   umask: process.umask(),
   ...(Object.keys(callersLimits()).length === 0 ? {} : { context: { limits: callersLimits() } }),
   target: { kind: 'any' },
@@ -75,7 +75,7 @@ export function environmentOf(
 }
 
 /** Validates the lock names that a user gave. @param option the option's name, which begins the error message */
-export function locksAsked(names: readonly string[] = [], option: string): Pick<JobSpec, 'locks'> {
+export function checkedLocks(names: readonly string[] = [], option: string): Pick<JobSpec, 'locks'> {
   const odd = names.find((name) => !LOCK_NAME.test(name));
   const fault = odd === undefined ? `: give at most ${LOCKS_MAX}` : ` ${JSON.stringify(odd)}: give ${LOCK_NAME_TEXT}`;
   if (odd !== undefined || names.length > LOCKS_MAX)

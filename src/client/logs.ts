@@ -38,7 +38,7 @@ export async function readLogs(link: DaemonLink, request: LogsRequest, io: LogsI
     const piece = await readPiece(link, { ...request, job, attempt, offset }, io);
     if (piece.answer === null) {
       offset = piece.nextOffset;
-      await link.comeBack();
+      await link.reconnect();
       continue;
     }
     const { answer } = piece;
@@ -85,7 +85,7 @@ async function readPiece(link: DaemonLink, request: PieceRequest, io: LogsIo) {
     if (fault !== null) throw fault.error;
     return { answer, nextOffset: Math.max(answer.from, request.offset) + reader.receivedBytes };
   } catch (error) {
-    if (!connection.closed || !request.follow || !connection.mayComeBack) throw error;
+    if (!connection.closed || !request.follow || !connection.canReconnect) throw error;
     return { answer: null, nextOffset: request.offset + reader.receivedBytes };
   } finally {
     reader.drop();

@@ -3,12 +3,12 @@ import { lookupNode } from '../mesh/rules/node-lookup.ts';
 import type { NodeReport, StatusReport } from '../protocol/control-socket.ts';
 
 /** Finds the node that a person means, by the same rules as the daemon. */
-export const nodeMeant = (typed: string, { nodes }: StatusReport) =>
+export const resolveNode = (typed: string, { nodes }: StatusReport) =>
   lookupNode(typed, nodes as readonly (NodeReport & { readonly id: NodeId })[]);
 
-/** As `nodeMeant`. @throws MeshError `unknown_node`, `ambiguous_node` */
-export function nodeNamed(typed: string, status: StatusReport): NodeReport {
-  const found = nodeMeant(typed, status);
+/** As `resolveNode`. @throws MeshError `unknown_node`, `ambiguous_node` */
+export function requireNode(typed: string, status: StatusReport): NodeReport {
+  const found = resolveNode(typed, status);
   if (!found.ok) throw new MeshError(found.error.code, found.error.message);
   return found.value;
 }

@@ -18,14 +18,14 @@ export const manifestOf = (root: string) =>
   JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string; files?: readonly string[] };
 
 /** An upgrade's folder lies beside the package, so that a rename installs the new one. npm ignores dot folders. */
-export function upgradePlaces(root: string): Readonly<Record<'folder' | 'lock' | 'fresh' | 'old', string>> {
+export function upgradePaths(root: string): Readonly<Record<'folder' | 'lock' | 'fresh' | 'old', string>> {
   const folder = join(dirname(root), `.${basename(root)}.upgrade`);
   return { folder, lock: join(folder, 'lock'), fresh: join(folder, 'new'), old: join(folder, 'old') };
 }
 
 /** Locks the package, not the home, since several nodes may share it. @throws MeshError `refused` if it is locked */
 export function lockForUpgrade(root: string): Promise<Lock> {
-  const { folder, lock } = upgradePlaces(root);
+  const { folder, lock } = upgradePaths(root);
   mkdirSync(folder, { recursive: true });
   return acquireLock(lock).catch((error: unknown) => {
     throw hasCode(error, 'already_running') ? new MeshError('refused', 'another upgrade is under way') : error;

@@ -16,7 +16,7 @@ export function refusalReport(error: unknown, cwd: string | null): RunReport {
 }
 
 /** Whether the command ran to its own end or its time limit, so that there is no reason to run it again. */
-export const isOutcome = ({ reason }: RunReport): boolean =>
+export const ranToEnd = ({ reason }: RunReport): boolean =>
   reason === 'exited' || reason === 'signaled' || reason === 'timeout';
 
 /** For the `catch` of a request whose answer is not needed: turns each MeshError into null, and throws bugs. */

@@ -1,13 +1,13 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DAY_MS } from '../util/index.ts';
-import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import type { Home } from './home-paths.ts';
 
 /** Marker files are deleted after this time, so a job that ended longer ago must not be reported as new. */
 export const SEEN_KEPT_MS = 7 * DAY_MS;
 const READING = 'reading';
-const NOT_MADE = [...UNSEEN, 'EEXIST', 'ENOSPC', 'EDQUOT', 'EROFS'];
+const CREATE_ERRORS = [...NO_ACCESS, 'EEXIST', 'ENOSPC', 'EDQUOT', 'EROFS'];
 
 /** Records which job endings an agent's session has seen, as empty marker files shared by MCP server and hooks. */
 export class SeenEnds {
@@ -22,8 +22,8 @@ export class SeenEnds {
 
   /** Marks a job's end as seen. @returns false if it was marked before or can't be marked, so a report may repeat */
   mark(job: string): boolean {
-    ifThere(() => mkdirSync(this.#folder, { mode: 0o700 }), NOT_MADE);
-    return ifThere(() => writeFileSync(this.#fileOf(job), '', { flag: 'wx' }), NOT_MADE) !== null;
+    ifThere(() => mkdirSync(this.#folder, { mode: 0o700 }), CREATE_ERRORS);
+    return ifThere(() => writeFileSync(this.#fileOf(job), '', { flag: 'wx' }), CREATE_ERRORS) !== null;
   }
 
   has(job: string): boolean {
@@ -47,7 +47,7 @@ export class SeenEnds {
 
   /** Deletes the old marks of all sessions. */
   sweep(): void {
-    for (const name of ifThere(() => readdirSync(this.#folder), UNSEEN) ?? []) {
+    for (const name of ifThere(() => readdirSync(this.#folder), NO_ACCESS) ?? []) {
       const madeMs = statSync(join(this.#folder, name), { throwIfNoEntry: false })?.mtimeMs ?? 0;
       if (Date.now() - madeMs > SEEN_KEPT_MS) rmSync(join(this.#folder, name), { force: true });
     }

@@ -1,28 +1,28 @@
 import { createHash } from 'node:crypto';
 import { chmodSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
-import { isShimFolder, KIB, MeshError, messageOf, ownCommand } from '../util/index.ts';
-import { isOfOneVersion, lastingPath } from '../platform/service/lasting-path.ts';
+import { isShimFolder, KIB, MeshError, messageOf, cliCommand } from '../util/index.ts';
+import { isVersionedPath, stablePath } from '../platform/service/lasting-path.ts';
 import { Launchd } from '../platform/service/launchd.ts';
 import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from '../platform/service/service-host.ts';
 import { Systemd } from '../platform/service/systemd.ts';
 import { fileFault } from '../platform/file-fault.ts';
-import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { replaceFile, temporaryOf, writeTemporary } from '../platform/replace-file.ts';
 import { system } from '../platform/system/this-system.ts';
 import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
-import { type Home, isUsualHome } from '../settings/home-paths.ts';
+import { type Home, isDefaultHome } from '../settings/home-paths.ts';
 import { writeJsonFile } from '../platform/json-file.ts';
 import { pollFor } from '../platform/pause.ts';
 
 /** How long to wait until the service manager notices that the daemon has ended. Only then will it start another. */
-const SEEN_MS_MAX = 5000;
+const EXIT_SEEN_MS_MAX = 5000;
 const RECHECK_MS = 50;
 const HASH_CHARS = 12;
 /** More than any unit or property list with a long PATH. */
 const UNIT_BYTES_MAX = 16 * KIB;
 /** Temporary or relative folders of PATH: they belong to one shell or project, and must not go into a service. */
-const PASSING_FOLDER = /\/fnm_multishells\/|\/node_modules\/\.bin$|^(?!\/)/;
+const TRANSIENT_FOLDER = /\/fnm_multishells\/|\/node_modules\/\.bin$|^(?!\/)/;
 const CONTROL = /\p{Cc}/u;
 
 /** `service.json` in MESHWORK_HOME: how the service was installed. */
@@ -48,12 +48,12 @@ interface ServiceStart {
 const sumOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 const serviceNameOf = (home: Home): string =>
-  isUsualHome(home) ? 'meshwork' : `meshwork-${sumOf(home.path).slice(0, HASH_CHARS)}`;
+  isDefaultHome(home) ? 'meshwork' : `meshwork-${sumOf(home.path).slice(0, HASH_CHARS)}`;
 
 /** Turns a shell's PATH into one for a daemon that starts with the machine. */
-export function lastingSearchPath(path: string): string {
-  const node = lastingPath(process.execPath);
-  const given = path.split(delimiter).filter((folder) => !PASSING_FOLDER.test(folder) && !isShimFolder(folder));
+export function stableSearchPath(path: string): string {
+  const node = stablePath(process.execPath);
+  const given = path.split(delimiter).filter((folder) => !TRANSIENT_FOLDER.test(folder) && !isShimFolder(folder));
   // Jobs must find the Node.js that runs the daemon, even if a version manager has moved it since.
   const folders = given.includes(dirname(node)) ? given : [dirname(node), ...given];
   return [...new Set(folders)].join(delimiter);
@@ -64,7 +64,7 @@ function readRecord(home: Home): ServiceRecord | null {
   try {
     return text === null ? null : (JSON.parse(text) as ServiceRecord);
   } catch (error) {
-    const remedy = `remove it and run \`${ownCommand('service install --force')}\``;
+    const remedy = `remove it and run \`${cliCommand('service install --force')}\``;
     throw new MeshError('io', `${home.service} is damaged (${messageOf(error)}): ${remedy}`, error);
   }
 }
@@ -110,7 +110,7 @@ export class SystemService {
   }
 
   /** @throws MeshError `refused`, with `remedy` as a sentence, if writing the file would lose somebody's changes */
-  requireOwnFile(remedy = `\`${ownCommand('service install --force')}\` replaces it`): void {
+  requireOwnFile(remedy = `\`${cliCommand('service install --force')}\` replaces it`): void {
     if (!this.isForeign) return;
     const { editCommand } = this.host;
     const apart = editCommand === null ? '' : `; \`${editCommand}\` keeps changes apart from it`;
@@ -147,7 +147,7 @@ export class SystemService {
   }
 
   /** @returns a function that restores an installed service as it is now, after changes by `write` */
-  asItIs(): () => Promise<void> {
+  snapshot(): () => Promise<void> {
     const [text, record] = [this.#fileText(), this.#record];
     return async () => {
       if (text !== null && record !== null) await this.#writeAndLoad(text, record);
@@ -157,7 +157,7 @@ export class SystemService {
   /** Starts the daemon, once the manager has noticed the end of the last one. A file changed by hand stays as it is. */
   async start(start: ServiceStart): Promise<void> {
     const isUpToDate = ({ pid }: ServiceState): true | null => pid === null || system.process(pid) !== null || null;
-    await pollFor(() => this.host.state().then(isUpToDate), RECHECK_MS, SEEN_MS_MAX);
+    await pollFor(() => this.host.state().then(isUpToDate), RECHECK_MS, EXIT_SEEN_MS_MAX);
     await this.renew(start);
     await this.host.start();
   }
@@ -176,9 +176,9 @@ export class SystemService {
 
   /** Warns if the service will break when a version of Node.js is removed; else null. */
   get upgradeWarning(): string | null {
-    const node = lastingPath(process.execPath);
-    if (!isOfOneVersion(node)) return null;
-    return `the service runs ${node}: after you remove that version of Node.js, \`${ownCommand('up')}\` gives it the one in use`;
+    const node = stablePath(process.execPath);
+    if (!isVersionedPath(node)) return null;
+    return `the service runs ${node}: after you remove that version of Node.js, \`${cliCommand('up')}\` gives it the one in use`;
   }
 
   async #writeAndLoad(text: string, record: ServiceRecord): Promise<void> {
@@ -191,7 +191,7 @@ export class SystemService {
   }
 
   #fileText(): string | null {
-    return ifThere(() => readFileSync(this.file, 'utf8'), UNSEEN);
+    return ifThere(() => readFileSync(this.file, 'utf8'), NO_ACCESS);
   }
 
   /** The new record. Values that are not given stay as they were; the caller fills in `sum`, the hash of the file. */
@@ -209,8 +209,8 @@ export class SystemService {
 
   /** @throws MeshError `bad_argument` if a word or variable has a control character */
   #commandOf({ flags, env, path }: ServiceRecord, cliPath: string): ServiceCommand {
-    const words = [lastingPath(process.execPath), ...daemonArguments(lastingPath(cliPath), this.#home, flags)];
-    const all = { PATH: lastingSearchPath(path), [MALLOC_ARENAS.name]: MALLOC_ARENAS.value, ...env };
+    const words = [stablePath(process.execPath), ...daemonArguments(stablePath(cliPath), this.#home, flags)];
+    const all = { PATH: stableSearchPath(path), [MALLOC_ARENAS.name]: MALLOC_ARENAS.value, ...env };
     const odd = [...words, ...Object.values(all)].find((text) => CONTROL.test(text));
     if (odd !== undefined) {
       const text = `${JSON.stringify(odd)} has a control character, which no file of ${this.host.manager} can hold`;

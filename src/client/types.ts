@@ -3,7 +3,7 @@ export type { Changes, LeftThere } from '../protocol/sync/changes.ts';
 export type * from '../protocol/control-socket.ts';
 export type { Check } from '../protocol/doctor.ts';
 export type { LoadSample, LogRead, LogStream } from '../protocol/job-query.ts';
-export type { Away, JobRecord, JobTrace } from '../protocol/job-record.ts';
+export type { NodeAway, JobRecord, JobTrace } from '../protocol/job-record.ts';
 export type { Steered, Steering } from '../protocol/steering.ts';
 export type { StopSignal } from '../protocol/jobs.ts';
 export type { Command, JobSpec, Requirements, SyncSpec, Target, TerminalSize } from '../protocol/job-spec.ts';

@@ -15,19 +15,19 @@ export {
   applyContext,
   checkContext,
   type ContextTarget,
-  isAboutWayBack,
+  isPortNotice,
   knowsContext,
-  takeContext,
-  wayBackAhead,
+  captureContext,
+  earlyTunnelNotice,
   withoutContext,
 } from './environment/job-context.ts';
 export { environmentHere, jobEnvironment, maySet } from './environment/job-environment.ts';
-export { NOT_SERVED, type ServerAccess, withServers } from './local-servers.ts';
+export { NO_SERVERS, type ServerAccess, findLocalServers } from './local-servers.ts';
 export {
-  lacking,
+  stayForMissing,
   noticesThere,
   type ReasonToStay,
-  whatGitHolds,
+  gitReasonToStay,
   whatItChanges,
   whatItSurelyChanges,
 } from './outside-files.ts';

@@ -12,12 +12,12 @@ import { SmallFileReader } from '../platform/small-file-reader.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
 /** Caches the ports that an environment or a list of files names. The jobs of a batch share both. */
-const PORTS = new WeakMap<object, NamedPort[]>();
+const portsCache = new WeakMap<object, NamedPort[]>();
 /** Larger files hold data, not addresses that a command connects to. */
 const FILE_BYTES_MAX = 64 * KIB;
 const NAMED_FILES_MAX = 16;
 
-interface Leaving {
+interface OutgoingJob {
   readonly job: JobId;
   readonly spec: JobSpec;
   readonly environment: ClientEnvironment | null;
@@ -33,12 +33,12 @@ interface Leaving {
 
 export interface ServerAccess {
   /** The variables that another node would get. */
-  readonly sent: (job: Pick<Leaving, 'job' | 'spec' | 'environment'>) => ClientEnvironment;
+  readonly sent: (job: Pick<OutgoingJob, 'job' | 'spec' | 'environment'>) => ClientEnvironment;
   /** Whether the node runs a release that can't tunnel ports back to the origin. */
   readonly isOlder: (node: NodeId) => boolean;
 }
 
-interface Served {
+interface ServerNeeds {
   /** The project's constraints on where the job may run, plus those that the local servers cause. */
   readonly workspace: WorkspaceTerms | null;
   /** Why the command should stay on this machine, if a port that it needs can't be tunnelled; else null. */
@@ -46,13 +46,13 @@ interface Served {
   readonly ports: JobContext['ports'];
 }
 
-export const NOT_SERVED = { served: null, ports: undefined } as const;
+export const NO_SERVERS = { served: null, ports: undefined } as const;
 
-const servedText = ({ by, port }: NamedPort): string =>
+const listenerText = ({ by, port }: NamedPort): string =>
   `${escapeControls(by)} names port ${port} of localhost, where something listens`;
 
 /** The ports in the project's settings, and in the files of the project that the command's words name. */
-async function portsInFiles({ calls, sent }: Leaving): Promise<NamedPort[]> {
+async function portsInFiles({ calls, sent }: OutgoingJob): Promise<NamedPort[]> {
   if (sent === null) return [];
   const { root, settings } = sent;
   const reader = new SmallFileReader();
@@ -65,44 +65,44 @@ async function portsInFiles({ calls, sent }: Leaving): Promise<NamedPort[]> {
   );
   // A secret file that is sent is already listed among the settings files.
   const plain = [...new Set(named)].filter((path) => isAtOrBelow(root, path) && classifySecret(path, true) === 'plain');
-  const ofSettings = PORTS.get(settings) ?? (await portsIn(settings));
-  PORTS.set(settings, ofSettings);
+  const ofSettings = portsCache.get(settings) ?? (await portsIn(settings));
+  portsCache.set(settings, ofSettings);
   return [...ofSettings, ...(await portsIn(plain.slice(0, NAMED_FILES_MAX)))];
 }
 
 /** Finds the servers on localhost that a command's variables, words or files name, and picks the ports to tunnel. */
-export async function withServers(leaving: Leaving, access: ServerAccess | undefined): Promise<Served> {
-  const { spec, variables, calls, classified, terms, isNamed } = leaving;
-  const inherited = PORTS.get(variables) ?? localPortsNamedBy(variables);
-  PORTS.set(variables, inherited);
+export async function findLocalServers(outgoing: OutgoingJob, access: ServerAccess | undefined): Promise<ServerNeeds> {
+  const { spec, variables, calls, classified, terms, isNamed } = outgoing;
+  const inherited = portsCache.get(variables) ?? localPortsNamedBy(variables);
+  portsCache.set(variables, inherited);
   const ofLine = [
     ...calls.flatMap((call) => localPortsNamedBy(call.variables)),
     ...calls.flatMap(({ name, words, invocation }) =>
       localPortsInWords(name, [...words, invocation.hereDoc ?? ''], classified.servesOrWatches),
     ),
-    ...(await portsInFiles(leaving)),
+    ...(await portsInFiles(outgoing)),
   ];
   const listening = inherited.length + ofLine.length === 0 ? new Set() : await system.listeningPorts();
   const needed = [...inherited, ...ofLine].filter(({ port }) => listening.has(port));
   const [first] = needed;
-  if (first === undefined) return { ...NOT_SERVED, workspace: terms };
+  if (first === undefined) return { ...NO_SERVERS, workspace: terms };
   // Automatic routing can avoid older nodes, which have no tunnels, only through `terms`, which need a project.
   const mayLead = access !== undefined && spec.ports !== 'none' && (terms !== null || isNamed);
-  const knownThere = mayLead ? [...localPortsNamedBy(access.sent(leaving)), ...ofLine] : [];
+  const knownThere = mayLead ? [...localPortsNamedBy(access.sent(outgoing)), ...ofLine] : [];
   const usable = knownThere.filter(({ port, isUsual }) => isUsual && listening.has(port));
   const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
   const left = needed.find(({ port }) => !back.includes(port));
   const isUnsent = mayLead && !knownThere.some(({ port }) => port === left?.port);
   const remedy = isUnsent ? `, and it is not sent along: \`--env ${left?.by}\` sends it` : '';
-  const served = left === undefined ? null : ({ code: 'files', text: `${servedText(left)}${remedy}` } as const);
-  const ofOlder = `runs an older meshwork, which leads no port back here, and ${servedText(first)}`;
+  const served = left === undefined ? null : ({ code: 'files', text: `${listenerText(left)}${remedy}` } as const);
+  const ofOlder = `runs an older meshwork, which leads no port back here, and ${listenerText(first)}`;
   return {
     served,
     ports: back.length === 0 ? undefined : { back, required: !isNamed },
     workspace: terms && {
       ...terms,
       staysHere: terms.staysHere ?? served,
-      lackedBy: (node) => terms.lackedBy(node) ?? (access?.isOlder(node) === true ? ofOlder : null),
+      whyAvoided: (node) => terms.whyAvoided(node) ?? (access?.isOlder(node) === true ? ofOlder : null),
     },
   };
 }

@@ -10,7 +10,7 @@ import { userFiles } from '../platform/user-files.ts';
 import { directoryFrom, type ToolCall } from './tools/tool-calls.ts';
 import { findOutsidePath } from './rules/environment/named-paths.ts';
 import { withParents } from '../platform/with-parents.ts';
-import { type SmallFileReader, realPlace } from '../platform/small-file-reader.ts';
+import { type SmallFileReader, realPathOf } from '../platform/small-file-reader.ts';
 
 /** How many paths of one command are checked on the disk. Further ones are classified by their names alone. */
 const CHECKS_MAX = 64;
@@ -20,7 +20,7 @@ const WORD_CHARS_MAX = 80;
 const UNKNOWN = '…';
 
 /** Where a job runs: its directory, and the real paths of the synced folders, beginning with its own. */
-export interface Place {
+export interface JobFolders {
   readonly roots: readonly string[];
   readonly cwd: string;
 }
@@ -35,7 +35,7 @@ export interface ReasonToStay {
  * Finds the files that lie outside the synced folders, except files of the system that are only read.
  * @returns at most FOUND_MAX files, as written or relative to the directory
  */
-export async function filesOutside({ roots, cwd }: Place, files: readonly NamedFile[]): Promise<string[]> {
+export async function filesOutside({ roots, cwd }: JobFolders, files: readonly NamedFile[]): Promise<string[]> {
   const isInside = (place: string): boolean => roots.some((root) => isAtOrBelow(root, place));
   const found = new Set<string>();
   let from: string | undefined;
@@ -94,13 +94,13 @@ async function nearest(path: string, links = 0): Promise<{ readonly real: string
   return { real: above.real, missing: [...above.missing, basename(path)] };
 }
 
-const theirOwn = (node: string): string => `on ${node} it changes the files of ${node}, not those of this machine`;
-const tie = (text: string, there: ReasonToStay['there']): ReasonToStay => ({
+const changesThere = (node: string): string => `on ${node} it changes the files of ${node}, not those of this machine`;
+const reasonToStay = (text: string, there: ReasonToStay['there']): ReasonToStay => ({
   reason: { code: 'files', text: escapeControls(text) },
   there,
 });
 
-export const changing = (text: string): ReasonToStay => tie(text, theirOwn);
+export const stayForChange = (text: string): ReasonToStay => reasonToStay(text, changesThere);
 
 const VERBS = [
   ['remove', 'removes'],
@@ -110,7 +110,7 @@ const VERBS = [
 
 /** Finds the changes of a command that would not be synced back from another node; null if there are none. */
 export async function whatItChanges(
-  place: Place,
+  place: JobFolders,
   { files, doubt }: Pick<LineNeeds, 'files' | 'doubt'>,
 ): Promise<ReasonToStay | null> {
   const texts: string[] = [];
@@ -119,42 +119,48 @@ export async function whatItChanges(
     const found = await filesOutside(place, changed);
     if (found.length > 0) texts.push(`${verb} ${namesOf(found)}`);
   }
-  if (texts.length > 0) return tie(`it ${texts.join(' and ')}, outside the project`, theirOwn);
+  if (texts.length > 0) return reasonToStay(`it ${texts.join(' and ')}, outside the project`, changesThere);
   const shownWord = ({ word = '' }: NamedFile): string => word.slice(0, WORD_CHARS_MAX);
   const owned = files.find(({ access }) => access === 'owner');
   if (owned !== undefined) {
     const name = owned.path.startsWith(UNKNOWN) ? shownWord(owned) : owned.path;
-    return tie(`it changes the owner or ACL of ${name}, and these do not travel`, theirOwn);
+    return reasonToStay(`it changes the owner or ACL of ${name}, and these do not travel`, changesThere);
   }
   const unsure = files.filter(({ access, path }) => access === 'name' && isSystemPath(path));
   const named = await filesOutside(place, unsure);
   const maybeTheirs = (node: string): string => `on ${node} these are the files of ${node}`;
-  if (named.length > 0) return tie(`it may change ${namesOf(named)}, outside the project`, maybeTheirs);
+  if (named.length > 0) return reasonToStay(`it may change ${namesOf(named)}, outside the project`, maybeTheirs);
   const unknown = files.find((file) => isChange(file) && file.path.startsWith(UNKNOWN));
-  if (unknown === undefined) return doubt === null ? null : tie(doubt, null);
+  if (unknown === undefined) return doubt === null ? null : reasonToStay(doubt, null);
   const text = `it changes a path that is known only when it runs (${shownWord(unknown)})`;
-  return tie(text, (node) => `if that lies outside the project, then ${theirOwn(node)}`);
+  return reasonToStay(text, (node) => `if that lies outside the project, then ${changesThere(node)}`);
 }
 
 /**
  * Like `whatItChanges`, for commands whose files are not sent. It counts only changes of owner, and changes of paths
  * that begin with `/` or `~` and are not temporary files.
  */
-export function whatItSurelyChanges({ roots, cwd }: Place, files: readonly NamedFile[]): Promise<ReasonToStay | null> {
+export function whatItSurelyChanges(
+  { roots, cwd }: JobFolders,
+  files: readonly NamedFile[],
+): Promise<ReasonToStay | null> {
   const known = files.filter(({ path, access }) => access === 'owner' || /^[~/]/.test(path));
   return whatItChanges({ cwd, roots: [...roots, '/tmp', '/private/tmp', tmpdir()] }, { files: known, doubt: null });
 }
 
 /** The reason to stay on this machine for a command that needs something which other nodes lack. */
-export const lacking = (reason: StaysHere | null): ReasonToStay | null =>
+export const stayForMissing = (reason: StaysHere | null): ReasonToStay | null =>
   reason && { reason, there: (node) => `on ${node} that is something else, or missing` };
 
 /** The warnings for a user who has named a node for a command that would otherwise have stayed here. */
 export function noticesThere(tied: ReasonToStay | null, needs: Pick<LineNeeds, 'installer'>, node: string): string[] {
   const { installer } = needs;
   const reported = tied?.there ? [`${tied.reason.text}: ${tied.there(node)}`] : [];
-  if (installer === null || tied?.there === theirOwn) return reported;
-  return [...reported, `what ${escapeControls(installer)} installs outside the project stays there: ${theirOwn(node)}`];
+  if (installer === null || tied?.there === changesThere) return reported;
+  return [
+    ...reported,
+    `what ${escapeControls(installer)} installs outside the project stays there: ${changesThere(node)}`,
+  ];
 }
 
 // Git tells its hooks by variables which repository and index it works with. Another node gets none of these variables,
@@ -169,7 +175,7 @@ interface Repository {
 }
 
 /** For each git variable: what it names, and the path that git uses without it (null if there is none). */
-const PLACES: Readonly<Record<string, readonly [what: string, usual: (of: Repository) => string | null]>> = {
+const GIT_VARIABLES: Readonly<Record<string, readonly [what: string, usual: (of: Repository) => string | null]>> = {
   GIT_DIR: ['repository', ({ own }) => own],
   GIT_WORK_TREE: ['work tree', ({ top }) => top],
   GIT_COMMON_DIR: ['repository', ({ shared }) => shared],
@@ -180,7 +186,7 @@ const PLACES: Readonly<Record<string, readonly [what: string, usual: (of: Reposi
 };
 const MESSAGE_FILE = /(?:^|\/)COMMIT_EDITMSG$/;
 
-interface InHook {
+interface GitCaller {
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
   readonly reader: SmallFileReader;
@@ -192,14 +198,14 @@ interface InHook {
  * @param roots the folders that are synced; null if no files are sent
  * @param inherited the submitter's variables. A different value, as from `--env`, is meant for the other node
  */
-export async function whatGitHolds(
-  { env, cwd, reader, calls }: InHook,
+export async function gitReasonToStay(
+  { env, cwd, reader, calls }: GitCaller,
   roots: readonly string[] | null,
-  inherited: InHook['env'] | null,
+  inherited: GitCaller['env'] | null,
 ): Promise<StaysHere | null> {
   const held = (text: string): StaysHere => ({ code: 'files', text, bindsNamed: true });
   const valueOf = (name: string): string => (env[name] === inherited?.[name] && env[name]) || '';
-  const set = Object.entries(PLACES).filter(([name]) => valueOf(name) !== '');
+  const set = Object.entries(GIT_VARIABLES).filter(([name]) => valueOf(name) !== '');
   const found = set.length === 0 ? null : await repositoryAt(cwd, reader);
   const travels = found !== null && (roots?.some((root) => isAtOrBelow(root, found.top)) ?? true);
   for (const [name, [what, usual]] of set) {
@@ -207,7 +213,7 @@ export async function whatGitHolds(
     const place = travels ? usual(found) : null;
     // Git resolves these two variables before it changes to the top of the work tree.
     const from = name === 'GIT_DIR' || name === 'GIT_WORK_TREE' ? cwd : (found?.top ?? cwd);
-    if (place === null || (await realPlace(resolve(from, value))) !== (await realPlace(place)))
+    if (place === null || (await realPathOf(resolve(from, value))) !== (await realPathOf(place)))
       return held(`${name} names ${namesOf([value])}, and only git on this machine has that ${what}`);
   }
   const message =
@@ -221,7 +227,7 @@ export async function whatGitHolds(
 
 /** The repository that git finds from a folder if no variable names one (gitrepository-layout(5)). */
 async function repositoryAt(cwd: string, reader: SmallFileReader): Promise<Repository | null> {
-  for (const top of withParents(await realPlace(cwd))) {
+  for (const top of withParents(await realPathOf(cwd))) {
     const mark = join(top, '.git');
     if (!(await reader.exists(mark))) continue;
     const own = resolve(top, /^gitdir: (.+)/.exec((await reader.text(mark)) ?? '')?.[1] ?? mark);

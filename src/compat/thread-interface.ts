@@ -11,8 +11,8 @@ import type { RoundOutcome, RoundProgress, RoundRequest } from '../sync/thread/o
 export const CHANGE_PACKS_FOLDER = 'changes-for';
 
 /** Reports a step to the old origin. @returns the manifest or pack that it sends next; null if none follows */
-export type OldTalk = (
-  said:
+export type ReportStep = (
+  step:
     | { readonly t: 'begin' }
     | { readonly t: 'want'; readonly want: Uint8Array; readonly objects: number; readonly bytes: number }
     | { readonly t: 'received'; readonly objects: number; readonly bytes: number }

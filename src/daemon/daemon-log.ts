@@ -70,7 +70,7 @@ export function limitLog(log: Logger, nowMs: () => number): { readonly log: Logg
 
   const limited = loggerOf((level, message, fields) => {
     const key = `${message}\n${fields?.['peer'] ?? ''}`;
-    const kind = kinds.use(key, () => ({ level, sinceMs: nowMs(), lines: 0, suppressed: 0 }));
+    const kind = kinds.getOrCreate(key, () => ({ level, sinceMs: nowMs(), lines: 0, suppressed: 0 }));
     if (nowMs() - kind.sinceMs >= LOG_WINDOW_MS) [kind.sinceMs, kind.lines] = [nowMs(), 0];
     if (kind.lines >= LOG_LINES_PER_WINDOW_MAX) return void (kind.suppressed += 1);
     kind.lines += 1;

@@ -28,7 +28,7 @@ import { type Ending, LocalNode } from './local-node.ts';
 import { type ConfigFlags, loadConfig, nodeName } from '../settings/load-config.ts';
 import { openDaemonLog } from './daemon-log.ts';
 import { ensureHome, type Home } from '../settings/home-paths.ts';
-import { givenName, keepHostName } from '../settings/host-name.ts';
+import { givenName, ensureHostName } from '../settings/host-name.ts';
 import { acquireLock } from '../settings/daemon-lock.ts';
 import type { NodeSetup } from './node-parts.ts';
 
@@ -124,7 +124,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     log,
   });
   const history = new HistoryStore(home.history, () => node.id, log);
-  const hostName = keepHostName(home);
+  const hostName = ensureHostName(home);
   const owner = user.own ? null : { uid: user.uid, gid: user.gid };
   const node = new LocalNode({
     ...options,
@@ -144,7 +144,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     startedWith: { flags: options.flagWords, detached: flags.detached },
   });
   try {
-    return await serveUntilAsked(node, options, log);
+    return await serveUntilStopped(node, options, log);
   } finally {
     await history.close();
     audit.close();
@@ -152,7 +152,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   }
 }
 
-async function serveUntilAsked(node: LocalNode, { home, flags }: DaemonOptions, log: Logger): Promise<number> {
+async function serveUntilStopped(node: LocalNode, { home, flags }: DaemonOptions, log: Logger): Promise<number> {
   try {
     const stopAsked = firstStopSignal();
     await node.start();

@@ -1,6 +1,6 @@
 // Reports or removes the data that this node and the others store for each other, when this node leaves its mesh.
 
-import { formatSize, messageOf, namesOf, type NodeId, ownCommand } from '../util/index.ts';
+import { formatSize, messageOf, namesOf, type NodeId, cliCommand } from '../util/index.ts';
 import type { ExecutorJobs, MeshJobs, OriginJobs } from '../jobs/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 import type { ThisNode } from '../mesh/index.ts';
@@ -64,7 +64,7 @@ async function keptHere(parts: DataLeftBehindOptions): Promise<string[]> {
   const size = formatSize(workspaces.reduce((sum, one) => sum + one.bytes, 0));
   const projects = workspaces.length === 1 ? 'a project' : `${workspaces.length} projects`;
   const whose = namesOfNodes(parts, [...new Set(workspaces.map(({ origin }) => origin))]);
-  const ofFiles = `this node keeps files of ${projects} of ${whose} (${size}): \`${ownCommand('workspaces rm')}\` removes them`;
+  const ofFiles = `this node keeps files of ${projects} of ${whose} (${size}): \`${cliCommand('workspaces rm')}\` removes them`;
   const ran = executorJobs.records('').filter((job) => job.mesh === mesh().id && job.origin_id !== self());
   const commands = ran.length === 1 ? 'a command' : `${ran.length} commands`;
   const ofOutput = `this node keeps the output of ${commands} of others for ${config.jobs.keep_days} days at most (jobs.keep_days)`;

@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { MeshError, type NodeId, ownCommand, quoteWord } from '../util/index.ts';
+import { MeshError, type NodeId, cliCommand, quoteWord } from '../util/index.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
 import { flushPath, replaceFile } from '../platform/replace-file.ts';
 import type { ApiParams, DrainReport } from '../protocol/control-socket.ts';
@@ -14,15 +14,15 @@ import { nowMs } from '../platform/machine-loop.ts';
 
 /** The protocol version since which nodes understand `DrainQuestion`. */
 const DRAIN_PROTOCOL = 2;
-const ORDER_MS_MAX = 10_000;
+const REQUEST_MS_MAX = 10_000;
 const STRANDED_MS_MAX = 2000;
 const drainedFileContent = (): string =>
-  `This node takes no new jobs of others. \`${ownCommand('undrain')}\` removes this file.\n`;
+  `This node takes no new jobs of others. \`${cliCommand('undrain')}\` removes this file.\n`;
 
 export interface DrainControlOptions extends ThisNode {
   readonly jobs: { readonly questions: Pick<PeerQuestions, 'ask'> };
-  readonly origin: Pick<Origin, 'strandedBy'>;
-  readonly state: Pick<OwnLoad, 'tellLoad'>;
+  readonly origin: Pick<Origin, 'countStrandedBy'>;
+  readonly state: Pick<OwnLoad, 'reportLoad'>;
 }
 
 /** Carries out `drain` and `undrain`. A drained node refuses new jobs of other nodes, even after a restart. */
@@ -48,7 +48,7 @@ export class DrainControl {
     const changed = id === self ? this.#setDrained(drain, self) : await this.#changeOther(id, name, drain);
     const stranded = drain ? await this.#countStranded(id) : 0;
     // The advice names the node as the user typed it, since other nodes may have the same name.
-    const undrain = ownCommand(typed === undefined ? 'undrain' : `undrain ${quoteWord(typed)}`);
+    const undrain = cliCommand(typed === undefined ? 'undrain' : `undrain ${quoteWord(typed)}`);
     const notices = stranded === 0 ? [] : [strandedText(stranded, name, undrain)];
     return { node: id, name, draining: drain, changed, notices };
   }
@@ -56,7 +56,7 @@ export class DrainControl {
   /** Drains or undrains this node for an admin, or says how many jobs that wait here could run only on a given node. */
   answer(from: NodeId, question: DrainQuestion): JobAnswer {
     const { origin, mesh } = this.#options;
-    if (question.kind === 'stranded') return { kind: 'stranded', jobs: origin.strandedBy(question.node, nowMs()) };
+    if (question.kind === 'stranded') return { kind: 'stranded', jobs: origin.countStrandedBy(question.node, nowMs()) };
     if (mesh().trust.members.get(from)?.roles.includes('admin') !== true)
       return errorAnswer('not_permitted', 'it does not know this node as an admin');
     return { kind: 'drain', changed: this.#setDrained(question.drain, from) };
@@ -73,7 +73,7 @@ export class DrainControl {
     }
     this.#isDrained = drain;
     audit.append({ event: 'trust', by, outcome: drain ? 'drained this node' : 'undrained this node' });
-    state.tellLoad();
+    state.reportLoad();
     return true;
   }
 
@@ -83,20 +83,20 @@ export class DrainControl {
     requireAdmin(mesh(), self(), `${command} another node`);
     const link = mesh().links.get(id);
     if (link === null) {
-      const text = `${name} is not linked to this node; nothing was changed. Try again once \`${ownCommand('status')}\` shows it alive, or run \`meshwork ${command}\` there`;
+      const text = `${name} is not linked to this node; nothing was changed. Try again once \`${cliCommand('status')}\` shows it alive, or run \`meshwork ${command}\` there`;
       throw new MeshError('node_unreachable', text);
     }
     if (link.protocol < DRAIN_PROTOCOL) {
       const text = `${name} runs a release that knows no \`${command}\`; nothing was changed. Install the newest meshwork there and run \`meshwork restart\``;
       throw new MeshError('protocol_mismatch', text);
     }
-    const answer = await jobs.questions.ask(id, { kind: 'drain', drain }, ORDER_MS_MAX);
+    const answer = await jobs.questions.ask(id, { kind: 'drain', drain }, REQUEST_MS_MAX);
     if (answer.kind === 'drain') return answer.changed;
     if (answer.kind === 'error' && answer.code !== 'job_unreachable') {
       throw new MeshError(errorOf(answer).code, `${name} refused: ${answer.message}; nothing was changed`);
     }
     const why = answer.kind === 'error' ? answer.message : `${name} answered something else`;
-    const text = `${why}, so it may be ${command}ed or not: \`${ownCommand('status')}\` shows that. Run the same command again`;
+    const text = `${why}, so it may be ${command}ed or not: \`${cliCommand('status')}\` shows that. Run the same command again`;
     throw new MeshError('node_unreachable', text);
   }
 
@@ -107,12 +107,12 @@ export class DrainControl {
     const answers = await Promise.all(
       others.map((peer) => jobs.questions.ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX)),
     );
-    const own = origin.strandedBy(id, nowMs());
+    const own = origin.countStrandedBy(id, nowMs());
     return answers.reduce((sum, answer) => sum + (answer.kind === 'stranded' ? answer.jobs : 0), own);
   }
 }
 
 function strandedText(jobs: number, name: string, undrain: string): string {
   const [wait, them] = jobs === 1 ? ['1 queued job waits', 'it'] : [`${jobs} queued jobs wait`, 'them'];
-  return `${wait}, since no other node than ${name} can take ${them}: \`${undrain}\` lets ${them} run, \`${ownCommand('cancel JOB')}\` gives one up (\`${ownCommand('jobs')}\` shows their ids)`;
+  return `${wait}, since no other node than ${name} can take ${them}: \`${undrain}\` lets ${them} run, \`${cliCommand('cancel JOB')}\` gives one up (\`${cliCommand('jobs')}\` shows their ids)`;
 }

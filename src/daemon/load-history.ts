@@ -19,7 +19,7 @@ export class LoadHistory {
   readonly #log: Logger;
   readonly #ring = Buffer.alloc(LOAD_SAMPLES_MAX * SAMPLE_BYTES);
   #unwritten: number[] = [];
-  #open = { atS: 0, count: 0, cpu: 0, memory: 0, slots: 0 };
+  #current = { atS: 0, count: 0, cpu: 0, memory: 0, slots: 0 };
 
   constructor(path: string, log: Logger) {
     this.#path = path;
@@ -31,12 +31,12 @@ export class LoadHistory {
   note(load: Pick<Load, 'cpu_percent' | 'memory_percent' | 'jobs_running' | 'jobs_slotless'>, wallMs: number): void {
     const atS = Math.floor(wallMs / MS_PER_SECOND / LOAD_SAMPLE_S) * LOAD_SAMPLE_S;
     const offset = offsetOf(atS);
-    if (atS !== this.#open.atS) {
+    if (atS !== this.#current.atS) {
       if (this.#unwritten.length >= UNWRITTEN_MAX) this.write();
-      this.#open = { atS, count: 0, cpu: 0, memory: 0, slots: 0 };
+      this.#current = { atS, count: 0, cpu: 0, memory: 0, slots: 0 };
       this.#unwritten.push(offset);
     }
-    const open = this.#open;
+    const open = this.#current;
     open.count += 1;
     open.cpu += load.cpu_percent;
     open.memory += load.memory_percent;
@@ -51,7 +51,7 @@ export class LoadHistory {
   last(seconds: number): LoadSample[] {
     const samples: LoadSample[] = [];
     for (let back = Math.min(LOAD_SAMPLES_MAX - 1, Math.ceil(seconds / LOAD_SAMPLE_S)); back >= 0; back--) {
-      const atS = this.#open.atS - back * LOAD_SAMPLE_S;
+      const atS = this.#current.atS - back * LOAD_SAMPLE_S;
       const at = offsetOf(atS);
       if (atS <= 0 || this.#ring.readUInt32BE(at) !== atS) continue;
       samples.push([atS, this.#ring.readUInt8(at + 4), this.#ring.readUInt8(at + 5), this.#ring.readUInt16BE(at + 6)]);

@@ -1,20 +1,20 @@
 import { offerFor } from '../client/split/offer.ts';
 import { isJobId, MeshError, MS_PER_SECOND, type NodeId } from '../util/index.ts';
-import { within } from '../platform/pause.ts';
+import { waitUpTo } from '../platform/pause.ts';
 import { moveToPlainPath } from '../platform/plain-path.ts';
 import type { DetectedFacts } from '../platform/machine/machine-interface.ts';
 import { type ClientEnvironment, type JobSpec, NESTING_MAX } from '../protocol/job-spec.ts';
 import { daemonRestarting } from '../client/connection.ts';
 import type { ApiHandlers } from './control/server.ts';
-import { classOf, newJobId, unknownEnds } from '../jobs/index.ts';
+import { classOf, newJobId, unknownEndNotices } from '../jobs/index.ts';
 import { nodesWithNames, statusReport } from './node-views.ts';
 import { ProjectRequests } from './project-requests.ts';
 import { slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { settingsOfEnv } from '../settings/daemon-flags.ts';
 import { homeNotice } from '../settings/home-paths.ts';
-import { joinParts, type NodeParts, type NodeSetup } from './node-parts.ts';
-import { groupsTrouble } from '../processes/index.ts';
+import { buildParts, type NodeParts, type NodeSetup } from './node-parts.ts';
+import { cgroupsProblem } from '../processes/index.ts';
 import type { DoctorReport, PeerFindings } from '../protocol/doctor.ts';
 import { isOwnHost, type Mesh, targetOf } from '../mesh/index.ts';
 import { localNetworkAdvice } from '../platform/local-network-advice.ts';
@@ -39,7 +39,7 @@ export class LocalNode {
   #restarting = false;
 
   constructor(setup: NodeSetup) {
-    this.#parts = joinParts(setup, this);
+    this.#parts = buildParts(setup, this);
   }
 
   get id(): NodeId {
@@ -55,14 +55,14 @@ export class LocalNode {
     const { probe, home, login, user, launcher, runnerHost, views } = this.#parts;
     const { thread, executorJobs, control, mesh, originJobs, jobs, state, projects } = this.#parts;
     const [detected] = await Promise.all([
-      probe.start((facts) => this.#passOnFacts(facts)),
+      probe.start((facts) => this.#publishFacts(facts)),
       runnerHost.start(),
       views.probe(),
       thread.removeOwnLocks(),
     ]);
-    this.#passOnFacts(detected);
+    this.#publishFacts(detected);
     // Without views, trees move to a plain path in the user's home. Not for a cluster, which may not see that home.
-    if (views.trouble !== null && user === null && launcher.elsewhere === null) moveToPlainPath(home.trees, login.home);
+    if (views.problem !== null && user === null && launcher.elsewhere === null) moveToPlainPath(home.trees, login.home);
     await executorJobs.restore();
     await control.start();
     launcher.elsewhere?.onViews(() => mesh().links.closeAll('this node has something new to say in its hello'));
@@ -84,11 +84,11 @@ export class LocalNode {
     views.close();
     await runnerHost.stop();
     // Keep the links open until the origins have fetched what their jobs changed here.
-    await executorJobs.whenEndsTaken(COLLECT_MS_MAX);
+    await executorJobs.whenEndsAcked(COLLECT_MS_MAX);
     await control.stop(why);
     loop.stop();
     await Promise.all([executorJobs.close(), originJobs.release(), thread.stop()]);
-    await within(views.tidy(), TIDY_MS_MAX);
+    await waitUpTo(views.tidy(), TIDY_MS_MAX);
   }
 
   /** Leaves the runner, its commands and the jobs that were submitted here to the next daemon. */
@@ -115,13 +115,13 @@ export class LocalNode {
         const own = { facts: state.facts(), load: state.load(), away: origin.awayNodes(nowMs()) };
         return statusReport(mesh(), this.id, own, this.#statusNotices(), nowMs());
       },
-      doctor: () => findingsOf(this.#parts),
+      doctor: () => doctorReportOf(this.#parts),
       settings: () => ({ ...state.settings(), ...startedWith }),
       explain: ({ spec }, _signal, environment, parent) =>
         this.#explainPlacement(this.#cwdHere(parent, spec), environment),
       split_offer: async ({ spec, took_ms: tookMs }, _signal, environment, parent) => {
         const here = this.#cwdHere(parent, spec);
-        await history.learn(here.cwd);
+        await history.loadProject(here.cwd);
         const lastMs = (history.estimate(here.cwd, here.command) ?? 0) * MS_PER_SECOND;
         const explain = () => this.#explainPlacement(here, environment);
         return offerFor(here, tookMs, { home: this.#parts.home, lastMs, explain });
@@ -167,10 +167,10 @@ export class LocalNode {
       signal: ({ job, signal }) => ({ noted: originJobs.setStopSignal(job, signal) }),
       resize: ({ job, size }) => ({ resized: originJobs.resize(job, size) }),
       estimate: async ({ cwd, commands }) => ({ seconds: await history.estimates(cwd, commands) }),
-      restart: () => this.#goDownForAnother(),
+      restart: () => this.#goDownForRestart(),
       ...new ProjectRequests(this.#parts).handlers,
-      passing_project: (params, clientGone) => projects.passing.note(params, clientGone),
-      nesting: { depthOf: (job) => this.#depthOf(job), isWithin: (name, parent) => originJobs.isWithin(name, parent) },
+      passing_project: (params, clientGone) => projects.temporary.register(params, clientGone),
+      nesting: { depthOf: (job) => this.#depthOf(job), isWithin: (name, parent) => originJobs.isChildOf(name, parent) },
     };
   }
 
@@ -198,7 +198,7 @@ export class LocalNode {
     }
   }
 
-  #passOnFacts(detected: DetectedFacts): void {
+  #publishFacts(detected: DetectedFacts): void {
     const { state, executorJobs, config, control, originJobs } = this.#parts;
     state.setDetected(detected);
     executorJobs.post({ kind: 'slots_changed', slots: slotCount(config, detected.cores) });
@@ -210,11 +210,11 @@ export class LocalNode {
     const { login, audit, home, state, executorJobs, originJobs } = this.#parts;
     const minimal = login.warning === null ? null : `jobs here get a minimal environment: ${login.warning}`;
     const risk = homeNotice(home.path);
-    const loss = audit.loss();
+    const loss = audit.lossNotice();
     const lossy = loss === null ? null : `the audit log ${loss}`;
     const parts = [minimal, risk, audit.notice, lossy, state.notice, executorJobs.notice];
     const own = parts.filter((notice) => notice !== null);
-    return [...own, ...originJobs.notices, ...unknownEnds(originJobs.records(), Date.now())];
+    return [...own, ...originJobs.notices, ...unknownEndNotices(originJobs.records(), Date.now())];
   }
 
   get #jobsOpen(): number {
@@ -233,7 +233,7 @@ export class LocalNode {
   }
 
   /** @returns how to start the next daemon, which takes over the jobs */
-  #goDownForAnother() {
+  #goDownForRestart() {
     this.isGoingDown = true;
     this.#restarting = true;
     setImmediate(() => this.#settleDown({ why: 'restart', comesBack: true }));
@@ -245,10 +245,10 @@ export class LocalNode {
 const program = programHash();
 
 /** What this node knows of itself and its peers, for `doctor`. Null in `own_paths` or `runner` means no problem. */
-function findingsOf(parts: NodeParts): DoctorReport {
+function doctorReportOf(parts: NodeParts): DoctorReport {
   const { name: ownName, config, login, audit, views, executorJobs } = parts;
   const [mesh, self] = [parts.mesh(), parts.self()];
-  const { discovery, trust, watch } = mesh;
+  const { discovery, trust, diagnostics } = mesh;
   const admins = [...trust.members.values()].filter(({ roles }) => roles.includes('admin'));
   const nameOf = (id: NodeId): string => mesh.nameOf(id);
   return {
@@ -257,33 +257,33 @@ function findingsOf(parts: NodeParts): DoctorReport {
     program,
     listen: mesh.listening,
     mdns: { state: discovery.kind, message: discovery.kind === 'failed' ? discovery.message : '' },
-    own_paths: views.trouble,
+    own_paths: views.problem,
     runner: executorJobs.notice,
-    control_groups: config.exec.contain === 'auto' ? groupsTrouble() : 'exec.contain is "off"',
+    control_groups: config.exec.contain === 'auto' ? cgroupsProblem() : 'exec.contain is "off"',
     login: login.warning,
     admins: admins.map(({ node }) => (node === self ? ownName : nameOf(node))),
-    audit_loss: audit.loss(),
+    audit_loss: audit.lossNotice(),
     audit_last: audit.lastHash(),
     local_network: localNetworkAdvice(parts.facts().os),
     peers: [...trust.members.keys()].filter((id) => id !== self).map((id) => peerFindings(mesh, id, nameOf(id))),
     // Some users give all nodes the same list of peers, so a node's own address is left out.
     unanswered: config.peers
       .filter(({ host, port }) => port !== mesh.port || !isOwnHost(host))
-      .flatMap((address) => watch.answersOf(targetOf(address)))
+      .flatMap((address) => diagnostics.answersOf(targetOf(address)))
       .filter(({ kind }) => kind !== 'linked'),
   };
 }
 
 function peerFindings(mesh: Mesh, id: NodeId, name: string): PeerFindings {
-  const { watch, links } = mesh;
+  const { diagnostics, links } = mesh;
   const member = mesh.member(id);
   const link = links.get(id);
-  const dials = watch.answersOf(id);
+  const dials = diagnostics.answersOf(id);
   return {
     id,
     name,
     state: member?.state ?? null,
-    ...(watch.hasStopped(id) ? { stopped: true as const } : {}),
+    ...(diagnostics.hasStopped(id) ? { stopped: true as const } : {}),
     reachable: link !== null,
     elsewhere: links.addressesOf(id).some(({ host, ssh }) => ssh !== true && !isOwnHost(host)),
     dials,
@@ -291,7 +291,7 @@ function peerFindings(mesh: Mesh, id: NodeId, name: string): PeerFindings {
     refused: mesh.refusalOf(id),
     version: member?.facts.version ?? null,
     protocol: link?.protocol ?? null,
-    clock_ahead_ms: watch.clockAheadMs(id),
-    overloaded_ms: watch.overloadedMs(id, nowMs()),
+    clock_ahead_ms: diagnostics.clockAheadMs(id),
+    overloaded_ms: diagnostics.overloadedMs(id, nowMs()),
   };
 }

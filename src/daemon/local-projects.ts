@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { DAY_MS, HOUR_MS, type JobId, KeyedQueue, messageOf, type NodeId, unreachable } from '../util/index.ts';
 import type { PathViews } from '../processes/index.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
-import { whenAnswering } from '../platform/user-files.ts';
+import { whenResponsive } from '../platform/user-files.ts';
 import {
   DependencyInstaller,
   type ExecutorFiles,
@@ -37,7 +37,7 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
   readonly views: PathViews;
   readonly executor: Pick<Executor, 'holdsLease'>;
-  readonly originJobs: Pick<OriginService, 'isOpen' | 'parentOf' | 'post' | 'noteSync' | 'announce' | 'tell'>;
+  readonly originJobs: Pick<OriginService, 'isOpen' | 'parentOf' | 'post' | 'noteSync' | 'announce' | 'showNotice'>;
   readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 
@@ -50,12 +50,12 @@ export class LocalProjects implements ProjectSync {
   readonly sync: JobStarts;
   readonly returns: AllJobEnds;
   /** Projects that last only as long as their client, such as those of `doctor --try`. */
-  readonly passing: TemporaryProjects;
+  readonly temporary: TemporaryProjects;
   readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
   readonly #registry: ProjectRegistry;
   readonly #jobs: TreeJobs;
-  readonly #ticker: LiveRounds;
+  readonly #liveRounds: LiveRounds;
   readonly #oldOrigins: OldOrigins;
   #sweepTimer: NodeJS.Timeout | undefined;
   #removedTimer: NodeJS.Timeout | undefined;
@@ -78,9 +78,13 @@ export class LocalProjects implements ProjectSync {
     };
     const projects = new ProjectService(shared);
     this.service = projects;
-    const rounds = new RoundQueue({ ...shared, projects, tell: (job, text) => options.originJobs.tell(job, text) });
-    this.passing = new TemporaryProjects({ ...shared, projects });
-    this.#ticker = new LiveRounds({ ...shared, rounds });
+    const rounds = new RoundQueue({
+      ...shared,
+      projects,
+      tell: (job, text) => options.originJobs.showNotice(job, text),
+    });
+    this.temporary = new TemporaryProjects({ ...shared, projects });
+    this.#liveRounds = new LiveRounds({ ...shared, rounds });
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
     const mirrors = { ...shared, shipped, turns: new KeyedQueue() };
     this.#oldStarts = new OldStarts(mirrors);
@@ -94,7 +98,7 @@ export class LocalProjects implements ProjectSync {
       notify: (job, notices, sent) => options.originJobs.noteSync(job, notices, sent),
       announce: (job, notice) => options.originJobs.announce(job, notice),
       shownAs: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
-      onStarted: () => this.#ticker.wake(),
+      onStarted: () => this.#liveRounds.wake(),
     });
     this.preparer = new DependencyInstaller(shared);
     this.#oldOrigins = new OldOrigins({ ...shared, folder: home.workspaces });
@@ -130,7 +134,7 @@ export class LocalProjects implements ProjectSync {
 
   /** If `cwd` lies in a project whose folder was renamed, moves the project's jobs and shelf to the new name. */
   async followRenamed(cwd: string): Promise<void> {
-    await whenAnswering(cwd);
+    await whenResponsive(cwd);
     for (const project of await this.#options.files.followRenamed(cwd)) {
       for (const job of this.#jobs.all.filter(({ terms }) => terms.scan.project.key === project.key))
         this.#jobs.update(job, { terms: { ...job.terms, scan: { ...job.terms.scan, project } } });
@@ -140,7 +144,7 @@ export class LocalProjects implements ProjectSync {
   /** Starts the timers: for rounds with trees in which jobs run, and for cleaning up. */
   start(): void {
     this.returns.shelveHeld();
-    this.#ticker.wake();
+    this.#liveRounds.wake();
     const sweep = (): void => {
       void this.#sweep();
       this.#sweepTimer = setTimeout(sweep, SWEEP_MS).unref();
@@ -150,7 +154,7 @@ export class LocalProjects implements ProjectSync {
   }
 
   stop(): void {
-    this.#ticker.stop();
+    this.#liveRounds.stop();
     clearInterval(this.#removedTimer);
     clearTimeout(this.#sweepTimer);
   }
@@ -185,9 +189,9 @@ export class LocalProjects implements ProjectSync {
 
   /** Resumes rounds when a peer is linked again, since a job whose end was unknown may turn out to be running. */
   linkUp(peer: NodeId): void {
-    this.passing.linkUp(peer);
+    this.temporary.linkUp(peer);
     this.returns.shelveHeld();
-    this.#ticker.wake();
+    this.#liveRounds.wake();
   }
 
   linkDown(peer: NodeId): void {
@@ -248,7 +252,7 @@ export class LocalProjects implements ProjectSync {
         log.info('the shelf let go of old changes', { jobs });
       this.#oldOrigins.packs.sweep({ keepDays: shelfDays, quotaBytes: config.workspaces.quota_bytes }, Date.now());
       await files.sweep(config.workspaces.keep_days);
-      if (this.#options.views.isRested) await this.#tidyIfIdle();
+      if (this.#options.views.isLongUnused) await this.#tidyIfIdle();
     } catch (error) {
       log.warn('workspaces could not be looked through', { error: messageOf(error) });
     }

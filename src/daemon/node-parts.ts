@@ -8,14 +8,14 @@ import { compatible, pinSatisfied } from '../commands/rules/tools/compatible-ver
 import { Executor } from '../jobs/rules/executor/executor.ts';
 import { Origin } from '../jobs/rules/scheduling/origin.ts';
 import type { ToolRules } from '../commands/rules/placement-request.ts';
-import { haveOnePlatform } from '../protocol/facts.ts';
+import { sharePlatform } from '../protocol/facts.ts';
 import type { JobMessage } from '../protocol/jobs.ts';
 import { type ExplainBasis, ExplainService } from './control/explain.ts';
 import {
   AttemptJournal,
   checkJob,
   CommandMarks,
-  EnvironmentPassing,
+  EnvironmentFilter,
   ExecutorService,
   type HistoryStore,
   isForExecutor,
@@ -32,7 +32,7 @@ import { DrainControl } from './drain-control.ts';
 import { UpgradeControl } from './upgrade-control.ts';
 import { settleDataLeftBehind } from './data-left-behind.ts';
 import { LocalProjects } from './local-projects.ts';
-import { nodeViews, unheardMembers } from './node-views.ts';
+import { nodeViews, unseenMembers } from './node-views.ts';
 import type { ServerAccess } from '../commands/index.ts';
 import { OwnLoad } from './own-load.ts';
 import { timingsOfConfig } from '../settings/config-schema.ts';
@@ -77,7 +77,7 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   files: SyncThread<CompatFiles>['files'];
   views: PathViews;
   projects: LocalProjects;
-  environments: EnvironmentPassing;
+  environments: EnvironmentFilter;
   marks: CommandMarks;
   ports: PortService;
   /** The pure scheduler, and the service that carries out what it decides. */
@@ -95,7 +95,7 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
  * Builds and connects the parts of a node. Each part gets the same `parts` object; its options type names what it uses.
  * A constructor, or a copy of `parts`, sees only the parts built earlier. A stored reference later sees all.
  */
-export function joinParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeParts {
+export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeParts {
   const { home, config, log, login, user, launcher, random, history } = setup;
   const node: Omit<ThisNode, keyof NodeSetup> & Pick<NodeParts, 'prepare'> = {
     timings: timingsOfConfig(config),
@@ -107,7 +107,7 @@ export function joinParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodePa
     facts: () => parts.state.facts(),
     factsOf: (id) => (id === node.self() ? node.facts() : (node.mesh().member(id)?.facts ?? null)),
     nameIfKnown: (id) => node.mesh().member(id)?.facts?.name ?? '',
-    hasThisPlatform: (id) => haveOnePlatform(node.facts(), node.factsOf(id)),
+    hasThisPlatform: (id) => sharePlatform(node.facts(), node.factsOf(id)),
     prepare: (job, spec, environment) => prepareJob(job, spec, preparationContext(parts), environment),
   };
   const parts = { ...setup, ...node, daemon } as NodeParts;
@@ -132,9 +132,9 @@ export function joinParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodePa
   parts.views = new PathViews({ user, madeList, elsewhere: launcher.elsewhere, log });
   parts.projects = new LocalProjects(parts);
   const { service: projects, secrets } = parts.projects;
-  parts.environments = new EnvironmentPassing({ ...parts, projects, secrets });
+  parts.environments = new EnvironmentFilter({ ...parts, projects, secrets });
   parts.marks = new CommandMarks({ ...parts, projects });
-  parts.ports = new PortService({ ...parts, running: () => parts.executorJobs.trees });
+  parts.ports = new PortService({ ...parts, running: () => parts.executorJobs.processTrees });
   const basis = { rules: TOOL_RULES, random, historyOf: history.of };
   parts.origin = newOrigin(parts, basis);
   const kept = { log, keepMax: config.jobs.keep_max, keepDays: config.jobs.keep_days, wallMs: () => Date.now() };
@@ -162,14 +162,14 @@ function newOrigin(parts: NodeParts, basis: ExplainBasis): Origin {
     ancestorsOf: (job) => parts.executor.ancestorsOf(job),
     timings,
     nodes: () => nodeViews(mesh(), self(), state.facts(), state.load(), nowMs()),
-    unheard: () => unheardMembers(mesh(), self()),
+    unseen: () => unseenMembers(mesh(), self()),
     settledAtMs: () => mesh().settledAtMs,
     isMember: (node) => node === self() || mesh().trust.members.has(node),
     heardAtMs: (node) => link(node)?.heardAtMs() ?? null,
     rerunObstacle: (job) => parts.originJobs.rerunObstacle(job),
     endsWithClient: (job) => parts.originJobs.endsWithClient(job),
     longWaitMs: (job) => parts.originJobs.longWaitMs(job),
-    homeward: () => parts.originJobs.homeward,
+    returningJobs: () => parts.originJobs.returningJobs,
   });
 }
 
@@ -182,7 +182,7 @@ function newExecutor(parts: NodeParts): Executor {
     instance: () => runner()?.instance ?? 'none',
     reconnectMs: timings.reconnectMs,
     share: { onBattery: config.share.on_battery, yieldToOwner: config.share.yield_to_owner },
-    memoryOf: (attempt) => parts.executorJobs.memory.now(attempt),
+    memoryOf: (attempt) => parts.executorJobs.memory.currentBytes(attempt),
   });
 }
 
@@ -213,14 +213,14 @@ function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
   return async (seed) => {
     const { config, log, self, views, state, originJobs, executorJobs, jobs, projects, ports } = parts;
     const endForeign = ({ trust: { members } }: Mesh): void => {
-      executorJobs.endForeign((node) => members.has(node));
-      ports.tunnels.cutAll((node) => members.has(node));
+      executorJobs.cancelNonMembers((node) => members.has(node));
+      ports.tunnels.resetAll((node) => members.has(node));
     };
     const options: MeshOptions = {
       ...parts,
       ...seed,
       productVersion: VERSION,
-      ownPaths: () => views.trouble === null,
+      ownPaths: () => views.problem === null,
       listen: { host: config.listen.host, port: seed.port ?? config.listen.port },
       peers: config.peers,
       discovery: config.mdns ? new Discovery({ workerUrl: parts.mdnsWorkerUrl, log }) : null,

@@ -1,16 +1,16 @@
 // Describes the nodes of the mesh for placement and for `meshwork status`.
-import { ID_CHARS_SHOWN, namesOf, type NodeId, olderNode } from '../util/index.ts';
-import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';
+import { ID_CHARS_SHOWN, namesOf, type NodeId, olderNodeReport } from '../util/index.ts';
+import type { NodeView, UnseenMember } from '../jobs/rules/scheduling/candidate.ts';
 import { isSshUrl } from '../platform/ssh.ts';
 import type { NodeReport, ReportedLoad, ReportedSpeed, StatusReport } from '../protocol/control-socket.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
-import type { Away } from '../protocol/job-record.ts';
+import type { NodeAway } from '../protocol/job-record.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import { clusterNotices } from '../jobs/index.ts';
-import { type Mesh, sameNames, type ThisNode } from '../mesh/index.ts';
+import { type Mesh, sameNameNotices, type ThisNode } from '../mesh/index.ts';
 import type { LinkSpeed } from '../mesh/rules/link-meter.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
-import { localNetworkAdvice, mayBeBarred, meansNoRoute } from '../platform/local-network-advice.ts';
+import { localNetworkAdvice, mayBeBlocked, meansNoRoute } from '../platform/local-network-advice.ts';
 
 const ALWAYS_USABLE = { state: 'alive', reachable: true, ownPaths: true, acceptsOurs: true } as const;
 
@@ -23,8 +23,8 @@ export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, no
   return [
     { id: self, name: facts.name, isSelf: true, facts, load, loadAtMs: nowMs, ...ALWAYS_USABLE },
     ...others.map((member): NodeView => ({
-      ...field('refusedSinceMs', mesh.refusedSinceMs(member.id)),
-      ...field('mismatch', mesh.mismatchOf(member.id)),
+      ...optionalField('refusedSinceMs', mesh.refusedSinceMs(member.id)),
+      ...optionalField('mismatch', mesh.mismatchOf(member.id)),
       ...stoppedField(mesh, member.id),
       id: member.id,
       name: member.facts.name,
@@ -43,13 +43,13 @@ export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, no
 }
 
 /** Members of which nothing has been heard since this node started, or for so long that they were forgotten. */
-export function unheardMembers(mesh: Mesh, self: NodeId): UnheardMember[] {
+export function unseenMembers(mesh: Mesh, self: NodeId): UnseenMember[] {
   const known = new Set<NodeId>([self, ...mesh.members.map(({ id }) => id)]);
-  const unheard = [...mesh.trust.members.values()].filter(({ node }) => !known.has(node));
-  return unheard.map(({ node: id, name }) => ({
+  const unseen = [...mesh.trust.members.values()].filter(({ node }) => !known.has(node));
+  return unseen.map(({ node: id, name }) => ({
     id,
     name: name ?? id.slice(0, ID_CHARS_SHOWN),
-    ...field('mismatch', mesh.mismatchOf(id)),
+    ...optionalField('mismatch', mesh.mismatchOf(id)),
   }));
 }
 
@@ -57,20 +57,21 @@ export function unheardMembers(mesh: Mesh, self: NodeId): UnheardMember[] {
 export const nodesWithNames = ({ mesh, self, name }: ThisNode) => [
   { id: self(), name, state: 'alive' as const },
   ...mesh().members.flatMap(({ id, facts, state }) => (id === self() ? [] : { id, name: facts.name, state })),
-  ...unheardMembers(mesh(), self()).map((member) => ({ ...member, state: 'dead' as const })),
+  ...unseenMembers(mesh(), self()).map((member) => ({ ...member, state: 'dead' as const })),
 ];
 
 /** An object with this one field, or with none if the value is missing. */
-const field = <K extends string, V>(key: K, value: V | null | undefined) =>
+const optionalField = <K extends string, V>(key: K, value: V | null | undefined) =>
   (value === null || value === undefined ? {} : { [key]: value }) as Partial<Record<K, V>>;
 
-const stoppedField = ({ watch }: Mesh, id: NodeId) => (watch.hasStopped(id) ? { stopped: true as const } : {});
+const stoppedField = ({ diagnostics }: Mesh, id: NodeId) =>
+  diagnostics.hasStopped(id) ? { stopped: true as const } : {};
 
 /** What `status --json` prints (docs/cli.md). */
 export function statusReport(
   mesh: Mesh,
   self: NodeId,
-  own: { readonly facts: Facts; readonly load: Load; readonly away?: ReadonlyMap<NodeId, Away> },
+  own: { readonly facts: Facts; readonly load: Load; readonly away?: ReadonlyMap<NodeId, NodeAway> },
   notices: readonly string[],
   nowMs: number,
 ): StatusReport {
@@ -86,13 +87,13 @@ export function statusReport(
         age_ms: Math.max(0, Math.round(nowMs - (member.loadAtMs ?? member.heardAtMs))),
         addresses: member.addresses.map(formatHostPort),
         ...stoppedField(mesh, id),
-        ...field('away', own.away?.get(id)),
-        ...field('protocol', mesh.links.get(id)?.protocol),
+        ...optionalField('away', own.away?.get(id)),
+        ...optionalField('protocol', mesh.links.get(id)?.protocol),
         ...speedFields(mesh.links.speedOf(id)),
         ...sshField(mesh.links.get(id)?.remoteAddress),
       }),
     ),
-    ...unheardMembers(mesh, self).map((one) => nodeReport(mesh, { ...one, facts: null, load: null }, false, NO_LINK)),
+    ...unseenMembers(mesh, self).map((one) => nodeReport(mesh, { ...one, facts: null, load: null }, false, NO_LINK)),
   ];
   const taken = new Set(nodes.filter(({ reachable }) => reachable).flatMap((node) => node.addresses));
   return {
@@ -103,10 +104,10 @@ export function statusReport(
       ...mesh.notices,
       ...localNetworkNotices(mesh, own.facts, nodes),
       ...nodes.flatMap((node) => {
-        const older = node.reachable ? olderNode(node) : null;
+        const older = node.reachable ? olderNodeReport(node) : null;
         return older === null ? [] : `${node.name} ${older.found}. ${older.advice}`;
       }),
-      ...sameNames(nodes.filter(({ state }) => state !== 'left')),
+      ...sameNameNotices(nodes.filter(({ state }) => state !== 'left')),
       ...clusterNotices([{ ...own, reachable: true }, ...others]),
       ...notices,
     ],
@@ -116,9 +117,9 @@ export function statusReport(
 }
 
 /** On a Mac, tells the user which Local Network permission to grant if peers or mDNS fail with "no route". */
-function localNetworkNotices({ watch, discovery }: Mesh, { os }: Facts, nodes: readonly NodeReport[]): string[] {
+function localNetworkNotices({ diagnostics, discovery }: Mesh, { os }: Facts, nodes: readonly NodeReport[]): string[] {
   const names = nodes
-    .filter(({ id, state, reachable }) => !reachable && state !== 'left' && mayBeBarred(watch.answersOf(id)))
+    .filter(({ id, state, reachable }) => !reachable && state !== 'left' && mayBeBlocked(diagnostics.answersOf(id)))
     .map(({ name }) => name);
   if (discovery.kind === 'failed' && meansNoRoute(discovery.message)) names.push('machines nearby');
   const advice = localNetworkAdvice(os);
@@ -139,7 +140,7 @@ type LinkReport = Pick<
   'state' | 'reachable' | 'age_ms' | 'addresses' | 'linked_through' | 'stopped' | 'away'
 >;
 /** `facts` is null if nothing was heard of the member. */
-type Described = UnheardMember & { readonly facts: Facts | null; readonly load: Load | null };
+type Described = UnseenMember & { readonly facts: Facts | null; readonly load: Load | null };
 
 const NO_LINK: LinkReport = { state: 'dead', reachable: false, age_ms: null, addresses: [] };
 

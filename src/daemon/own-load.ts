@@ -1,5 +1,5 @@
 import { WakeLock } from '../platform/machine/wake-lock.ts';
-import { MeshError, ownCommand, VERSION } from '../util/index.ts';
+import { MeshError, cliCommand, VERSION } from '../util/index.ts';
 import { freeDiskSpace } from '../platform/disk-space.ts';
 import { every } from '../platform/intervals.ts';
 import { ifThere } from '../platform/if-there.ts';
@@ -9,14 +9,14 @@ import type { Origin } from '../jobs/rules/scheduling/origin.ts';
 import type { DetectedFacts, MeasuredLoad } from '../platform/machine/machine-interface.ts';
 import type { SettingsReport } from '../protocol/control-socket.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
-import type { LoadOfDay } from '../protocol/job-query.ts';
+import type { LoadHistoryReport } from '../protocol/job-query.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { LoadHistory } from './load-history.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
-export interface OwnStateOptions extends ThisNode {
+export interface OwnLoadOptions extends ThisNode {
   readonly origin: Origin;
   readonly executor: Executor;
   readonly drain: { readonly isDrained: boolean };
@@ -25,7 +25,7 @@ export interface OwnStateOptions extends ThisNode {
 const SAMPLE_MS = 1000;
 /** A batch asks for the load several times for each of its jobs, and reading it takes half a millisecond. */
 const MEASURED_MS_MAX = 100;
-const ADDRESSES_EVERY = 5;
+const ADDRESS_CHECK_SAMPLES = 5;
 /** A clock that jumps by more than this between two samples means that the machine slept. */
 const SLEPT_MS = 10_000;
 
@@ -37,7 +37,7 @@ interface Measured {
 
 /** Measures this node's load and reports it to the mesh. Also keeps the machine awake while others' jobs run. */
 export class OwnLoad {
-  readonly #options: OwnStateOptions;
+  readonly #options: OwnLoadOptions;
   readonly #wakeLock: WakeLock;
   readonly #history: LoadHistory;
   #detected: DetectedFacts | null = null;
@@ -48,7 +48,7 @@ export class OwnLoad {
   #samples = 0;
   #measured: Measured | null = null;
 
-  constructor(options: OwnStateOptions) {
+  constructor(options: OwnLoadOptions) {
     this.#options = options;
     this.#wakeLock = new WakeLock({ log: options.log });
     this.#history = new LoadHistory(options.home.loadHistory, options.log);
@@ -82,7 +82,7 @@ export class OwnLoad {
   /** Warns if the disk for the output of commands is full; else null. */
   get notice(): string | null {
     if (this.#hasDiskSpace()) return null;
-    const remedy = `make room, or lower jobs.keep_max_bytes and run \`${ownCommand('restart')}\``;
+    const remedy = `make room, or lower jobs.keep_max_bytes and run \`${cliCommand('restart')}\``;
     return `the disk of ${this.#options.home.jobs} is full: output of commands is not kept, and commands go to other nodes: ${remedy}`;
   }
 
@@ -123,7 +123,7 @@ export class OwnLoad {
     });
   }
 
-  readonly loadOfDay = async (seconds: number): Promise<LoadOfDay> => ({
+  readonly loadOfDay = async (seconds: number): Promise<LoadHistoryReport> => ({
     samples: this.#history.last(seconds),
     on_battery: await system.isOnBattery(),
   });
@@ -143,7 +143,7 @@ export class OwnLoad {
     };
   }
 
-  tellLoad(): void {
+  reportLoad(): void {
     const { mesh, executor, drain } = this.#options;
     const slotsFree = drain.isDrained ? 0 : executor.slotsFreeFor(null, nowMs());
     mesh().loadSampled({ ...this.load(), slots_free: slotsFree });
@@ -158,10 +158,10 @@ export class OwnLoad {
     this.#wallMs = wallMs;
     this.#monotonicMs = monotonicMs;
     if (gapMs > SLEPT_MS) mesh().woke(gapMs);
-    this.tellLoad();
+    this.reportLoad();
     this.#history.note(this.load(), wallMs);
     this.#wakeLock.keepAwake(config.share.keep_awake && executor.worksForOthers);
     this.#samples += 1;
-    if (this.#samples % ADDRESSES_EVERY === 0) mesh().checkAddresses();
+    if (this.#samples % ADDRESS_CHECK_SAMPLES === 0) mesh().checkAddresses();
   }
 }

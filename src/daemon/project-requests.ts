@@ -1,11 +1,11 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { ErrorCode, JobId } from '../util/index.ts';
-import { bytesOfText, escapeControls, hasCode, MeshError, messageOf, ownCommand, textOfBytes } from '../util/index.ts';
+import { bytesOfText, escapeControls, hasCode, MeshError, messageOf, cliCommand, textOfBytes } from '../util/index.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
-import { userFiles, whenAnswering } from '../platform/user-files.ts';
+import { userFiles, whenResponsive } from '../platform/user-files.ts';
 import { describesMachine, isAgentCredential, looksSecret } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
-import type { ExecutorFiles, Project, ProjectFiles, ShelvedJob, Taken, TakeRequest } from '../sync/index.ts';
+import type { ExecutorFiles, Project, ProjectFiles, ShelvedJob, Unshelved, UndoRequest } from '../sync/index.ts';
 import { settingsOf, variableKey } from '../sync/index.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-socket.ts';
 import type { ApiHandlers } from './control/server.ts';
@@ -24,11 +24,11 @@ export interface ProjectRequestsOptions extends ThisNode {
   readonly originJobs: Pick<OriginService, 'find' | 'noteApplied' | 'records'>;
 }
 
-const unchanged = (code: ErrorCode, why: string): MeshError => new MeshError(code, `${why}; nothing was changed`);
+const unchangedError = (code: ErrorCode, why: string): MeshError => new MeshError(code, `${why}; nothing was changed`);
 
-type Taking = Omit<TakeRequest, 'scan' | 'paths'>;
+type ShelfRequest = Omit<UndoRequest, 'scan' | 'paths'>;
 
-const namesNothing = (error: unknown): boolean => hasCode(error, 'nothing_to_apply') || hasCode(error, 'bad_argument');
+const isNoMatch = (error: unknown): boolean => hasCode(error, 'nothing_to_apply') || hasCode(error, 'bad_argument');
 
 /** Carries out `apply`, `undo`, `diff`, `workspaces`, `secrets` and `unmark` for clients. */
 export class ProjectRequests {
@@ -68,20 +68,20 @@ export class ProjectRequests {
     if (!isRunning) signal.addEventListener('abort', giveUp);
     const stopListening = (): void => signal.removeEventListener('abort', giveUp);
     const late = isRunning ? null : await returns.catchUp(job).finally(stopListening);
-    const came = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
-    const followsRound = came.returned.length + came.deleted.length > 0;
+    const roundChanges = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
+    const followsRound = roundChanges.returned.length + roundChanges.deleted.length > 0;
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
-    const taken = await this.#take({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths, cwd);
+    const taken = await this.#applyOrUndo({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths, cwd);
     const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
     // In a stored record, only the start of the error's message tells lost changes from lost output.
     if (late === null && taken === null && error?.code === 'incomplete' && error.message.startsWith('what it changed'))
-      throw unchanged('nothing_to_apply', `what job ${job} changed is not kept any more`);
+      throw unchangedError('nothing_to_apply', `what job ${job} changed is not kept any more`);
     // Changes that the round above held have just been applied, or are reported as conflicts, so they are left out.
-    const changes = taken === null ? came : joinedChanges({ ...came, held_back: [] }, taken.changes);
+    const changes = taken === null ? roundChanges : joinedChanges({ ...roundChanges, held_back: [] }, taken.changes);
     if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.originJobs.noteApplied(job);
     const reported =
       late?.notices.filter((notice) => paths !== undefined || late.advice?.includes(notice) !== true) ?? [];
-    const isNews = followsRound || came.held_back.length > 0;
+    const isNews = followsRound || roundChanges.held_back.length > 0;
     const rest = isRunning ? 'it has not finished' : 'all that was to come home is here already';
     const idle = isNews ? [] : [`no change of job ${job} waits: ${rest}`];
     return { job, changes, notices: [...reported, ...(taken?.notices ?? idle)] };
@@ -90,16 +90,16 @@ export class ProjectRequests {
   /** Reverts a job's changes to its project's sources and to git, but keeps what was changed afterwards. */
   async undo({ job: name, cwd, paths }: ApiParams<'undo'>): Promise<ApiResults['undo']> {
     await this.#options.projects.followRenamed(cwd);
-    const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)));
-    const taken = await this.#take({ job, direction: 'undo' }, paths);
-    if (taken === null) throw unchanged('nothing_to_apply', `${this.#whyNotShelved(job)}`);
+    const job = await this.#jobOf(name ?? (await this.#lastJobAt(cwd)));
+    const taken = await this.#applyOrUndo({ job, direction: 'undo' }, paths);
+    if (taken === null) throw unchangedError('nothing_to_apply', `${this.#whyNotShelved(job)}`);
     return { job: this.#loneJobOf(job), ...taken };
   }
 
   async diff({ job: name, cwd, offset = 0 }: ApiParams<'diff'>): Promise<ApiResults['diff']> {
     const { files, projects } = this.#options;
     await projects.followRenamed(cwd);
-    const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)));
+    const job = await this.#jobOf(name ?? (await this.#lastJobAt(cwd)));
     const isFinished = this.#options.originJobs.find(job)[0]?.state === 'finished';
     // `diff` must not change the project, so it runs a round only if that round would hold the job's changes back.
     const pendingNotice = projects.returns.pendingNotice(job);
@@ -129,24 +129,24 @@ export class ProjectRequests {
    * @param named the paths that the user gave, made absolute
    * @param cwd where they were typed. If they match nothing, they are tried from the root, as notices print them
    */
-  async #take(request: Taking, named?: readonly string[], cwd?: string): Promise<Taken | null> {
+  async #applyOrUndo(request: ShelfRequest, named?: readonly string[], cwd?: string): Promise<Unshelved | null> {
     const [shelved] = await this.#options.files.findShelved(request.job);
     if (shelved === undefined) return null;
     try {
-      return await this.#takeAt(shelved, request, named);
+      return await this.#applyOrUndoAt(shelved, request, named);
     } catch (error) {
-      if (named === undefined || cwd === undefined || !namesNothing(error)) throw error;
+      if (named === undefined || cwd === undefined || !isNoMatch(error)) throw error;
       const from = await userFiles.realpath(cwd);
       const fromRoot = named.map((path) => join(shelved.project.root, relative(from, path)));
       // If a path exists, such as `.` or this folder's README.md, the user means it and not its namesake at the root.
       for (const path of named) if (await userFiles.exists(path)) throw error;
-      return this.#takeAt(shelved, request, fromRoot).catch((second: unknown) => {
-        throw namesNothing(second) ? error : second;
+      return this.#applyOrUndoAt(shelved, request, fromRoot).catch((second: unknown) => {
+        throw isNoMatch(second) ? error : second;
       });
     }
   }
 
-  async #takeAt(shelved: ShelvedJob, request: Taking, named?: readonly string[]): Promise<Taken> {
+  async #applyOrUndoAt(shelved: ShelvedJob, request: ShelfRequest, named?: readonly string[]): Promise<Unshelved> {
     const { files, projects } = this.#options;
     const paths = named === undefined ? null : await Promise.all(named.map((path) => pathInProject(shelved, path)));
     const scan = projects.service.scanRequest(shelved.project, await settingsOf(shelved.project));
@@ -165,22 +165,22 @@ export class ProjectRequests {
   }
 
   /** @throws MeshError `no_project`, `job_unknown` */
-  async #lastJobAround(cwd: string): Promise<string> {
+  async #lastJobAt(cwd: string): Promise<string> {
     const { files } = this.#options;
-    await whenAnswering(cwd);
+    await whenResponsive(cwd);
     // A folder that was sent with `--sync` is not found as a project, so the shelf is then searched for `cwd`.
     const found = await files.findProject(cwd, null);
     const last = await files.lastShelved((found.ok ? found.value?.root : null) ?? cwd);
     if (last !== null) return last;
-    const { root } = await this.#projectAround(cwd);
-    throw unchanged('job_unknown', `no command on another node has changed sources of ${root} lately`);
+    const { root } = await this.#projectAt(cwd);
+    throw unchangedError('job_unknown', `no command on another node has changed sources of ${root} lately`);
   }
 
-  async #projectAround(cwd: string): Promise<Project> {
-    await whenAnswering(cwd);
+  async #projectAt(cwd: string): Promise<Project> {
+    await whenResponsive(cwd);
     const found = await this.#options.files.findProject(cwd, null);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
-    if (found.value === null) throw unchanged('no_project', `${cwd} lies in no project`);
+    if (found.value === null) throw unchangedError('no_project', `${cwd} lies in no project`);
     return found.value;
   }
 
@@ -215,7 +215,7 @@ export class ProjectRequests {
   /** Shows or changes what was decided about a project's secrets. @param environment the submitter's variables */
   async secrets(params: ApiParams<'secrets'>, environment: ClientEnvironment | null): Promise<ApiResults['secrets']> {
     const { cwd, decision, files } = params;
-    const project = await this.#projectAround(cwd);
+    const project = await this.#projectAt(cwd);
     const { secrets } = this.#options.projects;
     const meant = await Promise.all(files.map((name) => variableNamed(project, cwd, name)));
     const variables = meant.filter((variable) => variable !== null);
@@ -243,7 +243,7 @@ export class ProjectRequests {
     const all = new Map<string, SecretDecision | null>(undecided.map((path) => [path, null]));
     for (const path of skipped) all.set(path, 'skip');
     for (const [path, one] of decided) if (!isTracked(path) || one === 'skip') all.set(textOfBytes(path), one);
-    const areThere = await Promise.all(paths.map((path) => isThere(project, path)));
+    const areThere = await Promise.all(paths.map((path) => existsIn(project, path)));
     const missing = paths.filter((_, at) => areThere[at] === false).map((path) => textOfBytes(path));
     if (missing.length > 0) notices.push(`not there now: ${missing.join(', ')}`);
     if (tracked.length > 0)
@@ -293,8 +293,8 @@ export class ProjectRequests {
     const found = records.length > 0 ? records : await this.#options.files.findShelved(prefix);
     const [job, ...more] = found.map((one) => one.job);
     if (job === undefined) {
-      const remedy = `changes are kept where the job was submitted; \`${ownCommand('jobs')}\` shows where that was`;
-      throw unchanged('job_unknown', `no job ${name} was submitted here: ${remedy}`);
+      const remedy = `changes are kept where the job was submitted; \`${cliCommand('jobs')}\` shows where that was`;
+      throw unchangedError('job_unknown', `no job ${name} was submitted here: ${remedy}`);
     }
     if (more.length > 0)
       throw new MeshError('job_ambiguous', `${more.length + 1} jobs begin with ${name}; give more of it`);
@@ -310,7 +310,7 @@ async function pathInProject({ job, project: { root } }: ShelvedJob, path: strin
   const spellings = [path, join(await real(dirname(path)), basename(path)), await real(path)];
   const inside = spellings.map((one) => relative(root, one)).find((one) => one !== '..' && !one.startsWith('../'));
   if (inside !== undefined) return bytesOfText(inside);
-  throw unchanged('bad_argument', `${path} does not lie in ${root}, the project of job ${job}`);
+  throw unchangedError('bad_argument', `${path} does not lie in ${root}, the project of job ${job}`);
 }
 
 /** The variable that a user means by `$NAME`, or by NAME in capitals if no file has that name; else null. */
@@ -338,15 +338,15 @@ async function pathBelow({ root }: Project, cwd: string, file: string): Promise<
   const isFromRoot = !(await userFiles.exists(resolve(cwd, file))) && (await userFiles.exists(resolve(root, file)));
   const absolute = resolve(isFromRoot ? root : cwd, file);
   const below = relative(root, absolute);
-  if (below === '') throw unchanged('bad_argument', `${file} is the whole project: name files or folders in it`);
+  if (below === '') throw unchangedError('bad_argument', `${file} is the whole project: name files or folders in it`);
   if (below === '..' || below.startsWith('../'))
-    throw unchanged('bad_argument', `${file} does not lie in ${root}: decide there`);
+    throw unchangedError('bad_argument', `${file} does not lie in ${root}: decide there`);
   const isHere = await userFiles.exists(absolute);
   const isFolder = isHere ? (await userFiles.stat(absolute)).isDirectory() : file.endsWith('/');
   if (isHere && isFolder && (await userFiles.lstat(absolute)).isSymbolicLink())
-    throw unchanged('bad_argument', `${file} is a link to a folder: name that folder`);
+    throw unchangedError('bad_argument', `${file} is a link to a folder: name that folder`);
   return `${bytesOfText(below)}${isFolder ? '/' : ''}`;
 }
 
-const isThere = ({ root }: Project, path: string): Promise<boolean> =>
+const existsIn = ({ root }: Project, path: string): Promise<boolean> =>
   userFiles.exists(Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1'));

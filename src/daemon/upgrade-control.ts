@@ -67,7 +67,7 @@ export class UpgradeControl {
       record('refused: it is no admin');
       return errorAnswer('not_permitted', messageOf(error));
     }
-    const { outcome, message } = this.#take(by, step);
+    const { outcome, message } = this.#handleStep(by, step);
     if (outcome === 'refused') record(`refused: ${message}`);
     return { kind: 'upgrade', outcome, message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX) };
   }
@@ -81,11 +81,11 @@ export class UpgradeControl {
 
   /** The lock also shows an installation that the last daemon began, or another node that runs from the same folder. */
   get #isBusy(): boolean {
-    return this.#isInstalling || holderOf(program.upgradePlaces(this.#root).lock) !== null;
+    return this.#isInstalling || holderOf(program.upgradePaths(this.#root).lock) !== null;
   }
 
-  #take(by: NodeId, step: UpgradeStep): UpgradeResult {
-    if (step.step === 'offer') return this.#consider(by, step);
+  #handleStep(by: NodeId, step: UpgradeStep): UpgradeResult {
+    if (step.step === 'offer') return this.#handleOffer(by, step);
     if (step.step === 'result') {
       if (this.#isBusy) return PENDING;
       const message = 'does not know how the upgrade ended: `meshwork status` shows its version. Try again';
@@ -103,14 +103,14 @@ export class UpgradeControl {
   }
 
   /** Accepts or refuses an offered version. Accepting drops any earlier transfer, so a broken one blocks nothing. */
-  #consider(by: NodeId, { id, version, build }: Extract<UpgradeStep, { step: 'offer' }>): UpgradeResult {
+  #handleOffer(by: NodeId, { id, version, build }: Extract<UpgradeStep, { step: 'offer' }>): UpgradeResult {
     if (this.#isBusy) return refused('is being upgraded already. Try again in a minute');
     // The folder may have been installed anew since this daemon started.
     const newer = [VERSION, program.manifestOf(this.#root).version].find((own) => isOlderVersion(version, own));
     if (newer !== undefined) return { outcome: 'newer', message: `has the newer version ${newer}, and is left alone` };
     if (program.buildHashOf(this.#root) === build && programHash(this.#cliPath) === STARTED_PROGRAM)
       return { outcome: 'same', message: 'has this build already' };
-    const obstacle = this.#whyUnwanted(by) ?? program.whyIrreplaceable(this.#root);
+    const obstacle = this.#whyRefused(by) ?? program.whyIrreplaceable(this.#root);
     if (obstacle !== null) return refused(obstacle);
     this.#dropTransfer();
     this.#transfer = { id, by, parts: [], expiry: setTimeout(() => this.#dropTransfer(), 2 * STEP_MS_MAX).unref() };
@@ -121,7 +121,7 @@ export class UpgradeControl {
    * Why this node takes no upgrade from `by`; null if it does. An installed package can do all that the daemon's
    * account can, so by default only a node that lets `by` run any command anyway accepts one.
    */
-  #whyUnwanted(by: NodeId): string | null {
+  #whyRefused(by: NodeId): string | null {
     const { config, user, mesh, self, facts } = this.#node;
     const { mode, accept, launcher } = config.exec;
     const runsAnything =

@@ -5,7 +5,7 @@ import type { JobLink } from './executor/executor-streams.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
 /** Gets the messages that this node sends to itself. */
-type Receive = (from: NodeId, message: JobMessage) => void;
+type OnMessage = (from: NodeId, message: JobMessage) => void;
 
 const FOR_EXECUTOR: ReadonlySet<JobMessage['t']> = new Set([
   'job.reserve',
@@ -24,10 +24,10 @@ export const isForExecutor = ({ t }: JobMessage): boolean => FOR_EXECUTOR.has(t)
 /** Routes job messages and streams between origins and executors, over a link or, within this node, in memory. */
 export class JobLinks {
   readonly #node: ThisNode;
-  readonly #receive: Receive;
+  readonly #receive: OnMessage;
   readonly #loopback = loopbackMuxes();
 
-  constructor(node: ThisNode, receive: Receive) {
+  constructor(node: ThisNode, receive: OnMessage) {
     this.#node = node;
     this.#receive = receive;
   }

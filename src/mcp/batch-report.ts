@@ -2,7 +2,7 @@
 import { messageOf } from '../util/index.ts';
 import { type BatchEntry, boundedRun, brief, briefChanges, briefError, RESULT_CHARS_MAX } from './run-report.ts';
 import type { OutputFile } from './output-capture.ts';
-import { fitText, jsonChars, shown, type JsonDocument } from './shown-text.ts';
+import { fitText, jsonChars, escaped, type JsonDocument } from './shown-text.ts';
 import { changeCounts } from '../client/run-reports.ts';
 
 const COMMAND_CHARS = { full: 2000, compact: 300, minimal: 80 } as const;
@@ -37,7 +37,7 @@ export function batchDocument(entries: readonly BatchEntry[], options: BatchOpti
   let budget = RESULT_CHARS_MAX;
   for (let tries = 1; ; tries++) {
     const { results, cut } = resultsWithin(entries, budget - jsonChars(envelope));
-    if (cut) kept ??= keepResults(entries, options.openFile);
+    if (cut) kept ??= saveResults(entries, options.openFile);
     const leftOut = entries.length - results.length;
     const document = {
       ...envelope,
@@ -57,7 +57,7 @@ function batchSummary(entries: readonly BatchEntry[], options: BatchOptions) {
   const counts = new Map<string, number>();
   for (const { outcome } of entries) {
     if (outcome.run.executed_on === null) continue;
-    const name = shown(outcome.run.executed_on);
+    const name = escaped(outcome.run.executed_on);
     if (counts.has(name) || counts.size < NODES_COUNTED_MAX) counts.set(name, (counts.get(name) ?? 0) + 1);
   }
   return {
@@ -77,14 +77,14 @@ const nextStep = (unfinished: number, waitS: number): string =>
   `${unfinished === 1 ? '1 command goes' : `${unfinished} commands go`} on in the background; do not start them again. Call job_output with the job_id of an entry, until "end" and wait_s ${waitS} for its output and its end, job_list for all of them; job_cancel ends one.`;
 
 /** An entry while its outputs are being fitted in. `bare` is its JSON without output. */
-interface Slot {
+interface Draft {
   readonly entry: BatchEntry;
   readonly bare: JsonDocument;
   readonly shown: { stdout: string; stderr: string };
   isCut: boolean;
 }
 
-const emptySlot = (entry: BatchEntry, bare: JsonDocument): Slot => ({
+const emptyDraft = (entry: BatchEntry, bare: JsonDocument): Draft => ({
   entry,
   bare,
   shown: { stdout: '', stderr: '' },
@@ -94,7 +94,7 @@ const emptySlot = (entry: BatchEntry, bare: JsonDocument): Slot => ({
 /** Chooses the fullest form of entries that leaves space for outputs. If even the shortest is too long, omits some. */
 function resultsWithin(entries: readonly BatchEntry[], charsMax: number): { results: JsonDocument[]; cut: boolean } {
   for (const form of BATCH_FORMS) {
-    const slots = entries.map((entry) => emptySlot(entry, bareEntry(entry, form)));
+    const slots = entries.map((entry) => emptyDraft(entry, bareEntry(entry, form)));
     const bareChars = charsOf(slots);
     const charsLeft = charsMax - bareChars;
     const fits = charsLeft >= sum(slots.map((slot) => needOf(slot, 'stdout') + needOf(slot, 'stderr')));
@@ -108,29 +108,29 @@ function resultsWithin(entries: readonly BatchEntry[], charsMax: number): { resu
 }
 
 /** As many entries as fit, failures first. Each has its index, since others are missing. */
-function choose(entries: readonly BatchEntry[], charsMax: number): Slot[] {
-  const chosen: Slot[] = [];
+function choose(entries: readonly BatchEntry[], charsMax: number): Draft[] {
+  const chosen: Draft[] = [];
   let charsLeft = charsMax;
   for (const entry of [...entries.filter(isFailure), ...entries.filter((one) => !isFailure(one))]) {
     const bare = { index: entry.index, ...bareEntry(entry, 'minimal') };
     charsLeft -= jsonChars(bare) + 1;
     if (charsLeft < 0) break;
-    chosen.push(emptySlot(entry, bare));
+    chosen.push(emptyDraft(entry, bare));
   }
   return chosen.sort((a, b) => a.entry.index - b.entry.index);
 }
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0);
-const charsOf = (slots: readonly Slot[]): number => sum(slots.map(({ bare }) => jsonChars(bare) + 1));
+const charsOf = (slots: readonly Draft[]): number => sum(slots.map(({ bare }) => jsonChars(bare) + 1));
 
 /** The characters that an output would add to its entry as JSON, if shown whole. */
-function needOf({ entry, bare }: Slot, stream: 'stdout' | 'stderr'): number {
-  const chars = entry.outcome[stream].shownChars(RESULT_CHARS_MAX);
+function needOf({ entry, bare }: Draft, stream: 'stdout' | 'stderr'): number {
+  const chars = entry.outcome[stream].escapedChars(RESULT_CHARS_MAX);
   return chars === 0 || stream in bare ? chars : chars + jsonChars({ [stream]: '' });
 }
 
 /** Divides the remaining characters among the outputs, those of failures first. */
-function fill(slots: readonly Slot[], charsLeft: number): void {
+function fill(slots: readonly Draft[], charsLeft: number): void {
   let left = Math.max(0, charsLeft);
   for (const failures of [true, false]) {
     const wants = slots
@@ -155,7 +155,7 @@ function fill(slots: readonly Slot[], charsLeft: number): void {
 }
 
 /** Writes the results to a file, a JSON line each, up to its limit. @returns a notice: its path, or why it failed */
-function keepResults(entries: readonly BatchEntry[], openFile: () => OutputFile): string {
+function saveResults(entries: readonly BatchEntry[], openFile: () => OutputFile): string {
   const what = 'not everything is shown here (what an entry does not name, it may still have)';
   try {
     const file = openFile();
@@ -165,9 +165,9 @@ function keepResults(entries: readonly BatchEntry[], openFile: () => OutputFile)
       file.close();
     }
     const all = file.truncated ? 'the first results are' : 'all results are';
-    return shown(`${what}: ${all} in ${file.path} on this machine, one JSON object a line, in order`);
+    return escaped(`${what}: ${all} in ${file.path} on this machine, one JSON object a line, in order`);
   } catch (error) {
-    return shown(`${what}, and the results could not be kept in a file: ${messageOf(error)}`);
+    return escaped(`${what}, and the results could not be kept in a file: ${messageOf(error)}`);
   }
 }
 
@@ -176,7 +176,7 @@ function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
   const whole = (stream: 'stdout' | 'stderr'): Record<string, string> => {
     const { head, tail } = outcome[stream].text();
     if (tail === null) return { [stream]: head };
-    const file = outcome.run.state === 'finished' ? outcome[stream].keepWhole() : null;
+    const file = outcome.run.state === 'finished' ? outcome[stream].saveToFile() : null;
     return { [stream]: `${head}${CUT_MARK}${tail}`, ...(file === null ? {} : { [`${stream}_file`]: file.path }) };
   };
   return { index, command, ...outcome.run, ...whole('stdout'), ...whole('stderr') };
@@ -201,8 +201,8 @@ export function bareEntry(entry: BatchEntry, form: BatchForm): JsonDocument {
 }
 
 /** An entry with its outputs. In the shortest form, an output without text gets no field. */
-function filledEntry({ bare, shown: outputs, isCut }: Slot): JsonDocument {
-  const said = Object.entries(outputs).filter(([stream, text]) => stream in bare || text !== '');
+function filledEntry({ bare, shown: outputs, isCut }: Draft): JsonDocument {
+  const included = Object.entries(outputs).filter(([stream, text]) => stream in bare || text !== '');
   // Without outputs `truncated` is left out: it could come a thousand times, and the batch's notice covers it.
-  return { ...bare, ...Object.fromEntries(said), ...(isCut && said.length > 0 ? { truncated: true } : {}) };
+  return { ...bare, ...Object.fromEntries(included), ...(isCut && included.length > 0 ? { truncated: true } : {}) };
 }

@@ -19,7 +19,7 @@ const TRY_AGAIN_MS = 200;
 
 /**
  * How long to wait before starting a daemon that crashed while calls wait for it. Someone else (a person, a service
- * manager, `meshwork restart`) may start it with the right flags first. Must be shorter than ApiClient's COME_BACK_MS.
+ * manager, `meshwork restart`) may start it with the right flags first. Must be shorter than ApiClient's RECONNECT_MS.
  */
 const START_AFTER_MS = 9000;
 
@@ -74,7 +74,7 @@ export class DaemonConnection {
         }
         const { mcp, name } = await api.call('settings', {});
         this.#daemon = { api, settings: mcp, ownName: name };
-        void this.#watch(api);
+        void this.#restartIfLost(api);
         return this.#daemon;
       } catch (error) {
         if (!hasCode(error, 'lost') || tries >= TRIES_MAX) throw error;
@@ -84,7 +84,7 @@ export class DaemonConnection {
   }
 
   /** Restarts a daemon that went away while ApiClient waits for jobs or logs, since ApiClient does not start it. */
-  async #watch(api: DaemonApi): Promise<void> {
+  async #restartIfLost(api: DaemonApi): Promise<void> {
     for (;;) {
       const lost = api.whenClosed;
       await lost;

@@ -2,7 +2,7 @@
 import { listedCommand } from '../jobs/rules/part-title.ts';
 import type { JobRecord } from '../client/types.ts';
 import { brief, briefChanges, briefError, briefNotices, NOTICES_MAX } from './run-report.ts';
-import { inToolWords, type JsonDocument, shown, shownDeep } from './shown-text.ts';
+import { withToolArgs, type JsonDocument, escaped, escapeDeep } from './shown-text.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import { pickFields, RESULT_FIELDS } from '../protocol/result-fields.ts';
 
@@ -26,16 +26,16 @@ export function jobFacts(record: JobRecord): JsonDocument {
   const isFinished = record.state === 'finished';
   const { notices: _notices, changes, ...fields } = pickFields(RESULT_FIELDS, record);
   return {
-    ...shownDeep(fields),
+    ...escapeDeep(fields),
     return_code: isFinished ? record.return_code : null,
     success: isFinished ? hasSucceeded(record) : null,
     reason: isFinished ? record.reason : null,
     job_id: record.job,
     command: brief(listedCommand(record.command), COMMAND_CHARS_MAX),
-    submitted_at: shown(record.origin),
+    submitted_at: escaped(record.origin),
     cwd: briefOrNull(record.cwd, 2 * LINE_CHARS_MAX),
     ...(isFinished ? {} : { detail: brief(record.detail, LINE_CHARS_MAX), queue_position: record.queue_position }),
-    route: brief(inToolWords(record.route), LINE_CHARS_MAX),
+    route: brief(withToolArgs(record.route), LINE_CHARS_MAX),
     ...(changes === null ? {} : { changes: briefChanges(changes) }),
     ...(record.late ? { late: true } : {}),
     ...briefError(record.error, ERROR_CHARS_MAX),
@@ -54,7 +54,7 @@ export function listedJob(record: JobRecord): JsonDocument {
     job_id: record.job,
     state: record.state,
     command: brief(listedCommand(record.command), LISTED_COMMAND_CHARS_MAX),
-    submitted_at: shown(record.origin),
+    submitted_at: escaped(record.origin),
     submitted: new Date(record.submitted_ms).toISOString(),
     executed_on: briefOrNull(record.executed_on),
     return_code: isFinished ? record.return_code : null,
@@ -62,7 +62,7 @@ export function listedJob(record: JobRecord): JsonDocument {
     ...(isFinished
       ? { duration_ms: record.duration_ms }
       : { detail: brief(record.detail, LISTED_COMMAND_CHARS_MAX), queue_position: record.queue_position }),
-    ...(record.ports === undefined ? {} : { ports: shownDeep(record.ports) }),
+    ...(record.ports === undefined ? {} : { ports: escapeDeep(record.ports) }),
     ...(record.late ? { late: true } : {}),
   };
 }

@@ -8,7 +8,7 @@ import type { JobRecord, LogStream } from '../client/types.ts';
 import { pause } from '../platform/pause.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import { brief, RESULT_CHARS_MAX } from './run-report.ts';
-import { bytesOfText, jsonChars, type JsonDocument, prefixWithin, shown, textSlice } from './shown-text.ts';
+import { bytesOfText, jsonChars, type JsonDocument, prefixWithin, escaped, textSlice } from './shown-text.ts';
 import { whenThere } from '../platform/if-there.ts';
 import type { SplitReport } from '../client/split/split-run.ts';
 import { jobFacts, jobNotices } from './job-facts.ts';
@@ -19,9 +19,9 @@ const END_WAIT_MS_MAX = 2000;
 const SLACK_CHARS = 1500;
 
 /** Errors that concern the output alone: the job itself may still be known. */
-const WITHOUT_OUTPUT: ReadonlySet<string> = new Set(['job_unknown', 'job_expired', 'job_unreachable', 'io']);
+const OUTPUT_ERRORS: ReadonlySet<string> = new Set(['job_unknown', 'job_expired', 'job_unreachable', 'io']);
 
-interface OutputWish extends ReadWish {
+interface OutputQuery extends ReadQuery {
   /** The `wait_s` to suggest for the next call, in seconds. */
   readonly usualS: number;
   /** Whether to wait for the job's end, and not only for new output. */
@@ -29,9 +29,9 @@ interface OutputWish extends ReadWish {
 }
 
 /** The result of `job_output`: output from an offset on, where to read on, and the job's present state. */
-export async function outputDocument(api: DaemonApi, wish: OutputWish, program: OwnProgram): Promise<JsonDocument> {
-  if (wish.isUntilEnd) await waitForEnd(api, wish);
-  const reading = await readOutput(api, wish.isUntilEnd ? { ...wish, waitMs: 0 } : wish);
+export async function outputDocument(api: DaemonApi, query: OutputQuery, program: OwnProgram): Promise<JsonDocument> {
+  if (query.isUntilEnd) await waitForEnd(api, query);
+  const reading = await readOutput(api, query.isUntilEnd ? { ...query, waitMs: 0 } : query);
   const { job, hasEnded } = reading;
   const record = await (hasEnded ? api.call('wait', { job, wait_ms: END_WAIT_MS_MAX }) : api.call('job', { job }));
   const { state, batch, command } = record;
@@ -39,22 +39,22 @@ export async function outputDocument(api: DaemonApi, wish: OutputWish, program: 
   const split = isSplit ? await splitReportOf(program, batch) : null;
   const facts = { ...(split === null ? {} : { tests: split.tests }), ...jobFacts(record) };
   const charsLeft = RESULT_CHARS_MAX - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
-  const piece = reading.piece(wish.bytesMax, charsLeft);
-  const next = nextCall(record, piece, wish);
+  const piece = reading.piece(query.bytesMax, charsLeft);
+  const next = nextCall(record, piece, query);
   return {
-    notices: jobNotices(record, pieceNotices(reading, piece, wish)),
-    stream: wish.stream,
+    notices: jobNotices(record, pieceNotices(reading, piece, query)),
+    stream: query.stream,
     offset: piece.offset,
     next_offset: piece.runAgain === null ? piece.nextOffset : 0,
     at_end: piece.isEnd,
-    output: shown(piece.text),
+    output: escaped(piece.text),
     ...facts,
     ...(next === null ? {} : { next }),
   };
 }
 
 /** Waits in short steps, since a request to the daemon can't be aborted. */
-async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputWish): Promise<void> {
+async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputQuery): Promise<void> {
   const endMs = performance.now() + waitMs;
   for (let leftMs = waitMs; leftMs > 0 && !signal.aborted; leftMs = endMs - performance.now())
     if ((await api.call('wait', { job, wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs)) })).state === 'finished')
@@ -62,25 +62,25 @@ async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputWish): 
 }
 
 /** The result of `job_output` if output can't be read, as `why` says. Throws `why` if the job is unknown, too. */
-export async function outputless(api: DaemonApi, wish: OutputWish, why: unknown): Promise<JsonDocument> {
-  if (!(why instanceof MeshError) || !WITHOUT_OUTPUT.has(why.code)) throw why;
-  const record = await api.call('job', { job: wish.job }).catch((error: unknown) => {
+export async function outputErrorResult(api: DaemonApi, query: OutputQuery, why: unknown): Promise<JsonDocument> {
+  if (!(why instanceof MeshError) || !OUTPUT_ERRORS.has(why.code)) throw why;
+  const record = await api.call('job', { job: query.job }).catch((error: unknown) => {
     // `why` concerns the output that the caller asked for, so it is more useful than this second error.
     throw hasCode(error, 'lost') ? error : why;
   });
   return {
     notices: jobNotices(record),
-    stream: wish.stream,
-    offset: wish.offset,
-    next_offset: wish.offset,
+    stream: query.stream,
+    offset: query.offset,
+    next_offset: query.offset,
     at_end: false,
     output: '',
     ...jobFacts(record),
-    error: { code: why.code, message: shown(why.message) },
+    error: { code: why.code, message: escaped(why.message) },
   };
 }
 
-function pieceNotices({ gaps, attempt }: Reading, { runAgain }: Piece, { stream }: OutputWish): string[] {
+function pieceNotices({ gaps, attempt }: OutputRead, { runAgain }: Piece, { stream }: OutputQuery): string[] {
   const notices = gaps.map(({ from, to }) => gapText(stream, from, to));
   if (runAgain !== null)
     notices.push(`the command was run again: its output starts anew at offset 0 (attempt ${runAgain})`);
@@ -89,11 +89,11 @@ function pieceNotices({ gaps, attempt }: Reading, { runAgain }: Piece, { stream 
 }
 
 /** Says how to get the rest of the output; null if there is none. */
-function nextCall(record: JobRecord, piece: Piece, wish: OutputWish): string | null {
+function nextCall(record: JobRecord, piece: Piece, query: OutputQuery): string | null {
   const offset = piece.runAgain === null ? piece.nextOffset : 0;
-  const call = `job_output with job_id "${record.job}", stream "${wish.stream}", offset ${offset}`;
+  const call = `job_output with job_id "${record.job}", stream "${query.stream}", offset ${offset}`;
   if (record.state !== 'finished') {
-    return `It goes on; do not start it again. ${call}, until "end" and wait_s ${wish.usualS} for what follows and for its end.`;
+    return `It goes on; do not start it again. ${call}, until "end" and wait_s ${query.usualS} for what follows and for its end.`;
   }
   return piece.isEnd || record.attempts === 0 ? null : `There is more output: ${call}.`;
 }
@@ -104,7 +104,7 @@ const GATHER_MS = 1000;
 const RECHECK_MS = 1000;
 const CHARACTER_BYTES_MAX = 4;
 
-interface ReadWish {
+interface ReadQuery {
   readonly job: string;
   readonly stream: LogStream;
   readonly offset: number;
@@ -119,18 +119,18 @@ interface Gap {
   readonly to: number;
 }
 
-type Piece = ReturnType<Reading['piece']>;
+type Piece = ReturnType<OutputRead['piece']>;
 
 /** Reads output of a job. If there is none yet, waits up to `waitMs`. @throws MeshError as ApiClient.logs does */
-export async function readOutput(api: DaemonApi, wish: ReadWish): Promise<Reading> {
-  const deadlineMs = performance.now() + wish.waitMs;
+export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<OutputRead> {
+  const deadlineMs = performance.now() + query.waitMs;
   const leftMs = (): number => Math.max(0, deadlineMs - performance.now());
-  let reading = await readOnce(api, wish, null);
+  let reading = await readOnce(api, query, null);
   // The first read ended at a gap without any bytes. The second one starts after the gap.
-  if (reading.isAtGap) reading = await readOnce(api, { ...wish, offset: reading.offset }, null, reading.gaps);
-  while (!reading.saysAnything && !wish.signal.aborted && leftMs() > 0) {
-    reading = await readOnce(api, wish, leftMs());
-    if (reading.saysAnything || leftMs() === 0) break;
+  if (reading.isAtGap) reading = await readOnce(api, { ...query, offset: reading.offset }, null, reading.gaps);
+  while (!reading.hasUpdate && !query.signal.aborted && leftMs() > 0) {
+    reading = await readOnce(api, query, leftMs());
+    if (reading.hasUpdate || leftMs() === 0) break;
     // The job waits for a slot or for its node, so it has no output to follow yet.
     await api.call('wait', { job: reading.job, wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs())) });
   }
@@ -140,11 +140,11 @@ export async function readOutput(api: DaemonApi, wish: ReadWish): Promise<Readin
 /** Reads output once. @param followMs how long to wait for the first bytes; null: return what there is now */
 async function readOnce(
   api: DaemonApi,
-  wish: ReadWish,
+  query: ReadQuery,
   followMs: number | null,
   earlierGaps: readonly Gap[] = [],
-): Promise<Reading> {
-  const reading = new Reading(wish.offset, earlierGaps);
+): Promise<OutputRead> {
+  const reading = new OutputRead(query.offset, earlierGaps);
   const stop = new AbortController();
   const stopIn = (ms: number): void => void pause(ms, stop.signal).then(() => stop.abort());
   if (followMs !== null) stopIn(followMs);
@@ -153,22 +153,22 @@ async function readOnce(
       if (followMs !== null && reading.takenBytes === 0) stopIn(Math.min(GATHER_MS, followMs));
       reading.take(bytes);
       // Reads up to one character beyond the limit, to see where the last character that is shown ends.
-      if (reading.takenBytes >= wish.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
+      if (reading.takenBytes >= query.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
     },
     onGap: (from, to) => reading.noteGap(from, to),
     onAttempt: (attempt) => {
       reading.runAgain = attempt;
       stop.abort();
     },
-    signal: AbortSignal.any([stop.signal, wish.signal]),
+    signal: AbortSignal.any([stop.signal, query.signal]),
   };
-  const { job, stream, offset } = wish;
+  const { job, stream, offset } = query;
   reading.finish(await api.logs({ job, stream, offset, follow: followMs !== null }, io).finally(() => stop.abort()));
   return reading;
 }
 
 /** One unbroken piece of output, as a read has delivered it. What follows the next gap is left to the next read. */
-class Reading {
+class OutputRead {
   offset: number;
   takenBytes = 0;
   readonly gaps: Gap[];
@@ -190,7 +190,7 @@ class Reading {
     return this.takenBytes === 0 && this.gaps.length > 0 && !this.hasEnded && this.runAgain === null;
   }
 
-  get saysAnything(): boolean {
+  get hasUpdate(): boolean {
     return this.takenBytes > 0 || this.hasEnded || this.gaps.length > 0 || this.runAgain !== null;
   }
 

@@ -1,14 +1,14 @@
 // The MCP tools and resources for jobs that were submitted earlier, and for what they changed in a project.
 import { z } from 'zod';
-import { hasCode, KIB, MeshError, MIB, MS_PER_SECOND, ownCommand } from '../util/index.ts';
+import { hasCode, KIB, MeshError, MIB, MS_PER_SECOND, cliCommand } from '../util/index.ts';
 import type { DiffFile, DiffReport, JobRecord } from '../client/types.ts';
 import { endJob } from '../client/batch/halt.ts';
 import type { Daemon, DaemonApi, DaemonConnection } from './daemon-connection.ts';
-import { outputDocument, outputless, readOutput } from './job-output.ts';
+import { outputDocument, outputErrorResult, readOutput } from './job-output.ts';
 import { jobDiffSchema, jobListSchema, jobOutputSchema, jobSchema, jobUndoSchema } from './result-schemas.ts';
 import { asManyAsFit, brief, briefChanges, briefNotices, RESULT_CHARS_MAX } from './run-report.ts';
-import { fitText, jsonChars, type JsonDocument, shown } from './shown-text.ts';
-import { cwdArgument, seconds, toolOf, type ToolParts, waitOf } from './tool.ts';
+import { fitText, jsonChars, type JsonDocument, escaped } from './shown-text.ts';
+import { cwdArgument, seconds, defineTool, type ToolParts, waitOf } from './tool.ts';
 import type { WorkingDirectory } from './working-directory.ts';
 import { JOB_URI_PREFIX, jobFacts, jobNameOf, jobNotices, listedJob } from './job-facts.ts';
 
@@ -28,7 +28,7 @@ const jobUndoArguments = z.strictObject({
 
 const NO_JOB = { notices: [], state: null, return_code: null, success: null, reason: null, job_id: null };
 
-export const jobOutput = toolOf({
+export const jobOutput = defineTool({
   name: 'job_output',
   title: 'Output and state of a job',
   description: `Reads a job's output from offset on, and says how the job stands. Use it for a job that goes on, instead of starting it again, and for output that was cut. \`next\` says how to read on.`,
@@ -63,7 +63,7 @@ export const jobOutput = toolOf({
       } catch (error) {
         const ofBatch = hasCode(error, 'job_unknown') ? await batchDocument(api, wish.job) : null;
         if (ofBatch !== null) return { document: ofBatch };
-        return { document: await outputless(api, wish, error), isError: true };
+        return { document: await outputErrorResult(api, wish, error), isError: true };
       }
     });
   },
@@ -80,7 +80,7 @@ async function batchDocument(api: DaemonApi, name: string): Promise<JsonDocument
   return asManyAsFit(items, (some) => ({ ...facts, jobs: some.map(listedJob) }));
 }
 
-export const jobCancel = toolOf({
+export const jobCancel = defineTool({
   name: 'job_cancel',
   title: 'End a job',
   description: `Ends a job that runs or waits on any machine, with all its processes, and says how it ended. Its output stays readable.`,
@@ -105,7 +105,7 @@ function cancelNotices(record: JobRecord): string[] {
   return record.reason === 'cancelled' ? [] : ['it ended by itself before it could be cancelled'];
 }
 
-export const jobList = toolOf({
+export const jobList = defineTool({
   name: 'job_list',
   title: 'Jobs of the mesh',
   description: `Lists the jobs of all machines: those that wait or run, then those that ended, newest first. Use it to find a job_id.`,
@@ -161,7 +161,7 @@ export class JobResources {
     return jobs.slice(0, LISTED_MAX).map((record) => ({
       ...jobResource(record.job),
       name: brief(record.command.replaceAll(/\s+/g, ' '), NAME_CHARS_MAX),
-      description: [record.state, shown(record.executed_on ?? ''), listedJob(record)['submitted']]
+      description: [record.state, escaped(record.executed_on ?? ''), listedJob(record)['submitted']]
         .filter((part) => part !== '')
         .join(', '),
     }));
@@ -169,7 +169,7 @@ export class JobResources {
 
   async read(uri: string): Promise<JsonDocument> {
     if (!uri.startsWith(JOB_URI_PREFIX)) {
-      throw new MeshError('bad_argument', `${shown(uri)} is no address of a job: give ${JOB_URI_PREFIX}JOB_ID`);
+      throw new MeshError('bad_argument', `${escaped(uri)} is no address of a job: give ${JOB_URI_PREFIX}JOB_ID`);
     }
     const { api } = await this.#connection.daemon();
     return jobWithLastOutput(api, jobNameOf(uri));
@@ -190,14 +190,20 @@ async function jobWithLastOutput(api: DaemonApi, name: string): Promise<JsonDocu
   const wish = { job: record.job, stream: 'merged', offset, bytesMax: TAIL_BYTES_MAX, waitMs: 0 } as const;
   const reading = await readOutput(api, { ...wish, signal: new AbortController().signal });
   const piece = reading.piece(TAIL_BYTES_MAX, RESULT_CHARS_MAX - jsonChars(facts) - SLACK_CHARS);
-  return { ...facts, stream: 'merged', offset: piece.offset, next_offset: piece.nextOffset, output: shown(piece.text) };
+  return {
+    ...facts,
+    stream: 'merged',
+    offset: piece.offset,
+    next_offset: piece.nextOffset,
+    output: escaped(piece.text),
+  };
 }
 
 /** Small enough that one file always fits into a result beside the notices, so that every call makes progress. */
 const PATCH_CHARS_MAX = 20_000;
 const PATH_CHARS_MAX = 1000;
 
-export const jobDiff = toolOf({
+export const jobDiff = defineTool({
   name: 'job_diff',
   title: 'What a job changed in the project',
   description: `Shows what a job on another machine did to the project's sources and branches, as a diff for each file. A file that is "held" or a "conflict" waits for \`meshwork apply JOB PATH\`.`,
@@ -215,7 +221,7 @@ export const jobDiff = toolOf({
 });
 
 function diffDocument({ job, notices, git, files, more }: DiffReport, offset: number): JsonDocument {
-  const mark = `\n[... cut here: \`${ownCommand(`diff ${job}`)}\` in a shell prints all of it ...]\n`;
+  const mark = `\n[... cut here: \`${cliCommand(`diff ${job}`)}\` in a shell prints all of it ...]\n`;
   const shownFiles = files.map(({ path, state, patch }): DiffFile => ({
     path: brief(path, PATH_CHARS_MAX),
     state,
@@ -230,7 +236,7 @@ function diffDocument({ job, notices, git, files, more }: DiffReport, offset: nu
   });
 }
 
-export const jobUndo = toolOf({
+export const jobUndo = defineTool({
   name: 'job_undo',
   title: "Take back a job's changes",
   description: `Takes back what a job on another machine did to the project's sources and branches. Later edits stay. The last job may be another session's: look at job_diff first, and pass its job_id.`,

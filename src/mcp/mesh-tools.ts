@@ -1,15 +1,15 @@
 // The MCP tools that describe the mesh: `cluster_status` and `explain_route`.
 import type { ExplainReport, NodeReport, StatusReport } from '../client/types.ts';
-import { bashArguments, noArguments, requestedJob, shellLineOf, toolOf } from './tool.ts';
+import { bashArguments, noArguments, requestedJob, shellLineOf, defineTool } from './tool.ts';
 import { explainSchema, statusSchema } from './result-schemas.ts';
 import { asManyAsFit, briefNotices, ERROR_CHARS_MAX, RESULT_CHARS_MAX, briefError } from './run-report.ts';
-import { inToolWords, jsonChars, shown, shownDeep, type JsonDocument } from './shown-text.ts';
+import { withToolArgs, jsonChars, escaped, escapeDeep, type JsonDocument } from './shown-text.ts';
 
 /** With more nodes, their capabilities are left out: they would bury what a model looks for. */
 const NODES_WITH_CAPABILITIES_MAX = 10;
 const NEARBY_MAX = 50;
 
-export const clusterStatus = toolOf({
+export const clusterStatus = defineTool({
   name: 'cluster_status',
   title: 'Machines of the mesh and their load',
   description: `Lists the user's machines with their platform, load, free slots and tools. cluster_bash chooses without it.`,
@@ -23,7 +23,7 @@ export const clusterStatus = toolOf({
   },
 });
 
-export const explainRoute = toolOf({
+export const explainRoute = defineTool({
   name: 'explain_route',
   title: 'Where would this command run, and why',
   description: `Says where cluster_bash would run a command with these arguments, and why not on each other machine. Runs nothing.`,
@@ -59,9 +59,9 @@ export function statusDocument(report: StatusReport): JsonDocument {
   const document = (shownNodes: readonly Partial<NodeReport>[]): JsonDocument => ({
     ...rest,
     notices: briefNotices(notices),
-    nodes: shownNodes.map(shownDeep),
+    nodes: shownNodes.map(escapeDeep),
     ...leftOut('nodes_left_out', nodes.length - shownNodes.length),
-    nearby: nearby.slice(0, NEARBY_MAX).map(({ address }) => shownDeep({ address })),
+    nearby: nearby.slice(0, NEARBY_MAX).map(({ address }) => escapeDeep({ address })),
     ...leftOut('nearby_left_out', nearby.length - NEARBY_MAX),
   });
   const many = nodes.length > NODES_WITH_CAPABILITIES_MAX;
@@ -102,11 +102,11 @@ export function explainDocument(report: ExplainReport): JsonDocument {
     const rejectedShown = rejected.slice(0, length - candidatesShown.length);
     return {
       notices: briefNotices(notices),
-      ...(shownDeep(rest) as JsonDocument),
-      route: shown(inToolWords(rest.route)),
-      candidates: shownDeep(candidatesShown),
+      ...(escapeDeep(rest) as JsonDocument),
+      route: escaped(withToolArgs(rest.route)),
+      candidates: escapeDeep(candidatesShown),
       ...leftOut('candidates_left_out', candidates.length - candidatesShown.length),
-      rejected: shownDeep(rejectedShown),
+      rejected: escapeDeep(rejectedShown),
       ...leftOut('rejected_left_out', rejected.length - rejectedShown.length),
       ...briefError(error, ERROR_CHARS_MAX),
     };

@@ -1,7 +1,7 @@
 import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { HeadAndTail, KIB, messageOf, MIB } from '../util/index.ts';
-import { bytesOfText, shown, textCharsUpTo, decode } from './shown-text.ts';
+import { bytesOfText, escaped, textCharsUpTo, decode } from './shown-text.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { writeWhole } from '../platform/descriptors.ts';
 
@@ -57,7 +57,7 @@ export class OutputCapture {
   }
 
   /** The length of `text` within JSON. Above `enough` the answer is only a lower bound, which saves time. */
-  shownChars(enough: number): number {
+  escapedChars(enough: number): number {
     if (this.#measured?.bytes === this.totalBytes && this.#measured.enough >= enough) return this.#measured.chars;
     const { head, tail } = this.text();
     const chars = textCharsUpTo(head, enough) + (tail === null ? 0 : textCharsUpTo(tail, enough));
@@ -68,11 +68,11 @@ export class OutputCapture {
   /** The last line that is not empty, for progress messages. A line beyond LAST_LINE_BYTES_MAX lacks its beginning. */
   lastLine(): string {
     const lines = new TextDecoder().decode(withoutPartialStart(this.#last)).split(/[\r\n]+/);
-    return shown(lines.findLast((line) => line.trim() !== '')?.trim() ?? '');
+    return escaped(lines.findLast((line) => line.trim() !== '')?.trim() ?? '');
   }
 
   /** Makes sure that the output is in a file, up to its limit. @returns null if there is none: see `fileError` */
-  keepWhole(): Pick<OutputFile, 'path' | 'truncated' | 'bytesMax'> | null {
+  saveToFile(): Pick<OutputFile, 'path' | 'truncated' | 'bytesMax'> | null {
     this.#ensureFile();
     return this.#file;
   }

@@ -4,7 +4,7 @@ import { NO_CHANGES } from '../protocol/sync/changes.ts';
 import { changeCounts, type RunReport } from '../client/run-reports.ts';
 import type { Changes, LeftThere } from '../client/types.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from './output-capture.ts';
-import { fitText, inToolWords, jsonChars, shown, shownDeep, type JsonDocument } from './shown-text.ts';
+import { fitText, withToolArgs, jsonChars, escaped, escapeDeep, type JsonDocument } from './shown-text.ts';
 
 /** Size limit of one result as JSON: clients warn about longer ones or cut them (Claude Code: 25,000 tokens). */
 export const RESULT_CHARS_MAX = 45_000;
@@ -47,7 +47,7 @@ export const briefError = (error: RunReport['error'] | null, charsMax: number): 
   error ? { error: { code: error.code, message: brief(error.message, charsMax) } } : {};
 
 export function briefNotices(notices: readonly string[]): string[] {
-  const texts = notices.slice(0, NOTICES_MAX).map((notice) => brief(inToolWords(notice), NOTICE_CHARS_MAX));
+  const texts = notices.slice(0, NOTICES_MAX).map((notice) => brief(withToolArgs(notice), NOTICE_CHARS_MAX));
   return notices.length > texts.length ? [...texts, `${notices.length - texts.length} more notices`] : texts;
 }
 
@@ -56,13 +56,13 @@ export function boundedRun(run: RunReport): RunReport {
   const { error } = run;
   return {
     // The lists of changes may have megabytes, so they are cut before they are escaped.
-    ...shownDeep({ ...run, changes: NO_CHANGES }),
+    ...escapeDeep({ ...run, changes: NO_CHANGES }),
     notices: briefNotices([...run.notices, ...leftNotice(run.changes, run.executed_on)]),
     cwd: run.cwd === null ? null : brief(run.cwd, PATH_CHARS_MAX),
-    tools: shownDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))),
-    route: brief(inToolWords(run.route), LINE_CHARS_MAX),
+    tools: escapeDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))),
+    route: brief(withToolArgs(run.route), LINE_CHARS_MAX),
     changes: briefChanges(run.changes),
-    ...briefError(error && { ...error, message: inToolWords(error.message) }, ERROR_CHARS_MAX),
+    ...briefError(error && { ...error, message: withToolArgs(error.message) }, ERROR_CHARS_MAX),
   };
 }
 
@@ -84,7 +84,7 @@ export function runDocument(outcome: JobOutcome, waitS = 0): JsonDocument {
 /** Divides the remaining characters between both outputs. If one is cut, a notice says how to read the rest. */
 function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): JsonDocument {
   const need = (capture: OutputCapture): number =>
-    capture.text().tail === null ? capture.shownChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
+    capture.text().tail === null ? capture.escapedChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
   // A short stream is shown whole; two long ones share the space.
   const shareBeside = (other: OutputCapture): number => Math.max(Math.floor(charsLeft / 2), charsLeft - need(other));
   const shares = { stdout: shareBeside(outcome.stderr), stderr: shareBeside(outcome.stdout) };
@@ -94,7 +94,7 @@ function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): J
     const { head, tail } = outcome[stream].text();
     const fit = fitText(head, tail, CUT_MARK, shares[stream]);
     fitted[stream] = fit.text;
-    if (fit.cut) notices.push(shown(cutNotice(stream, outcome, fit.headChars)));
+    if (fit.cut) notices.push(escaped(cutNotice(stream, outcome, fit.headChars)));
   }
   return { ...bare, notices, ...fitted, truncated: bare.truncated || notices.length > bare.notices.length };
 }
@@ -118,7 +118,7 @@ function cutNotice(stream: 'stdout' | 'stderr', outcome: JobOutcome, headChars: 
       ? ''
       : `; job_output with job_id "${job_id}", stream "${stream}" and offset ${capture.offsetAt(headChars)} reads on`;
   if (state !== 'finished') return `${size}${call}`;
-  const whole = capture.keepWhole();
+  const whole = capture.saveToFile();
   if (capture.fileError !== null) return `${size}${call}; the whole could not be kept here: ${capture.fileError}`;
   if (whole === null) return `${size}${call}`;
   const what = whole.truncated ? `its first ${formatSize(whole.bytesMax)} are` : 'all of it is';

@@ -1,6 +1,6 @@
 // The MCP tools that run commands, one at a time or as a batch.
 import { assert, MeshError, messageOf, MIB } from '../util/index.ts';
-import { endJob, type Halt, keepHalt, parseHalt } from '../client/batch/halt.ts';
+import { endJob, type Halt, enforceHalt, parseHalt } from '../client/batch/halt.ts';
 import { batchDocument } from './batch-report.ts';
 import { batchSchema, runSchema } from './result-schemas.ts';
 import { type BatchEntry, meshworkFailed, runDocument } from './run-report.ts';
@@ -14,26 +14,26 @@ import {
   shellLineOf,
   type ToolCall,
   type ToolContext,
-  toolOf,
+  defineTool,
   type ToolResult,
   type WaitArguments,
   waitOf,
 } from './tool.ts';
 import { awayText, awayAfter } from '../jobs/rules/node-away-text.ts';
 import { refusalReport, type RunReport } from '../client/run-reports.ts';
-import type { Away, JobEvent, JobSpec, Target } from '../client/types.ts';
+import type { NodeAway, JobEvent, JobSpec, Target } from '../client/types.ts';
 import { Batch, type Progress } from '../client/batch/batch.ts';
 import type { JobOutput } from '../client/batch/batch-job.ts';
 import type { JobTemplate } from '../client/job-spec.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import { KEPT_BYTES_MAX, OutputCapture, type OutputFile } from './output-capture.ts';
-import { askSplitOffer, asOwnJob, lineOf, type OwnProgram, withSplitNotices } from '../client/split/own-run.ts';
+import { askSplitOffer, asWrapperJob, lineOf, type OwnProgram, withSplitNotices } from '../client/split/own-run.ts';
 import { suiteOf } from '../client/split/offer.ts';
-import { RunsWhole } from '../client/split/runner.ts';
+import { CannotSplit } from '../client/split/runner.ts';
 import type { Tests } from '../client/split/verdict.ts';
 import { splitReportOf } from './job-output.ts';
 
-export const clusterBash = toolOf({
+export const clusterBash = defineTool({
   name: 'cluster_bash',
   title: 'Run a command on the best machine',
   description: `Runs a shell command on the least-loaded capable machine of the user's own mesh, which may be this one. Use it for builds, tests and linters over about 5 seconds; use the plain shell for git, docker, servers, installs and quick commands. With split true, a long test suite runs on all machines at once. The project's files go along, and changes come back. Every call is a new shell with empty stdin, and what it leaves running is ended.
@@ -47,7 +47,7 @@ Read \`notices\` first. If state is not "finished", the command goes on: follow 
     runOne(call, command, { target: { kind: auto_route ? 'bash' : 'local' }, placement, one: { split } }),
 });
 
-export const offloadTo = toolOf({
+export const offloadTo = defineTool({
   name: 'offload_to',
   title: 'Run a command on a named machine',
   description: `As cluster_bash, but on the machine that node_id names, or it refuses with the reason. Use it where the user names a machine.`,
@@ -58,7 +58,7 @@ export const offloadTo = toolOf({
     runOne(call, command, { target: { kind: 'node', node: node_id }, placement, one: {} }),
 });
 
-function runOne(call: ToolCall, command: string, asked: Omit<CommandsAsked, 'commands' | 'halt'>): Promise<ToolResult> {
+function runOne(call: ToolCall, command: string, asked: Omit<RunRequest, 'commands' | 'halt'>): Promise<ToolResult> {
   // Checked first, so that a bad command is refused before any directory is looked at.
   shellLineOf(command);
   return runCommands(call, { ...asked, commands: [command], halt: null }, ({ entries: [entry], waitS }) => {
@@ -69,7 +69,7 @@ function runOne(call: ToolCall, command: string, asked: Omit<CommandsAsked, 'com
   });
 }
 
-export const parallelExecute = toolOf({
+export const parallelExecute = defineTool({
   name: 'parallel_execute',
   title: 'Run many commands across the machines',
   description: `As cluster_bash for up to 2,000 commands at once, spread over the machines. They must not depend on each other or write the same files. Results come in the order given. Those unfinished after wait_s go on: follow each by job_output, and do not start them again.`,
@@ -107,7 +107,7 @@ class CommandOutput implements JobOutput {
   job: string | null = null;
   #latest: OutputCapture;
   #doing = 'submitted';
-  #lost: { readonly away: Away; readonly sinceMs: number } | null = null;
+  #lost: { readonly away: NodeAway; readonly sinceMs: number } | null = null;
 
   constructor(keptBytesMax: number, openFile: (name: string) => OutputFile | null) {
     const captureOf = (stream: 'stdout' | 'stderr'): OutputCapture =>
@@ -144,7 +144,7 @@ class CommandOutput implements JobOutput {
   }
 }
 
-interface CommandsAsked {
+interface RunRequest {
   /** The commands, unchecked. One that is no valid shell line makes only its own entry fail. */
   readonly commands: readonly unknown[];
   readonly target: Target;
@@ -154,7 +154,7 @@ interface CommandsAsked {
   readonly one?: { readonly split?: boolean | undefined };
 }
 
-interface CommandsRan {
+interface RunResults {
   readonly entries: readonly BatchEntry[];
   readonly notices: readonly string[];
   readonly wallMs: number;
@@ -164,8 +164,8 @@ interface CommandsRan {
 /** Runs the commands of one call until they have ended or its wait is over. @returns what `report` makes of them */
 async function runCommands(
   call: ToolCall,
-  asked: CommandsAsked,
-  report: (ran: CommandsRan) => ToolResult,
+  asked: RunRequest,
+  report: (ran: RunResults) => ToolResult,
 ): Promise<ToolResult> {
   const startedMs = performance.now();
   const { api, settings, ownName } = await call.connection.daemon();
@@ -190,7 +190,7 @@ async function runCommands(
   // The client cancelled the call, so nobody will learn these ids or want the jobs.
   if (call.signal.aborted && !isOutOfTime(call.signal)) await Promise.all(jobs.map((job) => endJob(api, job)));
   else if (asked.halt !== null && jobs.length > 0) {
-    keepHalt(api, asked.halt, jobs, batch.progress).catch((error: unknown) =>
+    enforceHalt(api, asked.halt, jobs, batch.progress).catch((error: unknown) =>
       call.warn(`the halt of a batch is given up: ${messageOf(error)}`),
     );
     notices.push('halt still counts for the commands that go on, for as long as this client stays');
@@ -213,7 +213,7 @@ function withPlaceOfFailure(run: RunReport, ownName: string): RunReport {
   return { ...run, notices: [notice, ...run.notices] };
 }
 
-interface BatchPlan extends Pick<CommandsAsked, 'commands' | 'halt'> {
+interface BatchPlan extends Pick<RunRequest, 'commands' | 'halt'> {
   readonly template: JobTemplate;
   /** When the call began, by `performance.now()`, and how long it waits from then on. */
   readonly startedMs: number;
@@ -232,15 +232,15 @@ async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: T
   let begun = 0;
   let streamFiles = 0;
   let timer: NodeJS.Timeout | undefined;
-  let isLeft = false;
+  let isDetached = false;
   let whyNotStarted = new MeshError('daemon_not_running', 'the daemon went away before this command; it was not run');
   const leaveInBackground = (): void => {
-    if (isLeft) return;
-    isLeft = true;
+    if (isDetached) return;
+    isDetached = true;
     batch.detach();
   };
   /** Sets when the commands are left in the background: in time to submit the rest, so that each gets an id. */
-  const planToLeave = (): void => {
+  const scheduleDetach = (): void => {
     clearTimeout(timer);
     const notBegun = Math.max(0, commands.length - begun - SUBMITTED_MAX);
     const leftMs = startedMs + waitMs - Math.min(waitMs / 2, notBegun * SUBMIT_EACH_MS) - performance.now();
@@ -255,8 +255,8 @@ async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: T
     commandOf: commands.length > 1 ? ([, command]) => (typeof command === 'string' ? command : '') : undefined,
     specOf: ([, command]) => {
       begun += 1;
-      if (!isLeft) planToLeave();
-      const spec = { ...template, command: shellLineOf(command), durable: isLeft };
+      if (!isDetached) scheduleDetach();
+      const spec = { ...template, command: shellLineOf(command), durable: isDetached };
       // The ports of a batch's jobs are not opened here, since another of its jobs may run here and need the same port.
       return commands.length > 1 ? { ...spec, ports: 'back' } : spec;
     },
@@ -323,10 +323,10 @@ async function planJob(api: DaemonApi, program: OwnProgram, spec: JobSpec, split
   try {
     await suiteOf(spec);
   } catch (error) {
-    if (!(error instanceof RunsWhole)) throw error;
+    if (!(error instanceof CannotSplit)) throw error;
     return whole(`the suite runs whole: ${error.message}`);
   }
-  const own = asOwnJob(spec, program);
+  const own = asWrapperJob(spec, program);
   const finish: Planned['finish'] = async (run) => {
     const report = run.reason === 'exited' ? await splitReportOf(program, own.batch) : null;
     if (report === null) return run;

@@ -17,9 +17,9 @@ import {
   type Tool as ListedTool,
 } from '@modelcontextprotocol/sdk/types.js';
 import { errorCodeOf, formatDuration, messageOf, MIB, VERSION } from '../util/index.ts';
-import { within } from '../platform/pause.ts';
+import { waitUpTo } from '../platform/pause.ts';
 import { jobResource, type JobResources } from './job-tools.ts';
-import { clip, resultText, shown } from './shown-text.ts';
+import { clip, resultText, escaped } from './shown-text.ts';
 import type { Tool, ToolContext, ToolResult } from './tool.ts';
 
 /** Size limit of one message: thousands of commands fit, endless lines don't. */
@@ -62,7 +62,7 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
   const ending = new AbortController();
   const calls = new Set<Promise<CallToolResult>>();
   let protocol = '';
-  server.setRequestHandler(ListToolsRequestSchema, () => ({ tools: tools.map(listed) }));
+  server.setRequestHandler(ListToolsRequestSchema, () => ({ tools: tools.map(toListedTool) }));
   server.setRequestHandler(CallToolRequestSchema, (request, extra) => {
     const { name, arguments: args } = request.params;
     if (name === options.hook.name) return { content: [{ type: 'text', text: options.hook.answer(args) }] };
@@ -104,7 +104,7 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
     /** Aborts every call, waits for them for at most `waitMsMax`, and closes the transport. */
     end: async (waitMsMax: number): Promise<void> => {
       ending.abort();
-      await within(Promise.allSettled(calls), waitMsMax);
+      await waitUpTo(Promise.allSettled(calls), waitMsMax);
       // The results of these calls are written in the next turn of the event loop.
       await delay(0);
       await server.close();
@@ -142,7 +142,7 @@ function serveResources(server: Server, resources: JobResources): void {
       return await ask();
     } catch (error) {
       const code = errorCodeOf(error);
-      const text = clip(shown(`${code}: ${messageOf(error)}`), RESOURCE_ERROR_CHARS_MAX);
+      const text = clip(escaped(`${code}: ${messageOf(error)}`), RESOURCE_ERROR_CHARS_MAX);
       throw new McpError(code.startsWith('job_') ? RESOURCE_NOT_FOUND : ErrorCode.InternalError, text);
     }
   };
@@ -159,7 +159,7 @@ function serveResources(server: Server, resources: JobResources): void {
   );
 }
 
-function listed(tool: Tool): ListedTool {
+function toListedTool(tool: Tool): ListedTool {
   const { name, title, description, inputSchema, outputSchema, readOnly } = tool;
   return {
     name,
@@ -190,7 +190,7 @@ async function callTool(tool: Tool, args: unknown, options: CallOptions): Promis
     const elapsedMs = performance.now() - startedMs;
     notifiedMs = performance.now();
     const text = `${formatDuration(elapsedMs)}, ${describe()}`.replaceAll(/\s+/g, ' ');
-    const message = clip(shown(text), PROGRESS_CHARS_MAX);
+    const message = clip(escaped(text), PROGRESS_CHARS_MAX);
     // MCP requires that the value grows with every message, as elapsed time does.
     notify?.(message, Math.round(elapsedMs)).catch((error: unknown) => options.warn(messageOf(error)));
   };
@@ -199,14 +199,14 @@ async function callTool(tool: Tool, args: unknown, options: CallOptions): Promis
   const result = await tool.run(args, { signal, progress, client }).finally(() => clearInterval(timer));
   const sinceProgressMs = performance.now() - notifiedMs;
   if (sinceProgressMs < AFTER_PROGRESS_MS) await delay(AFTER_PROGRESS_MS - sinceProgressMs);
-  return answered(result, options.readsStructure);
+  return toCallResult(result, options.readsStructure);
 }
 
 /**
  * Builds the MCP result. Its text is shortened if the client reads structured content, which has the whole document.
  * The link to the job comes last, for clients that read only the first part of the content.
  */
-function answered({ document, summary, isError, job }: ToolResult, readsStructure: boolean): CallToolResult {
+function toCallResult({ document, summary, isError, job }: ToolResult, readsStructure: boolean): CallToolResult {
   const text = readsStructure ? resultText(summary ?? document) : JSON.stringify(document);
   const links =
     job === undefined || !readsStructure

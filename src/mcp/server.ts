@@ -10,7 +10,7 @@ import { Console } from 'node:console';
 import { join } from 'node:path';
 import { MeshError, messageOf } from '../util/index.ts';
 import { shownFolder } from '../platform/current-folder.ts';
-import { ensureDaemon, nodeElsewhere } from '../client/daemon-control.ts';
+import { ensureDaemon, otherNodeHome } from '../client/daemon-control.ts';
 import { SeenEnds } from '../client/seen-ends.ts';
 import { sessionOf } from '../client/job-spec.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
@@ -19,7 +19,7 @@ import type { OwnProgram } from '../client/split/own-run.ts';
 import { DaemonConnection, type DaemonApi } from './daemon-connection.ts';
 import { jobCancel, jobDiff, jobList, jobOutput, JobResources, jobUndo } from './job-tools.ts';
 import { clusterStatus, explainRoute } from './mesh-tools.ts';
-import { notingEnds, type ToolParts } from './tool.ts';
+import { markingSeenEnds, type ToolParts } from './tool.ts';
 import { OutputFiles } from './output-capture.ts';
 import { clusterBash, offloadTo, parallelExecute } from './run-tools.ts';
 import { serveTools } from './sdk-server.ts';
@@ -56,13 +56,13 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
   const parts: ToolParts = { connection, directory, files, program, env: process.env, warn };
   const seen = process.env['CLAUDE_CODE_SESSION_ID'] ? new SeenEnds(program.home, sessionOf(process.env, '')) : null;
   seen?.sweep();
-  const tools = TOOLS.map((tool) => (seen === null ? tool(parts) : notingEnds(tool(parts), seen)));
+  const tools = TOOLS.map((tool) => (seen === null ? tool(parts) : markingSeenEnds(tool(parts), seen)));
   const onUnknown = noteUnknown('Claude Code', program.home.agentsLog);
   const served = await serveTools(tools, {
     resources: new JobResources(parts),
     hook: { name: 'claude_hook', answer: (args) => answerClaude(args, process.env, process.ppid, onUnknown) },
     // Without CLAUDE_PROJECT_DIR the client is asked for its roots: editors start servers in the home directory.
-    onRoots: projectDir === null ? (uris) => directory.follow(uris) : null,
+    onRoots: projectDir === null ? (uris) => directory.setClientRoots(uris) : null,
     warn,
   });
   // Starts the daemon in the background, so that it runs when the first call comes.
@@ -80,7 +80,7 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
  * must not start a second node. @throws MeshError `already_running` if the user's node runs in another home
  */
 async function connectOrStart({ home, cliPath }: OwnProgram): Promise<DaemonApi> {
-  const other = nodeElsewhere(home);
+  const other = otherNodeHome(home);
   if (other === null) return (await ensureDaemon(home, 'mcp', { cliPath, flags: [] })).api;
   throw new MeshError(
     'already_running',

@@ -8,7 +8,7 @@ const KEPT_CONTROLS = '\n\t';
 const HEAD_SHARE = 0.4;
 
 /** Makes a text safe for a model: escapes control characters, escape sequences and bidirectional controls. */
-export const shown = (text: string): string => escapeControls(text, KEPT_CONTROLS);
+export const escaped = (text: string): string => escapeControls(text, KEPT_CONTROLS);
 
 const TOOL_WORDS: Readonly<Record<string, string>> = {
   '--os any': 'requires_os="any"',
@@ -16,24 +16,24 @@ const TOOL_WORDS: Readonly<Record<string, string>> = {
 };
 
 /** Replaces CLI options in the daemon's advice by the matching tool arguments. Commands in backticks stay unchanged. */
-export const inToolWords = (text: string): string =>
+export const withToolArgs = (text: string): string =>
   text.replaceAll(/`[^`]*`|--os any\b|--out(?![\w-])/g, (found) => TOOL_WORDS[found] ?? found);
 
 export const jsonChars = (value: unknown): number => (JSON.stringify(value) ?? '').length;
 
 /** Length of an escaped text within JSON, without the quotes. */
-export const textChars = (text: string): number => jsonChars(shown(text)) - 2;
+export const textChars = (text: string): number => jsonChars(escaped(text)) - 2;
 
 /** Like `textChars`, a text's length within JSON; but above `enough` only a lower bound, which saves time. */
 export const textCharsUpTo = (text: string, enough: number): number =>
   text.length > enough ? text.length : textChars(text);
 
-/** Escapes control characters in every string of a document, keys too, as `shown` does. */
-export function shownDeep<T>(value: T): T {
-  if (typeof value === 'string') return shown(value) as T;
-  if (Array.isArray(value)) return value.map(shownDeep) as T;
+/** Escapes control characters in every string of a document, keys too, as `escaped` does. */
+export function escapeDeep<T>(value: T): T {
+  if (typeof value === 'string') return escaped(value) as T;
+  if (Array.isArray(value)) return value.map(escapeDeep) as T;
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [shown(key), shownDeep(item)])) as T;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [escaped(key), escapeDeep(item)])) as T;
 }
 
 export function clip(text: string, charsMax: number): string {
@@ -49,7 +49,7 @@ export function clip(text: string, charsMax: number): string {
  */
 export function fitText(head: string, tail: string | null, mark: string, charsMax: number) {
   if (tail === null && textCharsUpTo(head, charsMax) <= charsMax)
-    return { text: shown(head), cut: false, headChars: head.length };
+    return { text: escaped(head), cut: false, headChars: head.length };
   const charsLeft = charsMax - textChars(mark);
   if (charsLeft <= 0) return { text: '', cut: true, headChars: 0 };
   // Within JSON no character is shorter than in the text, so only this many characters can fit.
@@ -59,7 +59,7 @@ export function fitText(head: string, tail: string | null, mark: string, charsMa
   const headKept = takeFrom(first, Math.max(Math.floor(charsLeft * HEAD_SHARE), charsLeft - tailNeed));
   const tailKept = takeFrom(last.toReversed(), charsLeft - textChars(headKept.join(''))).toReversed();
   const kept = headKept.join('');
-  return { text: shown(`${kept}${mark}${tailKept.join('')}`), cut: true, headChars: kept.length };
+  return { text: escaped(`${kept}${mark}${tailKept.join('')}`), cut: true, headChars: kept.length };
 }
 
 /** The longest beginning of a text whose length within JSON is at most `charsMax`. It ends between characters. */
@@ -113,13 +113,13 @@ export function textSlice(bytes: Uint8Array, bytesMax: number, isEnd: boolean): 
 
 const NODE_ID_CHARS = 10;
 const LONG_JOB_ID = /(?<=job_id ")[0-9A-Z]{26}(?=")/g;
-const NOTED_MS_MIN = 1000;
+const SHOWN_MS_MIN = 1000;
 
 const always = (): boolean => true;
-const isShort = (value: unknown): boolean => Number(value) < NOTED_MS_MIN;
+const isShort = (value: unknown): boolean => Number(value) < SHOWN_MS_MIN;
 
 /** Fields that `resultText` leaves out, and when: other fields say it better, or the value is the expected one. */
-const SILENT: Readonly<Record<string, (value: unknown) => boolean>> = {
+const OMITTED_FIELDS: Readonly<Record<string, (value: unknown) => boolean>> = {
   mesh_id: always,
   daemon_pid: always,
   addresses: always,
@@ -141,7 +141,7 @@ export const resultText = (document: JsonDocument): string => JSON.stringify(con
 
 function condensed(document: JsonDocument): JsonDocument {
   const entries = Object.entries(document)
-    .filter(([key, value]) => SILENT[key]?.(value) !== true)
+    .filter(([key, value]) => OMITTED_FIELDS[key]?.(value) !== true)
     .map(([key, value]) => [key, condensedValue(key, value)] as const);
   return Object.fromEntries(entries.filter(([, value]) => !isEmpty(value)));
 }

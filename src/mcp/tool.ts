@@ -20,7 +20,7 @@ import type { WorkingDirectory } from './working-directory.ts';
 import type { JsonDocument } from './shown-text.ts';
 import { boundedRun } from './run-report.ts';
 import type { Command, Target } from '../client/types.ts';
-import { environmentOf, type JobTemplate, jobTemplateOf, locksAsked, sessionOf } from '../client/job-spec.ts';
+import { environmentOf, type JobTemplate, jobTemplateOf, checkedLocks, sessionOf } from '../client/job-spec.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../protocol/limits.ts';
 import { CAPABILITIES_MAX, PATH_CHARS_MAX } from '../protocol/job-spec.ts';
 
@@ -86,7 +86,7 @@ interface ToolOptions<S extends z.ZodType> extends Omit<Tool, 'inputSchema' | 'r
 }
 
 /** Declares a tool that checks its arguments. Its refusals and errors are results that say what to do. */
-export function toolOf<S extends z.ZodType>({ arguments: schema, answer, none, ...facts }: ToolOptions<S>) {
+export function defineTool<S extends z.ZodType>({ arguments: schema, answer, none, ...facts }: ToolOptions<S>) {
   return (parts: ToolParts): Tool => ({
     ...facts,
     inputSchema: jsonSchemaOf(schema, 'input'),
@@ -104,7 +104,7 @@ export function toolOf<S extends z.ZodType>({ arguments: schema, answer, none, .
 }
 
 /** Wraps a tool to record which finished jobs the model has seen, so that no agent hook reports their end again. */
-export function notingEnds(tool: Tool, seen: SeenEnds): Tool {
+export function markingSeenEnds(tool: Tool, seen: SeenEnds): Tool {
   const noted = (result: ToolResult): ToolResult => {
     const jobs = result.document['jobs'] ?? result.document['results'];
     for (const job of Array.isArray(jobs) ? jobs.filter(isTable) : [result.document])
@@ -257,7 +257,7 @@ export async function requestedJob(
   return jobTemplateOf({
     cwd: await from.directory.resolve(args.cwd, from.settings.roots),
     ...variables,
-    ...locksAsked(args.lock === undefined ? [] : [args.lock], 'lock'),
+    ...checkedLocks(args.lock === undefined ? [] : [args.lock], 'lock'),
     submitter: sessionOf(from.env, `mcp:${process.pid}`),
     target,
     requires: {

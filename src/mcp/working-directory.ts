@@ -16,18 +16,18 @@ const CLIENT_ROOTS_MAX = 64;
  * setting `[mcp] roots`. This protects against the wrong checkout, and is no security boundary.
  */
 export class WorkingDirectory {
-  readonly #own: string;
+  readonly #serverDir: string;
   readonly #userHome: string;
   #clientRoots: Promise<readonly string[]> = Promise.resolve([]);
 
   /** @param own CLAUDE_PROJECT_DIR, else the directory that the server was started in; absolute */
   constructor(own: string, userHome: string = homedir()) {
-    this.#own = resolve(own);
+    this.#serverDir = resolve(own);
     this.#userHome = userHome;
   }
 
   /** Also allows commands in the MCP client's roots (its workspace folders). @param uris must never reject */
-  follow(uris: Promise<readonly string[]>): void {
+  setClientRoots(uris: Promise<readonly string[]>): void {
     this.#clientRoots = uris.then(async (all) => {
       const paths = all.slice(0, CLIENT_ROOTS_MAX).flatMap(pathOf);
       const real = await Promise.all(paths.map(folderAt));
@@ -39,13 +39,13 @@ export class WorkingDirectory {
   async resolve(cwd: string | undefined, roots: readonly string[]): Promise<string> {
     const clientRoots = await this.#clientRoots;
     // With several roots it is unclear which one is the project, so the server's own directory is used.
-    const project = (clientRoots.length === 1 ? clientRoots[0] : undefined) ?? this.#own;
+    const project = (clientRoots.length === 1 ? clientRoots[0] : undefined) ?? this.#serverDir;
     if (cwd === undefined) return defaultFolder(project);
     if (!isAbsolute(cwd)) throw refusal('bad_argument', `cwd "${cwd}" is not absolute: give a path such as ${project}`);
     const path = resolve(cwd);
     const real = await folderAt(path);
     if (real === null) throw refusal('cwd_missing', `cwd ${path} is not a directory of this machine`);
-    const own = await folderAt(this.#own);
+    const own = await folderAt(this.#serverDir);
     if (real === own) return path;
     const named = await realFolders([...clientRoots, ...roots]);
     const projects = await Promise.all([own, ...(await realFolders(clientRoots))].map((base) => this.#project(base)));

@@ -16,5 +16,5 @@ export { isOwnHost } from './known-addresses.ts';
 export { type Peer, targetOf } from './link-table.ts';
 export { Mesh, type MeshOptions } from './mesh.ts';
 export { requireAdmin } from './require-admin.ts';
-export { sameNames } from './same-names.ts';
+export { sameNameNotices } from './same-names.ts';
 export type { ThisNode } from './this-node.ts';

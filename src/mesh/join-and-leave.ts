@@ -1,7 +1,7 @@
 import { renewIdentity, type LoadedIdentity } from './identity/identity.ts';
 import { loadRoster, saveRoster } from './stored-state.ts';
 import { createGenesis, signGrant, signRevoke } from './identity/signatures.ts';
-import { MeshError, namesOf, type NodeId, ownCommand } from '../util/index.ts';
+import { MeshError, namesOf, type NodeId, cliCommand } from '../util/index.ts';
 import { pollFor } from '../platform/pause.ts';
 import type { Address } from './transport/link-interface.ts';
 import type {
@@ -14,11 +14,11 @@ import type {
 } from '../protocol/control-socket.ts';
 import type { Facts } from '../protocol/facts.ts';
 import { lookupNode } from './rules/node-lookup.ts';
-import { adminsOf, evaluate, type TrustedNode } from './rules/trust/trust-set.ts';
+import { adminsOf, evaluateTrust, type TrustedNode } from './rules/trust/trust-set.ts';
 import type { Revoke, Role } from '../protocol/trust.ts';
 import { requireAdmin, secondAdminAdvice } from './require-admin.ts';
-import { type Mesh, type MeshOptions, termText } from './mesh.ts';
-import { sameNames } from './same-names.ts';
+import { type Mesh, type MeshOptions, expiryText } from './mesh.ts';
+import { sameNameNotices } from './same-names.ts';
 import { Inviter, joinMesh, readToken } from './pairing.ts';
 import { formatHostPort, parsePeerAddress, type Config } from '../settings/config-schema.ts';
 import { requireDiskSpace } from '../settings/home-paths.ts';
@@ -37,9 +37,9 @@ export type MeshSeed = Pick<MeshOptions, 'identity' | 'meshId' | 'statements' | 
   readonly port: number | null;
 };
 
-type Entered = Pick<MeshSeed, 'meshId' | 'statements' | 'submitOnly'>;
+type MeshToEnter = Pick<MeshSeed, 'meshId' | 'statements' | 'submitOnly'>;
 
-export interface MeshControlOptions extends ThisNode {
+export interface JoinAndLeaveOptions extends ThisNode {
   readonly identity: LoadedIdentity;
   readonly startMesh: (seed: MeshSeed) => Promise<Mesh>;
   /** Reports, or with `purge` removes, the data that this node and the others store for each other. */
@@ -48,14 +48,14 @@ export interface MeshControlOptions extends ThisNode {
 
 /** Knows which mesh this node is in. Invites nodes, and joins and leaves meshes, one join or leave at a time. */
 export class JoinAndLeave {
-  readonly #options: MeshControlOptions;
+  readonly #options: JoinAndLeaveOptions;
   #identity: LoadedIdentity;
   #inviter: Inviter;
   #mesh: Mesh | null = null;
   #facts: Facts | null = null;
   #busy = false;
 
-  constructor(options: MeshControlOptions) {
+  constructor(options: JoinAndLeaveOptions) {
     this.#options = options;
     this.#identity = options.identity;
     this.#inviter = this.#newInviter();
@@ -112,17 +112,17 @@ export class JoinAndLeave {
   join(params: ApiParams<'join'>, jobsOpen: number): Promise<JoinReport> {
     return this.#oneAtATime(async () => {
       const token = readToken(params.token);
-      const passing = (params.passing_peers ?? []).map(readPeerOption);
-      const given = [...passing, ...params.peers.map(readPeerOption)];
+      const temporary = (params.passing_peers ?? []).map(readPeerOption);
+      const given = [...temporary, ...params.peers.map(readPeerOption)];
       const old = this.mesh;
       const isMember = old.trust.members.has(this.id);
       if (token.mesh === old.id && isMember) {
-        if (old.revokedSays !== null) {
-          const text = `this node was revoked in that mesh, says ${old.revokedSays}; nothing was changed`;
-          const remedy = `Run \`${ownCommand('leave')}\` first, which gives it a new key, and join with the same token`;
+        if (old.revocationReporter !== null) {
+          const text = `this node was revoked in that mesh, says ${old.revocationReporter}; nothing was changed`;
+          const remedy = `Run \`${cliCommand('leave')}\` first, which gives it a new key, and join with the same token`;
           throw new MeshError('already_in_mesh', `${text}. ${remedy}`);
         }
-        const remedy = `To join with other rights, run \`${ownCommand('leave')}\` first`;
+        const remedy = `To join with other rights, run \`${cliCommand('leave')}\` first`;
         if (params.submit_only && !old.submitOnly) {
           const text = `this node is in that mesh already, and others may run commands here; nothing was changed. ${remedy}`;
           throw new MeshError('already_in_mesh', text);
@@ -132,7 +132,7 @@ export class JoinAndLeave {
       }
       // A node whose membership has ended may join its mesh again with the same key.
       if (old.trust.members.size > 1 && token.mesh !== old.id) {
-        const text = `this node is in a mesh with ${old.trust.members.size - 1} others already; nothing was changed. Run \`${ownCommand('leave')}\` first`;
+        const text = `this node is in a mesh with ${old.trust.members.size - 1} others already; nothing was changed. Run \`${cliCommand('leave')}\` first`;
         throw new MeshError('already_in_mesh', text);
       }
       if (jobsOpen > 0)
@@ -152,7 +152,7 @@ export class JoinAndLeave {
       for (const peer of joined.peers) this.mesh.links.wantStatic(peer);
       this.#options.audit.append({ event: 'trust', by: token.inviter, outcome: `joined mesh ${token.mesh}` });
       await this.#waitForLink(token.inviter);
-      if (passing.length > 0) this.mesh.links.forget(token.inviter, passing);
+      if (temporary.length > 0) this.mesh.links.forget(token.inviter, temporary);
       return this.#joinReport(token.inviter, null, name);
     });
   }
@@ -167,12 +167,12 @@ export class JoinAndLeave {
       const old = this.mesh;
       const orphans = leftWithoutAdmin(old, this.id);
       if (orphans.length > 0 && !force) {
-        const text = `this node is the only admin of ${namesOf(orphans)}: without it nobody can invite or revoke there; nothing was changed. ${secondAdminAdvice(orphans)}. \`${ownCommand(purge ? 'leave --purge --force' : 'leave --force')}\` leaves them without one`;
+        const text = `this node is the only admin of ${namesOf(orphans)}: without it nobody can invite or revoke there; nothing was changed. ${secondAdminAdvice(orphans)}. \`${cliCommand(purge ? 'leave --purge --force' : 'leave --force')}\` leaves them without one`;
         throw refused(text);
       }
       if (!purge) requireDiskSpace(this.#options.home);
       // Waits a moment for a link, because without one no other member learns that this node leaves.
-      await holdsWithin(() => old.trust.members.size <= 1 || old.links.peers.length > 0, FIRST_LINK_MS_MAX);
+      await waitUntil(() => old.trust.members.size <= 1 || old.links.peers.length > 0, FIRST_LINK_MS_MAX);
       const notices = this.#leaveNotices(old);
       const already = old.trust.members.size === 1 ? ({ already: true } as const) : {};
       const { port } = old;
@@ -201,7 +201,7 @@ export class JoinAndLeave {
     const { mesh } = this;
     const { id: node, name } = nodeNamed(typed, nodes);
     if (node === this.id)
-      throw refused(`that is this node: \`${ownCommand('leave')}\` takes it out of its mesh; nothing was changed`);
+      throw refused(`that is this node: \`${cliCommand('leave')}\` takes it out of its mesh; nothing was changed`);
     requireAdmin(mesh, this.id, 'revoke');
     const revoke = this.#revocationOf(node);
     const { kept = [] } = revoke.statement;
@@ -261,18 +261,18 @@ export class JoinAndLeave {
   }
 
   /** Makes a mesh of this node alone, and stores it so that its id stays. */
-  #meshOfOne(): Entered {
+  #meshOfOne(): MeshToEnter {
     const { meshId, genesis } = createGenesis(this.#identity.identity, this.#options.name, Date.now());
     saveRoster(this.#options.home.trust, meshId, [genesis.statement], false);
     return { meshId, statements: [genesis], submitOnly: false };
   }
 
   /** Whether the node joined with `--submit-only`, which the first release kept only as a grant without `run`. */
-  #grantsOnlySubmit({ meshId, statements }: Pick<Entered, 'meshId' | 'statements'>): boolean {
-    return evaluate(statements, meshId, Date.now()).members.get(this.id)?.roles.includes('run') === false;
+  #grantsOnlySubmit({ meshId, statements }: Pick<MeshToEnter, 'meshId' | 'statements'>): boolean {
+    return evaluateTrust(statements, meshId, Date.now()).members.get(this.id)?.roles.includes('run') === false;
   }
 
-  async #enterMesh(entered: Entered, lastPort: number | null): Promise<void> {
+  async #enterMesh(entered: MeshToEnter, lastPort: number | null): Promise<void> {
     const inviter = this.#inviter;
     const onPair: MeshSeed['onPair'] = async (request, context) => inviter.answer(request, context);
     this.#mesh = await this.#options.startMesh({ identity: this.#identity, ...entered, port: lastPort, onPair });
@@ -281,11 +281,11 @@ export class JoinAndLeave {
 
   /** @throws MeshError `timeout`; the node is in the mesh nevertheless */
   async #waitForLink(inviter: NodeId): Promise<void> {
-    if (!(await holdsWithin(() => this.mesh.links.get(inviter) !== null, LINK_MS_MAX))) {
-      const text = `the grant is stored, but the inviter could not be linked yet: the daemon keeps trying (see \`${ownCommand('status')}\`)`;
+    if (!(await waitUntil(() => this.mesh.links.get(inviter) !== null, LINK_MS_MAX))) {
+      const text = `the grant is stored, but the inviter could not be linked yet: the daemon keeps trying (see \`${cliCommand('status')}\`)`;
       throw new MeshError('timeout', text);
     }
-    await holdsWithin(() => this.mesh.member(inviter) !== null, NAMES_MS_MAX);
+    await waitUntil(() => this.mesh.member(inviter) !== null, NAMES_MS_MAX);
   }
 
   #joinReport(inviter: NodeId, alreadyNotice: string | null, ownName = this.#options.name): JoinReport {
@@ -299,8 +299,8 @@ export class JoinAndLeave {
     const sameName = [...members.keys()].filter((node) => node === this.id || mesh.nameOf(node) === ownName);
     const accepted = roles.filter((role) => role !== 'run' || !mesh.submitOnly);
     const who = joinNotice({ roles: accepted, others, exec: config.exec, slots: config.slots, account: login.user });
-    const namesakes = sameNames(sameName.map((id) => ({ id, name: ownName })));
-    const notices = [alreadyNotice ?? who, ...(endsMs === null ? [] : [termText(endsMs)]), ...namesakes];
+    const namesakes = sameNameNotices(sameName.map((id) => ({ id, name: ownName })));
+    const notices = [alreadyNotice ?? who, ...(endsMs === null ? [] : [expiryText(endsMs)]), ...namesakes];
     return { mesh_id: mesh.id, inviter: mesh.nameOf(inviter), inviter_id: inviter, roles, notices };
   }
 
@@ -324,7 +324,7 @@ function nodeNamed(typed: string, nodes: Nodes): Nodes[number] {
 }
 
 /** @returns false if the condition is still not met after `msMax` */
-const holdsWithin = async (holds: () => boolean, msMax: number): Promise<boolean> =>
+const waitUntil = async (holds: () => boolean, msMax: number): Promise<boolean> =>
   (await pollFor(() => holds() || null, LINK_POLL_MS, msMax)) !== null;
 
 /** Names of the members that would have no admin without this node: all others if it is the only one, else none. */

@@ -20,7 +20,7 @@ interface Known {
   readonly linkedFrom: string | null;
 }
 
-const NOTHING: Known = { candidates: [], lastHost: null, lastGood: null, linkedFrom: null };
+const NONE_KNOWN: Known = { candidates: [], lastHost: null, lastGood: null, linkedFrom: null };
 
 /** The known addresses of each node, in the order in which to try them (docs/protocol.md). */
 export class KnownAddresses {
@@ -34,9 +34,9 @@ export class KnownAddresses {
 
   /** Adds addresses that the node may have. @returns all known ones, in the order to try them */
   learn(id: NodeId, hints: readonly Address[]): Address[] {
-    const known = this.#known.get(id) ?? NOTHING;
-    const isNews = hints.some((hint) => !known.candidates.some((one) => isSameAddress(one, hint)));
-    if (isNews) {
+    const known = this.#known.get(id) ?? NONE_KNOWN;
+    const hasNew = hints.some((hint) => !known.candidates.some((one) => isSameAddress(one, hint)));
+    if (hasNew) {
       const isGood = (hint: Address): boolean =>
         known.candidates.some((one) => one.source === 'known_good' && isSameAddress(one, hint));
       const added = hints
@@ -49,19 +49,19 @@ export class KnownAddresses {
   }
 
   addressesOf(id: NodeId): Address[] {
-    return this.#ordered(this.#known.get(id) ?? NOTHING);
+    return this.#ordered(this.#known.get(id) ?? NONE_KNOWN);
   }
 
   /** Notes that a dial to that address succeeded, so it is kept and tried early. */
   dialWorked(id: NodeId, address: Address): void {
-    const known = this.#known.get(id) ?? NOTHING;
+    const known = this.#known.get(id) ?? NONE_KNOWN;
     const others = known.candidates.filter((one) => !isSameAddress(one, address));
     const candidates = [{ ...plain(address), source: 'known_good' } as const, ...others];
     this.#put(id, { ...known, candidates, lastGood: plain(address) });
   }
 
   forget(id: NodeId, address: Address): void {
-    const known = this.#known.get(id) ?? NOTHING;
+    const known = this.#known.get(id) ?? NONE_KNOWN;
     const candidates = known.candidates.filter((one) => !isSameAddress(one, address));
     const lastGood = isSameAddress(address, known.lastGood) ? null : known.lastGood;
     this.#put(id, { ...known, candidates, lastGood });
@@ -70,7 +70,7 @@ export class KnownAddresses {
   /** Notes the address of a new link. Call `dialWorked` before, if this node dialled. */
   linked(id: NodeId, remoteAddress: string, dialledByUs: boolean): void {
     const remote = parseHostPort(remoteAddress);
-    const known = this.#known.get(id) ?? NOTHING;
+    const known = this.#known.get(id) ?? NONE_KNOWN;
     const lastHost = remote.ok ? remote.value.host : null;
     const lastGood = dialledByUs ? known.lastGood : null;
     this.#put(id, { ...known, lastHost, lastGood, linkedFrom: this.#ownAddresses() });
@@ -80,8 +80,8 @@ export class KnownAddresses {
    * Picks the addresses whose host may be that of the node's last link. Only a refusal there shows that the node is
    * down: elsewhere another machine may refuse. Returns none after a network change, and all before the first link.
    */
-  whereLinked(id: NodeId, addresses: readonly Address[]): readonly Address[] {
-    const { lastHost, lastGood, linkedFrom } = this.#known.get(id) ?? NOTHING;
+  atLastLinkedHost(id: NodeId, addresses: readonly Address[]): readonly Address[] {
+    const { lastHost, lastGood, linkedFrom } = this.#known.get(id) ?? NONE_KNOWN;
     if (linkedFrom === null) return addresses;
     if (linkedFrom !== this.#ownAddresses()) return [];
     return addresses.filter((one) =>

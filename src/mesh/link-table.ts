@@ -48,7 +48,7 @@ export interface LinkTableOptions {
 }
 
 /** The address that answered, or why each one did not. */
-type Reached = Result<Address, readonly string[]>;
+type DialResult = Result<Address, readonly string[]>;
 
 interface Entry {
   readonly peer: Peer;
@@ -141,8 +141,8 @@ export class LinkTable {
   }
 
   /** Ends the back-off of all unlinked nodes, because the network changed or this machine woke. */
-  hurry(): void {
-    this.#schedule.hurry(nowMs());
+  dialAllNow(): void {
+    this.#schedule.resetBackoff(nowMs());
     this.#setDialTimer();
   }
 
@@ -150,7 +150,7 @@ export class LinkTable {
   probe(id: NodeId): void {
     const entry = this.#links.get(id);
     if (entry !== undefined) return entry.link.ping();
-    this.#schedule.hurry(nowMs(), id);
+    this.#schedule.resetBackoff(nowMs(), id);
     this.#setDialTimer();
   }
 
@@ -168,7 +168,7 @@ export class LinkTable {
   }
 
   /** Closes the link to a node and dials it. @returns the first of these addresses that answered, or why none did */
-  async reach(id: NodeId, addresses: readonly Address[]): Promise<Reached> {
+  async reach(id: NodeId, addresses: readonly Address[]): Promise<DialResult> {
     this.close(id, 'linked anew');
     return this.#dialTarget(id, id, addresses);
   }
@@ -211,8 +211,8 @@ export class LinkTable {
       },
       onBulk: (frame) => {
         entry.heardAtMs = nowMs();
-        const wrong = mux.receive(frame);
-        if (wrong !== null) link.close(`protocol violation: ${wrong}`);
+        const violation = mux.receive(frame);
+        if (violation !== null) link.close(`protocol violation: ${violation}`);
       },
       onClose: (reason) => this.#drop(entry, reason),
     });
@@ -252,7 +252,7 @@ export class LinkTable {
    * @param key the peer's id, or `targetOf` a `--peer` address
    * @param expected the peer that must answer; null accepts every member
    */
-  async #dialTarget(key: string, expected: NodeId | null, addresses: readonly Address[]): Promise<Reached> {
+  async #dialTarget(key: string, expected: NodeId | null, addresses: readonly Address[]): Promise<DialResult> {
     const race = new AbortController();
     const { signal } = race;
     // No `AbortSignal.any`: in Node.js 20, `#stop` would keep an entry for each such signal until it is aborted itself.
@@ -282,7 +282,7 @@ export class LinkTable {
       this.#options.log.debug('dial failed', { target: key, kind, message });
       failed.set(address, kind);
       if (expected === null) return;
-      const kinds = this.#knownAddresses.whereLinked(expected, addresses).map((one) => failed.get(one));
+      const kinds = this.#knownAddresses.atLastLinkedHost(expected, addresses).map((one) => failed.get(one));
       if (isRefusal(kinds)) this.#options.onRefused(expected);
     };
     try {

@@ -1,6 +1,6 @@
-import { DAY_MS, type Logger, type MeshId, messageOf, type NodeId, ownCommand, type Random } from '../util/index.ts';
+import { DAY_MS, type Logger, type MeshId, messageOf, type NodeId, cliCommand, type Random } from '../util/index.ts';
 import type { LoadedIdentity } from './identity/identity.ts';
-import { isSigned, nodeIdOf } from './identity/signatures.ts';
+import { isValidSignature, nodeIdOf } from './identity/signatures.ts';
 import { WebSocketTransport } from './transport/peer-transport.ts';
 import type { Member, MembershipEffect, MembershipInput } from './rules/membership/membership-types.ts';
 import { Membership } from './rules/membership/membership.ts';
@@ -24,7 +24,7 @@ import { TrustService } from './trust-service.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { type MachineLoop, nowMs, type RunningMachine } from '../platform/machine-loop.ts';
 import type { Home } from '../settings/home-paths.ts';
-import { within } from '../platform/pause.ts';
+import { waitUpTo } from '../platform/pause.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 const REFUSALS_SHOWN_MAX = 8;
@@ -38,7 +38,7 @@ const LEAVE_MS_MAX = 2000;
 const VIOLATION = 'protocol violation';
 
 /** Completes the sentence "it was refused: it …". */
-const REFUSED_FOR = {
+const REFUSAL_TEXTS = {
   wrong_mesh: 'says that it is in another mesh',
   bad_hello: 'sent a malformed greeting',
 } as const;
@@ -90,12 +90,12 @@ export class Mesh {
   readonly roster: TrustService;
   readonly transport: WebSocketTransport;
   readonly nearby = new NearbyMachines();
-  readonly watch = new PeerDiagnostics();
+  readonly diagnostics = new PeerDiagnostics();
   /** By this time, links should exist to all members that were up when this node started or joined. */
   readonly settledAtMs = nowMs() + FIRST_LINKS_MS;
   readonly #options: MeshOptions;
   readonly #membership: Membership;
-  readonly #inLoop: RunningMachine<MembershipInput>;
+  readonly #membershipLoop: RunningMachine<MembershipInput>;
   readonly #addresses: AddressSaver;
   readonly #refusals = new Map<NodeId, string>();
   readonly #mismatches = new Map<NodeId, Mismatch>();
@@ -147,12 +147,14 @@ export class Mesh {
       onControl: (peer, json) => this.#receive(peer, json),
       onRefused: (peer) => {
         if (this.links.get(peer) === null && !this.#refusedSinceMs.has(peer)) this.#refusedSinceMs.set(peer, nowMs());
-        this.#inLoop.post({ kind: 'dial_refused', peer });
+        this.#membershipLoop.post({ kind: 'dial_refused', peer });
       },
-      onDialled: (target, address, failure) => this.watch.dialled(target, address, failure),
+      onDialled: (target, address, failure) => this.diagnostics.dialled(target, address, failure),
       onAddressesChanged: () => this.#addresses.changed(),
     });
-    this.#inLoop = options.loop.add(this.#membership, { kind: 'timer' }, (effect) => this.#carryOutMembership(effect));
+    this.#membershipLoop = options.loop.add(this.#membership, { kind: 'timer' }, (effect) =>
+      this.#carryOutMembership(effect),
+    );
   }
 
   /** Listens, announces this node and begins to dial members. @throws MeshError `port_in_use`, `io` */
@@ -166,7 +168,7 @@ export class Mesh {
         onRefused: ({ peer, fault }) => {
           if (fault.kind === 'protocol_mismatch')
             mesh.#noteMismatch(peer, { text: mismatchText(fault.theirs), instance: null });
-          else if (mesh.#refusals.size < REFUSALS_SHOWN_MAX) mesh.#refusals.set(peer, REFUSED_FOR[fault.kind]);
+          else if (mesh.#refusals.size < REFUSALS_SHOWN_MAX) mesh.#refusals.set(peer, REFUSAL_TEXTS[fault.kind]);
         },
       });
       mesh.#port = listening.port;
@@ -233,7 +235,7 @@ export class Mesh {
 
   get notices(): string[] {
     const { nodeId } = this.#options.identity.identity;
-    const term = termNotice(this.trust, nodeId, Date.now(), this.revokedSays);
+    const term = expiryNotice(this.trust, nodeId, Date.now(), this.revocationReporter);
     return [
       ...(term === null ? [] : [term]),
       ...[...this.#mismatches].map(([peer, { text }]) => `the node ${this.nameOf(peer)} ${text}`),
@@ -242,10 +244,10 @@ export class Mesh {
   }
 
   /** The name of a member that refuses this node's links because this node was revoked; null if there is none. */
-  get revokedSays(): string | null {
+  get revocationReporter(): string | null {
     for (const { node } of this.trust.members.values()) {
-      const isSaid = this.watch.answersOf(node).some(({ kind }) => kind === 'revoked');
-      if (isSaid && this.links.get(node) === null) return this.nameOf(node);
+      const reportsRevoked = this.diagnostics.answersOf(node).some(({ kind }) => kind === 'revoked');
+      if (reportsRevoked && this.links.get(node) === null) return this.nameOf(node);
     }
     return null;
   }
@@ -254,7 +256,7 @@ export class Mesh {
   factsChanged(facts: Facts): void {
     this.#facts = facts;
     this.#announced = this.addresses.map(formatHostPort).join();
-    this.#inLoop.post({ kind: 'local_changed', facts, addresses: this.addresses });
+    this.#membershipLoop.post({ kind: 'local_changed', facts, addresses: this.addresses });
   }
 
   /** If the addresses of this machine have changed, tells the members and dials those that are not linked. */
@@ -264,39 +266,39 @@ export class Mesh {
   }
 
   loadSampled(load: Load): void {
-    this.#inLoop.post({ kind: 'load', load });
+    this.#membershipLoop.post({ kind: 'load', load });
   }
 
   /** Called when this machine has slept: sockets may be dead, and the network may be another one. */
   woke(gapMs: number): void {
-    this.#inLoop.post({ kind: 'woke', gapMs });
+    this.#membershipLoop.post({ kind: 'woke', gapMs });
     this.#networkChanged();
   }
 
   #networkChanged(): void {
     if (this.#facts !== null) this.factsChanged(this.#facts);
-    this.links.hurry();
+    this.links.dialAllNow();
     this.#options.discovery?.refresh();
   }
 
   /** Tells the linked peers that this node leaves the mesh. Waits for that LEAVE_MS_MAX at most. */
   async sayGoodbye(): Promise<void> {
     const left = new Promise<void>((resolve) => (this.#onLeft = resolve));
-    this.#inLoop.post({ kind: 'leave' });
-    await within(left, LEAVE_MS_MAX);
+    this.#membershipLoop.post({ kind: 'leave' });
+    await waitUpTo(left, LEAVE_MS_MAX);
   }
 
   async stop(reason: string): Promise<void> {
     this.#addresses.flush();
     this.links.stop(reason);
     this.roster.stop();
-    this.#inLoop.remove();
+    this.#membershipLoop.remove();
     await Promise.all([this.transport.close(reason), this.#options.discovery?.stop()]);
   }
 
   #begin(facts: Facts, load: Load): void {
     const { home, log, peers, discovery, listen, identity, name, productVersion } = this.#options;
-    this.#inLoop.post({ kind: 'trust_changed', trusted: new Set(this.trust.members.keys()) });
+    this.#membershipLoop.post({ kind: 'trust_changed', trusted: new Set(this.trust.members.keys()) });
     this.factsChanged(facts);
     // The load is set before the first link, so that the first heartbeat has it and the peer can send jobs at once.
     this.loadSampled(load);
@@ -343,8 +345,8 @@ export class Mesh {
     this.#refusedSinceMs.delete(peer.id);
     this.nearby.forget(peer.id);
     this.roster.post({ kind: 'link_up', peer: peer.id });
-    this.watch.linkUp(peer.id);
-    this.#inLoop.post({ kind: 'link_up', peer: peer.id, link: peer.number, instance: peer.instance });
+    this.diagnostics.linkUp(peer.id);
+    this.#membershipLoop.post({ kind: 'link_up', peer: peer.id, link: peer.number, instance: peer.instance });
     this.#options.onPeerUp(peer.id);
     this.#options.onChanged();
   }
@@ -356,8 +358,8 @@ export class Mesh {
     }
     if (reason === 'restart') this.#refusedSinceMs.set(peer.id, nowMs() + RESTART_MS_MAX);
     this.roster.post({ kind: 'link_down', peer: peer.id });
-    this.watch.linkDown(peer.id, reason);
-    this.#inLoop.post({ kind: 'link_down', peer: peer.id, link: peer.number });
+    this.diagnostics.linkDown(peer.id, reason);
+    this.#membershipLoop.post({ kind: 'link_down', peer: peer.id, link: peer.number });
     this.#options.onPeerDown(peer.id, peer.heardAtMs());
   }
 
@@ -371,9 +373,9 @@ export class Mesh {
     const { family, message } = parsed.value;
     switch (family) {
       case 'member':
-        this.#inLoop.post({ kind: 'message', from: peer.id, msg: message });
+        this.#membershipLoop.post({ kind: 'message', from: peer.id, msg: message });
         if (message.t === 'member.heartbeat') {
-          this.watch.onHeartbeat(peer.id, message, nowMs());
+          this.diagnostics.onHeartbeat(peer.id, message, nowMs());
           this.#options.onChanged();
         }
         return;
@@ -401,7 +403,7 @@ export class Mesh {
     for (const known of [this.#refusedSinceMs, this.#mismatches]) {
       for (const id of known.keys()) if (!trust.members.has(id)) known.delete(id);
     }
-    this.#inLoop.post({ kind: 'trust_changed', trusted: new Set(trust.members.keys()) });
+    this.#membershipLoop.post({ kind: 'trust_changed', trusted: new Set(trust.members.keys()) });
   }
 
   #carryOutMembership(effect: MembershipEffect): void {
@@ -413,13 +415,13 @@ export class Mesh {
         return;
       case 'sign': {
         const sig = Buffer.from(this.#options.identity.identity.sign(Buffer.from(effect.text))).toString('base64');
-        return this.#inLoop.post({ kind: 'signed', token: effect.token, sig });
+        return this.#membershipLoop.post({ kind: 'signed', token: effect.token, sig });
       }
       case 'verify': {
         // A node that is no member has no key here, so nothing counts as signed by it.
         const spki = Buffer.from(this.trust.members.get(effect.id)?.spki ?? '', 'base64');
-        const genuine = isSigned(spki, Buffer.from(effect.text), Buffer.from(effect.sig, 'base64'));
-        return this.#inLoop.post({ kind: 'verified', token: effect.token, ok: genuine });
+        const genuine = isValidSignature(spki, Buffer.from(effect.text), Buffer.from(effect.sig, 'base64'));
+        return this.#membershipLoop.post({ kind: 'verified', token: effect.token, ok: genuine });
       }
       case 'persist_incarnation':
         return this.#persistIncarnation(effect.incarnation);
@@ -443,33 +445,33 @@ export class Mesh {
   #persistIncarnation(incarnation: number): void {
     try {
       saveIncarnation(this.#options.home.state, incarnation);
-      this.#inLoop.post({ kind: 'persisted', incarnation });
+      this.#membershipLoop.post({ kind: 'persisted', incarnation });
     } catch (error) {
       this.#options.log.error('the incarnation could not be saved', { error: messageOf(error) });
-      this.#inLoop.post({ kind: 'persist_failed', incarnation });
+      this.#membershipLoop.post({ kind: 'persist_failed', incarnation });
     }
   }
 }
 
 /** When to warn that a membership ends. Long grants are renewed earlier, unless no admin is there to do so. */
-const TERM_SHORT_MS = 3 * DAY_MS;
+const EXPIRY_WARNING_MS = 3 * DAY_MS;
 
 /** Warns if this membership was revoked (`reportedBy` is a member that says so), has ended or ends soon; else null. */
-export function termNotice(trust: TrustSet, self: NodeId, nowWallMs: number, reportedBy: string | null = null) {
+export function expiryNotice(trust: TrustSet, self: NodeId, nowWallMs: number, reportedBy: string | null = null) {
   const member = trust.members.get(self);
   if (trust.revoked.has(self) || reportedBy !== null) {
     const who = reportedBy === null ? '' : `, says ${reportedBy}`;
-    const remedy = `\`${ownCommand('leave')}\` gives it a new key, with which a new token (\`meshwork invite\`) lets it in again`;
+    const remedy = `\`${cliCommand('leave')}\` gives it a new key, with which a new token (\`meshwork invite\`) lets it in again`;
     return `this node was revoked in its mesh${who}: it may do nothing there any more. ${remedy}`;
   }
   if (member === undefined) {
-    return `this node is no member of its mesh any more: the time that it was let in for has ended. A new token of an admin (\`meshwork invite\`) and \`${ownCommand('join')}\` bring it back`;
+    return `this node is no member of its mesh any more: the time that it was let in for has ended. A new token of an admin (\`meshwork invite\`) and \`${cliCommand('join')}\` bring it back`;
   }
   const { expiresWallMs: endsMs } = member;
-  return endsMs === null || endsMs - nowWallMs > TERM_SHORT_MS ? null : termText(endsMs);
+  return endsMs === null || endsMs - nowWallMs > EXPIRY_WARNING_MS ? null : expiryText(endsMs);
 }
 
-export const termText = (endsWallMs: number): string =>
+export const expiryText = (endsWallMs: number): string =>
   `this node is a member until ${new Date(endsWallMs).toISOString().slice(0, 10)}; admins that it is linked with renew that by themselves`;
 
 /** Tells people of refused peers, of discovery that does not work, and of a mesh without an admin. */
@@ -478,7 +480,7 @@ export function meshNotices(trust: TrustSet, refusals: ReadonlyMap<NodeId, strin
   if (mdns.kind === 'failed')
     notices.push(`mDNS does not work here (${mdns.message}); nodes are found by --peer and known addresses instead`);
   if (adminsOf(trust).length === 0) {
-    const remedy = `\`${ownCommand('leave')}\` makes this node a mesh of its own, which can`;
+    const remedy = `\`${cliCommand('leave')}\` makes this node a mesh of its own, which can`;
     notices.push(`this mesh has no admin any more: nobody can invite or revoke. ${remedy}`);
   }
   return notices;

@@ -1,9 +1,9 @@
 // Pairing is how a machine joins a mesh: it proves that it knows an invitation's secret, and gets a signed grant.
 import { makeInviteSecret, checkPairProof, makePairProof } from './identity/pair-proof.ts';
 import { type Identity, signGrant, verifySet } from './identity/signatures.ts';
-import { type Logger, MeshError, ownCommand } from '../util/index.ts';
+import { type Logger, MeshError, cliCommand } from '../util/index.ts';
 import { InviteTable, type Redemption } from './rules/trust/invites.ts';
-import { adminsOf, evaluate } from './rules/trust/trust-set.ts';
+import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
 import type { Address, DialFailure, PairContext } from './transport/link-interface.ts';
 import {
   decodeToken,
@@ -158,7 +158,7 @@ export async function joinMesh(
     });
     if (answered.ok) return { ...checkReply(answered.value, identity, token, wants), address };
     if (answered.error.kind === 'revoked') {
-      const remedy = `Run \`${ownCommand('leave')}\`, which makes a new one, and join with the same token`;
+      const remedy = `Run \`${cliCommand('leave')}\`, which makes a new one, and join with the same token`;
       const text = `the key of this node was revoked in that mesh; nothing was changed. ${remedy}`;
       throw new MeshError('not_permitted', text);
     }
@@ -179,7 +179,7 @@ function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: rea
   if (!reply.success) throw new MeshError('bad_token', 'the inviting node answered with nonsense; nothing was changed');
   if (reply.data.t === 'pair.refused') throw new MeshError(reply.data.code, reply.data.message);
   const statements = verifySet(reply.data.statements);
-  const trust = evaluate(statements, token.mesh, Date.now());
+  const trust = evaluateTrust(statements, token.mesh, Date.now());
   const own = trust.members.get(self.nodeId);
   if (own === undefined || !trust.members.has(token.inviter)) {
     const text = 'what the inviting node sent does not make this node a member of the mesh that the token names';
@@ -187,7 +187,7 @@ function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: rea
   }
   const unasked = own.roles.filter((role) => !wants.includes(role));
   if (unasked.length > 0) {
-    const remedy = `Run \`${ownCommand('leave')}\` here, which makes a new key, and join with a new token`;
+    const remedy = `Run \`${cliCommand('leave')}\` here, which makes a new key, and join with a new token`;
     const text = `the inviting node grants more than this node asked for (${unasked.join(', ')}): nothing was changed`;
     throw new MeshError('refused', `${text}. ${remedy}`);
   }

@@ -27,7 +27,7 @@ export class PeerDiagnostics {
 
   /** Records a dial. @param target the peer's id, or `targetOf` a `--peer` address @param failure null on success */
   dialled(target: string, address: Address, failure: DialFailure | null): void {
-    const answers = this.#dials.use(target, () => new RecentMap(ADDRESSES_MAX));
+    const answers = this.#dials.getOrCreate(target, () => new RecentMap(ADDRESSES_MAX));
     const at = formatHostPort(address);
     const { kind, message } = failure ?? { kind: 'linked', message: `${at} answered` };
     answers.set(at, { address: at, kind, message });

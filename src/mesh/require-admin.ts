@@ -1,4 +1,4 @@
-import { MeshError, namesOf, type NodeId, ownCommand } from '../util/index.ts';
+import { MeshError, namesOf, type NodeId, cliCommand } from '../util/index.ts';
 import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
 
 /** What the checks below need of a mesh. `nameOf` gives the name that a node has now. */
@@ -14,13 +14,13 @@ export function requireAdmin(mesh: NamedMembers, self: NodeId, action: string): 
   const names = namesOf(admins.map((node) => mesh.nameOf(node)));
   const who =
     names === ''
-      ? `, and none is left in this mesh: \`${ownCommand('leave')}\` makes this node the admin of a new one`
+      ? `, and none is left in this mesh: \`${cliCommand('leave')}\` makes this node the admin of a new one`
       : ` (${names})`;
   throw new MeshError('not_permitted', `only an admin can ${action}${who}; nothing was changed`);
 }
 
 /** Advice for the user on how to add a second admin. @param members the names of the members that are no admins */
 export function secondAdminAdvice([member]: readonly string[]): string {
-  if (member === undefined) return `\`${ownCommand('invite --admin')}\` lets another one in`;
-  return `\`${ownCommand(`promote ${member}`)}\` makes ${member} an admin, too`;
+  if (member === undefined) return `\`${cliCommand('invite --admin')}\` lets another one in`;
+  return `\`${cliCommand(`promote ${member}`)}\` makes ${member} an admin, too`;
 }

@@ -123,8 +123,8 @@ export function loadRoster(path: string): Roster | null {
   const roster = read.value;
   if (roster === null) return null;
   const statements = verifySet(roster.statements);
-  const wrong = roster.statements.length - statements.length;
-  if (wrong > 0) throw corrupt(path, `holds ${wrong} statements that are not signed as they say`);
+  const invalid = roster.statements.length - statements.length;
+  if (invalid > 0) throw corrupt(path, `holds ${invalid} statements that are not signed as they say`);
   if (!statements.some(({ hash }) => hash === roster.mesh_id))
     throw corrupt(path, 'lacks the first statement of its mesh');
   return { meshId: roster.mesh_id, statements, submitOnly: roster.submit_only ?? null };

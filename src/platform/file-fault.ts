@@ -2,7 +2,7 @@
 import { statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { MeshError, MIB, systemCodeOf } from '../util/index.ts';
-import { ifThere, UNSEEN } from './if-there.ts';
+import { ifThere, NO_ACCESS } from './if-there.ts';
 
 const REMEDIES: Readonly<Record<string, string>> = {
   ENOSPC: 'its disk is full: make room there',
@@ -39,7 +39,7 @@ export function fileFault(error: unknown, place: string): MeshError | null {
   const ofSandbox = sandboxText(error, code);
   if (ofSandbox !== null) return new MeshError('io', `${ofSandbox} (${code})`, error);
   const path = 'path' in error && typeof error.path === 'string' ? error.path : place;
-  const closed = code === 'EACCES' ? closedToOwner(path) : null;
+  const closed = code === 'EACCES' ? pathDeniedToOwner(path) : null;
   const own = `a file mode keeps this account out of what it owns: \`chmod u+rwX '${closed}'\` lets it in`;
   return new MeshError('io', `${path}: ${closed === null ? remedy : own} (${code})`, error);
 }
@@ -62,7 +62,7 @@ const FULL_DISK_FREE_BYTES_MAX = MIB;
 export function fullDiskFault(error: unknown, folder: string): MeshError | null {
   const code = systemCodeOf(error);
   if (code !== 'ENOSPC' && code !== 'EDQUOT') return null;
-  const disk = ifThere(() => statfsSync(folder), UNSEEN);
+  const disk = ifThere(() => statfsSync(folder), NO_ACCESS);
   const isFull = disk !== null && disk.bavail * disk.bsize <= FULL_DISK_FREE_BYTES_MAX;
   const place = isFull ? folder : `${folder}, or the project's folder`;
   return new MeshError('io', `${place}: ${REMEDIES[code]} (${code})`, error);
@@ -72,13 +72,13 @@ const FOLDER_RIGHTS = 0o700;
 const FILE_RIGHTS = 0o600;
 
 /** Searches upwards, through what this account owns, for a file or folder whose mode shuts the account out. */
-function closedToOwner(path: string): string | null {
-  const stats = ifThere(() => statSync(path), UNSEEN);
+function pathDeniedToOwner(path: string): string | null {
+  const stats = ifThere(() => statSync(path), NO_ACCESS);
   if (stats !== null) {
     if (stats.uid !== process.getuid?.()) return null;
     const rights = stats.isDirectory() ? FOLDER_RIGHTS : FILE_RIGHTS;
     if ((stats.mode & rights) !== rights) return path;
   }
   const above = dirname(path);
-  return above === path ? null : closedToOwner(above);
+  return above === path ? null : pathDeniedToOwner(above);
 }

@@ -13,5 +13,5 @@ export const localNetworkAdvice = (os: string): string | null =>
 export const meansNoRoute = (message: string): boolean => message.includes('EHOSTUNREACH');
 
 /** Whether the last dials of a node look as if macOS had refused them. */
-export const mayBeBarred = (dials: readonly DialAnswer[]): boolean =>
+export const mayBeBlocked = (dials: readonly DialAnswer[]): boolean =>
   dials.some(({ message }) => meansNoRoute(message));

@@ -23,7 +23,7 @@ interface Registered {
 const INBOX_MAX = 100_000;
 /** setTimeout takes at most 31 bits, so a far deadline is checked again after this time. */
 const TIMER_MS_MAX = 60_000;
-const FAULT_REST_MS = 1000;
+const FAULT_BACKOFF_MS = 1000;
 /** A timer that fires this late means that the process, or the whole machine, was stalled. */
 const LATE_MS = 500;
 /** After such a stall, deadlines wait this long, so that messages which came meanwhile are read first. */
@@ -65,7 +65,7 @@ export class MachineLoop {
         try {
           for (const effect of machine.step(input, nowMs())) carryOut(effect);
         } catch (error) {
-          restUntilMs = nowMs() + FAULT_REST_MS;
+          restUntilMs = nowMs() + FAULT_BACKOFF_MS;
           this.#onFault(error);
         }
       });

@@ -34,7 +34,7 @@ export function deadline(onOver: () => void, ms: number): NodeJS.Timeout {
 }
 
 /** Waits for `done`, but not longer than `waitMsMax`. Leaves no timer, which would keep a daemon from ending. */
-export async function within(done: Promise<unknown>, waitMsMax: number): Promise<void> {
+export async function waitUpTo(done: Promise<unknown>, waitMsMax: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const waited = new Promise<void>((resolve) => (timer = deadline(resolve, waitMsMax)));
   await Promise.race([done, waited]).finally(() => clearTimeout(timer));

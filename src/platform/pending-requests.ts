@@ -1,7 +1,7 @@
 import { deadline } from './pause.ts';
 
 /** When a request is given up, and which answer it gets then. */
-interface Patience<Answer> {
+interface WaitOptions<Answer> {
   /** Null: no time limit. */
   readonly waitMs: number | null;
   readonly signal?: AbortSignal | undefined;
@@ -19,7 +19,7 @@ export class Pending<Key, Answer, About = null> {
     return this.#open.size;
   }
 
-  aboutOf(key: Key): About | undefined {
+  contextOf(key: Key): About | undefined {
     return this.#open.get(key)?.about;
   }
 
@@ -32,7 +32,7 @@ export class Pending<Key, Answer, About = null> {
     this.#open.set(key, { about, resolve });
   }
 
-  wait(key: Key, about: About, patience?: Patience<Answer>): Promise<Answer> {
+  wait(key: Key, about: About, patience?: WaitOptions<Answer>): Promise<Answer> {
     return new Promise((resolve) => {
       if (patience === undefined) return this.add(key, about, resolve);
       const { waitMs, signal, giveUp } = patience;

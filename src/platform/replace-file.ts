@@ -42,7 +42,7 @@ export function writeTemporary(path: string, content: Content, { flush = false }
 }
 
 /** Like `replaceFile`, but other work goes on while a long file is written. A power cut may bring back the old one. */
-export async function replaceFileMeanwhile(path: string, content: string): Promise<void> {
+export async function replaceFileAsync(path: string, content: string): Promise<void> {
   const temporary = temporaryOf(path);
   try {
     await writeFile(temporary, content, { mode: PRIVATE_FILE_MODE, flush: true });

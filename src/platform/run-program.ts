@@ -54,20 +54,20 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
   if (pid === undefined) {
     const [error]: unknown[] = await once(child, 'error');
     // The system reports ENOENT both for a missing program and for a missing folder.
-    const lacksFolder = systemCodeOf(error) === 'ENOENT' && !existsSync(cwd);
-    return { kind: 'not_started', message: lacksFolder ? `there is no folder ${cwd}` : messageOf(error) };
+    const isCwdMissing = systemCodeOf(error) === 'ENOENT' && !existsSync(cwd);
+    return { kind: 'not_started', message: isCwdMissing ? `there is no folder ${cwd}` : messageOf(error) };
   }
   if (program.isUrgent !== true) lowerPriority(pid);
   const closePipes = (): void => {
     stdout.destroy();
     stderr.destroy();
   };
-  let overBound = null as 'timeout' | 'too_much_output' | null;
+  let limitHit = null as 'timeout' | 'too_much_output' | null;
   let onEnded = (): void => undefined;
   const ended = new Promise<void>((resolve) => (onEnded = resolve));
   const stop = (why: 'timeout' | 'too_much_output'): void => {
-    if (overBound !== null || child.exitCode !== null || child.signalCode !== null) return;
-    overBound = why;
+    if (limitHit !== null || child.exitCode !== null || child.signalCode !== null) return;
+    limitHit = why;
     clearTimeout(timer);
     signalGroup(pid, 'SIGTERM');
     timer = setTimeout(onEnded, TERM_GRACE_MS);
@@ -76,19 +76,19 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
   let timer = deadline(giveUp, program.timeoutMs);
   child.on('close', () => onEnded());
   child.on('exit', () => {
-    if (overBound !== null) return;
+    if (limitHit !== null) return;
     clearTimeout(timer);
     timer = deadline(closePipes, DRAIN_MS);
   });
   const bytesMax = program.outputBytesMax ?? OUTPUT_BYTES_MAX;
-  const outputs = [stdout, stderr].map((pipe) => gathered(pipe, bytesMax, () => stop('too_much_output')));
+  const outputs = [stdout, stderr].map((pipe) => collectOutput(pipe, bytesMax, () => stop('too_much_output')));
   program.signal?.addEventListener('abort', giveUp);
   await ended;
   program.signal?.removeEventListener('abort', giveUp);
   clearTimeout(timer);
   signalGroup(pid, 'SIGKILL');
   closePipes();
-  if (overBound !== null) return { kind: overBound };
+  if (limitHit !== null) return { kind: limitHit };
   const [out = null, error = null] = outputs.map((bytes) => bytes());
   if (out === null || error === null) return { kind: 'too_much_output' };
   return { kind: 'exited', code: child.exitCode, stdout: out, stderr: error };
@@ -98,7 +98,7 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
  * Reads a pipe, and closes it once it has given more than `bytesMax`.
  * @returns a function that gives the bytes, or null if there were too many
  */
-function gathered(pipe: Readable, bytesMax: number, onOverflow: () => void): () => Buffer | null {
+function collectOutput(pipe: Readable, bytesMax: number, onOverflow: () => void): () => Buffer | null {
   const chunks: Buffer[] = [];
   let size = 0;
   pipe.on('data', (chunk: Buffer) => {

@@ -121,12 +121,12 @@ function readWhenReady(fd: number): Readable {
 /**
  * Makes the stream for stdout or stderr. If the descriptor can't be opened again, a thread does the writing, so that a
  * slow reader does not keep signals from being handled.
- * @param textsAtOnce whether strings, which are this program's own messages, are written before the call returns. That
+ * @param isTextSync whether strings, which are this program's own messages, are written before the call returns. That
  * keeps them in order with the messages that go straight to the descriptor
  */
-function outputOf(fd: number, textsAtOnce: boolean): Writable {
+function outputOf(fd: number, isTextSync: boolean): Writable {
   const own = openAgain(fd, fs.constants.O_WRONLY);
-  const stream = own === null ? writtenByThread(fd, textsAtOnce) : new (net().Socket)({ fd: own, readable: false });
+  const stream = own === null ? writtenByThread(fd, isTextSync) : new (net().Socket)({ fd: own, readable: false });
   // As with the stdout of Node.js, a failed write does not close the stream: each later write fails by itself.
   const lasting = stream as Writable & { _undestroy(): void };
   lasting['_destroy'] = (error, done) => {
@@ -136,7 +136,7 @@ function outputOf(fd: number, textsAtOnce: boolean): Writable {
   return stream;
 }
 
-function writtenByThread(fd: number, textsAtOnce: boolean): Writable {
+function writtenByThread(fd: number, isTextSync: boolean): Writable {
   const writeRest = (bytes: Uint8Array, done: (error?: Error | null) => void): void => {
     if (bytes.byteLength === 0) return done();
     fs.write(fd, bytes, (error, count) => {
@@ -151,7 +151,7 @@ function writtenByThread(fd: number, textsAtOnce: boolean): Writable {
       if (typeof chunk !== 'string') return writeRest(chunk, done);
       const bytes = Buffer.from(chunk, encoding);
       // If this write fails, the next one does, too, and reports it.
-      writeRest(bytes.subarray(textsAtOnce ? (orNull(() => fs.writeSync(fd, bytes)) ?? 0) : 0), done);
+      writeRest(bytes.subarray(isTextSync ? (orNull(() => fs.writeSync(fd, bytes)) ?? 0) : 0), done);
     },
   });
   // At its exit Node.js would wait for the thread that writes to a stalled reader, so the process ends by a signal.

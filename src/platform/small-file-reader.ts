@@ -12,7 +12,7 @@ const FOLDERS_KEPT_MAX = 1024;
 
 /** Per folder, the names known to be absent until its `stamp` changes. Jobs ask for dozens of files; few exist. */
 const missing = new RecentMap<string, { readonly stamp: string; readonly names: Set<string> }>(FOLDERS_KEPT_MAX);
-const kept = new RecentMap<string, { readonly stamp: string; readonly text: string }>(FILES_KEPT_MAX);
+const textCache = new RecentMap<string, { readonly stamp: string; readonly text: string }>(FILES_KEPT_MAX);
 
 /** Reads a user's small files, such as manifests and settings. Each instance reads each path at most once. */
 export class SmallFileReader {
@@ -27,7 +27,7 @@ export class SmallFileReader {
   }
 
   /** Whether `text` gives only the beginning of the file. */
-  async isCut(path: string): Promise<boolean> {
+  async isTruncated(path: string): Promise<boolean> {
     return ((await this.#stat(path))?.size ?? 0) > FILE_BYTES_MAX;
   }
 
@@ -43,13 +43,14 @@ export class SmallFileReader {
   async #read(path: string, bytesMax: number): Promise<string | null> {
     const found = await this.#stat(path);
     if (found?.isFile !== true || found.size > bytesMax) return null;
-    const known = kept.get(path);
+    const known = textCache.get(path);
     if (known?.stamp === found.stamp) return known.text;
     const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), UNREADABLE);
     // Only \n is left as a line end: patterns with both `^` and `[^\n]` are very slow on \r, U+2028 and U+2029.
     const text =
       file?.bytes.toString().replaceAll(/\r\n?|[\u2028\u2029]/g, (end) => (end[0] === '\r' ? '\n' : ' ')) ?? null;
-    if (text !== null && text.length <= KEPT_CHARS_MAX && found.isSettled) kept.set(path, { stamp: found.stamp, text });
+    if (text !== null && text.length <= KEPT_CHARS_MAX && found.isSettled)
+      textCache.set(path, { stamp: found.stamp, text });
     return text;
   }
 
@@ -57,19 +58,19 @@ export class SmallFileReader {
     const [folder, name] = [dirname(path), basename(path)];
     const asked = this.#folders.get(folder) ?? missingIn(folder);
     this.#folders.set(folder, asked);
-    const lacked = await asked;
-    if (lacked === null || lacked.has(name)) return null;
+    const absent = await asked;
+    if (absent === null || absent.has(name)) return null;
     const found = await stampOf(path);
     // A dangling symlink is not cached as absent, since its target may appear without a change to this folder.
-    if (found === null && (await whenThere(userFiles.lstat(path), UNREADABLE)) === null) lacked.add(name);
+    if (found === null && (await whenThere(userFiles.lstat(path), UNREADABLE)) === null) absent.add(name);
     return found;
   }
 }
 
 /** Resolves the links in an absolute path, of which the last parts need not exist yet. */
-export async function realPlace(path: string): Promise<string> {
+export async function realPathOf(path: string): Promise<string> {
   const found = path === '/' ? path : await whenThere(userFiles.realpath(path), UNREADABLE);
-  return found ?? join(await realPlace(dirname(path)), basename(path));
+  return found ?? join(await realPathOf(dirname(path)), basename(path));
 }
 
 /** The names that a folder is known to lack; null if there is no such folder. */

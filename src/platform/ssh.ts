@@ -49,7 +49,7 @@ const CONNECT_S_MAX = 10;
 export const sshOptions = (words: string): string[] => words.split(' ').flatMap((word) => ['-o', word]);
 
 /** Options for every non-interactive call of ssh. They override the user's ssh settings. */
-export const PLAIN_SESSION: readonly string[] = [
+export const BASE_SSH_OPTIONS: readonly string[] = [
   '-T',
   '-a',
   '-x',
@@ -58,8 +58,8 @@ export const PLAIN_SESSION: readonly string[] = [
 ];
 
 /** Options for the daemon: no prompts, and no shared connection (ControlMaster), which ends with a user's session. */
-export const UNATTENDED: readonly string[] = [
-  ...PLAIN_SESSION,
+export const UNATTENDED_OPTIONS: readonly string[] = [
+  ...BASE_SSH_OPTIONS,
   ...sshOptions('BatchMode=yes ControlMaster=no ControlPath=none'),
 ];
 

@@ -34,4 +34,4 @@ class ThreadPosition {
 }
 
 /** The path that the sync thread is accessing. If that call hangs, syncing stops for all projects. */
-export const workspaceTrail = new ThreadPosition();
+export const syncThreadPosition = new ThreadPosition();

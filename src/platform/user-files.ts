@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { err, escapeControls, isAtOrBelow, KeyedQueue, messageOf, ok, type Result, shortened } from '../util/index.ts';
 import { Pending } from './pending-requests.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
-import { workspaceTrail } from './thread-position.ts';
+import { syncThreadPosition } from './thread-position.ts';
 
 const IN_POOL_MAX = 2;
 const SPARE_THREADS = 256;
@@ -82,7 +82,7 @@ class SpareProcess {
   #idle: NodeJS.Timeout | undefined;
   #lastId = 0;
 
-  take(call: Call): void {
+  submit(call: Call): void {
     clearTimeout(this.#idle);
     const id = (this.#lastId += 1);
     this.#calls.add(id, null, (answer) => {
@@ -138,13 +138,13 @@ class CallDispatcher {
   #isJammed = false;
   #jam: NodeJS.Timeout | undefined;
 
-  take(call: Call): void {
+  submit(call: Call): void {
     if (this.#running < IN_POOL_MAX) return void this.#run(call);
-    if (this.#isJammed) return this.#spare.take(call);
+    if (this.#isJammed) return this.#spare.submit(call);
     this.#queue.push(call);
     this.#jam ??= setTimeout(() => {
       this.#isJammed = true;
-      for (const waiting of this.#queue.splice(0)) this.#spare.take(waiting);
+      for (const waiting of this.#queue.splice(0)) this.#spare.submit(waiting);
     }, BLOCKED_MS).unref();
   }
 
@@ -161,7 +161,7 @@ class CallDispatcher {
   }
 }
 
-const lanes = new CallDispatcher();
+const dispatcher = new CallDispatcher();
 /** Calls on one path run one at a time, so that all jobs in a hanging folder block only one thread. */
 const queue = new KeyedQueue();
 /** For each path, when its running call began, in monotonic ms. The oldest comes first. */
@@ -175,10 +175,10 @@ async function enqueue(operation: Operation, path: string, args: unknown[]): Pro
   openCount += 1;
   const askedMs = performance.now();
   lastAsked.set(path, askedMs);
-  return queue.take(path, async () => {
+  return queue.run(path, async () => {
     underWay.set(path, performance.now());
     try {
-      return await new Promise((resolve, reject) => lanes.take({ operation, args, resolve, reject }));
+      return await new Promise((resolve, reject) => dispatcher.submit({ operation, args, resolve, reject }));
     } finally {
       underWay.delete(path);
       if (lastAsked.get(path) === askedMs) lastAsked.delete(path);
@@ -216,19 +216,19 @@ export const userFiles: UserFiles = {
  * Waits until opening a folder succeeds or fails. Call this before the sync thread accesses the folder: there is only
  * one such thread, so a folder that hangs would block all projects.
  */
-export async function whenAnswering(folder: string): Promise<void> {
+export async function whenResponsive(folder: string): Promise<void> {
   await whenThere(userFiles.readStart(folder, 0), UNREADABLE);
 }
 
 /** A job reports that it waits for a path once a call on that path has taken this long. */
-const TELL_AFTER_MS = 2000;
+const REPORT_AFTER_MS = 2000;
 /** A call must also be found waiting in this many checks in a row, since a stall of this process adds to its age. */
 const BLOCKED_CHECKS = 8;
 
 /** The paths on which a call has been waiting for `ms` or longer. */
-export const blockedPaths = (ms = TELL_AFTER_MS): string[] => [
+export const blockedPaths = (ms = REPORT_AFTER_MS): string[] => [
   ...[...underWay].filter(([, sinceMs]) => performance.now() - sinceMs >= ms).map(([path]) => path),
-  ...workspaceTrail.blockedFor(ms),
+  ...syncThreadPosition.blockedFor(ms),
 ];
 
 /** The whole text must fit into a line of progress. */
@@ -238,7 +238,7 @@ const SHOWN_CHARS_MAX = 100;
 export const blockedText = (path: string): string =>
   `waits for ${escapeControls(shortened(path, SHOWN_CHARS_MAX))}, which does not answer: a mount may be dead, or macOS asks on its screen for access`;
 
-/** The work that `tellIfBlocked` waits for. */
+/** The work that `reportIfBlocked` waits for. */
 const watched = new Set<{ readonly near: string }>();
 
 /** The hanging path that the work on the folder `near` waits for; undefined if all such paths belong to other work. */
@@ -248,18 +248,20 @@ function blockerOf(near: string, startMs: number, afterMs: number): string | und
   // The work may also touch programs and paths that a command names, which may lie anywhere.
   const mayHaveAsked = (path: string): boolean =>
     (lastAsked.get(path) ?? -1) >= startMs && [...watched].every((other) => !isAlong(path, other.near));
-  return paths.find((path) => isAlong(path, near)) ?? paths.find(mayHaveAsked) ?? workspaceTrail.blockedFor(afterMs)[0];
+  return (
+    paths.find((path) => isAlong(path, near)) ?? paths.find(mayHaveAsked) ?? syncThreadPosition.blockedFor(afterMs)[0]
+  );
 }
 
 /**
- * Starts work that touches users' files, and calls `tell` once if it hangs meanwhile.
+ * Starts work that touches users' files, and calls `report` once if it hangs meanwhile.
  * @param near the folder that the work is about
  */
-export async function tellIfBlocked<T>(
+export async function reportIfBlocked<T>(
   work: () => Promise<T>,
   near: string,
-  tell: (text: string) => void,
-  afterMs = TELL_AFTER_MS,
+  report: (text: string) => void,
+  afterMs = REPORT_AFTER_MS,
 ): Promise<T> {
   const startMs = performance.now();
   const watch = { near };
@@ -271,7 +273,7 @@ export async function tellIfBlocked<T>(
     checks = path === undefined ? 0 : checks + 1;
     if (path === undefined || checks < BLOCKED_CHECKS) return;
     clearInterval(timer);
-    tell(blockedText(path));
+    report(blockedText(path));
   }, checkMs).unref();
   try {
     return await work();

@@ -52,9 +52,9 @@ export class ExecutorPorts {
    * Opens ports that are forwarded to the origin, until `ended` is called for the job. Without a job, only tests them.
    * @returns the ports that can't be opened
    */
-  leadBack(origin: NodeId, job: JobId | null, ports: readonly number[]): Promise<number[]> {
+  openBackPorts(origin: NodeId, job: JobId | null, ports: readonly number[]): Promise<number[]> {
     if (job !== null) this.#served.add(job);
-    return this.#queue.take('', async () => {
+    return this.#queue.run('', async () => {
       if (this.#isRestricted) return [...ports];
       // A port that is open here now may be closed during the wait, and is then free again.
       const others = ports.filter((port) => !this.#back.has(port));
@@ -83,7 +83,8 @@ export class ExecutorPorts {
     const used = [...this.#back].filter(([, { jobs }]) => jobs.delete(job));
     this.#closeUnused();
     for (const [port, { origin }] of used) {
-      const cut = (): void => void (this.#back.get(port)?.origin === origin || this.#tunnels.cut(origin, port, true));
+      const cut = (): void =>
+        void (this.#back.get(port)?.origin === origin || this.#tunnels.resetPort(origin, port, true));
       if (!this.#back.has(port)) setTimeout(cut, LAST_BYTES_MS).unref();
     }
   }
@@ -104,7 +105,7 @@ export class ExecutorPorts {
         if (!this.#options.running().some((one) => one.job === job && one.from === origin)) continue;
         if (forward !== undefined && !this.#isRestricted) this.#forwards.set(job, forward);
         // An earlier daemon has started this job, and its ports were closed with that daemon.
-        if (wanted.length > 0 && !this.#served.has(job)) await this.leadBack(origin, job, wanted);
+        if (wanted.length > 0 && !this.#served.has(job)) await this.openBackPorts(origin, job, wanted);
         for (const [port, { jobs: users }] of this.#back) if (!wanted.includes(port)) users.delete(job);
         const back = wanted.filter((port) => this.#back.get(port)?.jobs.has(job) === true);
         const forwarded = this.#forwards.get(job);
@@ -140,7 +141,7 @@ export class ExecutorPorts {
 
   async #open(origin: NodeId, port: number): Promise<BackPort | null> {
     const jobs = new Set<JobId>();
-    const onSocket = (socket: Socket): void => void this.#leadIfOwn(socket, origin, port, jobs);
+    const onSocket = (socket: Socket): void => void this.#forwardIfOwn(socket, origin, port, jobs);
     const close = await listenOnLoopback(port, onSocket, this.#options.log);
     if (close === null) return null;
     const back = { origin, jobs, close };
@@ -149,12 +150,12 @@ export class ExecutorPorts {
   }
 
   /** Ports are forwarded only for commands that run as the daemon's account, so no other account may connect. */
-  async #leadIfOwn(socket: Socket, node: NodeId, port: number, jobs: ReadonlySet<JobId>): Promise<void> {
+  async #forwardIfOwn(socket: Socket, node: NodeId, port: number, jobs: ReadonlySet<JobId>): Promise<void> {
     const isOwn = await isOfOwnAccount(socket.on('error', () => socket.destroy())).catch(this.#warn);
     // Origins of earlier releases refuse a job that has ended, as one may have during the wait above.
     const job = [...jobs].at(-1);
     if (isOwn === true && job !== undefined && !socket.destroyed)
-      return this.#tunnels.lead(socket, { node, job, port });
+      return this.#tunnels.forward(socket, { node, job, port });
     socket.resetAndDestroy();
     if (isOwn === false) this.#options.log.warn("a connection was reset: the job's account does not hold it", { port });
   }

@@ -10,9 +10,9 @@ import type { LoopbackHost } from './loopback.ts';
  * misses a server that starts just as another program's socket closes. Therefore a scan runs after this time anyway.
  */
 const AGE_MS_MAX = 5000;
-/** Searches are slow, so each is followed by a pause of this many times its duration, up to REST_MS_MAX. */
+/** Searches are slow, so each is followed by a pause of this many times its duration, up to PAUSE_MS_MAX. */
 const SCAN_COST_FACTOR = 20;
-const REST_MS_MAX = 1000;
+const PAUSE_MS_MAX = 1000;
 /** The ports of sccache and adb are never forwarded: clients would assume a local server and send it local paths. */
 const NEVER_OPENED = [4226, 5037];
 
@@ -49,7 +49,7 @@ export class JobListeners {
 
   async #scanIfDue(): Promise<void> {
     const ageMs = nowMs() - this.#last.endMs;
-    if (ageMs < Math.min(REST_MS_MAX, this.#last.tookMs * SCAN_COST_FACTOR)) return;
+    if (ageMs < Math.min(PAUSE_MS_MAX, this.#last.tookMs * SCAN_COST_FACTOR)) return;
     const mark = await system.listenersMark(this.#servers);
     const hasNewJob = this.#running().some((tree) => !this.#found.has(attemptName(tree)));
     if (mark !== '' && mark === this.#last.mark && !hasNewJob && ageMs < AGE_MS_MAX) return;

@@ -54,11 +54,11 @@ const CHECKS_MAX = 3;
 
 const freshList = sharedRuns(() => system.ownConnections());
 
-const endOf = (host = '', port = 0): string => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
+const addressText = (host = '', port = 0): string => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
 
 /** Whether a process of this account holds the other end of a connection that was accepted on localhost. */
 export async function isOfOwnAccount(socket: Socket): Promise<boolean> {
-  const name = `${endOf(socket.remoteAddress, socket.remotePort)}->${endOf(socket.localAddress, socket.localPort)}`;
+  const name = `${addressText(socket.remoteAddress, socket.remotePort)}->${addressText(socket.localAddress, socket.localPort)}`;
   for (let checks = 0; checks < CHECKS_MAX; checks++) if ((await freshList()).has(name)) return true;
   return false;
 }

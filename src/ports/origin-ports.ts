@@ -1,5 +1,5 @@
 import type { AttemptKey, JobId, Logger, NodeId } from '../util/index.ts';
-import { attemptKey, KeyedQueue, MeshError, messageOf, ownCommand, PORT_MAX } from '../util/index.ts';
+import { attemptKey, KeyedQueue, MeshError, messageOf, cliCommand, PORT_MAX } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiResults, ListedPort } from '../protocol/control-socket.ts';
 import type { JobPort } from '../protocol/job-record.ts';
@@ -10,19 +10,19 @@ import { listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
 /** Executors are polled at a twentieth of the youngest job's age, within these bounds: servers mostly start early. */
-const ASK_MS_MIN = 200;
-const ASK_MS_MAX = 1000;
-const AGE_PER_ASK = 20;
+const POLL_MS_MIN = 200;
+const POLL_MS_MAX = 1000;
+const AGE_PER_POLL = 20;
 const PORTS_TRIED_MAX = 100;
 const ROOT_PORT_MAX = 1023;
 /** Ports up to ROOT_PORT_MAX belong to this machine's services. The search begins this much higher: 80 becomes 8080. */
 const ROOT_PORT_SHIFT = 8000;
 /** Test suites open many ephemeral ports, so the user is notified only of the first one of each job. */
-const CHOSEN_PORT_MIN = 32_768;
-const LINES_MAX = 8;
+const EPHEMERAL_PORT_MIN = 32_768;
+const NOTICES_MAX = 8;
 
 /** An attempt of this origin that runs on another node. */
-export interface JobThere extends AttemptKey {
+export interface RemoteJob extends AttemptKey {
   readonly node: NodeId;
   readonly name: string;
   /** Whether the ports on which the job listens are opened on this machine automatically. */
@@ -31,24 +31,24 @@ export interface JobThere extends AttemptKey {
   readonly back: readonly number[];
   readonly forward?: JobSpec['forward'];
   /** Shows a notice to the job's client, if the job has one. */
-  readonly tell: (line: string) => void;
+  readonly notify: (line: string) => void;
 }
 
-interface Opened {
+interface OpenPort {
   readonly port: number;
   readonly close: () => void;
 }
 
-interface Watched extends JobThere {
+interface Watched extends RemoteJob {
   readonly sinceMs: number;
   /** Maps each port of the job on its node to the port that is open here, or to null if none was free. */
-  readonly opened: Map<number, Opened | null>;
+  readonly opened: Map<number, OpenPort | null>;
   /** The ports there that the user has closed. They stay closed, even if the job listens anew. */
   readonly closed: Set<number>;
   /** The notices that were sent to the job's client, each with the job's port that it is about. */
   readonly reported: Map<string, number>;
   /** The ports that the executor forwards to this machine for the job, according to its last report. */
-  leadBack: readonly number[];
+  backPorts: readonly number[];
   /** The notice about ports that the executor does not forward; null while there are none. */
   withheld: string | null;
 }
@@ -69,13 +69,13 @@ export class OriginPorts {
   }
 
   /** Call this when an attempt is sent or reattached. Its ports stay open while its link is lost. */
-  watch(there: JobThere): void {
+  watch(there: RemoteJob): void {
     if (this.#jobs.get(there.job)?.attempt === there.attempt) return;
     this.forget(there.job);
     if (!there.comeHere && there.back.length === 0 && there.forward === undefined) return;
-    const fresh = { opened: new Map(), closed: new Set<number>(), reported: new Map(), leadBack: [], withheld: null };
+    const fresh = { opened: new Map(), closed: new Set<number>(), reported: new Map(), backPorts: [], withheld: null };
     this.#jobs.set(there.job, { ...there, ...fresh, sinceMs: nowMs() });
-    if (this.#timer === null) this.#timer = setTimeout(this.#ask, ASK_MS_MIN).unref();
+    if (this.#timer === null) this.#timer = setTimeout(this.#poll, POLL_MS_MIN).unref();
   }
 
   /** Closes a job's ports. Connections to its servers go on until their last bytes have been read. */
@@ -84,12 +84,12 @@ export class OriginPorts {
     if (watched === undefined) return;
     for (const opened of watched.opened.values()) opened?.close();
     this.#jobs.delete(job);
-    if (watched.back.length > 0) setTimeout(() => this.#cutBack(watched), LAST_BYTES_MS).unref();
+    if (watched.back.length > 0) setTimeout(() => this.#resetBackTunnels(watched), LAST_BYTES_MS).unref();
   }
 
   /** Resets an ended job's connections to servers here, without relying on the executor to do so. */
-  #cutBack({ node, back }: JobThere): void {
-    for (const port of back) if (this.admit({ node, port }) === null) this.#tunnels.cut(node, port, false);
+  #resetBackTunnels({ node, back }: RemoteJob): void {
+    for (const port of back) if (this.admit({ node, port }) === null) this.#tunnels.resetPort(node, port, false);
   }
 
   stop(): void {
@@ -100,20 +100,20 @@ export class OriginPorts {
   of(job: JobId): { readonly ports: JobPort[]; readonly notices: string[] } {
     const watched = this.#jobs.get(job);
     if (watched === undefined) return { ports: [], notices: [] };
-    const { name: node, opened, leadBack, reported, withheld } = watched;
+    const { name: node, opened, backPorts, reported, withheld } = watched;
     const here = [...opened].flatMap(([there, one]) => (one === null ? [] : { port: one.port, port_there: there }));
-    const lines = [...opened].map(([there, one]) => lineOf(watched, there, one));
+    const lines = [...opened].map(([there, one]) => portNotice(watched, there, one));
     return {
       ports: [
         ...here.map((one) => ({ ...one, node, leads: 'there' as const })),
-        ...leadBack.map((port) => ({ port, port_there: port, node, leads: 'here' as const })),
+        ...backPorts.map((port) => ({ port, port_there: port, node, leads: 'here' as const })),
       ],
       notices: [...lines.filter((line) => reported.has(line)), ...(withheld === null ? [] : [withheld])],
     };
   }
 
   /** Whether this port is forwarded to a job's same port on `node`, or is that job's own if `node` is this machine. */
-  leadsTo(node: NodeId, port: number): boolean {
+  isForwardedTo(node: NodeId, port: number): boolean {
     const ports = [...this.#jobs.values()].flatMap((one) => (one.node === node && one.opened.get(port)) || []);
     return ports.some((here) => here.port === port || this.#tunnels.linkTo(node)?.isHere === true);
   }
@@ -136,17 +136,17 @@ export class OriginPorts {
   /** Closes a port of this machine for all jobs that have it, and resets its connections. */
   #close(port: number, found: readonly (JobPort & { readonly job: JobId })[]): void {
     if (found.length === 0) {
-      const remedy = `\`${ownCommand('ports')}\` lists those that are`;
+      const remedy = `\`${cliCommand('ports')}\` lists those that are`;
       throw new MeshError('bad_argument', `port ${port} is not open for a job; nothing was closed. ${remedy}`);
     }
     for (const { job, port_there: there, leads } of found) {
       const watched = this.#jobs.get(job);
       if (watched === undefined) continue;
       watched.closed.add(there);
-      watched.leadBack = watched.leadBack.filter((one) => one !== there);
+      watched.backPorts = watched.backPorts.filter((one) => one !== there);
       watched.opened.get(there)?.close();
       watched.opened.delete(there);
-      this.#tunnels.cut(watched.node, there, leads === 'there');
+      this.#tunnels.resetPort(watched.node, there, leads === 'there');
     }
   }
 
@@ -162,11 +162,11 @@ export class OriginPorts {
     try {
       for (const watched of [...this.#jobs.values()].filter((one) => one.node === node)) {
         const reported = jobs.find(({ job, attempt }) => job === watched.job && attempt === watched.attempt);
-        watched.leadBack = backOf(watched).filter((port) => reported?.back.includes(port));
+        watched.backPorts = backOf(watched).filter((port) => reported?.back.includes(port));
         const isWanted = (port: number): boolean => watched.comeHere || port === watched.forward?.port_there;
-        await this.#follow(watched, reported?.listens.filter(isWanted) ?? []);
-        const withheld = reported === undefined ? null : withheldLine(watched, reported);
-        if (withheld !== null && watched.withheld === null) watched.tell(withheld);
+        await this.#updatePorts(watched, reported?.listens.filter(isWanted) ?? []);
+        const withheld = reported === undefined ? null : withheldNotice(watched, reported);
+        if (withheld !== null && watched.withheld === null) watched.notify(withheld);
         watched.withheld = withheld;
       }
     } catch (error) {
@@ -176,7 +176,7 @@ export class OriginPorts {
     }
   }
 
-  async #follow(watched: Watched, listens: readonly number[]): Promise<void> {
+  async #updatePorts(watched: Watched, listens: readonly number[]): Promise<void> {
     const { job, opened, closed, reported } = watched;
     for (const [there, one] of opened) {
       if (listens.includes(there)) continue;
@@ -185,19 +185,19 @@ export class OriginPorts {
     }
     for (const there of listens) {
       if (opened.has(there) || closed.has(there)) continue;
-      const one = await this.#queue.take('', () => this.#open(watched, there, listens));
+      const one = await this.#queue.run('', () => this.#open(watched, there, listens));
       if (this.#jobs.get(job) !== watched) return one?.close();
       opened.set(there, one);
-      const line = lineOf(watched, there, one);
-      const isOneOfMany = there >= CHOSEN_PORT_MIN && Math.max(...reported.values()) >= CHOSEN_PORT_MIN;
-      if (reported.has(line) || reported.size >= LINES_MAX || isOneOfMany) continue;
+      const line = portNotice(watched, there, one);
+      const isOneOfMany = there >= EPHEMERAL_PORT_MIN && Math.max(...reported.values()) >= EPHEMERAL_PORT_MIN;
+      if (reported.has(line) || reported.size >= NOTICES_MAX || isOneOfMany) continue;
       reported.set(line, there);
-      watched.tell(line);
+      watched.notify(line);
     }
   }
 
   /** Opens the same port here, or else the next free port that the job does not listen on itself. */
-  async #open({ node, job, forward }: Watched, there: number, others: readonly number[]): Promise<Opened | null> {
+  async #open({ node, job, forward }: Watched, there: number, others: readonly number[]): Promise<OpenPort | null> {
     const taken = await system.listeningPorts();
     const first = there > ROOT_PORT_MAX ? there + 1 : there + ROOT_PORT_SHIFT;
     const next = Array.from({ length: PORTS_TRIED_MAX }, (_, at) => first + at);
@@ -206,30 +206,30 @@ export class OriginPorts {
     for (const port of forward?.port === undefined ? [...same, ...free] : [forward.port]) {
       if (taken.has(port)) continue;
       const to = { node, job, port: there };
-      const close = await listenOnLoopback(port, (socket) => this.#tunnels.lead(socket, to), this.#log);
+      const close = await listenOnLoopback(port, (socket) => this.#tunnels.forward(socket, to), this.#log);
       if (close !== null) return { port, close };
     }
     return null;
   }
 
-  readonly #ask = (): void => {
+  readonly #poll = (): void => {
     const all = [...this.#jobs.values()];
     // To answer, a node scans all its processes. So it is not asked while all its jobs are very young.
-    const older = all.filter(({ sinceMs }) => nowMs() - sinceMs >= ASK_MS_MIN / 2);
+    const older = all.filter(({ sinceMs }) => nowMs() - sinceMs >= POLL_MS_MIN / 2);
     for (const node of new Set(older.map((one) => one.node))) {
       const asked = all.filter((one) => one.node === node).slice(0, JOBS_ASKED_MAX);
       const jobs = asked.map((one) => ({ ...attemptKey(one), back: backOf(one), forward: one.forward?.port_there }));
       if (!this.#busy.has(node)) this.#tunnels.linkTo(node)?.send({ t: 'port.ask', jobs });
     }
     const youngest = all.at(-1);
-    const pauseMs = Math.min(ASK_MS_MAX, Math.max(ASK_MS_MIN, (nowMs() - (youngest?.sinceMs ?? 0)) / AGE_PER_ASK));
-    this.#timer = youngest === undefined ? null : setTimeout(this.#ask, pauseMs).unref();
+    const pauseMs = Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, (nowMs() - (youngest?.sinceMs ?? 0)) / AGE_PER_POLL));
+    this.#timer = youngest === undefined ? null : setTimeout(this.#poll, pauseMs).unref();
   };
 }
 
 const backOf = ({ back, closed }: Watched): number[] => back.filter((port) => !closed.has(port));
 
-function lineOf({ name: node, forward }: JobThere, there: number, here: Opened | null): string {
+function portNotice({ name: node, forward }: RemoteJob, there: number, here: OpenPort | null): string {
   const taken = (port: number): string => `${port} is taken here${port > ROOT_PORT_MAX ? '' : ', or only for root'}`;
   if (here === null) {
     const why = forward?.port === undefined ? `none of ${PORTS_TRIED_MAX} ports is free` : taken(forward.port);
@@ -238,16 +238,16 @@ function lineOf({ name: node, forward }: JobThere, there: number, here: Opened |
   const isLow = there <= ROOT_PORT_MAX && forward === undefined;
   const why = isLow ? `no port below ${ROOT_PORT_MAX + 1} is taken unasked` : taken(there);
   const other = here.port === there ? '' : `, port ${there}${forward?.port === undefined ? `, since ${why}` : ''}`;
-  return `localhost:${here.port} leads to ${node}${other}; \`${ownCommand(`ports close ${here.port}`)}\` frees it`;
+  return `localhost:${here.port} leads to ${node}${other}; \`${cliCommand(`ports close ${here.port}`)}\` frees it`;
 }
 
-function withheldLine(
-  { name, comeHere, forward }: JobThere,
+function withheldNotice(
+  { name, comeHere, forward }: RemoteJob,
   { listens, unlisted }: TunnelMessageOf<'port.list'>['jobs'][number],
 ): string | null {
   if (forward !== undefined && !listens.includes(forward.port_there))
     return `${name} opens no port by hand: it runs an earlier release, or restricts commands (exec.user, exec.mode, exec.deny)`;
   if (!comeHere || unlisted === undefined) return null;
-  const remedy = `\`${ownCommand(`ports open ${name}:${unlisted}`)}\` opens one more`;
+  const remedy = `\`${cliCommand(`ports open ${name}:${unlisted}`)}\` opens one more`;
   return `at most ${PORTS_MAX} ports of a job open here, so those from ${unlisted} on stay closed; ${remedy}`;
 }

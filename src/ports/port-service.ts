@@ -26,6 +26,6 @@ export class PortService {
   stop(): void {
     this.origin.stop();
     this.executor.stop();
-    this.tunnels.cutAll();
+    this.tunnels.resetAll();
   }
 }

@@ -9,7 +9,7 @@ const RELINK_MS_MAX = 60_000;
 
 interface TunnelEvents {
   /** Sends `port.done` to the other node, if there is a link. */
-  readonly tellDone: (isWhole: boolean) => void;
+  readonly sendDone: (isWhole: boolean) => void;
   readonly onClosed: () => void;
 }
 
@@ -26,12 +26,12 @@ export class Tunnel {
   /** Set once the other node has said, over the current link, at which byte offset this node is to resume sending. */
   #isSending = false;
   /** Set once the other node has answered over any link. */
-  #hasHeard = false;
+  #wasAnswered = false;
   /** The last bytes that were read from the socket, and the offset at which they begin. */
   #kept: Buffer[] = [];
   #keptFrom = 0;
   #readBytes = 0;
-  #isReadWhole = false;
+  #hasReadEnd = false;
   /** Set once the other node has said that it has all bytes and their end. */
   #isDelivered = false;
   /**
@@ -42,7 +42,7 @@ export class Tunnel {
   #isWriting = false;
   /** Counts only the bytes that were written to the socket. */
   #receivedBytes = 0;
-  #isReceivedWhole = false;
+  #hasReceivedEnd = false;
   #isClosed = false;
   #lastUsedMs = nowMs();
   #timer: NodeJS.Timeout | undefined;
@@ -56,7 +56,7 @@ export class Tunnel {
     socket.setNoDelay(true).pause();
     socket.on('data', (chunk: Buffer) => this.#onRead(this.#rings.read.copyOf(chunk)));
     socket.on('end', () => {
-      this.#isReadWhole = true;
+      this.#hasReadEnd = true;
       if (this.#isSending) this.#streams?.out.end();
     });
     // The program at the other end learns of the error by a reset.
@@ -66,14 +66,14 @@ export class Tunnel {
 
   /** When the connection last carried bytes, if one direction has ended; null while both are open. */
   get halfClosedQuietSinceMs(): number | null {
-    return this.#isReadWhole || this.#isReceivedWhole ? this.#lastUsedMs : null;
+    return this.#hasReadEnd || this.#hasReceivedEnd ? this.#lastUsedMs : null;
   }
 
   /** Called at the node that accepted the TCP connection: opens both streams. @returns the fields for `port.connect` */
   offer(mux: StreamMux): { readonly forth: number; readonly back: number; readonly received: number | null } {
     const [forth, back] = [mux.nextId(), mux.nextId()];
     this.#open(mux, forth, back);
-    return { forth, back, received: this.#hasHeard ? this.#receivedBytes : null };
+    return { forth, back, received: this.#wasAnswered ? this.#receivedBytes : null };
   }
 
   /** Opens the streams of a `port.connect`, replies how many bytes have arrived here, and sends from `theyHave`. */
@@ -89,7 +89,7 @@ export class Tunnel {
   onDone(isWhole: boolean): void {
     if (!isWhole) return this.#close();
     this.#isDelivered = true;
-    if (this.#isReceivedWhole) this.#close();
+    if (this.#hasReceivedEnd) this.#close();
   }
 
   /** Drops the streams of a lost link, and resets the connection unless new ones are opened in time. */
@@ -103,7 +103,7 @@ export class Tunnel {
   /** Ends the connection on both nodes, whatever is still under way. */
   reset(): void {
     if (this.#isClosed) return;
-    this.#events.tellDone(false);
+    this.#events.sendDone(false);
     this.#close();
   }
 
@@ -129,8 +129,8 @@ export class Tunnel {
     if (!Number.isInteger(offset) || offset < this.#keptFrom || offset > this.#readBytes) return this.reset();
     out.write(Buffer.concat(this.#kept).subarray(offset - this.#keptFrom));
     this.#isSending = true;
-    this.#hasHeard = true;
-    if (this.#isReadWhole) out.end();
+    this.#wasAnswered = true;
+    if (this.#hasReadEnd) out.end();
     if (out.queuedBytes === 0) this.#socket.resume();
   }
 
@@ -166,7 +166,7 @@ export class Tunnel {
   #writeNext(): void {
     const piece = this.#isWriting ? undefined : this.#arrived.shift();
     if (piece === undefined) return;
-    if (piece === 'end') return this.#onReceivedWhole();
+    if (piece === 'end') return this.#onReceivedEnd();
     const from = this.#streams?.in;
     this.#isWriting = true;
     this.#receivedBytes += piece.byteLength;
@@ -177,10 +177,10 @@ export class Tunnel {
     });
   }
 
-  #onReceivedWhole(): void {
-    this.#isReceivedWhole = true;
+  #onReceivedEnd(): void {
+    this.#hasReceivedEnd = true;
     this.#socket.end();
-    this.#events.tellDone(true);
+    this.#events.sendDone(true);
     if (this.#isDelivered) this.#close();
   }
 
@@ -203,7 +203,7 @@ export class Tunnel {
     const socket = this.#socket;
     this.#events.onClosed();
     // A socket that has ended both ways closes by itself, once its reader has taken the last bytes.
-    if (socket.destroyed || (this.#isReadWhole && this.#isReceivedWhole)) return;
+    if (socket.destroyed || (this.#hasReadEnd && this.#hasReceivedEnd)) return;
     if (socket.connecting || socket.writableEnded) socket.destroy();
     else socket.resetAndDestroy();
   }

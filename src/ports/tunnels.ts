@@ -56,7 +56,7 @@ export class Tunnels {
   }
 
   /** Forwards a connection that was accepted here to another node. Without a link, the connection waits for one. */
-  lead(socket: Socket, { node, job, port }: Destination): void {
+  forward(socket: Socket, { node, job, port }: Destination): void {
     if (!this.#makeRoom(node)) return void socket.on('error', () => undefined).resetAndDestroy();
     const [id, link] = [randomUUID(), this.linkTo(node)];
     const wide = link !== null && !isBeforeProtocol4(link) && (this.#byNode.get(node)?.size ?? 0) < WIDE_TUNNELS_MAX;
@@ -91,13 +91,13 @@ export class Tunnels {
    * Resets the connections with a node that lead to a server's port.
    * @param wereOffered true for those that were accepted here, whose server is there; false for the opposite
    */
-  cut(node: NodeId, port: number, wereOffered: boolean): void {
+  resetPort(node: NodeId, port: number, wereOffered: boolean): void {
     for (const entry of this.#byNode.get(node)?.values() ?? [])
       if (entry.port === port && (entry.offeredFor !== null) === wereOffered) entry.tunnel.reset();
   }
 
   /** Resets all connections, except those with the nodes for which `keeps` returns true. */
-  cutAll(keeps: (node: NodeId) => boolean = () => false): void {
+  resetAll(keeps: (node: NodeId) => boolean = () => false): void {
     for (const [node, entries] of this.#byNode)
       if (!keeps(node)) for (const { tunnel } of entries.values()) tunnel.reset();
   }
@@ -126,7 +126,7 @@ export class Tunnels {
   #add(node: NodeId, id: string, socket: Socket, about: Omit<Entry, 'tunnel'>): Entry {
     const entries = this.#byNode.get(node) ?? new Map<string, Entry>();
     const tunnel = new Tunnel(socket, about.wide ? WIDE_TUNNEL_WINDOW_BYTES : TUNNEL_WINDOW_BYTES, {
-      tellDone: (isWhole) => this.linkTo(node)?.send({ t: 'port.done', id, is_whole: isWhole }),
+      sendDone: (isWhole) => this.linkTo(node)?.send({ t: 'port.done', id, is_whole: isWhole }),
       onClosed: () => {
         entries.delete(id);
         if (entries.size === 0) this.#byNode.delete(node);

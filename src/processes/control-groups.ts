@@ -2,12 +2,12 @@ import { createHash } from 'node:crypto';
 import { accessSync, constants, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { type Logger, messageOf, systemCodeOf, tryOrWarn } from '../util/index.ts';
-import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
 
 /** File in MESHWORK_HOME with the path of the jobs' cgroups. After a crash, the next runner's cgroup may differ. */
-const PLACE_FILE = 'runner-groups';
+const BASE_PATH_FILE = 'runner-groups';
 const TRIAL_NAME = 'trial';
 /** Entering a cgroup takes 12 to 15 ms (measured). After several moves in a row above this, cgroups are turned off. */
 const SLOW_MS = 100;
@@ -36,7 +36,7 @@ export class ControlGroups {
   groupOf(name: string): ControlGroup | null {
     // If there are too few descriptors now, the next command tries again.
     if (this.#state.kind === 'unopened')
-      tryOrWarn(this.#log, 'no control group can be made now', {}, () => (this.#state = this.#openByTrial()));
+      tryOrWarn(this.#log, 'no control group can be made now', {}, () => (this.#state = this.#probe()));
     const state = this.#state;
     return state.kind === 'open' ? new ControlGroup(path.join(state.base, name), this.#log) : null;
   }
@@ -46,7 +46,7 @@ export class ControlGroups {
    * this process can't enter, the child starts outside. `fork` must be synchronous.
    * @param onStuck is called if this process could not leave the cgroup, which must not be killed then
    */
-  around<T>(group: ControlGroup, fork: () => T, onStuck: () => void): T {
+  forkInside<T>(group: ControlGroup, fork: () => T, onStuck: () => void): T {
     const state = this.#state;
     const startMs = performance.now();
     if (state.kind !== 'open' || !this.#enter(group)) return fork();
@@ -56,7 +56,7 @@ export class ControlGroups {
     } finally {
       const leaveMs = performance.now();
       if (!this.#leave(state.own, group)) onStuck();
-      this.#watchCost(enteredMs + performance.now() - leaveMs);
+      this.#disableIfSlow(enteredMs + performance.now() - leaveMs);
     }
   }
 
@@ -67,14 +67,14 @@ export class ControlGroups {
     for (const folder of foldersIn(base)) new ControlGroup(folder, this.#log).removeNow();
     tryOrWarn(this.#log, 'control groups stay', { base }, () => {
       rmdirSync(base);
-      rmSync(path.join(this.#home, PLACE_FILE), { force: true });
+      rmSync(path.join(this.#home, BASE_PATH_FILE), { force: true });
     });
   }
 
-  #openByTrial(): Availability {
+  #probe(): Availability {
     const own = ownGroup();
     if (own === null) return this.#logWhyOff('cgroup v2 is not mounted');
-    const base = path.join(own, baseName(this.#home));
+    const base = path.join(own, baseGroupName(this.#home));
     const trial = path.join(base, TRIAL_NAME);
     try {
       ensureGroup(base);
@@ -85,7 +85,7 @@ export class ControlGroups {
         enterGroup(own);
       }
       rmdirSync(trial);
-      writeFileSync(path.join(this.#home, PLACE_FILE), base, { mode: 0o600 });
+      writeFileSync(path.join(this.#home, BASE_PATH_FILE), base, { mode: 0o600 });
     } catch (error) {
       return this.#logWhyOff(messageOf(error));
     }
@@ -119,7 +119,7 @@ export class ControlGroups {
     }
   }
 
-  #watchCost(tookMs: number): void {
+  #disableIfSlow(tookMs: number): void {
     this.#slowCount = tookMs > SLOW_MS ? this.#slowCount + 1 : 0;
     if (this.#slowCount < SLOW_COUNT_MAX || this.#state.kind !== 'open') return;
     this.#log.warn('control groups are slow here: new attempts have none', { tookMs });
@@ -130,19 +130,19 @@ export class ControlGroups {
 const ensureGroup = (folder: string): void => void ifThere(() => mkdirSync(folder), ['EEXIST']);
 
 /** The control groups, by name, that a killed runner of this MESHWORK_HOME has left behind. */
-export function groupsLeft(home: string, log: Logger): ReadonlyMap<string, ControlGroup> {
+export function leftoverGroups(home: string, log: Logger): ReadonlyMap<string, ControlGroup> {
   const folders = tryOrWarn(log, 'cannot look for control groups', {}, () => {
     const own = ownGroup();
-    const bases = [readPlace(home), own === null ? null : path.join(own, baseName(home))];
+    const bases = [readBasePath(home), own === null ? null : path.join(own, baseGroupName(home))];
     return bases.filter((base) => base !== null).flatMap(foldersIn);
   });
   return new Map(folders?.map((folder) => [path.basename(folder), new ControlGroup(folder, log)]));
 }
 
 /** The folder of an earlier runner's cgroups. Null if its name is unexpected, since its processes will be killed. */
-function readPlace(home: string): string | null {
-  const place = ifThere(() => readFileSync(path.join(home, PLACE_FILE), 'utf8'));
-  return place !== null && path.isAbsolute(place) && path.basename(place) === baseName(home) ? place : null;
+function readBasePath(home: string): string | null {
+  const place = ifThere(() => readFileSync(path.join(home, BASE_PATH_FILE), 'utf8'));
+  return place !== null && path.isAbsolute(place) && path.basename(place) === baseGroupName(home) ? place : null;
 }
 
 /** If a job has started this daemon, moves the daemon out of the job's cgroup, so that it outlives the job. */
@@ -203,7 +203,7 @@ export class ControlGroup {
   }
 
   /** Moves a process to the runner's own cgroup, so that it is not killed with this cgroup. */
-  letGo(pid: number): void {
+  moveOut(pid: number): void {
     this.#unlessGone('cannot move a process out of a control group', () =>
       enterGroup(path.join(this.folder, '../..'), pid),
     );
@@ -248,14 +248,14 @@ const HASH_CHARS = 12;
 const OF_A_JOB = /^(.*?)\/meshwork-[0-9a-f]{12}\/[^/]+(?:\/|$)/;
 
 /** Name of the parent cgroup of all attempts of one MESHWORK_HOME. It differs between two nodes on one machine. */
-export const baseName = (home: string): string =>
+export const baseGroupName = (home: string): string =>
   `meshwork-${createHash('sha256').update(home).digest('hex').slice(0, HASH_CHARS)}`;
 
 /** Folder of this process's own cgroup v2 group; null if it can't be found. */
 export const ownGroup = (): string | null =>
   ifThere(
     () => groupFolder(readFileSync('/proc/self/mountinfo', 'utf8'), readFileSync('/proc/self/cgroup', 'utf8')),
-    UNSEEN,
+    NO_ACCESS,
   );
 
 /** Finds a process's cgroup v2 folder, given its /proc files `mountinfo` (proc(5)) and `cgroup` (cgroups(7)). */
@@ -275,7 +275,7 @@ export function groupFolder(mountinfo: string, groups: string): string | null {
 }
 
 /** A message for the user on why this process can't create cgroups for commands; null if cgroups are usable. */
-export function groupsTrouble(): string | null {
+export function cgroupsProblem(): string | null {
   if (!system.hasNamespaces) return 'only Linux has them';
   const own = ownGroup();
   if (own === null) return 'cgroup v2 is not mounted';

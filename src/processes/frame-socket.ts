@@ -59,7 +59,7 @@ export class FrameSocket {
   }
 
   /** Like `end`, but this process may exit before the other side closes. */
-  leave(): void {
+  endAndUnref(): void {
     this.#socket.end(() => this.#socket.unref());
   }
 
@@ -82,8 +82,8 @@ export class FrameSocket {
     if (malformed !== null) return this.close(`it sent ${malformed}`);
     for (const { channel, body } of frames) {
       if (this.#socket.destroyed) return;
-      const wrong = channel === CHANNEL_DATA ? this.mux.receive(body) : this.#handlers.onControl(textOf(body));
-      if (wrong !== null) return this.close(wrong);
+      const problem = channel === CHANNEL_DATA ? this.mux.receive(body) : this.#handlers.onControl(textOf(body));
+      if (problem !== null) return this.close(problem);
     }
   }
 }

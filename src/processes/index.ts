@@ -8,9 +8,9 @@
 // the command into a mount namespace that shows the executor's copy of a project at the project's own path.
 // Begin with `runner/attempt.ts`, which follows one command from the daemon's request to its last byte of output.
 
-export { groupsLeft, groupsTrouble, leaveJobGroup } from './control-groups.ts';
+export { leftoverGroups, cgroupsProblem, leaveJobGroup } from './control-groups.ts';
 export { FrameSocket } from './frame-socket.ts';
-export { AS_CHILD, type Launchable, type Launcher, type OtherMachines } from './launcher-interface.ts';
+export { LOCAL_LAUNCHER, type Launchable, type Launcher, type OtherMachines } from './launcher-interface.ts';
 export { carriesCookie, isServerOfView, type JobTree, killTrees, membersOf } from './process-tree.ts';
 export { lookUpCommand } from './program-search.ts';
 export type { RunHandlers, Runner, RunnerClient, RunRequest } from './runner-client.ts';

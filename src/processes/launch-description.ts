@@ -1,8 +1,8 @@
-// The one description of how a command's process is started; each `Way` carries it out. A view is not a `Way`:
+// The one description of how a command's process is started; each `StartMode` carries it out. A view is not a `StartMode`:
 // it wraps the command in programs that pass on the settings which their own process was started with.
 import { failed, lookUpCommand, type NotStarted, type Program } from './program-search.ts';
 import { COOKIE_NAME, cookieOf } from './process-tree.ts';
-import { droppedByShell, type JobId, shellStart } from '../util/index.ts';
+import { droppedByShell, type JobId, wrapInShell } from '../util/index.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 
 /** An "order" is a request to run one process. For an item of a group, it has that item's command and id. */
@@ -13,13 +13,13 @@ export type ProcessOrder = RunnerRun & {
 };
 
 /** Sets up what the child should inherit, such as a control group, calls only `fork`, and then undoes the setup. */
-export type ForkPlace = <T>(fork: () => T) => T;
+export type ForkWrapper = <T>(fork: () => T) => T;
 
 /** A command whose program has been found. */
-export interface Start {
+export interface StartRequest {
   readonly order: ProcessOrder;
   readonly program: Program;
-  readonly inPlace: ForkPlace;
+  readonly inPlace: ForkWrapper;
 }
 
 /** What to execute, as which user and in which environment. */
@@ -29,13 +29,13 @@ interface Executable extends Program {
 }
 
 /** How a command is started. `sockets` replace pipes if none can be made; `script` runs remotely, as under Slurm. */
-type Way = 'pipes' | 'sockets' | 'terminal' | 'script';
+type StartMode = 'pipes' | 'sockets' | 'terminal' | 'script';
 
 interface ProcessOption {
   /** The shell line that sets the option, which works in every way; null if the order does not ask for it. */
   line(order: RunnerRun): string | null;
   /** The ways that set the option by themselves, and so spare the command a shell. */
-  readonly builtInto?: readonly Way[];
+  readonly builtInto?: readonly StartMode[];
 }
 
 /** The options that reach the process. A new one is a field of `executionSchema`, and an entry here with its line. */
@@ -44,14 +44,14 @@ const OPTIONS: readonly ProcessOption[] = [
   { line: ({ merge }) => (merge ? 'exec 2>&1' : null), builtInto: ['pipes', 'terminal'] },
 ];
 
-export const optionLines = (order: RunnerRun, way: Way): string[] =>
+export const optionLines = (order: RunnerRun, way: StartMode): string[] =>
   OPTIONS.flatMap(({ line, builtInto = [] }) => (builtInto.includes(way) ? [] : (line(order) ?? [])));
 
 /** Describes the start of a child of this process, which must be forked inside `around`; or says why none can start. */
 export async function describeLaunch(
-  { order, program, inPlace }: Start,
-  way: Exclude<Way, 'script'>,
-): Promise<(Executable & { readonly around: ForkPlace }) | NotStarted> {
+  { order, program, inPlace }: StartRequest,
+  way: Exclude<StartMode, 'script'>,
+): Promise<(Executable & { readonly around: ForkWrapper }) | NotStarted> {
   // node-pty sets uid and gid, but keeps root's supplementary groups. So terminals always use setpriv.
   const executable = await asUser(behindShell(program, optionLines(order, way), order.env), order, way === 'terminal');
   if ('kind' in executable) return executable;
@@ -64,7 +64,7 @@ function behindShell(program: Program, first: readonly string[], env: RunnerRun[
   if (first.length === 0) return program;
   const { cwd, file, args } = program;
   const steps = { first, carried: droppedByShell(env) };
-  const [shell = '', ...words] = shellStart({ kind: 'argv', argv: [file, ...args] }, steps);
+  const [shell = '', ...words] = wrapInShell({ kind: 'argv', argv: [file, ...args] }, steps);
   return { cwd, file: shell, argv0: 'sh', args: words };
 }
 

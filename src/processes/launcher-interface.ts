@@ -21,23 +21,23 @@ export interface Launcher {
   /** Derives the load that the node reports from this machine's own load. */
   load(own: Load): Load;
   /** Adapts a request for a slot before the executor checks it. */
-  asked(reserve: Reserve): Reserve;
+  adaptReserve(reserve: Reserve): Reserve;
   /** The reasons why the requested command can't be started now; empty if there are none. */
   refusals(reserve: Reserve): readonly Reason[];
   /** Rewrites a request for the runner, so that the runner starts the command through this launcher. */
-  order<T extends Launchable>(request: T): T;
+  adaptRun<T extends Launchable>(request: T): T;
   /** Why a started command is still waiting to run, in a few words; undefined if it runs or the reason is unknown. */
-  waitOf(attempt: AttemptKey): string | undefined;
+  whyWaiting(attempt: AttemptKey): string | undefined;
   ended(attempt: AttemptKey, outcome: Outcome): void;
 }
 
 /** The default launcher: commands run on this machine, as children of the runner, so it changes nothing. */
-export const AS_CHILD: Launcher = {
+export const LOCAL_LAUNCHER: Launcher = {
   elsewhere: null,
   load: (own) => own,
-  asked: (reserve) => reserve,
+  adaptReserve: (reserve) => reserve,
   refusals: () => [],
-  order: (request) => request,
-  waitOf: () => undefined,
+  adaptRun: (request) => request,
+  whyWaiting: () => undefined,
   ended: () => undefined,
 };

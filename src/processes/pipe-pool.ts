@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
-import { filled, type Logger, messageOf } from '../util/index.ts';
+import { fillScript, type Logger, messageOf } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import MAKE_PIPES from './make-pipes.sh' with { type: 'text' };
 
@@ -89,7 +89,7 @@ export class PipePool {
 }
 
 async function makeBatch(recipe: Recipe): Promise<Pipe[]> {
-  const args = [...(recipe.file === 'bash' ? ['--norc'] : []), '-c', filled(MAKE_PIPES), 'sh', recipe.way];
+  const args = [...(recipe.file === 'bash' ? ['--norc'] : []), '-c', fillScript(MAKE_PIPES), 'sh', recipe.way];
   const shell = spawn(recipe.file, [...args, ...recipe.fds.map(String)], {
     stdio: ['pipe', 'pipe', 'ignore'],
     timeout: BATCH_TIMEOUT_MS,

@@ -1,9 +1,9 @@
 // Finds and ends all processes that a command has started. "Tree" here means a process tree, not a project's copy.
 import { groupIdOf } from '../protocol/groups.ts';
 import { append, type AttemptKey, attemptName, isJobId, type Logger, tryOrWarn } from '../util/index.ts';
-import { SERVER_SIGNS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
+import { SERVER_MARKERS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
 import { pause } from '../platform/pause.ts';
-import { DEFAULT_PATIENCE } from '../protocol/timings.ts';
+import { DEFAULT_TIMEOUTS } from '../protocol/timings.ts';
 import type { ControlGroup } from './control-groups.ts';
 import { isIdInUse } from '../platform/signals.ts';
 import { lastPid, pidCount, PIDS_MIN } from '../platform/system/linux.ts';
@@ -13,7 +13,7 @@ import { ifThere } from '../platform/if-there.ts';
 
 export const COOKIE_NAME = 'MESHWORK_JOB_ID';
 /** Second and later attempts of a job also have this variable, since two attempts may run on nodes of one machine. */
-export const ATTEMPT_NAME = 'MW_ATTEMPT';
+export const ATTEMPT_VARIABLE = 'MW_ATTEMPT';
 /**
  * macOS hides the environment of Apple's own programs. So a command there also inherits this descriptor, of a file that
  * is named after its attempt. Scripts don't use descriptors above 9 by themselves.
@@ -44,15 +44,15 @@ export interface JobTree extends AttemptKey {
 /** The "cookie": variables that every child inherits, and by which the processes of an attempt are found. */
 export function cookieOf({ job, attempt }: AttemptKey): Readonly<Record<string, string>> {
   const cookie = { [COOKIE_NAME]: job };
-  return attempt === 1 ? cookie : { ...cookie, [ATTEMPT_NAME]: attemptName({ job, attempt }) };
+  return attempt === 1 ? cookie : { ...cookie, [ATTEMPT_VARIABLE]: attemptName({ job, attempt }) };
 }
 
 export function carriesCookie(environment: string, { job, attempt }: AttemptKey): boolean {
-  if (attempt > 1) return environment.includes(`\0${ATTEMPT_NAME}=${attemptName({ job, attempt })}\0`);
+  if (attempt > 1) return environment.includes(`\0${ATTEMPT_VARIABLE}=${attemptName({ job, attempt })}\0`);
   // In a group (batch items that travel as one job), each item has its own id in the cookie.
   const [, own = ''] = COOKIE.exec(environment) ?? [];
   const isOfJob = own === job || (isJobId(own) && groupIdOf(own) === job);
-  return isOfJob && !environment.includes(`\0${ATTEMPT_NAME}=${job}.`);
+  return isOfJob && !environment.includes(`\0${ATTEMPT_VARIABLE}=${job}.`);
 }
 
 /**
@@ -84,7 +84,7 @@ export function membersOf(
 export function isServerOfView(pid: number, environment: string): boolean {
   if (!environment.includes(`\0${VIEW_VARIABLE}=`)) return false;
   const text = environment + system.commandLineOf(pid);
-  return SERVER_SIGNS.some((sign) => text.includes(sign));
+  return SERVER_MARKERS.some((sign) => text.includes(sign));
 }
 
 /** Finds and ends the processes of one job. It remembers all it has seen, to reach children that init has adopted. */
@@ -115,7 +115,7 @@ export class ProcessTree {
     const isSpared = (row: ProcessRow): boolean =>
       row.sid !== this.#tree.leaderPid && isServerOfView(row.pid, environmentOf(row.pid));
     const spared = new Set(membersOf(found, null, new Map(), isSpared));
-    for (const { pid } of spared) if (grouped.has(pid)) this.#group?.letGo(pid);
+    for (const { pid } of spared) if (grouped.has(pid)) this.#group?.moveOut(pid);
     const members = found.filter((row) => !spared.has(row));
     for (const row of members) this.#known.set(row.pid, row.startTag);
     return members;
@@ -148,7 +148,7 @@ export class ProcessTree {
     for (;;) {
       const startMs = performance.now();
       // Checks known processes first, which is cheap. The whole table is read only when they are gone.
-      const left = members.filter((row) => system.mayLive(row));
+      const left = members.filter((row) => system.mayBeAlive(row));
       if (left.length === 0) {
         members = await this.scan();
         if (members.length === 0) return [];
@@ -194,7 +194,7 @@ export class ProcessTree {
 }
 
 /** Finds processes that outlive their leader. Usually there are none, which a scan of the newest pids shows quickly. */
-export async function leftBehind(
+export async function findLeftovers(
   processTree: Pick<ProcessTree, 'scan'>,
   leaderPid: number,
   ageMs: number,
@@ -232,7 +232,7 @@ export async function killTrees(
   attempts: readonly AttemptKey[],
   groups: ReadonlyMap<string, ControlGroup>,
   log: Logger,
-  stopGraceMs = DEFAULT_PATIENCE.stopGraceMs,
+  stopGraceMs = DEFAULT_TIMEOUTS.stopGraceMs,
 ): Promise<number> {
   const survivors = await Promise.all(
     attempts.map(async ({ job, attempt }) => {

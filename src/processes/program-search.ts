@@ -24,8 +24,8 @@ export const failed = (message: string): NotStarted => ({ kind: 'failed', messag
  */
 export async function findProgram(order: RunnerRun, known: Map<string, Lookup>): Promise<Program | NotStarted> {
   const { command, cwd } = order;
-  const trouble = known.size > 0 ? null : await cwdTrouble(cwd);
-  if (trouble !== null) return failed(trouble);
+  const problem = known.size > 0 ? null : await cwdProblem(cwd);
+  if (problem !== null) return failed(problem);
   const find = async (name: string): Promise<Lookup> => {
     const lookup = known.get(name) ?? (await lookUpCommand(name, order.env['PATH'], cwd));
     if (lookup.kind === 'found') known.set(name, lookup);
@@ -46,7 +46,7 @@ export async function findProgram(order: RunnerRun, known: Map<string, Lookup>):
   return failed('there is no bash and no sh on that node. Nothing was run.');
 }
 
-async function cwdTrouble(cwd: string): Promise<string | null> {
+async function cwdProblem(cwd: string): Promise<string | null> {
   try {
     if (!(await userFiles.stat(cwd)).isDirectory()) return `${cwd} is not a directory on that node. Nothing was run.`;
     await userFiles.access(cwd, constants.X_OK);
@@ -75,7 +75,7 @@ export async function lookUpCommand(name: string, searchPath: string | undefined
     const file = path.resolve(cwd, name);
     const state = await inspect(file);
     if (state === 'executable') return { kind: 'found', file };
-    return missing(state === SHELL_WORDS['ENOENT'] ? 127 : 126, state);
+    return missing(state === SHELL_ERRORS['ENOENT'] ? 127 : 126, state);
   }
   let isDenied = false;
   for (const folder of name === '' ? [] : (searchPath ?? DEFAULT_PATH).split(':')) {
@@ -88,7 +88,7 @@ export async function lookUpCommand(name: string, searchPath: string | undefined
 }
 
 const DENIED = 'Permission denied';
-const SHELL_WORDS: Readonly<Record<string, string>> = {
+const SHELL_ERRORS: Readonly<Record<string, string>> = {
   ENOENT: 'No such file or directory',
   ENOTDIR: 'Not a directory',
   EACCES: DENIED,
@@ -102,6 +102,6 @@ async function inspect(file: string): Promise<string> {
     if (stat.isDirectory()) return 'Is a directory';
     return (stat.mode & ANY_EXECUTE_BIT) === 0 ? DENIED : 'executable';
   } catch (error) {
-    return SHELL_WORDS[systemCodeOf(error)] ?? messageOf(error);
+    return SHELL_ERRORS[systemCodeOf(error)] ?? messageOf(error);
   }
 }

@@ -2,7 +2,7 @@ import { dirname } from 'node:path';
 import type { Socket } from 'node:net';
 import type { AttemptKey, JobId, Logger } from '../util/index.ts';
 import { attemptKey, attemptName, messageOf, parseJson } from '../util/index.ts';
-import { within } from '../platform/pause.ts';
+import { waitUpTo } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
 import { emptyResult, type ItemEnd, type RunResult, runResultSchema, type StopSignal } from '../protocol/jobs.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
@@ -23,7 +23,7 @@ import { PROTOCOL_VERSION } from '../protocol/version.ts';
 import { FrameSocket } from './frame-socket.ts';
 import { killTrees } from './process-tree.ts';
 import type { WatchedProcess } from './watched-process.ts';
-import { groupsLeft } from './control-groups.ts';
+import { leftoverGroups } from './control-groups.ts';
 
 const CLOSE_DEADLINE_MS = 8000;
 const REFUSED_KNOWN_MAX = 32;
@@ -43,18 +43,18 @@ export interface RunHandlers {
   /** Called with the pid once the process exists. If the search for its program hangs, it is first called with null. */
   readonly onStarted: (pid: number | null) => void;
   /** Called repeatedly while the last item of a group runs, with the earlier items' results and the running pid. */
-  readonly onLastRuns?: (ended: readonly ItemEnd[], pid?: number) => void;
+  readonly onLastItemRuns?: (ended: readonly ItemEnd[], pid?: number) => void;
   /** Called exactly once, when the process tree is gone and all output is in the log. */
   readonly onEnded: (result: RunResult) => void;
 }
 
 /** An attempt that an earlier daemon started and the runner still has. `durable`: it runs in the background. */
-export type HeldAttempt =
+export type KeptAttempt =
   | (AttemptKey & { readonly kind: 'running'; readonly durable: boolean; readonly stdinBytes: number })
   | (AttemptKey & { readonly kind: 'ended'; readonly result: RunResult });
 
 /** The methods that job code may call. The omitted ones are for the code that starts and stops the runner. */
-export type Runner = Omit<RunnerClient, 'pid' | 'show' | 'refuse' | 'onDied' | 'release' | 'close'>;
+export type Runner = Omit<RunnerClient, 'pid' | 'authenticate' | 'refuse' | 'onDied' | 'release' | 'close'>;
 
 export interface ClientOptions {
   /** Absolute, in MESHWORK_HOME. The runner's lock, key, journal and output logs lie beside it. */
@@ -78,9 +78,9 @@ interface OpenAttempt {
 /** The daemon's interface to the runner: the separate process that owns commands and logs, and outlives the daemon. */
 export class RunnerClient {
   /** Attempts of earlier daemons. Pass each to `adopt` or `cancel`. */
-  readonly kept: HeldAttempt[] = [];
+  readonly kept: KeptAttempt[] = [];
   /** When the runner's last message came, on the clock of performance.now(). */
-  heardAtMs = performance.now();
+  receivedAtMs = performance.now();
   readonly #frames: FrameSocket;
   readonly #process: WatchedProcess;
   readonly #options: ClientOptions;
@@ -90,7 +90,7 @@ export class RunnerClient {
   readonly #steers = new Pending<number, SteerEnd>();
   #lastSteer = 0;
   readonly #refused = new Set<string>();
-  readonly #onReady: (trouble: string | null) => void;
+  readonly #onReady: (problem: string | null) => void;
   #hello: FromRunnerOf<'runner.hello'> | null = null;
   #isReady = false;
   #isReleased = false;
@@ -125,7 +125,7 @@ export class RunnerClient {
   }
 
   /** Sends the runner the secret from the file `runner.key`. */
-  show(key: string): void {
+  authenticate(key: string): void {
     this.#send({ t: 'runner.connect', key });
   }
 
@@ -246,25 +246,25 @@ export class RunnerClient {
     this.#open.clear();
     this.#isReleased = true;
     this.#settleRequests();
-    this.#frames.leave();
+    this.#frames.endAndUnref();
   }
 
   /** Cancels all attempts, then ends the runner, by SIGKILL if it does not end by itself. This may take about 15 s. */
   async close(): Promise<void> {
-    if (this.#state !== 'alive') return this.#state === 'closed' ? undefined : this.#process.gone();
+    if (this.#state !== 'alive') return this.#state === 'closed' ? undefined : this.#process.whenExited();
     this.#state = 'closing';
     // A stopped runner could end neither its jobs nor itself.
     this.#process.kill('SIGCONT');
     this.#send({ t: 'runner.stop' });
     if (this.#running.length > 0) {
-      await within(new Promise<void>((resolve) => (this.#onIdle = resolve)), CLOSE_DEADLINE_MS);
+      await waitUpTo(new Promise<void>((resolve) => (this.#onIdle = resolve)), CLOSE_DEADLINE_MS);
     }
     this.#frames.end();
-    await within(this.#process.gone(), CLOSE_DEADLINE_MS);
+    await waitUpTo(this.#process.whenExited(), CLOSE_DEADLINE_MS);
     if (this.#process.exitMessage() !== null) return;
     this.#options.log.error('the runner does not end: killing it', { pid: this.pid });
     this.#process.kill('SIGKILL');
-    await this.#process.gone();
+    await this.#process.whenExited();
   }
 
   get #running(): OpenAttempt[] {
@@ -277,7 +277,7 @@ export class RunnerClient {
 
   /** Handles a message of the runner. Like all handlers below, it returns null, or a reason to close the connection. */
   #onControl(json: string): string | null {
-    this.heardAtMs = performance.now();
+    this.receivedAtMs = performance.now();
     const parsed = fromRunnerSchema.safeParse(parseJson(json));
     if (!parsed.success) return `it sent a malformed message: ${parsed.error.issues[0]?.message ?? ''}`;
     const message = parsed.data;
@@ -303,7 +303,7 @@ export class RunnerClient {
     }
     if (message.t !== 'runner.kept' && message.t !== 'runner.ended') return `it sent ${message.t} before it was ready`;
     const name = attemptKey(message);
-    const kept: HeldAttempt =
+    const kept: KeptAttempt =
       message.t === 'runner.kept'
         ? { ...name, kind: 'running', durable: message.durable, stdinBytes: message.stdin_bytes }
         : { ...name, kind: 'ended', result: runResultSchema.parse(message) };
@@ -321,7 +321,7 @@ export class RunnerClient {
     else if (t === 'runner.stdin_at') this.#stdins.settle(message.stream_id, message.bytes);
     else if (t === 'runner.steered') this.#steers.settle(message.id, message.steered ?? 'ended');
     else if (t === 'runner.items')
-      this.#open.get(attemptName(message))?.handlers?.onLastRuns?.(message.ended, message.pid);
+      this.#open.get(attemptName(message))?.handlers?.onLastItemRuns?.(message.ended, message.pid);
     else if (t === 'runner.waits' || t === 'runner.started') {
       const open = this.#open.get(attemptName(message));
       if (open !== undefined) open.notRun = null;
@@ -356,7 +356,7 @@ export class RunnerClient {
     }
     if (order === 'runner.steer') this.#steers.settleAll('older');
     if (id === null) return null;
-    if (this.#reads.aboutOf(id) !== undefined) this.mux.receive(encodeStreamHeader(FRAME_ABORT, id));
+    if (this.#reads.contextOf(id) !== undefined) this.mux.receive(encodeStreamHeader(FRAME_ABORT, id));
     this.#reads.settle(id, readFailed(NOT_UNDERSTOOD));
     this.#stdins.settle(id, null);
     return null;
@@ -371,7 +371,7 @@ export class RunnerClient {
     if (!meant) {
       // Without the connection the runner is of no use, and it must be gone before another one starts.
       this.#process.kill('SIGKILL');
-      await this.#process.gone();
+      await this.#process.whenExited();
       this.#deathMessage = `the runner died: ${reason ?? this.#process.exitMessage() ?? 'no reason known'}`;
       this.#options.log.error(this.#deathMessage, { pid: this.pid, attempts: this.#open.size });
     }
@@ -389,7 +389,7 @@ export class RunnerClient {
     const { socketPath, log } = this.#options;
     const names = running.map(({ name }) => name);
     try {
-      if (names.length > 0) await killTrees(names, groupsLeft(dirname(socketPath), log), log);
+      if (names.length > 0) await killTrees(names, leftoverGroups(dirname(socketPath), log), log);
     } catch (error) {
       log.error('cannot end the trees of a lost runner', { error: messageOf(error) });
     }

@@ -4,11 +4,11 @@ import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import path from 'node:path';
 import { MeshError, messageOf, systemCodeOf } from '../util/index.ts';
-import { deadline, pause, within } from '../platform/pause.ts';
-import { DEFAULT_PATIENCE, type Patience } from '../protocol/timings.ts';
+import { deadline, pause, waitUpTo } from '../platform/pause.ts';
+import { DEFAULT_TIMEOUTS, type BaseTimeouts } from '../protocol/timings.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
 import { type ClientOptions, RunnerClient } from './runner-client.ts';
-import { watchChild, type WatchedProcess, watchFound } from './watched-process.ts';
+import { watchChild, type WatchedProcess, watchPid } from './watched-process.ts';
 
 /** Linux allows 107 bytes in `sun_path`, macOS 103. */
 const SOCKET_PATH_BYTES_MAX = 103;
@@ -31,8 +31,8 @@ const INHERITED_NAMES = ['PATH', 'LD_LIBRARY_PATH', 'DYLD_LIBRARY_PATH', 'NIX_LD
 export interface RunnerOptions extends ClientOptions {
   readonly runnerPath: string;
   readonly logPath: string;
-  /** How long a newly started runner waits for a daemon to reconnect and for commands to stop (DEFAULT_PATIENCE). */
-  readonly patience?: Patience;
+  /** How long a newly started runner waits for a daemon to reconnect and for commands to stop (DEFAULT_TIMEOUTS). */
+  readonly patience?: BaseTimeouts;
 }
 
 /**
@@ -46,12 +46,12 @@ export async function startRunner(options: RunnerOptions): Promise<RunnerClient>
     throw new MeshError('daemon_start_failed', message);
   }
   const pid = lockHolder(path.join(path.dirname(socketPath), 'runner.lock'));
-  const found = pid === null ? null : watchFound(pid);
+  const found = pid === null ? null : watchPid(pid);
   if (found !== null) {
     // A stopped runner would not answer, although it has jobs.
     found.kill('SIGCONT');
     try {
-      return await reach(options, found, ANSWER_DEADLINE_MS);
+      return await handshake(options, found, ANSWER_DEADLINE_MS);
     } catch (error) {
       log.warn('the runner of an earlier daemon is of no use: ending it', { pid: found.pid, error: messageOf(error) });
       await end(found);
@@ -62,14 +62,14 @@ export async function startRunner(options: RunnerOptions): Promise<RunnerClient>
 
 async function end(runner: WatchedProcess): Promise<void> {
   runner.kill('SIGTERM');
-  await within(runner.gone(), END_DEADLINE_MS);
+  await waitUpTo(runner.whenExited(), END_DEADLINE_MS);
   if (runner.exitMessage() !== null) return;
   runner.kill('SIGKILL');
-  await runner.gone();
+  await runner.whenExited();
 }
 
 async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
-  const { runnerPath, socketPath, logPath, patience = DEFAULT_PATIENCE } = options;
+  const { runnerPath, socketPath, logPath, patience = DEFAULT_TIMEOUTS } = options;
   const logFd = openLog(logPath);
   const env = Object.fromEntries(INHERITED_NAMES.map((name) => [name, process.env[name]]));
   const args = [YOUNG_SPACE, runnerPath, socketPath, String(patience.reconnectMs), String(patience.stopGraceMs)];
@@ -77,7 +77,7 @@ async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
   closeSync(logFd);
   child.unref();
   try {
-    return await reach(options, watchChild(child), START_DEADLINE_MS);
+    return await handshake(options, watchChild(child), START_DEADLINE_MS);
   } catch (error) {
     child.kill('SIGKILL');
     const message = `the runner did not start: ${messageOf(error)}. See ${logPath}`;
@@ -92,18 +92,18 @@ function openLog(logPath: string): number {
 }
 
 /** Connects, sends the key, and waits until the runner has listed its attempts. */
-async function reach(options: RunnerOptions, runner: WatchedProcess, withinMs: number): Promise<RunnerClient> {
+async function handshake(options: RunnerOptions, runner: WatchedProcess, withinMs: number): Promise<RunnerClient> {
   const socket = await connectOnceReady(options.socketPath, runner, withinMs);
   // The runner writes the key before it opens the socket.
   const key = readFileSync(path.join(path.dirname(options.socketPath), 'runner.key'), 'utf8');
   return new Promise((resolve, reject) => {
     const late = deadline(() => client.refuse(`${withinMs / 1000} s passed without an answer`), withinMs);
-    const client = new RunnerClient(socket, runner, options, (trouble) => {
+    const client = new RunnerClient(socket, runner, options, (problem) => {
       clearTimeout(late);
-      if (trouble === null) resolve(client);
-      else reject(new Error(trouble));
+      if (problem === null) resolve(client);
+      else reject(new Error(problem));
     });
-    client.show(key);
+    client.authenticate(key);
   });
 }
 

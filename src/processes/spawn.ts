@@ -11,7 +11,7 @@ import { ifThere } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
-import { type Start, describeLaunch } from './launch-description.ts';
+import { type StartRequest, describeLaunch } from './launch-description.ts';
 
 export interface Exit {
   readonly code: number | null;
@@ -38,7 +38,7 @@ export type Spawned =
  * Starts a command as the leader of its own session and process group.
  * @param pipes as many as `pipesNeeded` says, now owned by this call; null: Node's socket pairs
  */
-export async function spawnCommand(start: Start, pipes: readonly Pipe[] | null, log: Logger): Promise<Spawned> {
+export async function spawnCommand(start: StartRequest, pipes: readonly Pipe[] | null, log: Logger): Promise<Spawned> {
   const { order } = start;
   const [stdout, ...more] = pipes ?? [];
   const stderr = order.merge ? undefined : more.shift();

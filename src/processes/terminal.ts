@@ -10,7 +10,7 @@ import { libraryPath } from '../platform/libraries.ts';
 import { isIdInUse } from '../platform/signals.ts';
 import { failed } from './program-search.ts';
 import { type Exit, type Spawned, startFailure } from './spawn.ts';
-import { type Start, describeLaunch } from './launch-description.ts';
+import { type StartRequest, describeLaunch } from './launch-description.ts';
 
 /** The part of the library node-pty used here. Without an encoding it delivers bytes, despite its types. */
 interface Library {
@@ -46,20 +46,20 @@ const POLL_SHARE_OF_AGE = 0.05;
 const SILENT_MS = 10;
 /** A background process may go on writing to the terminal. After this many checks it is no longer waited for. */
 const POLLS_AFTER_EXIT_MAX = 50;
-const TERM_USUAL = 'xterm-256color';
+const DEFAULT_TERM = 'xterm-256color';
 const END_OF_INPUT = Buffer.from([4]);
 /** If a terminal's input buffer is full, the write is retried after this long. */
-const FULL_MS = 2;
+const FULL_RETRY_MS = 2;
 
 /** Starts a command on its own pseudo-terminal, as `spawnCommand` does with pipes. All output is stdout. */
-export async function spawnTerminal(start: Start, size: TerminalSize, log: Logger): Promise<Spawned> {
+export async function spawnTerminal(start: StartRequest, size: TerminalSize, log: Logger): Promise<Spawned> {
   const { order } = start;
   const library = loadLibrary(log);
   if (library === null) return failed(NO_TERMINALS);
   const launch = await describeLaunch(start, 'terminal');
   if ('kind' in launch) return launch;
   const { file, args, cwd, env } = launch;
-  const screen = { name: env['TERM'] ?? TERM_USUAL, cols: size.columns, rows: size.rows };
+  const screen = { name: env['TERM'] ?? DEFAULT_TERM, cols: size.columns, rows: size.rows };
   try {
     const options = { ...screen, cwd, env: withoutGpgTty(env), encoding: null };
     const terminal = launch.around(() => library.spawn(file, [...args], options));
@@ -69,7 +69,7 @@ export async function spawnTerminal(start: Start, size: TerminalSize, log: Logge
     // The job's user must be able to open the terminal by its name, which is known only a moment after the start.
     if (user !== null && process.geteuid?.() === 0 && ptsName !== undefined)
       tryOrWarn(log, 'cannot give a terminal to its user', { pid }, () => chownSync(ptsName, user.uid, user.gid));
-    return endsOf(terminal, held, log);
+    return wrapTerminal(terminal, held, log);
   } catch (error) {
     return startFailure(error, order);
   }
@@ -121,14 +121,14 @@ function watchExit(terminal: Terminal, chunksRead: () => number, onSilent: () =>
  * Types bytes at a terminal. The library's own `write` spins while the terminal is full, and goes on after it was
  * closed, when its descriptor may be that of another job's terminal or log.
  */
-function type(terminal: Terminal, bytes: Uint8Array, done: (error?: Error) => void): void {
+function writeInput(terminal: Terminal, bytes: Uint8Array, done: (error?: Error) => void): void {
   const { fd, _socket: socket } = terminal;
   if (fd === undefined || socket?.destroyed !== false) return done();
   let rest = bytes;
   try {
     while (rest.length > 0) rest = rest.subarray(writeSync(fd, rest));
   } catch (error) {
-    if (systemCodeOf(error) === 'EAGAIN') return void setTimeout(() => type(terminal, rest, done), FULL_MS);
+    if (systemCodeOf(error) === 'EAGAIN') return void setTimeout(() => writeInput(terminal, rest, done), FULL_RETRY_MS);
     // EIO says that no process has the terminal any more.
     if (systemCodeOf(error) !== 'EIO') return done(error as Error);
   }
@@ -136,15 +136,15 @@ function type(terminal: Terminal, bytes: Uint8Array, done: (error?: Error) => vo
 }
 
 /** Wraps a terminal as the streams and the exit of a command. @param heldFd from `holdOpen`; closed after the exit */
-function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned {
+function wrapTerminal(terminal: Terminal, heldFd: number | null, log: Logger): Spawned {
   let isOver = false;
   let chunks = 0;
-  const letGo = (): void => {
+  const release = (): void => {
     watch.stop();
     if (heldFd !== null) closeQuietly(heldFd, log);
     heldFd = null;
   };
-  const watch = watchExit(terminal, () => chunks, letGo);
+  const watch = watchExit(terminal, () => chunks, release);
   if (heldFd === null) watch.stop();
   const stdout = new Readable({
     highWaterMark: READ_AHEAD_BYTES,
@@ -163,7 +163,7 @@ function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned
     // Called after the last output, up to 200 ms late if other processes hold the terminal.
     terminal.onExit(({ exitCode, signal }) => {
       isOver = true;
-      letGo();
+      release();
       if (!stdout.destroyed) stdout.push(null);
       resolve(signal ? { code: null, signal: signalName(signal) } : { code: exitCode, signal: null });
     });
@@ -172,12 +172,12 @@ function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned
   const stdin: Writable = new Writable({
     write: (chunk: Uint8Array, _encoding, done) => {
       stdin.emit('typed', chunk);
-      type(terminal, chunk, done);
+      writeInput(terminal, chunk, done);
     },
     destroy: (error, done) => {
       if (isClosed) return done(error);
       isClosed = true;
-      type(terminal, END_OF_INPUT, () => done(error));
+      writeInput(terminal, END_OF_INPUT, () => done(error));
     },
   });
   const resize = ({ columns, rows }: TerminalSize): void => {

@@ -12,7 +12,7 @@ export interface WatchedProcess {
   readonly pid: number;
   /** How the process ended; null while it lives. */
   exitMessage(): string | null;
-  gone(): Promise<void>;
+  whenExited(): Promise<void>;
   kill(signal: 'SIGCONT' | 'SIGTERM' | 'SIGKILL'): void;
 }
 
@@ -27,23 +27,23 @@ export function watchChild(child: ChildProcess): WatchedProcess {
     child.once('exit', (code, signal) => end(signal === null ? `it exited with ${code}` : `it was ended by ${signal}`));
   });
   const { pid = 0 } = child;
-  return { pid, exitMessage: () => message, gone: () => done, kill: (signal) => child.kill(signal) };
+  return { pid, exitMessage: () => message, whenExited: () => done, kill: (signal) => child.kill(signal) };
 }
 
 /** Watches a process that is not a child of this one. Null if there is no such process. */
-export function watchFound(pid: number): WatchedProcess | null {
+export function watchPid(pid: number): WatchedProcess | null {
   const row = system.process(pid);
   if (row === null) return null;
-  const lives = (): boolean => system.mayLive(row);
+  const lives = (): boolean => system.mayBeAlive(row);
   return {
     pid,
     exitMessage: () => (lives() ? null : 'it has ended'),
-    gone: async () => {
+    whenExited: async () => {
       while (lives()) await pause(POLL_MS);
     },
     kill: (signal) => {
       // The process may end between the two calls.
-      if (system.runsSince(pid, row.startTag)) ifThere(() => process.kill(pid, signal), ['ESRCH']);
+      if (system.isStillRunning(pid, row.startTag)) ifThere(() => process.kill(pid, signal), ['ESRCH']);
     },
   };
 }

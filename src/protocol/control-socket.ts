@@ -7,8 +7,8 @@ import type { ResultName } from './result-fields.ts';
 import type { ArchName, OsName } from './facts.ts';
 import type { Changes } from './sync/changes.ts';
 import type { DoctorReport } from './doctor.ts';
-import { type LoadOfDay, LOG_STREAMS, type LogRead, watchShape } from './job-query.ts';
-import type { Away, JobPort, JobRecord } from './job-record.ts';
+import { type LoadHistoryReport, LOG_STREAMS, type LogRead, watchShape } from './job-query.ts';
+import type { NodeAway, JobPort, JobRecord } from './job-record.ts';
 import { jobIdSchema, type Reason, stopSignalSchema, streamIdSchema, streamsSchema } from './jobs.ts';
 import { clientEnvironmentSchema, jobSpecSchema, PATH_CHARS_MAX, portSchema, terminalSizeSchema } from './job-spec.ts';
 import type { Load, ReportedLoadName } from './load-fields.ts';
@@ -194,7 +194,7 @@ export type JobEvent =
       /** One of the job's notices that must not wait for its end. */
       readonly notice?: string;
       /** Present if the event says that `node` is out of reach or, with null, that it is back. */
-      readonly away?: Away | null;
+      readonly away?: NodeAway | null;
     };
 
 /** What the client of a group is told. Events may be repeated, and all come before the group's own result. */
@@ -272,7 +272,7 @@ export interface NodeReport extends ReportedLoad, ReportedSpeed {
   /** Present only if its daemon was told to stop, and said so. `state` is `suspect` or `dead` then. */
   readonly stopped?: true;
   /** Present only while it is out of reach with a job of this node. */
-  readonly away?: Away;
+  readonly away?: NodeAway;
   readonly draining?: true;
 }
 
@@ -486,7 +486,7 @@ export interface ApiResults {
     readonly records: readonly JobRecord[];
     readonly more: number;
     readonly now_ms: number;
-    readonly load?: LoadOfDay;
+    readonly load?: LoadHistoryReport;
   };
   readonly job: JobRecord;
   readonly wait: JobRecord;

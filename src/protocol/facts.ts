@@ -68,5 +68,5 @@ export const loadSchema = z.object(
 );
 export type { Load };
 
-export const haveOnePlatform = (one: Facts, other: Facts | null | undefined): boolean =>
+export const sharePlatform = (one: Facts, other: Facts | null | undefined): boolean =>
   one.os === other?.os && one.arch === other.arch;

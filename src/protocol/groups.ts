@@ -19,27 +19,27 @@ export const groupLimits = (items: number, itemMs = 0): { readonly slowMs: numbe
 });
 
 /** Where an id holds the item's index: right after the ULID's time, so that a short prefix tells items apart. */
-const [PLACE_AT, PLACE_END] = [10, 12];
-const GROUPS_OWN_PLACE = 'ZZ';
+const [INDEX_AT, INDEX_END] = [10, 12];
+const GROUP_MARKER = 'ZZ';
 
-const withPlace = (job: JobId, place: string): JobId =>
-  `${job.slice(0, PLACE_AT)}${place}${job.slice(PLACE_END)}` as JobId;
+const withIndex = (job: JobId, place: string): JobId =>
+  `${job.slice(0, INDEX_AT)}${place}${job.slice(INDEX_END)}` as JobId;
 
 /** The id of the group that a job would be an item of. It also makes the id of a new group from any new id. */
-export const groupIdOf = (job: JobId): JobId => withPlace(job, GROUPS_OWN_PLACE);
+export const groupIdOf = (job: JobId): JobId => withIndex(job, GROUP_MARKER);
 
 export function itemIdOf(group: JobId, index: number): JobId {
   const { length } = ULID_ALPHABET;
-  return withPlace(group, ULID_ALPHABET.charAt(Math.floor(index / length)) + ULID_ALPHABET.charAt(index % length));
+  return withIndex(group, ULID_ALPHABET.charAt(Math.floor(index / length)) + ULID_ALPHABET.charAt(index % length));
 }
 
 export const itemIndexOf = (item: JobId): number =>
-  ULID_ALPHABET.indexOf(item.charAt(PLACE_AT)) * ULID_ALPHABET.length +
-  ULID_ALPHABET.indexOf(item.charAt(PLACE_AT + 1));
+  ULID_ALPHABET.indexOf(item.charAt(INDEX_AT)) * ULID_ALPHABET.length +
+  ULID_ALPHABET.indexOf(item.charAt(INDEX_AT + 1));
 
 /** Each script of `doctor --try` begins with this prefix, which is an executor's only way to recognise such a job. */
-export const TRIAL_START = ': meshwork doctor --try;';
-const TRIAL_COMMAND = new RegExp(`^\\W*sh\\W+c\\W+${TRIAL_START}`);
+export const TRIAL_PREFIX = ': meshwork doctor --try;';
+const TRIAL_COMMAND = new RegExp(`^\\W*sh\\W+c\\W+${TRIAL_PREFIX}`);
 
 /**
  * Job lists show the items of an ended group, and the group itself only if its items' outcomes are unknown. They show

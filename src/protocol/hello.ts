@@ -61,8 +61,8 @@ export function readHello(text: string, mesh: MeshId, protocol: number): Result<
   if (json === undefined) return err({ code: 'bad_hello', detail: 'not JSON, or too long' });
   const version = versionSchema.safeParse(json);
   if (!version.success) return err({ code: 'bad_hello', detail: 'not a hello' });
-  const { protocol: said } = version.data;
-  if (said !== protocol) return err({ code: 'protocol_mismatch', theirs: { oldest: said, newest: said } });
+  const { protocol: claimed } = version.data;
+  if (claimed !== protocol) return err({ code: 'protocol_mismatch', theirs: { oldest: claimed, newest: claimed } });
   const hello = helloSchema.safeParse(json);
   if (!hello.success) {
     const issue = hello.error.issues[0];

@@ -25,7 +25,7 @@ const reportedLoadSchema = z.object({
   samples: z.array(loadSampleSchema).max(LOAD_SAMPLES_MAX),
   on_battery: z.boolean(),
 });
-export type LoadOfDay = z.infer<typeof reportedLoadSchema>;
+export type LoadHistoryReport = z.infer<typeof reportedLoadSchema>;
 
 /** Asks for the jobs that are unfinished, or ended since a time on the asked node's clock. The newest come first. */
 export const watchShape = {

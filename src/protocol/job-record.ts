@@ -71,7 +71,7 @@ const awaySchema = z.object({
   fate: z.enum(['ends', 'given_up', 'unknown', 'not_begun', 'changes_wait']),
   in_ms: ms,
 });
-export type Away = z.infer<typeof awaySchema>;
+export type NodeAway = z.infer<typeof awaySchema>;
 
 /** The schemas that the `type` of each row in RESULT_FIELDS refers to. */
 const TYPES = {

@@ -261,4 +261,4 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
 ]);
 export type JobMessage = z.infer<typeof jobMessageSchema>;
 export type JobMessageOf<T extends JobMessage['t']> = Extract<JobMessage, { t: T }>;
-export type Ended = JobMessageOf<'job.ended'>;
+export type JobEnded = JobMessageOf<'job.ended'>;

@@ -113,6 +113,6 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
   ofAttempt('dropped', { at_ms, mesh }),
 ]);
 /** The journal lacks entries for the runner process `instance`, so attempts not listed here may have run in it. */
-export const lackingEntrySchema = z.strictObject({ e: z.literal('lacking'), instance: z.string().max(64) });
-export type LackingEntry = z.infer<typeof lackingEntrySchema>;
+export const gapEntrySchema = z.strictObject({ e: z.literal('lacking'), instance: z.string().max(64) });
+export type GapEntry = z.infer<typeof gapEntrySchema>;
 export type AttemptEntry = z.infer<typeof attemptEntrySchema>;

@@ -56,7 +56,7 @@ export type DigestEntry = z.infer<typeof digestEntrySchema>;
 
 const recordItemSchema = z.object({
   record: memberRecordSchema,
-  /** base64 of the member's signature over `recordBytes(record)`. */
+  /** base64 of the member's signature over `recordText(record)`. */
   sig: z.string().regex(BASE64).max(128),
   state: memberState,
   age_ms: ageMs,

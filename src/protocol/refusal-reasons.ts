@@ -1,5 +1,5 @@
 // Helpers for the reasons with which a node refuses a job.
-import { bounded, ownCommand } from '../util/index.ts';
+import { bounded, cliCommand } from '../util/index.ts';
 import { REASON_CHARS_MAX, REASONS_MAX, type Reason } from './jobs.ts';
 
 export function reasonOf(code: Reason['code'], text: string): Reason {
@@ -15,7 +15,7 @@ export function boundedReasons(reasons: readonly Reason[]): Reason[] {
 
 /** Why a drained node refuses a job. @param undrain the node's name if the user may undrain it, else null */
 export function drainedReason(undrain: string | null): Reason {
-  const end = undrain === null ? 'its owner or an admin undrains it' : `\`${ownCommand(`undrain ${undrain}`)}\``;
+  const end = undrain === null ? 'its owner or an admin undrains it' : `\`${cliCommand(`undrain ${undrain}`)}\``;
   return reasonOf('draining', `is drained: it takes no new jobs of others until ${end}`);
 }
 
@@ -23,8 +23,8 @@ export function drainedReason(undrain: string | null): Reason {
 export const isKnownReason = ({ code, text }: Reason, known: readonly Reason[]): boolean =>
   known.some((one) => one.text === text || (code === 'draining' && one.code === code));
 
-export const textOf = (reasons: readonly Reason[]): string => reasons.map((reason) => reason.text).join('; ');
+export const reasonsText = (reasons: readonly Reason[]): string => reasons.map((reason) => reason.text).join('; ');
 
 /** A node that refuses a job for a permanent reason is not asked again for that job. */
-export const isFinal = ({ code }: Reason): boolean =>
+export const isPermanent = ({ code }: Reason): boolean =>
   !['state', 'unreachable', 'memory', 'full', 'locked', 'other'].includes(code);

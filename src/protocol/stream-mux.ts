@@ -158,7 +158,7 @@ export class OutgoingStream extends StreamEnd<OutgoingHandlers> {
 }
 
 export class IncomingStream extends StreamEnd<IncomingHandlers> {
-  #pending = 0;
+  #ungrantedBytes = 0;
   #unreadBytes = 0;
   #stepBytes = CREDIT_STEP_BYTES;
   #bytesUntilWide = this.handlers.widens === true ? WIDENS_AFTER_BYTES : Number.POSITIVE_INFINITY;
@@ -166,15 +166,15 @@ export class IncomingStream extends StreamEnd<IncomingHandlers> {
   /** Reports received bytes as dealt with, so that as many more may come. */
   consumed(bytes: number): void {
     if (this.closed) return;
-    this.#pending += bytes;
+    this.#ungrantedBytes += bytes;
     this.#unreadBytes -= bytes;
     this.#bytesUntilWide -= bytes;
     if (this.#bytesUntilWide <= 0) this.#widen();
-    if (this.#pending < this.#stepBytes && this.credit >= CREDIT_STEP_BYTES) return;
+    if (this.#ungrantedBytes < this.#stepBytes && this.credit >= CREDIT_STEP_BYTES) return;
     // Small grants to a sender that is far ahead would cut its frames ever smaller (silly window syndrome, RFC 813).
-    if (this.#pending < CREDIT_STEP_BYTES && this.#unreadBytes >= CREDIT_STEP_BYTES) return;
-    this.grant(this.#pending);
-    this.#pending = 0;
+    if (this.#ungrantedBytes < CREDIT_STEP_BYTES && this.#unreadBytes >= CREDIT_STEP_BYTES) return;
+    this.grant(this.#ungrantedBytes);
+    this.#ungrantedBytes = 0;
   }
 
   grant(bytes: number): void {
@@ -201,7 +201,7 @@ export class IncomingStream extends StreamEnd<IncomingHandlers> {
   /** Grants a second window, and allows large frames by a credit of 0, which a sender of the first release ignores. */
   #widen(): void {
     this.#bytesUntilWide = Number.POSITIVE_INFINITY;
-    this.#pending += STREAM_WINDOW_BYTES;
+    this.#ungrantedBytes += STREAM_WINDOW_BYTES;
     this.#stepBytes = STREAM_WINDOW_BYTES;
     this.send(FRAME_CREDIT, creditPayload(0));
   }
@@ -303,9 +303,9 @@ export class StreamMux {
   }
 }
 
-export type JointSource = { readonly mux: StreamMux; readonly id: number; readonly grantedBytes: number };
-export type JointSink = { readonly mux: StreamMux; readonly id: number; readonly creditBytes: number };
-export type JointEnd = 'ended' | 'source_lost' | 'sink_lost';
+export type JoinSource = { readonly mux: StreamMux; readonly id: number; readonly grantedBytes: number };
+export type JoinSink = { readonly mux: StreamMux; readonly id: number; readonly creditBytes: number };
+export type JoinOutcome = 'ended' | 'source_lost' | 'sink_lost';
 
 /**
  * Joins an incoming stream to an outgoing one on another socket. The writer gets credit only as the reader takes bytes.
@@ -313,16 +313,16 @@ export type JointEnd = 'ended' | 'source_lost' | 'sink_lost';
  * @param beforeAbort called when one side was lost, before the other is aborted
  */
 export function joinStreams(
-  from: JointSource,
-  to: JointSink,
-  onClosed: (how: JointEnd) => void,
+  from: JoinSource,
+  to: JoinSink,
+  onClosed: (how: JoinOutcome) => void,
   beforeAbort: () => void = () => undefined,
 ): { readonly incoming: IncomingStream; readonly outgoing: OutgoingStream } {
   let done = false;
   // The streams of a closed socket are aborted while they are opened, before `outgoing` exists.
   let sink: OutgoingStream | null = null;
   let sourceLost = false;
-  const finish = (how: JointEnd): void => {
+  const finish = (how: JoinOutcome): void => {
     if (done) return;
     done = true;
     onClosed(how);

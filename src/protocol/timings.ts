@@ -18,27 +18,27 @@ export const silenceEndsAtMs = (heardAtMs: number, reconnectMs: number): number 
   heardAtMs + Math.max(reconnectMs, LINK_CLOSED_MS_MAX);
 
 /** The answer to a job waits this long for an executor that went away with the job's changes. */
-export const CHANGES_PATIENCE_MS = 30 * MS_PER_SECOND;
+export const CHANGES_WAIT_MS = 30 * MS_PER_SECOND;
 
 /** The interval at which an executor reports progress while a project's files are being sent. */
-export const SYNC_SIGN_MS = 2.5 * MS_PER_SECOND;
+export const SYNC_PROGRESS_MS = 2.5 * MS_PER_SECOND;
 /** An origin gives up a transfer after this long without a message, which is 24 missed reports of progress. */
-export const SYNC_SILENCE_MS = 24 * SYNC_SIGN_MS;
+export const SYNC_SILENCE_MS = 24 * SYNC_PROGRESS_MS;
 
 /** A test suite that takes longer is split under `[split] auto`, or else gets a hint. */
 export const LONG_SUITE_MS = 30 * MS_PER_SECOND;
 
 /** The two timeouts that users can set. All others in `Timings` are derived from them. */
-export interface Patience {
+export interface BaseTimeouts {
   /** `jobs.reconnect_s`: how long a job outlives the loss of its link, and a runner the loss of its daemon. */
   readonly reconnectMs: number;
   /** `exec.stop_grace_s`: from SIGTERM to SIGKILL when a command is ended. */
   readonly stopGraceMs: number;
 }
 
-export const DEFAULT_PATIENCE: Patience = { reconnectMs: 60 * MS_PER_SECOND, stopGraceMs: 5 * MS_PER_SECOND };
+export const DEFAULT_TIMEOUTS: BaseTimeouts = { reconnectMs: 60 * MS_PER_SECOND, stopGraceMs: 5 * MS_PER_SECOND };
 
-export interface Timings extends Patience {
+export interface Timings extends BaseTimeouts {
   /** A node that refuses connections has gone down, and may be restarting: its jobs are lost after this. */
   readonly refusedMs: number;
   /** A queued job waits this long for the only node that could take it, while that node is out of reach. */
@@ -54,7 +54,7 @@ export interface Timings extends Patience {
 }
 
 /** Both ends of a link use `reconnectMs`: an origin that gave up first would report a running job as lost. */
-export function timingsOf({ reconnectMs, stopGraceMs }: Patience): Timings {
+export function timingsOf({ reconnectMs, stopGraceMs }: BaseTimeouts): Timings {
   return {
     reconnectMs,
     stopGraceMs,
@@ -67,4 +67,4 @@ export function timingsOf({ reconnectMs, stopGraceMs }: Patience): Timings {
   };
 }
 
-export const DEFAULT_TIMINGS = timingsOf(DEFAULT_PATIENCE);
+export const DEFAULT_TIMINGS = timingsOf(DEFAULT_TIMEOUTS);

@@ -1,5 +1,5 @@
 // The protocol versions that this release speaks, and how messages are trimmed for older nodes.
-import { ownCommand } from '../util/index.ts';
+import { cliCommand } from '../util/index.ts';
 
 /** Version of the messages within one MESHWORK_HOME. It stays at 1: each side ignores fields that it does not know. */
 export const PROTOCOL_VERSION = 1;
@@ -42,7 +42,7 @@ export function mismatchText(theirs: ProtocolRange): string {
   const older =
     theirs.newest < PROTOCOLS.oldest
       ? `it is the older one: ${updateAdvice('there')}`
-      : `this node is the older one: ${updateAdvice('here', ownCommand)}`;
+      : `this node is the older one: ${updateAdvice('here', cliCommand)}`;
   return `speaks protocol ${protocolsText(theirs)}, this node ${protocolsText(PROTOCOLS)}; ${older}`;
 }
 

@@ -18,7 +18,7 @@ import {
   splitAtEquals,
 } from '../util/index.ts';
 import { patternFaults } from './rules/command-pattern.ts';
-import { DEFAULT_PATIENCE, timingsOf, type Timings } from '../protocol/timings.ts';
+import { DEFAULT_TIMEOUTS, timingsOf, type Timings } from '../protocol/timings.ts';
 import { formatSshUrl, isSshUrl, parseSshDestination } from '../platform/ssh.ts';
 import type { DialAddress } from '../protocol/membership.ts';
 import { LABEL_KEY, LABELS_MAX, SLOTS_MAX } from '../protocol/facts.ts';
@@ -37,7 +37,7 @@ export interface SettingNote {
 }
 const notes = new Map<z.ZodType, SettingNote>();
 
-function noted<Schema extends z.ZodType>(schema: Schema, note: SettingNote): Schema {
+function withNote<Schema extends z.ZodType>(schema: Schema, note: SettingNote): Schema {
   notes.set(schema, note);
   return schema;
 }
@@ -90,21 +90,26 @@ function numberNote(kind: string, min: number, max: number, what: string): Setti
 }
 
 /** The schema of a whole number. If `what` begins with a key of UNITS, a text such as `"10min"` is accepted, too. */
-const whole = (min: number, max: number, preset: number, what: string) =>
-  noted(z.int().min(min).max(max).default(preset), numberNote('a whole number', min, max, what));
-const decimal = (min: number, max: number, preset: number, what: string) =>
-  noted(z.number().min(min).max(max).default(preset), numberNote('a number', min, max, what));
-const flag = (preset: boolean) => noted(z.boolean().default(preset), { accepts: 'true or false', fromText: asFlag });
+const integer = (min: number, max: number, fallback: number, what: string) =>
+  withNote(z.int().min(min).max(max).default(fallback), numberNote('a whole number', min, max, what));
+const decimal = (min: number, max: number, fallback: number, what: string) =>
+  withNote(z.number().min(min).max(max).default(fallback), numberNote('a number', min, max, what));
+const flag = (fallback: boolean) =>
+  withNote(z.boolean().default(fallback), { accepts: 'true or false', fromText: asFlag });
 /** A text that is empty unless it is set. */
-const optionalText = (schema: z.ZodString, accepts: string) => noted(schema.default(''), { accepts, fromText: asText });
+const optionalText = (schema: z.ZodString, accepts: string) =>
+  withNote(schema.default(''), { accepts, fromText: asText });
 
-const list = <T>(item: z.ZodType<T, string>, max: number, what: string, preset: T[] = []) =>
-  noted(z.array(item).max(max).default(preset), { accepts: `a list of at most ${max} ${what}`, fromText: asList });
+const list = <T>(item: z.ZodType<T, string>, max: number, what: string, fallback: T[] = []) =>
+  withNote(z.array(item).max(max).default(fallback), { accepts: `a list of at most ${max} ${what}`, fromText: asList });
 
-function choice<const T extends readonly [string, ...string[]]>(values: T, preset: T[number]) {
+function choice<const T extends readonly [string, ...string[]]>(values: T, fallback: T[number]) {
   const accepts = `one of ${values.map((value) => `"${value}"`).join(', ')}`;
   const schema = z.enum(values);
-  return noted(schema.default(schema.parse(preset) as NoInfer<z.output<typeof schema>>), { accepts, fromText: asText });
+  return withNote(schema.default(schema.parse(fallback) as NoInfer<z.output<typeof schema>>), {
+    accepts,
+    fromText: asText,
+  });
 }
 
 const isAbsolutePath = (text: string): boolean => text.startsWith('/') && !text.includes('\0');
@@ -124,7 +129,7 @@ const pattern = z
   });
 const patterns = (what: string) => list(pattern, CONFIG_LIST_MAX, what);
 /** The default is also the maximum: other timeouts, as for a cancelled job or a stopping daemon, rely on it. */
-const STOP_GRACE_S_MAX = DEFAULT_PATIENCE.stopGraceMs / MS_PER_SECOND;
+const STOP_GRACE_S_MAX = DEFAULT_TIMEOUTS.stopGraceMs / MS_PER_SECOND;
 const LAUNCHER_WORDS_MAX = 64;
 const launcherWord = z.string().regex(/^\P{Cc}{1,1024}$/u);
 const ROLES = ['submit', 'run', 'admin'];
@@ -137,18 +142,18 @@ const topLevel = {
     z.string().refine((text) => text === '' || isNodeName(text)),
     `"" (the host name) or 1 to ${NODE_NAME_CHARS_MAX} of A-Z, a-z, 0-9, ".", "_" and "-"`,
   ),
-  listen: noted(addressSchema(parseHostPort).prefault(`0.0.0.0:${DEFAULT_PORT}`), {
+  listen: withNote(addressSchema(parseHostPort).prefault(`0.0.0.0:${DEFAULT_PORT}`), {
     accepts: 'HOST:PORT or [IPV6]:PORT with a port from 0 to 65535 (0 = any free one)',
     fromText: asText,
   }),
   peers: list(addressSchema(parsePeerAddress), PEERS_MAX, 'HOST:PORT or ssh://[USER@]HOST[:PORT]'),
   mdns: flag(true),
   notify: flag(false),
-  slots: noted(z.union([z.literal('auto'), z.int().min(0).max(SLOTS_MAX)]).default('auto'), {
+  slots: withNote(z.union([z.literal('auto'), z.int().min(0).max(SLOTS_MAX)]).default('auto'), {
     accepts: `"auto" (the cores, rounded up) or a whole number from 0 to ${SLOTS_MAX} (commands at once)`,
     fromText: asNumber,
   }),
-  labels: noted(labels.refine((all) => Object.keys(all).length <= LABELS_MAX).default({}), {
+  labels: withNote(labels.refine((all) => Object.keys(all).length <= LABELS_MAX).default({}), {
     accepts: `a table of at most ${LABELS_MAX} KEY = "VALUE", keys of A-Z, a-z, 0-9, ".", "_", "/" and "-", values up to 128 characters`,
     fromText: asTable,
   }),
@@ -167,21 +172,24 @@ const sections = {
     mode: choice(['shell', 'commands', 'off'], 'shell'),
     allow: patterns('words that a command may begin with'),
     deny: patterns('words that no command may begin with'),
-    accept: noted(z.union([z.enum(['members', 'none']), z.array(roleOrNode).max(CONFIG_LIST_MAX)]).default('members'), {
-      accepts: `"members", "none", or a list of roles (${ROLES.join(', ')}) and whole node ids`,
-      fromText: (text) => (text === 'members' || text === 'none' ? text : asList(text)),
-    }),
+    accept: withNote(
+      z.union([z.enum(['members', 'none']), z.array(roleOrNode).max(CONFIG_LIST_MAX)]).default('members'),
+      {
+        accepts: `"members", "none", or a list of roles (${ROLES.join(', ')}) and whole node ids`,
+        fromText: (text) => (text === 'members' || text === 'none' ? text : asList(text)),
+      },
+    ),
     user: optionalText(z.string().max(256), '"" (the user of the daemon) or the name of an account'),
     cwd_root: optionalText(
       pathText.refine((text) => text === '' || isAbsolutePath(text)),
       '"" or the folder that commands must run in or below, an absolute path',
     ),
     env_allow: list(variablePattern, CONFIG_LIST_MAX, 'names of variables, each possibly with a * at its end', ['*']),
-    timeout_max_s: whole(0, SECONDS_MAX, 0, 'seconds, 0 = no limit'),
-    output_max_bytes: whole(0, 1024 * GIB, 0, 'bytes of stdout and of stderr, 0 = no limit'),
+    timeout_max_s: integer(0, SECONDS_MAX, 0, 'seconds, 0 = no limit'),
+    output_max_bytes: integer(0, 1024 * GIB, 0, 'bytes of stdout and of stderr, 0 = no limit'),
     stop_grace_s: decimal(0, STOP_GRACE_S_MAX, STOP_GRACE_S_MAX, 'seconds'),
     contain: choice(['auto', 'off'], 'auto'),
-    launcher: noted(
+    launcher: withNote(
       z.union([z.enum(['', 'slurm']), z.array(launcherWord).min(1).max(LAUNCHER_WORDS_MAX)]).default(''),
       {
         accepts: '"" (commands run on this machine), "slurm", or a list of a program and its options, such as ["qrsh"]',
@@ -198,28 +206,28 @@ const sections = {
   }),
   mcp: section({
     roots: list(pathText.refine(isAbsolutePath), PEERS_MAX, 'absolute paths of folders'),
-    timeout_s: whole(1, SECONDS_MAX, 3600, 'seconds of execution'),
-    wait_s: whole(0, SECONDS_MAX, 0, 'seconds, 0 = 110 for Claude Code, 45 for other clients'),
+    timeout_s: integer(1, SECONDS_MAX, 3600, 'seconds of execution'),
+    wait_s: integer(0, SECONDS_MAX, 0, 'seconds, 0 = 110 for Claude Code, 45 for other clients'),
   }),
-  queue: section({ jobs_max: whole(1, 4096, 4096, 'jobs') }),
+  queue: section({ jobs_max: integer(1, 4096, 4096, 'jobs') }),
   jobs: section({
-    reconnect_s: decimal(1, 86_400, DEFAULT_PATIENCE.reconnectMs / MS_PER_SECOND, 'seconds'),
+    reconnect_s: decimal(1, 86_400, DEFAULT_TIMEOUTS.reconnectMs / MS_PER_SECOND, 'seconds'),
     terminal_reconnect_s: decimal(1, 604_800, 43_200, 'seconds'),
-    output_max_bytes: whole(MIB, 1024 * GIB, 512 * MIB, 'bytes of output kept of one job'),
-    keep_max_bytes: whole(MIB, 1024 * GIB, 4 * GIB, 'bytes of output kept of all jobs that have ended'),
-    keep_days: whole(1, 3650, 7, 'days'),
-    keep_max: whole(10, 100_000, 10_000, 'jobs that have ended'),
+    output_max_bytes: integer(MIB, 1024 * GIB, 512 * MIB, 'bytes of output kept of one job'),
+    keep_max_bytes: integer(MIB, 1024 * GIB, 4 * GIB, 'bytes of output kept of all jobs that have ended'),
+    keep_days: integer(1, 3650, 7, 'days'),
+    keep_max: integer(10, 100_000, 10_000, 'jobs that have ended'),
   }),
   sync: section({
-    ignored_bytes_max: whole(0, 1024 * GIB, 256 * MIB, 'bytes of ignored files for one command'),
-    ignored_files_max: whole(0, 1_000_000, 20_000, 'ignored files for one command'),
+    ignored_bytes_max: integer(0, 1024 * GIB, 256 * MIB, 'bytes of ignored files for one command'),
+    ignored_files_max: integer(0, 1_000_000, 20_000, 'ignored files for one command'),
   }),
   workspaces: section({
-    files_max: whole(1, 1_000_000, 200_000, 'files of a project'),
-    project_bytes_max: whole(MIB, 1024 * GIB, 2 * GIB, 'bytes of a project'),
-    quota_bytes: whole(MIB, 1024 * GIB, 20 * GIB, 'bytes kept for one origin'),
-    keep_days: whole(1, 3650, 14, 'days'),
-    shelf_bytes_max: whole(MIB, 1024 * GIB, 2 * GIB, 'bytes on the shelf of one project'),
+    files_max: integer(1, 1_000_000, 200_000, 'files of a project'),
+    project_bytes_max: integer(MIB, 1024 * GIB, 2 * GIB, 'bytes of a project'),
+    quota_bytes: integer(MIB, 1024 * GIB, 20 * GIB, 'bytes kept for one origin'),
+    keep_days: integer(1, 3650, 14, 'days'),
+    shelf_bytes_max: integer(MIB, 1024 * GIB, 2 * GIB, 'bytes on the shelf of one project'),
   }),
   share: section({
     on_battery: flag(false),
@@ -229,11 +237,11 @@ const sections = {
   upgrade: section({ accept: choice(['auto', 'admins', 'none'], 'auto') }),
   log: section({
     level: choice(['debug', 'info', 'warn', 'error'], 'info'),
-    bytes_max: whole(64 * KIB, GIB, 10 * MIB, 'bytes'),
+    bytes_max: integer(64 * KIB, GIB, 10 * MIB, 'bytes'),
   }),
   audit: section({
-    bytes_max: whole(64 * KIB, GIB, 8 * MIB, 'bytes'),
-    segments: whole(1, 1000, 8, 'files'),
+    bytes_max: integer(64 * KIB, GIB, 8 * MIB, 'bytes'),
+    segments: integer(1, 1000, 8, 'files'),
   }),
 };
 

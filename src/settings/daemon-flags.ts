@@ -30,7 +30,7 @@ export function settingsOfEnv(env: NodeJS.ProcessEnv): Record<string, string> {
 }
 
 /** Options of which only the last occurrence counts. For `--label`, the last occurrence of each key counts. */
-const ONCE: readonly string[] = ['--name', '--listen', '--slots'];
+const SINGLE_VALUE_FLAGS: readonly string[] = ['--name', '--listen', '--slots'];
 
 /** Merges the options of an earlier `up` and of a later one, which wins. `--peer` and labels of other keys add up. */
 export function mergedFlags(earlier: readonly string[], later: readonly string[]): string[] {
@@ -40,10 +40,10 @@ export function mergedFlags(earlier: readonly string[], later: readonly string[]
     const option = words.splice(0, words[0] === '--no-mdns' ? 1 : 2);
     const [flag = '', value = ''] = option;
     const named = flag === '--label' ? `${flag} ${value.split('=')[0]}` : option.join(' ');
-    const what = ONCE.includes(flag) ? flag : named;
-    if (merged.get(what)?.join(' ') === option.join(' ')) continue;
-    merged.delete(what);
-    merged.set(what, option);
+    const key = SINGLE_VALUE_FLAGS.includes(flag) ? flag : named;
+    if (merged.get(key)?.join(' ') === option.join(' ')) continue;
+    merged.delete(key);
+    merged.set(key, option);
   }
   return [...merged.values()].flat();
 }

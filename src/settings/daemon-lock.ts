@@ -3,7 +3,7 @@ import { linkSync, readFileSync, rmSync, statfsSync, unlinkSync, writeFileSync }
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
-import { MeshError, messageOf, nullOn, ownCommand, parseJson, systemCodeOf } from '../util/index.ts';
+import { MeshError, messageOf, nullOn, cliCommand, parseJson, systemCodeOf } from '../util/index.ts';
 import { readPidNamespace } from '../platform/system/linux.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere, UNREADABLE } from '../platform/if-there.ts';
@@ -51,7 +51,7 @@ const DEPTH_MAX = 4;
 export function holderOf(path: string): number | null {
   const holder = readHolder(path);
   const isHere = holder !== null && holder.boot === system.bootId() && holder.pid_namespace === readPidNamespace();
-  return isHere && system.runsSince(holder.pid, holder.start) ? holder.pid : null;
+  return isHere && system.isStillRunning(holder.pid, holder.start) ? holder.pid : null;
 }
 
 /**
@@ -59,12 +59,12 @@ export function holderOf(path: string): number | null {
  * @param depth above 0 for locks that protect the removal of locks @throws MeshError `already_running`, `io`
  */
 export async function acquireLock(path: string, options: LockOptions = {}, depth = 0): Promise<Lock> {
-  const own = describeSelf(path);
+  const self = describeSelf(path);
   for (let tries = 0; tries < TRIES_MAX; tries++) {
-    if (createLockFile(path, own)) return { release: () => release(path, own) };
+    if (createLockFile(path, self)) return { release: () => release(path, self) };
     const holder = readHolder(path);
     if (holder === null) continue;
-    if (await isHeld(holder, own, options)) throw alreadyRunning(path, holder, own);
+    if (await isHeld(holder, self, options)) throw alreadyRunning(path, holder, self);
     if (depth >= DEPTH_MAX) break;
     await takeOver(path, holder, options, depth);
   }
@@ -73,13 +73,13 @@ export async function acquireLock(path: string, options: LockOptions = {}, depth
 
 /** Removes the lock file of a dead holder, see L2. The caller still has to take the lock. */
 async function takeOver(path: string, dead: Holder, options: LockOptions, depth: number): Promise<void> {
-  const right = await acquireLock(`${path}.${dead.nonce}`, options, depth + 1).catch(nullOn('already_running'));
+  const removalLock = await acquireLock(`${path}.${dead.nonce}`, options, depth + 1).catch(nullOn('already_running'));
   // Another process is removing the dead holder's file right now.
-  if (right === null) return new Promise((resolve) => setImmediate(resolve));
+  if (removalLock === null) return new Promise((resolve) => setImmediate(resolve));
   try {
     release(path, dead);
   } finally {
-    right.release();
+    removalLock.release();
   }
 }
 
@@ -96,10 +96,10 @@ function describeSelf(path: string): Holder {
 }
 
 /** Makes the lock file. @returns false if there is one already */
-function createLockFile(path: string, own: Holder): boolean {
-  const draft = `${path}.${own.nonce}.new`;
+function createLockFile(path: string, self: Holder): boolean {
+  const draft = `${path}.${self.nonce}.new`;
   try {
-    writeFileSync(draft, `${JSON.stringify(own)}\n`, { mode: 0o600, flag: 'wx', flush: true });
+    writeFileSync(draft, `${JSON.stringify(self)}\n`, { mode: 0o600, flag: 'wx', flush: true });
     linkSync(draft, path);
     return true;
   } catch (error) {
@@ -127,15 +127,15 @@ function mayBeShared(path: string): boolean {
 }
 
 /** A holder that can't be looked up from here counts as alive, unless `holderAnswers` denies it. */
-async function isHeld(holder: Holder, own: Holder, options: LockOptions): Promise<boolean> {
-  if (own.boot !== '' && holder.boot !== '' && holder.boot !== own.boot) {
+async function isHeld(holder: Holder, self: Holder, options: LockOptions): Promise<boolean> {
+  if (self.boot !== '' && holder.boot !== '' && holder.boot !== self.boot) {
     // After a reboot the holder is dead. A Mac changes its host name with the network, so another name means another
     // machine only if the disk may be shared.
-    if (holder.host === own.host) return false;
-    return holder.is_shared === true || own.is_shared === true || ((await options.holderAnswers?.()) ?? false);
+    if (holder.host === self.host) return false;
+    return holder.is_shared === true || self.is_shared === true || ((await options.holderAnswers?.()) ?? false);
   }
-  if (holder.pid_namespace !== own.pid_namespace) return (await options.holderAnswers?.()) ?? true;
-  return holder.start === '' ? system.process(holder.pid) !== null : system.runsSince(holder.pid, holder.start);
+  if (holder.pid_namespace !== self.pid_namespace) return (await options.holderAnswers?.()) ?? true;
+  return holder.start === '' ? system.process(holder.pid) !== null : system.isStillRunning(holder.pid, holder.start);
 }
 
 /** Removes the lock file if it is that holder's. */
@@ -143,10 +143,11 @@ function release(path: string, holder: Holder): void {
   if (readHolder(path)?.nonce === holder.nonce) unlinkSync(path);
 }
 
-function alreadyRunning(path: string, holder: Holder, own: Holder): MeshError {
-  const isHere = holder.host === own.host || (holder.boot === own.boot && holder.pid_namespace === own.pid_namespace);
+function alreadyRunning(path: string, holder: Holder, self: Holder): MeshError {
+  const isHere =
+    holder.host === self.host || (holder.boot === self.boot && holder.pid_namespace === self.pid_namespace);
   const elsewhere = isHere ? '' : ` on ${holder.host}, as far as can be told from here`;
-  const remedy = isHere ? `Use it, or end it with \`${ownCommand('down')}\`.` : `If none does, remove ${path}.`;
+  const remedy = isHere ? `Use it, or end it with \`${cliCommand('down')}\`.` : `If none does, remove ${path}.`;
   const text = `A daemon (pid ${holder.pid}) already runs on this MESHWORK_HOME${elsewhere}: ${path}. ${remedy}`;
   return new MeshError('already_running', text);
 }

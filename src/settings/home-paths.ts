@@ -18,16 +18,16 @@ import {
 import { homedir } from 'node:os';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import envPaths from 'env-paths';
-import { KIB, MeshError, messageOf, ownCommand, systemCodeOf } from '../util/index.ts';
+import { KIB, MeshError, messageOf, cliCommand, systemCodeOf } from '../util/index.ts';
 import { currentFolder } from '../platform/current-folder.ts';
 import { explainingFaults, fileFault } from '../platform/file-fault.ts';
-import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { removePlainPath } from '../platform/plain-path.ts';
 import { system } from '../platform/system/this-system.ts';
 import { withParents } from '../platform/with-parents.ts';
 
 /** Everything that a node owns, by its path within MESHWORK_HOME. */
-const PLACES = {
+const HOME_PATHS = {
   config: 'config.toml',
   /** The key and the certificate; mode 0700. */
   identity: 'identity',
@@ -75,14 +75,14 @@ const PLACES = {
 };
 
 /** The absolute paths of a MESHWORK_HOME and of everything in it. */
-export type Home = { readonly [K in keyof typeof PLACES | 'path']: string };
+export type Home = { readonly [K in keyof typeof HOME_PATHS | 'path']: string };
 
 /** @throws MeshError `cwd_missing` if `path` is relative and the current folder is gone */
 export function homeAt(path: string): Home {
   const root = isAbsolute(path) ? resolve(path) : resolve(currentFolder(), path);
   // Calling `join` for each place would add a millisecond to every command.
   const folder = join(root, '/');
-  const places = Object.entries(PLACES).map(([name, place]) => [name, folder + place]);
+  const places = Object.entries(HOME_PATHS).map(([name, place]) => [name, folder + place]);
   return { path: root, ...Object.fromEntries(places) } as Home;
 }
 
@@ -92,7 +92,7 @@ export function resolveHome(flag: string | undefined, env: Readonly<Record<strin
   return homeAt(flag || env['MESHWORK_HOME'] || envPaths('meshwork', { suffix: '' }).data);
 }
 
-export const isUsualHome = ({ path }: Pick<Home, 'path'>): boolean => path === resolveHome(undefined, {}).path;
+export const isDefaultHome = ({ path }: Pick<Home, 'path'>): boolean => path === resolveHome(undefined, {}).path;
 
 const WRITABLE_BY_OTHERS = 0o002;
 
@@ -115,7 +115,7 @@ export function ensureHome(home: Home): void {
     }
     accessSync(home.path, constants.R_OK | constants.W_OK | constants.X_OK);
     // config.toml may belong to somebody else, for example where an administrator provides it.
-    for (const name of ownNamesKeyFirst(home)) if (name !== PLACES.config) requireAccess(join(home.path, name));
+    for (const name of ownNamesKeyFirst(home)) if (name !== HOME_PATHS.config) requireAccess(join(home.path, name));
     requireDiskSpace(home);
   } catch (error) {
     if (error instanceof MeshError) throw error;
@@ -152,9 +152,9 @@ function ownNamesKeyFirst(home: Home): string[] {
 export const hasNode = ({ identity }: Home): boolean => existsSync(join(identity, 'key.pem'));
 
 /** The paths that the node made, relative to MESHWORK_HOME, which may be a folder of the user's named by mistake. */
-export function ownPaths(home: Home): string[] {
-  const wasUsed = isUsualHome(home) || hasNode(home) || [home.startReport, home.originJournal].some(existsSync);
-  const names = ownNamesKeyFirst(home).filter((name) => wasUsed || name === PLACES.shims);
+export function nodeOwnedPaths(home: Home): string[] {
+  const wasUsed = isDefaultHome(home) || hasNode(home) || [home.startReport, home.originJournal].some(existsSync);
+  const names = ownNamesKeyFirst(home).filter((name) => wasUsed || name === HOME_PATHS.shims);
   if (wasUsed && names.length === namesIn(home.path).length && !isUsersHome(home)) return names;
   const ownOf = (path: string): string[] => {
     if (COMMON_FOLDERS.test(path)) return namesIn(join(home.path, path)).flatMap((name) => ownOf(`${path}/${name}`));
@@ -178,11 +178,11 @@ export function removeHome(home: Home): string | null {
       faults.push(fileFault(error, home.path) ?? new MeshError('io', messageOf(error), error));
     }
   };
-  for (const path of ownPaths(home)) {
-    if (path === PLACES.workspaces || path === PLACES.trees) remove(() => removePlainPath(home.trees));
+  for (const path of nodeOwnedPaths(home)) {
+    if (path === HOME_PATHS.workspaces || path === HOME_PATHS.trees) remove(() => removePlainPath(home.trees));
     remove(() => removeTree(join(home.path, path)));
   }
-  for (const path of hadNode ? ['workspaces/projects', ...ownNamesKeyFirst(home)] : [PLACES.shims])
+  for (const path of hadNode ? ['workspaces/projects', ...ownNamesKeyFirst(home)] : [HOME_PATHS.shims])
     ifThere(() => rmdirSync(join(home.path, path)), ['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EBUSY', 'EACCES', 'EPERM']);
   const [fault] = faults;
   if (fault !== undefined)
@@ -296,7 +296,7 @@ export function homeNotice(path: string): string | null {
 export function riskNotice(path: string, risk: HomeRisk): string {
   const remedy =
     risk.remedy === null
-      ? `run \`${ownCommand('down')}\`, move it into a folder of your own, and name that with --home or MESHWORK_HOME`
+      ? `run \`${cliCommand('down')}\`, move it into a folder of your own, and name that with --home or MESHWORK_HOME`
       : `run \`${risk.remedy}\``;
   return `${risk.what}, and so can replace MESHWORK_HOME (${path}) with this node's key and settings: ${remedy}`;
 }
@@ -309,7 +309,7 @@ export function homeRisk(path: string): HomeRisk | null {
   const uid = process.getuid?.() ?? ROOT_UID;
   const real = realPath(path);
   for (const folder of new Set([...withParents(path), ...withParents(real)])) {
-    const stats = ifThere(() => statSync(folder), UNSEEN);
+    const stats = ifThere(() => statSync(folder), NO_ACCESS);
     if (stats === null) continue;
     const isHome = folder === path || folder === real;
     if (![uid, ROOT_UID, UNMAPPED_UID].includes(stats.uid)) {
@@ -320,7 +320,7 @@ export function homeRisk(path: string): HomeRisk | null {
     const sudo = stats.uid === uid ? '' : 'sudo ';
     if ((stats.mode & BY_ALL) !== 0)
       return { what: `every account may write to ${folder}`, remedy: `${sudo}chmod o-w '${folder}'` };
-    if ((stats.mode & BY_GROUP) !== 0 && isShared(stats.gid, uid))
+    if ((stats.mode & BY_GROUP) !== 0 && isSharedGroup(stats.gid, uid))
       return { what: `group ${stats.gid} may write to ${folder}`, remedy: `${sudo}chmod g-w '${folder}'` };
   }
   return null;
@@ -329,15 +329,17 @@ export function homeRisk(path: string): HomeRisk | null {
 /** Resolves symbolic links, also in a path whose last parts do not exist yet. */
 function realPath(path: string): string {
   const above = dirname(path);
-  return ifThere(() => realpathSync(path), UNSEEN) ?? (above === path ? path : join(realPath(above), basename(path)));
+  return (
+    ifThere(() => realpathSync(path), NO_ACCESS) ?? (above === path ? path : join(realPath(above), basename(path)))
+  );
 }
 
 /** Whether the group has other members than this account and root. Outside Linux, that is assumed. */
-function isShared(gid: number, uid: number): boolean {
+function isSharedGroup(gid: number, uid: number): boolean {
   // macOS keeps its accounts elsewhere, and has them all in one group.
   if (!system.hasAccountFiles) return true;
   const lines = (file: string): string[][] =>
-    (ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '').split('\n').map((line) => line.split(':'));
+    (ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '').split('\n').map((line) => line.split(':'));
   const accounts = lines('/etc/passwd');
   const trusted = new Set(accounts.filter(([, , id]) => [uid, ROOT_UID].includes(Number(id))).map(([name]) => name));
   const group = lines('/etc/group').find(([, , id]) => id === String(gid));

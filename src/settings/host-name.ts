@@ -2,31 +2,31 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isNodeName } from '../util/index.ts';
-import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { replaceFile } from '../platform/replace-file.ts';
 import type { Home } from './home-paths.ts';
 
 const NAME_LINE = /^[ \t]*name[ \t]*=.*$/m;
 
 /** The host name at the node's first start. A Mac's host name changes with the network; the node's name must not. */
-export const firstHostName = (home: Home, passedOver?: string[]): string =>
-  ifThere(() => readFileSync(home.hostName, 'utf8'), passedOver)?.trim() || hostname();
+export const firstHostName = (home: Home, ignoredCodes?: string[]): string =>
+  ifThere(() => readFileSync(home.hostName, 'utf8'), ignoredCodes)?.trim() || hostname();
 
 /** The last `--name` of `up` or `restart`; null if there was none. */
 export function givenName(home: Home): string | null {
-  const name = ifThere(() => readFileSync(home.givenName, 'utf8'), UNSEEN)?.trim() ?? '';
+  const name = ifThere(() => readFileSync(home.givenName, 'utf8'), NO_ACCESS)?.trim() ?? '';
   return isNodeName(name) ? name : null;
 }
 
 /** Like `firstHostName`, but also saves the name at the first start. */
-export function keepHostName(home: Home): string {
+export function ensureHostName(home: Home): string {
   const name = firstHostName(home);
   if (!existsSync(home.hostName)) replaceFile(home.hostName, `${name}\n`);
   return name;
 }
 
 /** Writes a node's name into its settings, so that each later start has it, and leaves everything else as it is. */
-export function keepName(file: string, name: string): void {
+export function saveName(file: string, name: string): void {
   const text = ifThere(() => readFileSync(file, 'utf8')) ?? '';
   const mark = text.startsWith('\uFEFF') ? '\uFEFF' : '';
   const sections = text.slice(mark.length).search(/^[ \t]*\[/m);

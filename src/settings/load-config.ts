@@ -9,7 +9,7 @@
 import { isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import { type Config, configSchema, SECTION_NAMES, type Setting, SETTINGS } from './config-schema.ts';
 import type { KnownSettings, Table } from './toml-file.ts';
-import { didYouMean, faultIn, readSettingsFile, tableOf, valueAt } from './toml-file.ts';
+import { didYouMean, describeFault, readSettingsFile, tableOf, valueAt } from './toml-file.ts';
 
 /** Variables with the prefix `MESHWORK_` that are not settings. */
 const OTHER_VARIABLES: ReadonlySet<string> = new Set(['MESHWORK_HOME', 'MESHWORK_FACTS_FILE', 'MESHWORK_JOB_ID']);
@@ -35,7 +35,7 @@ export interface ConfigFlags {
 export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFlags = {}) {
   const read = readSettingsFile(file);
   if (!read.ok) throw badConfig(read.error);
-  const fromFile = readTexts(read.value ?? {});
+  const fromFile = parseTexts(read.value ?? {});
   // Each source is checked alone before merging, so that a message can name the place of the fault.
   check(fromFile, (key) => `${file}: ${key}`);
   const { values: fromEnv, warnings } = readVariables(env);
@@ -82,7 +82,7 @@ function readVariables(env: Readonly<Record<string, string | undefined>>): { val
     if (setting !== undefined) put(values, setting.path, text);
     else warnings.push(`the variable ${variable} is no setting and is ignored${didYouMean(variable, variables)}`);
   }
-  return { values: readTexts(values), warnings };
+  return { values: parseTexts(values), warnings };
 }
 
 function put(values: Record<string, unknown>, [first, second]: Setting['path'], value: unknown): void {
@@ -90,7 +90,7 @@ function put(values: Record<string, unknown>, [first, second]: Setting['path'], 
 }
 
 /** Parses the values that are given as text, such as `"10min"` into seconds. */
-function readTexts(given: Table): Table {
+function parseTexts(given: Table): Table {
   const values: Record<string, unknown> = { ...given };
   for (const { path, fromText } of SETTINGS.values()) {
     const text = valueAt(given, path);
@@ -126,7 +126,7 @@ function mergeFlags(values: Table, flags: ConfigFlags): Table {
 function check(values: Table, placeOf: (key: string) => string): Config {
   const parsed = configSchema.safeParse(values);
   if (parsed.success) return parsed.data;
-  throw badConfig(faultIn(parsed.error.issues, values, KNOWN, placeOf));
+  throw badConfig(describeFault(parsed.error.issues, values, KNOWN, placeOf));
 }
 
 function badConfig(what: string): MeshError {

@@ -13,7 +13,7 @@ import {
   shortened,
   systemCodeOf,
   textOfBytes,
-  unifiedText,
+  normalisedText,
 } from '../util/index.ts';
 import { type FileStart, userFiles } from '../platform/user-files.ts';
 import { closing } from '../platform/descriptors.ts';
@@ -23,10 +23,10 @@ const SHOWN_CHARS_MAX = 120;
 
 export type Table = { readonly [key: string]: unknown };
 
-type Read = Result<Table | null, string>;
+type ReadResult = Result<Table | null, string>;
 
 /** Reads a TOML file. @returns null if there is none, or a message that names the file and the place of the fault */
-export function readSettingsFile(file: string): Read {
+export function readSettingsFile(file: string): ReadResult {
   let start: FileStart | null;
   try {
     // Without O_NONBLOCK, a FIFO of that name would block the daemon for ever.
@@ -36,26 +36,26 @@ export function readSettingsFile(file: string): Read {
       return stats.isFile() ? { bytes: isWhole ? readFileSync(fd) : Buffer.alloc(0), isWhole } : null;
     });
   } catch (error) {
-    return unread(file, error);
+    return readFailure(file, error);
   }
   return parseSettings(file, start);
 }
 
-export const readUserSettingsFile = (file: string): Promise<Read> =>
+export const readUserSettingsFile = (file: string): Promise<ReadResult> =>
   userFiles.readStart(file, SETTINGS_FILE_BYTES_MAX).then(
     (start) => parseSettings(file, start),
-    (error: unknown) => unread(file, error),
+    (error: unknown) => readFailure(file, error),
   );
 
-const unread = (file: string, error: unknown): Read =>
+const readFailure = (file: string, error: unknown): ReadResult =>
   systemCodeOf(error) === 'ENOENT'
     ? ok(null)
     : err(`${file} cannot be read (${systemCodeOf(error) || messageOf(error)})`);
 
-function parseSettings(file: string, start: FileStart | null): Read {
+function parseSettings(file: string, start: FileStart | null): ReadResult {
   if (start === null) return err(`${file} is no file`);
   if (!start.isWhole) return err(`${file} is larger than ${SETTINGS_FILE_BYTES_MAX} bytes`);
-  const text = textOfBytes(unifiedText(start.bytes.toString('latin1')));
+  const text = textOfBytes(normalisedText(start.bytes.toString('latin1')));
   if (text.includes('\0')) return err(`${file} is not saved as UTF-8`);
   try {
     return ok(parseLines(text.split('\n')));
@@ -83,18 +83,21 @@ function quotesRemedy(line: string): string {
 /** A value without quotes, as other formats allow. */
 const BARE_VALUE = /^(\s*[\w.-]+\s*=\s*)([^\s"'[\]{}#,=][^"'[\]{}#,=]*?)\s*(?:#.*)?$/;
 /** How many lines `parseLines` corrects. After each one the whole file is parsed again. */
-const MENDED_LINES_MAX = 50;
+const FIXED_LINES_MAX = 50;
 
 /** Parses TOML, and also accepts `False` as in Python, and `10min` without quotes. Throws TomlError. */
-function parseLines(lines: readonly string[], mended = 0): Table {
+function parseLines(lines: readonly string[], fixedCount = 0): Table {
   try {
     return parseToml(lines.join('\n'));
   } catch (error) {
-    if (!(error instanceof TomlError) || mended >= MENDED_LINES_MAX) throw error;
+    if (!(error instanceof TomlError) || fixedCount >= FIXED_LINES_MAX) throw error;
     const [, key, value = ''] = BARE_VALUE.exec(lines[error.line - 1] ?? '') ?? [];
     const isFlag = /^(true|false)$/i.test(value);
     if (!isFlag && !/^\d.*[a-z]/i.test(value)) throw error;
-    return parseLines(lines.with(error.line - 1, `${key}${isFlag ? value.toLowerCase() : `"${value}"`}`), mended + 1);
+    return parseLines(
+      lines.with(error.line - 1, `${key}${isFlag ? value.toLowerCase() : `"${value}"`}`),
+      fixedCount + 1,
+    );
   }
 }
 
@@ -115,7 +118,7 @@ export interface KnownSettings {
 }
 
 /** Describes one fault of the settings. @param placeOf names a setting by the place where it was given */
-export function faultIn(
+export function describeFault(
   issues: readonly z.core.$ZodIssue[],
   values: Table,
   { accepts, sections, kind }: KnownSettings,

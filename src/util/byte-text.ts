@@ -5,7 +5,7 @@ const ASCII = /^[\0-\x7f]*$/;
 export const textOfBytes = (bytes: string): string => decoded(bytes, () => '\uFFFD');
 
 /** Decodes UTF-8. Each invalid byte becomes a lone surrogate (U+DC80 to U+DCFF), as in Python's `surrogateescape`. */
-export const escapedText = (bytes: string): string =>
+export const losslessText = (bytes: string): string =>
   decoded(bytes, (broken) => String.fromCharCode(...[...broken].map((byte) => 0xdc00 + byte.charCodeAt(0))));
 
 function decoded(bytes: string, textOfBroken: (sequence: string) => string): string {
@@ -31,7 +31,7 @@ export function bytesOfText(text: string): string {
 }
 
 /** Converts a text file to UTF-8 without a byte-order mark. If its lines end with CR alone, they get LF instead. */
-export function unifiedText(bytes: string): string {
+export function normalisedText(bytes: string): string {
   const isLittleEndian = bytes.startsWith('\xff\xfe');
   const isUtf16 = isLittleEndian || bytes.startsWith('\xfe\xff');
   const text = isUtf16 ? bytesOfText(textOfUtf16(bytes.slice(2), isLittleEndian)) : bytes.replace(/^\xef\xbb\xbf/, '');

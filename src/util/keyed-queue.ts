@@ -3,7 +3,7 @@ export class KeyedQueue {
   readonly #last = new Map<string, Promise<unknown>>();
 
   /** Runs `work` once all earlier work with this name has ended, and returns its result. */
-  async take<T>(name: string, work: () => Promise<T>): Promise<T> {
+  async run<T>(name: string, work: () => Promise<T>): Promise<T> {
     const before = this.#last.get(name) ?? Promise.resolve();
     const turn = before.then(work, work);
     this.#last.set(name, turn);
@@ -27,7 +27,7 @@ export function sharedRuns<T>(work: (name: string) => Promise<T>): (name?: strin
     return work(name);
   };
   return (name = '') => {
-    const run = notBegun.get(name) ?? queue.take(name, () => begin(name));
+    const run = notBegun.get(name) ?? queue.run(name, () => begin(name));
     notBegun.set(name, run);
     return run;
   };

@@ -36,10 +36,10 @@ export const managedVersions = (tools: Readonly<Record<string, string>>, family:
   Object.values(tools).filter((version) => tools[installedName(family, version)] === version);
 
 /** Turns the name of an asdf or mise plugin, such as `nodejs`, into the name of its family. */
-export const toolOfPlugin = (plugin: string): string => PLUGINS.get(plugin) ?? plugin;
+export const familyOfPlugin = (plugin: string): string => PLUGINS.get(plugin) ?? plugin;
 
 /** Whether one of these installed versions, such as `node@22.1.0`, provides the tool. */
-export const isBroughtBy = (installed: readonly string[], tool: string): boolean =>
+export const isProvidedBy = (installed: readonly string[], tool: string): boolean =>
   installed.some((name) => {
     const family = name.slice(0, name.indexOf('@'));
     return family === familyOf(tool) || companionsOf(family).includes(tool);

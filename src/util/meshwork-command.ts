@@ -1,19 +1,19 @@
 // Builds the `meshwork …` commands that messages suggest, with `--home` if this node needs it.
 import { JOB_ID_CHARS } from './ids.ts';
 
-let ownHome: string | null = null;
+let commandHome: string | null = null;
 
 /** Sets the MESHWORK_HOME that suggested commands name. `folder` is already shell-quoted, or null for the default. */
-export function nameOwnHome(folder: string | null): void {
-  ownHome = folder;
+export function setCommandHome(folder: string | null): void {
+  commandHome = folder;
 }
 
-/** Returns what `nameOwnHome` has set, so that it can be passed on to another thread. */
-export const namedOwnHome = (): string | null => ownHome;
+/** Returns what `setCommandHome` has set, so that it can be passed on to another thread. */
+export const getCommandHome = (): string | null => commandHome;
 
 /** Builds `meshwork WORDS` for a message, with `--home` if this node does not use the default MESHWORK_HOME. */
-export const ownCommand = (words: string): string =>
-  `meshwork ${ownHome === null ? words : words.replace(/ -- |$/, (end) => ` --home ${ownHome}${end}`)}`;
+export const cliCommand = (words: string): string =>
+  `meshwork ${commandHome === null ? words : words.replace(/ -- |$/, (end) => ` --home ${commandHome}${end}`)}`;
 
 /** Shortens the job's id in each suggested command of a text for people. Records and JSON keep whole ids. */
 export const withShortIds = (text: string): string =>

@@ -15,7 +15,7 @@ export class RecentMap<K, V> extends Map<K, V> {
   }
 
   /** Returns the value of a key, calling `make` if there is none, and marks the entry as the most recent. */
-  use(key: K, make: () => V): V {
+  getOrCreate(key: K, make: () => V): V {
     const value = this.get(key) ?? make();
     this.set(key, value);
     return value;

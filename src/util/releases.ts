@@ -1,5 +1,5 @@
 // The releases before 1.0.0, and what `status`, `doctor` and `upgrade` say of a node that is older than this one.
-import { ownCommand } from './meshwork-command.ts';
+import { cliCommand } from './meshwork-command.ts';
 import { isOlderVersion, VERSION } from './version.ts';
 
 /** These all report version 0.1.0, so only the protocol tells them apart. Each also lacks what later ones lack. */
@@ -24,7 +24,7 @@ interface LinkedNode {
 }
 
 /** Null unless the node is older than this one. `found` follows its name, and `remedy` is the command in `advice`. */
-export function olderNode(node: LinkedNode): Record<'found' | 'advice' | 'remedy', string> | null {
+export function olderNodeReport(node: LinkedNode): Record<'found' | 'advice' | 'remedy', string> | null {
   const { name, version, protocol } = node;
   const release = earlierRelease(protocol);
   if (release !== null) {
@@ -34,7 +34,7 @@ export function olderNode(node: LinkedNode): Record<'found' | 'advice' | 'remedy
     return { found, advice, remedy: `on ${name}: meshwork restart` };
   }
   if (version === null || !isOlderVersion(version, VERSION)) return null;
-  const remedy = ownCommand(`upgrade ${name}`);
+  const remedy = cliCommand(`upgrade ${name}`);
   const advice = `An admin brings it ${VERSION} by \`${remedy}\``;
   return { found: `has the older version ${version}`, advice, remedy };
 }

@@ -1,19 +1,19 @@
 // Wraps a command in a small /bin/sh script, so that setup lines can run in its process before it starts.
 import FIND_PROGRAM from './find-program.sh' with { type: 'text' };
 import FIND_SHELL from './find-shell.sh' with { type: 'text' };
-import { filled, quoted } from './shell-text.ts';
+import { fillScript, quoted } from './shell-text.ts';
 
 type Command =
   | { readonly kind: 'line'; readonly line: string }
   | { readonly kind: 'argv'; readonly argv: readonly string[] };
 
 /** Matches the variables of macOS's dynamic loader, which the system strips when it starts /bin/sh, bash or env. */
-export const isOfMacLoader = (name: string): boolean => /^DYLD_\w+$/.test(name);
+export const isDyldVariable = (name: string): boolean => /^DYLD_\w+$/.test(name);
 
 /** Variables that a shell may drop, as NAME=VALUE. Dash drops those with unusual names, such as exported functions. */
 export const droppedByShell = (env: Readonly<Record<string, string | undefined>>): string[] =>
   Object.keys(env).flatMap((name) =>
-    /^[A-Za-z_]\w*$/.test(name) && !isOfMacLoader(name) ? [] : `${name}=${env[name]}`,
+    /^[A-Za-z_]\w*$/.test(name) && !isDyldVariable(name) ? [] : `${name}=${env[name]}`,
   );
 
 interface ShellSteps {
@@ -26,10 +26,10 @@ interface ShellSteps {
 }
 
 /** The argv of a /bin/sh that runs some lines and then becomes the command, under the same pid. */
-export function shellStart(command: Command, { first = [], last = [], carried = [] }: ShellSteps): string[] {
+export function wrapInShell(command: Command, { first = [], last = [], carried = [] }: ShellSteps): string[] {
   const isLine = command.kind === 'line';
   // The shell that runs a line would lose the loader's variables again, so the line itself sets them.
-  const exports = carried.flatMap((one) => (isOfMacLoader(one.split('=')[0] ?? '') ? `export ${quoted(one)}; ` : []));
+  const exports = carried.flatMap((one) => (isDyldVariable(one.split('=')[0] ?? '') ? `export ${quoted(one)}; ` : []));
   const words = isLine
     ? [...(/^[-+]/.test(command.line) ? ['--'] : []), exports.join('') + command.line]
     : command.argv;
@@ -39,6 +39,6 @@ export function shellStart(command: Command, { first = [], last = [], carried = 
   const take = carried.map((_, at) => `mw_${at}=$1; shift`);
   const setter =
     carried.length === 0 ? '' : `/usr/bin/env -- ${carried.map((_, at) => `"$mw_${at}" `).join('')}${guard}`;
-  const script = [...take, ...first, filled(isLine ? FIND_SHELL : FIND_PROGRAM), ...last, `exec ${setter}"$@"`];
+  const script = [...take, ...first, fillScript(isLine ? FIND_SHELL : FIND_PROGRAM), ...last, `exec ${setter}"$@"`];
   return ['/bin/sh', '-c', script.join('\n'), 'sh', ...carried, ...words];
 }

@@ -11,7 +11,7 @@ export const quoteWord = (text: string): string => (/^[\w@%+=:,./-]+$/.test(text
  * Fills in a shell script template: each `@name@` becomes its value, which the caller must have quoted if it is a
  * word. Lines of comment are dropped, since scripts are given on command lines and show in lists of processes.
  */
-export const filled = (script: string, values: Readonly<Record<string, string | number>> = {}): string =>
+export const fillScript = (script: string, values: Readonly<Record<string, string | number>> = {}): string =>
   script
     .replaceAll(/^ *#( .*)?\n/gm, '')
     .trimEnd()

@@ -20,7 +20,7 @@ const UNFINISHED_CHARS_MAX = 43;
 
 /** Tracks the terminal modes that a program's output sets, so that a terminal can attach and detach while it runs. */
 export class TerminalModes {
-  screensLeft = 0;
+  altScreenExits = 0;
   readonly #set: Set<string>;
   #unfinished = '';
 
@@ -38,12 +38,12 @@ export class TerminalModes {
     return this.names.some((name) => isScreen(name) || name === CURSOR);
   }
 
-  get setting(): string {
+  get setSequence(): string {
     return this.names.map((name) => MODES.get(name)?.[0]).join('');
   }
 
   /** The sequences that reset these modes, and the colours and scrolling region that an alternate screen leaves. */
-  get resetting(): string {
+  get resetSequence(): string {
     const plain = this.names.some(isScreen) ? `${ESC}[m${ESC}[r` : '';
     return plain + this.names.map((name) => MODES.get(name)?.[1]).join('');
   }
@@ -61,7 +61,7 @@ export class TerminalModes {
 
   #change(name: string, isSet: boolean): void {
     if (isSet && MODES.has(name)) this.#set.add(name);
-    else if (this.#set.delete(name) && isScreen(name)) this.screensLeft += 1;
+    else if (this.#set.delete(name) && isScreen(name)) this.altScreenExits += 1;
   }
 }
 

@@ -36,7 +36,7 @@ export function editDistance(a: string, b: string): number {
 
 export const BYTE_ORDER_MARK = '\uFEFF';
 
-export const withoutMark = (text: string): string =>
+export const withoutBom = (text: string): string =>
   text.startsWith(BYTE_ORDER_MARK) ? text.slice(BYTE_ORDER_MARK.length) : text;
 
 export const shortened = (text: string, charsMax: number): string =>

@@ -7,7 +7,7 @@ export const UNLIMITED = Number.MAX_SAFE_INTEGER;
 const BLOCK = 512;
 /** Shell code that sets `mw_block` to that unit. Bash uses 1,024, except in POSIX mode from version 4 (macOS: 3.2). */
 const BLOCK_OF_SHELL = `case \${BASH_VERSION-}:\${SHELLOPTS-} in :* | [!3]*:posix*) mw_block=${BLOCK};; *) mw_block=${KIB};; esac; `;
-const MACS_STACK = 8176 * KIB;
+const MAC_STACK_BYTES = 8176 * KIB;
 
 interface LimitKind {
   /** The limit's name in /proc/PID/limits. */
@@ -21,12 +21,12 @@ interface LimitKind {
 }
 
 /** The limits of getrlimit(2) that go along with a command, by their option of bash's `ulimit`. */
-export const LIMITS: Readonly<Record<string, LimitKind>> = {
+export const ULIMITS: Readonly<Record<string, LimitKind>> = {
   c: { name: 'core file size', reported: 'core_file_size', unit: BLOCK, usual: [0, UNLIMITED] },
   f: { name: 'file size', reported: 'file_size', unit: BLOCK, usual: [UNLIMITED] },
   l: { name: 'locked memory', reported: 'max_locked_memory', unit: KIB, usual: null },
   m: { name: 'resident set', reported: 'max_memory_size', unit: KIB, usual: [UNLIMITED] },
-  s: { name: 'stack size', reported: 'stack_size', unit: KIB, usual: [8 * MIB, MACS_STACK] },
+  s: { name: 'stack size', reported: 'stack_size', unit: KIB, usual: [8 * MIB, MAC_STACK_BYTES] },
   t: { name: 'cpu time', reported: 'cpu_time', unit: 1, usual: [UNLIMITED] },
   u: { name: 'processes', reported: 'max_user_processes', unit: 1, usual: null },
   d: { name: 'data size', reported: 'data_seg_size', unit: KIB, usual: [UNLIMITED] },
@@ -54,7 +54,7 @@ export function limitsToCarry(own: Limits, parent: Limits | null, session: Limit
     const isRaised = option === 'n' && soft === hard;
     const isSoftSet = before !== undefined && soft !== before.soft && !isRaised;
     if (isHardSet) carried[option] = { soft, hard };
-    else if (isSoftSet || LIMITS[option]?.usual?.includes(soft) === false) carried[option] = { soft };
+    else if (isSoftSet || ULIMITS[option]?.usual?.includes(soft) === false) carried[option] = { soft };
   }
   return carried;
 }
@@ -65,7 +65,7 @@ export function limitsToCarry(own: Limits, parent: Limits | null, session: Limit
  */
 export function fitLimits(wanted: Readonly<CarriedLimits>, node: Limits): Record<'lines' | 'unmet', string[]> {
   const [lines, unmet]: [string[], string[]] = [[], []];
-  for (const [option, { name, unit }] of Object.entries(LIMITS)) {
+  for (const [option, { name, unit }] of Object.entries(ULIMITS)) {
     const [limit, own] = [wanted[option], node[option]];
     if (limit === undefined || own === undefined) continue;
     const text = (amount: number, per = unit): string =>

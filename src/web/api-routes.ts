@@ -5,7 +5,7 @@ import { KIB, MeshError, namesOf, sharedRuns, withoutShims } from '../util/index
 import type { ApiClient, ApplyReport, Check, JobRecord } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
-import { Feed, rowOf, shownDeep } from './feed.ts';
+import { Feed, rowOf, escapeDeep } from './feed.ts';
 import type { Output, Requests, Act } from './api-types.ts';
 
 /** The most output in one answer. If the page has missed more, it gets only the end. */
@@ -15,7 +15,7 @@ const PATHS_SHOWN_MAX = 8;
 
 export type Connect = () => Promise<ApiClient>;
 export type Examine = () => Promise<readonly Check[]>;
-export type Answer = (question: unknown) => Promise<object>;
+export type Handler = (question: unknown) => Promise<object>;
 
 /** A job's id is not checked here. A user may type any into the address, and the daemon says what is wrong with it. */
 const job = z.string();
@@ -34,7 +34,7 @@ const digestOf = ({ command, again }: JobRecord): string =>
     .digest('hex');
 
 const checked =
-  <Question>(schema: z.ZodType<Question>, answer: (question: Question) => Promise<object>): Answer =>
+  <Question>(schema: z.ZodType<Question>, answer: (question: Question) => Promise<object>): Handler =>
   async (question) => {
     const parsed = schema.safeParse(question);
     if (parsed.success) return answer(parsed.data);
@@ -42,7 +42,7 @@ const checked =
   };
 
 /** Answers the requests of the page. @param api gives the connection to the daemon */
-export function answersOf(api: Connect, examine: Examine): Readonly<Record<keyof Requests, Answer>> {
+export function createHandlers(api: Connect, examine: Examine): Readonly<Record<keyof Requests, Handler>> {
   const feed = new Feed(api);
   // The page asks when a node comes or goes, so checks that began before would be out of date.
   const freshChecks = sharedRuns(examine);
@@ -51,20 +51,20 @@ export function answersOf(api: Connect, examine: Examine): Readonly<Record<keyof
     job: checked(z.object({ job }), async (question) => {
       const record = await (await api()).call('job', question);
       if (record.state === 'finished') feed.note(record);
-      return { record: shownDeep(record), row: rowOf(record, Date.now()), digest: digestOf(record) };
+      return { record: escapeDeep(record), row: rowOf(record, Date.now()), digest: digestOf(record) };
     }),
     output: checked(z.object({ job, offset: z.int().nonnegative().optional() }), async (question) =>
       readOutput(await api(), question.job, question.offset),
     ),
     diff: checked(z.object({ job }), async (question) =>
-      shownDeep(await (await api()).call('diff', { ...question, cwd: '/' })),
+      escapeDeep(await (await api()).call('diff', { ...question, cwd: '/' })),
     ),
-    act: checked(actSchema, async (question) => shownDeep(await act(await api(), question))),
+    act: checked(actSchema, async (question) => escapeDeep(await act(await api(), question))),
     invite: async () => {
       const made = await (await api()).call('invite', { ttl_ms: INVITE_MS, admin: false });
-      return shownDeep({ token: made.token, seconds: made.expires_in_s, notices: made.notices });
+      return escapeDeep({ token: made.token, seconds: made.expires_in_s, notices: made.notices });
     },
-    health: async () => ({ checks: shownDeep(await freshChecks()) }),
+    health: async () => ({ checks: escapeDeep(await freshChecks()) }),
   };
 }
 

@@ -37,7 +37,7 @@ export interface Row {
 export type Machine = NodeReport & { readonly isOnBattery: boolean };
 
 /** The answer to the page's poll: the jobs that changed since its last poll, and the state of all nodes. */
-export interface Changes {
+export interface MeshUpdate {
   /** The page sends this with its next request, and then gets only what has changed since. */
   readonly version: number;
   /** There are more changed rows than one answer holds. */
@@ -76,7 +76,7 @@ export interface Act {
 
 /** The requests of the page by name, each as a pair of its parameters and its response. */
 export interface Requests {
-  readonly changes: [{ readonly version: number }, Changes];
+  readonly changes: [{ readonly version: number }, MeshUpdate];
   readonly job: [{ readonly job: string }, { readonly record: JobRecord; readonly row: Row; readonly digest: string }];
   /** Without `offset`, the response has only the end of the output so far. */
   readonly output: [{ readonly job: string; readonly offset?: number }, Output];

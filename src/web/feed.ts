@@ -1,8 +1,8 @@
 import { append, escapeControls, MeshError, messageOf, MS_PER_SECOND, namesOf, shortened } from '../util/index.ts';
 import { isListed } from '../protocol/groups.ts';
-import { within } from '../platform/pause.ts';
+import { waitUpTo } from '../platform/pause.ts';
 import type { ApiClient, JobRecord, LoadSample, StatusReport } from '../client/types.ts';
-import type { Changes, Result, Row } from './api-types.ts';
+import type { MeshUpdate, Result, Row } from './api-types.ts';
 import { listedCommand, readPartTitle } from '../jobs/rules/part-title.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 
@@ -12,7 +12,7 @@ const ROWS_PER_ANSWER_MAX = 2500;
 /** An answer to the page waits this long for the nodes. A slower node's data goes into the next answer. */
 const NODES_MS_MAX = 150;
 /** This is the least time between two requests to a node, however many pages are open. */
-const ASK_MS_MIN = 250;
+const POLL_MS_MIN = 250;
 /** A node may list its jobs in several answers. At most this many are fetched in a row. */
 const ANSWERS_MAX = 64;
 const NAMES_SHOWN_MAX = 3;
@@ -27,14 +27,14 @@ const START_JITTER_MS = 1000;
 
 export type FeedApi = Pick<ApiClient, 'call'>;
 
-interface Kept {
+interface StoredRow {
   readonly row: Row | null;
   readonly version: number;
   /** Whether the row comes from the job's origin, and not from its executor. */
   readonly isOfOrigin: boolean;
 }
 
-interface Watched {
+interface NodeState {
   /** The node has reported all jobs that ended before this time on its own clock. */
   sinceMs: number;
   askedMs: number;
@@ -50,8 +50,8 @@ interface Watched {
 export class Feed {
   readonly #api: () => Promise<FeedApi>;
   /** In the order of their versions. A null row stands for a job that pages are to forget. */
-  readonly #rows = new Map<string, Kept>();
-  readonly #nodes = new Map<string, Watched>();
+  readonly #rows = new Map<string, StoredRow>();
+  readonly #nodes = new Map<string, NodeState>();
   #status: StatusReport | null = null;
   /** Counts changes. It begins above those of an earlier `meshwork ui` on this port, whose pages may still be open. */
   #version = Date.now() * VERSIONS_PER_MS_MAX;
@@ -61,7 +61,7 @@ export class Feed {
     this.#api = api;
   }
 
-  async changes(since: number): Promise<Changes> {
+  async changes(since: number): Promise<MeshUpdate> {
     const fault = await this.#refresh();
     const changed = [...this.#rows].filter(([, { version }]) => version > since);
     const reported = changed.slice(0, ROWS_PER_ANSWER_MAX);
@@ -83,13 +83,13 @@ export class Feed {
       samples: Object.fromEntries(
         watched.flatMap(([id, one]) => (one.samplesVersion > since ? [[id, one.samples]] : [])),
       ),
-      ...shownDeep({ self, machines, nearby, notices: [...notices, ...this.#faultNotices()], fault }),
+      ...escapeDeep({ self, machines, nearby, notices: [...notices, ...this.#faultNotices()], fault }),
     };
   }
 
   /** Updates a row from a record that the page fetched. The daemon's `watch` does not repeat a job after `apply`. */
   note(record: JobRecord): void {
-    if (this.#rows.has(record.job)) this.#keep(record, record.origin_id, Date.now());
+    if (this.#rows.has(record.job)) this.#store(record, record.origin_id, Date.now());
   }
 
   /** Makes one notice for each reason why nodes don't list their jobs. An older daemon here is one reason for all. */
@@ -109,9 +109,9 @@ export class Feed {
     try {
       const api = await this.#api();
       const status = await api.call('status', {});
-      this.#takeStatus(status);
-      const asked = status.nodes.filter(({ reachable }) => reachable).map(({ id }) => this.#ask(api, id));
-      await within(Promise.all(asked), NODES_MS_MAX);
+      this.#applyStatus(status);
+      const asked = status.nodes.filter(({ reachable }) => reachable).map(({ id }) => this.#poll(api, id));
+      await waitUpTo(Promise.all(asked), NODES_MS_MAX);
       return null;
     } catch (error) {
       if (error instanceof MeshError) return error.message;
@@ -119,7 +119,7 @@ export class Feed {
     }
   }
 
-  #takeStatus(status: StatusReport): void {
+  #applyStatus(status: StatusReport): void {
     if (status.mesh_id !== this.#status?.mesh_id) {
       this.#rows.clear();
       this.#nodes.clear();
@@ -136,12 +136,12 @@ export class Feed {
     }
   }
 
-  #ask(api: FeedApi, node: string): Promise<void> {
+  #poll(api: FeedApi, node: string): Promise<void> {
     const never = Number.NEGATIVE_INFINITY;
     const unseen = { sinceMs: 0, askedMs: never, sampledMs: never, samples: [], samplesVersion: 0 };
     const watched = this.#nodes.get(node) ?? { ...unseen, asking: null, isOnBattery: false, fault: null };
     this.#nodes.set(node, watched);
-    if (watched.asking !== null || performance.now() - watched.askedMs < ASK_MS_MIN) return Promise.resolve();
+    if (watched.asking !== null || performance.now() - watched.askedMs < POLL_MS_MIN) return Promise.resolve();
     watched.askedMs = performance.now();
     watched.asking = this.#readPages(api, node, watched)
       .then(() => null, messageOf)
@@ -149,7 +149,7 @@ export class Feed {
     return watched.asking;
   }
 
-  async #readPages(api: FeedApi, node: string, watched: Watched): Promise<void> {
+  async #readPages(api: FeedApi, node: string, watched: NodeState): Promise<void> {
     let before: string | undefined;
     let firstMs: number | undefined;
     for (let page = 0; page < ANSWERS_MAX; page++) {
@@ -157,7 +157,7 @@ export class Feed {
       const reported = await api.call('watch', { node, since_ms: watched.sinceMs, before, ...samples });
       if (this.#nodes.get(node) !== watched) return;
       firstMs ??= reported.now_ms;
-      for (const record of reported.records) this.#keep(record, node, reported.now_ms);
+      for (const record of reported.records) this.#store(record, node, reported.now_ms);
       if (reported.load !== undefined) {
         const aheadS = Math.round((reported.now_ms - Date.now()) / MS_PER_SECOND);
         watched.samples = reported.load.samples.map(([atS, ...values]) => [atS - aheadS, ...values]);
@@ -173,7 +173,7 @@ export class Feed {
   }
 
   /** Stores a record from node `by`. The executor's counts only until the origin reports one, or while that is away. */
-  #keep(record: JobRecord, by: string, nowMs: number): void {
+  #store(record: JobRecord, by: string, nowMs: number): void {
     const known = this.#rows.get(record.job);
     // No member can take over another's job by naming its id. Only this node's own record may change a job's origin.
     const isOwn = by === this.#status?.local_node && by === record.origin_id;
@@ -262,7 +262,7 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
 }
 
 /** Escapes the control characters in all texts of a document, except for ends of lines and tabs. */
-export const shownDeep = <T>(document: T): T =>
+export const escapeDeep = <T>(document: T): T =>
   JSON.parse(JSON.stringify(document), (_, value: unknown) =>
     typeof value === 'string' ? escapeControls(value, '\n\t') : value,
   ) as T;

@@ -6,14 +6,14 @@ import type { AddressInfo, Socket } from 'node:net';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { MeshError, messageOf } from '../util/index.ts';
-import type { Answer } from './api-routes.ts';
+import type { Handler } from './api-routes.ts';
 
 const HOST = '127.0.0.1';
 const SECRET_BYTES = 24;
-const QUESTION_BYTES_MAX = 4096;
+const REQUEST_BYTES_MAX = 4096;
 const CONNECTIONS_MAX = 512;
 /** The most connections that have not authenticated. Any local user can open them, so the oldest is closed first. */
-const STRANGERS_MAX = 256;
+const ANONYMOUS_MAX = 256;
 
 const HEADERS = {
   'content-security-policy':
@@ -29,7 +29,7 @@ const FILES: Readonly<Record<string, string>> = {
   'page.css': 'text/css; charset=utf-8',
   'icon.svg': 'image/svg+xml',
 };
-const NOT_LET_IN = 'An address of `meshwork ui` lets one browser in, once. Run `meshwork ui` for a new one.\n';
+const ACCESS_DENIED = 'An address of `meshwork ui` lets one browser in, once. Run `meshwork ui` for a new one.\n';
 
 const pageWith = (key: string): string => `<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
@@ -50,17 +50,17 @@ function isSecret(given: unknown, secret: string | null): boolean {
  */
 export class PageServer {
   /** Resolves once a browser has used the one-time token. */
-  readonly whenEntered: Promise<unknown>;
+  readonly whenTokenUsed: Promise<unknown>;
   readonly #server: Server;
-  readonly #answers: ReadonlyMap<string, Answer>;
+  readonly #answers: ReadonlyMap<string, Handler>;
   readonly #files: ReadonlyMap<string, { readonly type: string; readonly bytes: Buffer }>;
   readonly #cookie = newSecret();
   readonly #key = newSecret();
-  readonly #strangers = new Set<Socket>();
+  readonly #anonymous = new Set<Socket>();
   #token: string | null = newSecret();
 
   /** @param folder the folder with the built files of the page */
-  constructor(folder: string, answers: Readonly<Record<string, Answer>>) {
+  constructor(folder: string, answers: Readonly<Record<string, Handler>>) {
     this.#answers = new Map(Object.entries(answers).map(([name, answer]) => [`/api/${name}`, answer]));
     this.#files = new Map(
       Object.entries(FILES).map(([name, type]) => [`/${name}`, { type, bytes: readFileSync(join(folder, name)) }]),
@@ -68,11 +68,11 @@ export class PageServer {
     this.#server = createServer((request, response) => void this.#serve(request, response));
     this.#server.maxConnections = CONNECTIONS_MAX;
     this.#server.on('connection', (socket: Socket) => {
-      this.#strangers.add(socket.once('close', () => this.#strangers.delete(socket)));
-      const [oldest = socket] = this.#strangers;
-      if (this.#strangers.size > STRANGERS_MAX) this.#strangers.delete(oldest.destroy());
+      this.#anonymous.add(socket.once('close', () => this.#anonymous.delete(socket)));
+      const [oldest = socket] = this.#anonymous;
+      if (this.#anonymous.size > ANONYMOUS_MAX) this.#anonymous.delete(oldest.destroy());
     });
-    this.whenEntered = new Promise((resolve) => this.#server.once('entered', resolve));
+    this.whenTokenUsed = new Promise((resolve) => this.#server.once('entered', resolve));
   }
 
   /** @param port 0 picks a free one @returns the URL with the one-time token @throws MeshError `port_in_use` */
@@ -116,14 +116,14 @@ export class PageServer {
       return send(200, 'text/html; charset=utf-8', pageWith(this.#key), cookie);
     }
     const cookies = headers.cookie?.split(/; */).filter((one) => one.startsWith(`${name}=`)) ?? [];
-    if (!cookies.some((one) => isSecret(one.slice(name.length + 1), this.#cookie))) return refuse(403, NOT_LET_IN);
-    this.#strangers.delete(request.socket);
+    if (!cookies.some((one) => isSecret(one.slice(name.length + 1), this.#cookie))) return refuse(403, ACCESS_DENIED);
+    this.#anonymous.delete(request.socket);
     const [file, answer] = [this.#files.get(path), this.#answers.get(path)];
     if (method === 'GET' && path === '/') return send(200, 'text/html; charset=utf-8', pageWith(''));
     if (method === 'GET' && file !== undefined) return send(200, file.type, file.bytes);
     if (method !== 'POST' || answer === undefined) return refuse(404, 'There is no such page.\n');
-    if (!isSecret(headers['x-key'], this.#key)) return refuse(403, NOT_LET_IN);
-    if (!(Number(headers['content-length']) <= QUESTION_BYTES_MAX)) return refuse(413, 'The request is too long.\n');
+    if (!isSecret(headers['x-key'], this.#key)) return refuse(403, ACCESS_DENIED);
+    if (!(Number(headers['content-length']) <= REQUEST_BYTES_MAX)) return refuse(413, 'The request is too long.\n');
     try {
       send(200, 'application/json', JSON.stringify(await answer(await json(request))));
     } catch (error) {

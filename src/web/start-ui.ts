@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { ifThere } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiClient } from '../client/api-client.ts';
-import { answersOf, type Connect, type Examine } from './api-routes.ts';
+import { createHandlers, type Connect, type Examine } from './api-routes.ts';
 import { PageServer } from './server.ts';
 
 const NOT_WRITABLE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'EROFS', 'ENOSPC', 'EDQUOT'];
@@ -37,11 +37,11 @@ export async function startUi(options: UiOptions) {
     connecting ??= options.connect().finally(() => (connecting = null));
     return (client = await connecting);
   };
-  const server = new PageServer(options.folder, answersOf(api, options.examine));
+  const server = new PageServer(options.folder, createHandlers(api, options.examine));
   const address = await server.listen(options.port);
   let folder: string | null = null;
   const removeFolder = (): void => void (folder !== null && rmSync(folder, { recursive: true, force: true }));
-  void server.whenEntered.then(removeFolder);
+  void server.whenTokenUsed.then(removeFolder);
   return {
     address,
     /** Opens the page in the user's browser. @param onFailure is called with the reason if that fails */

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { signGrant, signRevoke } from '../../src/mesh/identity/signatures.ts';
 import type { MeshId } from '../../src/util/ids.ts';
-import { recordBytes } from '../../src/mesh/rules/membership/record.ts';
+import { recordText } from '../../src/mesh/rules/membership/record.ts';
 import type { Identity } from '../../src/mesh/identity/signatures.ts';
 import type { MemberRecord, RecordItem } from '../../src/protocol/membership.ts';
 import { decodeToken } from '../../src/protocol/pairing.ts';
@@ -64,7 +64,7 @@ const marker = (name: string): string => join(set.folder, `ran-${name}`);
 const line = (text: string) => ({ kind: 'line', line: text });
 const signed = (record: MemberRecord): RecordItem => ({
   record,
-  sig: Buffer.from(own.sign(Buffer.from(recordBytes(record)))).toString('base64'),
+  sig: Buffer.from(own.sign(Buffer.from(recordText(record)))).toString('base64'),
   state: 'alive',
   age_ms: 0,
 });

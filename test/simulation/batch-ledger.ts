@@ -1,6 +1,6 @@
 import { assert } from '../../src/util/assert.ts';
 import type { JobId } from '../../src/util/ids.ts';
-import { isOutcome, type RunReport } from '../../src/client/run-reports.ts';
+import { ranToEnd, type RunReport } from '../../src/client/run-reports.ts';
 import type { JobSpec } from '../../src/protocol/job-spec.ts';
 
 /** `leaving` leaves processes behind. A `meeting` item does not end before its partner has begun. */
@@ -186,7 +186,7 @@ export class BatchLedger {
       this.seen.add('refused after a fault');
     } else if (item.kind === 'unstartable') {
       if (run.error?.code !== 'spawn_failed') this.#broken(item, `can't be started and ${told}`);
-    } else if (!isOutcome(run) || run.return_code !== exitCode) this.#broken(item, `ended by ${exitCode} and ${told}`);
+    } else if (!ranToEnd(run) || run.return_code !== exitCode) this.#broken(item, `ended by ${exitCode} and ${told}`);
     if (run.success === true && exitCode !== 0) this.#broken(item, `is a success and ended by ${exitCode}`);
     if (ranAs !== null && run.job_id !== ranAs) this.#broken(item, `ran as ${ranAs} and ${told} as ${run.job_id}`);
   }

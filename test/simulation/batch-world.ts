@@ -11,7 +11,7 @@ import type { JobLink } from '../../src/jobs/executor/executor-streams.ts';
 import { JobStore } from '../../src/jobs/origin/job-store.ts';
 import type { ProjectSync } from '../../src/jobs/origin/active-job.ts';
 import { OriginService } from '../../src/jobs/origin/origin-service.ts';
-import type { Returned } from '../../src/sync/origin/job-ends.ts';
+import type { ReturnResult } from '../../src/sync/origin/job-ends.ts';
 import { MachineLoop } from '../../src/platform/machine-loop.ts';
 import { NO_CHANGES } from '../../src/protocol/sync/changes.ts';
 import type { Load } from '../../src/protocol/facts.ts';
@@ -261,14 +261,14 @@ export class BatchWorld {
   /** Rounds that take their time and bring nothing. */
   #rounds(): ProjectSync {
     const nothing = (): void => undefined;
-    const round = (): Promise<Returned> =>
+    const round = (): Promise<ReturnResult> =>
       new Promise((resolve) =>
         this.#clock.after(this.#random.next() * ROUND_MS_MAX, () =>
           resolve({ changes: NO_CHANGES, notices: [], missing: null }),
         ),
       );
     return {
-      sync: { prepareFor: nothing, begin: nothing, abort: nothing },
+      sync: { openChannelTo: nothing, begin: nothing, abort: nothing },
       finished: nothing,
       returns: {
         nodeOf: ({ job }) => this.#machines[this.#ledger.nodes.get(job) ?? -1]?.id ?? null,

@@ -48,7 +48,7 @@ export const framesTo =
 /** The control socket between a front and one life of its daemon, with the requests that a batch makes. */
 export class SimulatedControl implements Omit<ApiConnection, 'onMessage' | 'onClose'> {
   readonly daemon = { pid: 1, version: '0.1.0' };
-  readonly mayComeBack = true;
+  readonly canReconnect = true;
   readonly whenClosed: Promise<string>;
   readonly #socket: LocalSocket;
   readonly #service: OriginService;

@@ -165,7 +165,7 @@ export class SimulatedExecutor {
   #handlers(key: AttemptKey): RunHandlers {
     return {
       onStarted: () => this.step({ kind: 'started', ...key }),
-      onLastRuns: (ended) => {
+      onLastItemRuns: (ended) => {
         const from = this.#journal.records.get(key)?.from;
         if (from !== undefined) this.#send(from, { t: 'job.items', ...key, ended: [...ended] });
       },
@@ -204,7 +204,7 @@ export class SimulatedExecutor {
 
   /** What is more than is kept. */
   #dropDue(): void {
-    for (const due of this.#journal.records.due(this.#wallMs)) {
+    for (const due of this.#journal.records.expired(this.#wallMs)) {
       const key = keyOf(due);
       this.#runner.drop(key);
       this.#journal.record({ e: 'dropped', ...key, at_ms: this.#wallMs });

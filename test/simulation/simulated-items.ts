@@ -71,12 +71,12 @@ export class ItemProcesses implements Played {
     this.#logs[1].read(mux, streams.stderr, stderrOffset);
   }
 
-  begin(onLastRuns: (ended: readonly ItemEnd[]) => void, onEnded: (result: RunResult) => void): void {
+  begin(onLastItemRuns: (ended: readonly ItemEnd[]) => void, onEnded: (result: RunResult) => void): void {
     const { job, spec } = this.#start;
     this.#onEnded = onEnded;
     if (spec.group === undefined)
       return this.#later(START_MS, () => this.#run(job, spec.command, (result) => this.#finish(result)));
-    const group = new GroupRun(job, spec.group, (ended) => onLastRuns([...ended]));
+    const group = new GroupRun(job, spec.group, (ended) => onLastItemRuns([...ended]));
     this.#group = group;
     this.#later(START_MS, () => this.#runNext(group));
   }

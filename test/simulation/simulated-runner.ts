@@ -1,7 +1,7 @@
 import { assert } from '../../src/util/assert.ts';
 import { type AttemptKey, attemptName, type JobId } from '../../src/util/ids.ts';
 import type { Random } from '../../src/util/random.ts';
-import type { HeldAttempt, RunHandlers } from '../../src/processes/runner-client.ts';
+import type { KeptAttempt, RunHandlers } from '../../src/processes/runner-client.ts';
 import type { ItemEnd, RunResult } from '../../src/protocol/jobs.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
@@ -14,7 +14,7 @@ export interface Program {
 
 /** A process that plays itself, and says how it has ended. */
 export interface Played {
-  begin(onLastRuns: (ended: readonly ItemEnd[]) => void, onEnded: (result: RunResult) => void): void;
+  begin(onLastItemRuns: (ended: readonly ItemEnd[]) => void, onEnded: (result: RunResult) => void): void;
   cancel(): void;
   onRunnerKilled(): void;
 }
@@ -82,7 +82,7 @@ export class SimulatedRunner {
     return [...this.#runs.values()].filter(({ result }) => result === null).map(({ name }) => name);
   }
 
-  get kept(): HeldAttempt[] {
+  get kept(): KeptAttempt[] {
     return [...this.#runs.values()].map(({ name, durable, result }) =>
       result === null ? { ...name, kind: 'running', durable, stdinBytes: 0 } : { ...name, kind: 'ended', result },
     );
@@ -101,7 +101,7 @@ export class SimulatedRunner {
     if ('begin' in program) {
       run.played = program;
       return program.begin(
-        (ended) => run.handlers?.onLastRuns?.(ended),
+        (ended) => run.handlers?.onLastItemRuns?.(ended),
         (result) => this.#endWith(run, result),
       );
     }

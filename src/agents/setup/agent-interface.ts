@@ -30,5 +30,5 @@ export interface AgentClient {
   /** What the user still has to do before the agent will run the hook; null if nothing is left to do. */
   readonly todo: () => string | null;
   /** Whether the agent's installed hook routes a heavy command to meshwork. Throws if the hook can't be run. */
-  readonly takes: (command: string) => Promise<boolean>;
+  readonly intercepts: (command: string) => Promise<boolean>;
 }

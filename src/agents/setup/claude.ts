@@ -13,9 +13,9 @@ import {
 import { dirname, join, basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { execa } from 'execa';
-import { isShimFolder, isTable, MeshError, ok, quoteWord, withoutMark } from '../../util/index.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import { placesOf, realFolder, textIfSeen } from '../claude-settings.ts';
+import { isShimFolder, isTable, MeshError, ok, quoteWord, withoutBom } from '../../util/index.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { claudePaths, realFolder, textOrEmpty } from '../claude-settings.ts';
 import { type AgentClient, type Change, TRIAL } from './agent-interface.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';
 import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
@@ -43,10 +43,10 @@ const statusLineEntry: Entry = {
  * @param plugin the plugin's folder, as a path that stays valid after an upgrade of the package
  */
 export function claudeClient(env: NodeJS.ProcessEnv, plugin: string, wantsStatusLine: boolean): AgentClient {
-  const { config, state } = placesOf(env, '/');
+  const { config, state } = claudePaths(env, '/');
   const link = join(config, 'skills', 'meshwork');
   const settings = join(config, 'settings.json');
-  const target = (): string | null => ifThere(() => readlinkSync(link), [...UNSEEN, 'EINVAL']);
+  const target = (): string | null => ifThere(() => readlinkSync(link), [...NO_ACCESS, 'EINVAL']);
   return {
     name: 'Claude Code',
     isSetUp: () => isPlugin(target()),
@@ -69,7 +69,7 @@ export function claudeClient(env: NodeJS.ProcessEnv, plugin: string, wantsStatus
       };
     },
     todo: () => whyIgnored(settings, textOf(settings), 'Claude Code') ?? whyWithoutHooks(settings),
-    takes: async (command) => !isSandboxed(settings) && meetsShim(command, link, config, env),
+    intercepts: async (command) => !isSandboxed(settings) && hitsShim(command, link, config, env),
   };
 }
 
@@ -91,8 +91,8 @@ function whyWithoutHooks(file: string): string | null {
 }
 
 /** Reads a file without its byte order mark, since Claude Code accepts files that have one. */
-const textOf = (file: string): string => withoutMark(textIfSeen(file));
-const readJson = (file: string): unknown => JSON.parse(withoutMark(readFileSync(file, 'utf8')));
+const textOf = (file: string): string => withoutBom(textOrEmpty(file));
+const readJson = (file: string): unknown => JSON.parse(withoutBom(readFileSync(file, 'utf8')));
 
 /** Whether a symlink's target is this plugin. Only the path is checked, since the package may have been deleted. */
 const isPlugin = (target: string | null): target is string => target?.endsWith('/integrations/claude') === true;
@@ -120,7 +120,7 @@ function planLink(link: string, before: string | null, after: string | null): Ch
 
 function conflictNotices(settingsFile: string, stateFile: string, wantsStatusLine: boolean): string[] {
   const { statusLine } = settingsIn(settingsFile);
-  const state = ifThere(() => readJson(stateFile), UNSEEN) as { mcpServers?: { meshwork?: object } } | null;
+  const state = ifThere(() => readJson(stateFile), NO_ACCESS) as { mcpServers?: { meshwork?: object } } | null;
   return [
     ...(state?.mcpServers?.meshwork === undefined
       ? []
@@ -132,8 +132,8 @@ function conflictNotices(settingsFile: string, stateFile: string, wantsStatusLin
 }
 
 /** Prints $MESHWORK and $PATH on a line with a prefix that tells it apart from the output of startup files. */
-const TELL = String.raw`printf '\nplanted %s %s\n' "$MESHWORK" "$PATH"`;
-const PLANTED_LINE = /^planted (\S*) (.*)$/gm;
+const PRINT_ENV = String.raw`printf '\nplanted %s %s\n' "$MESHWORK" "$PATH"`;
+const PRINTED_LINE = /^planted (\S*) (.*)$/gm;
 
 /**
  * Tests the shims as Claude Code would use them: runs the plugin's hook, then a login shell that reads the user's start
@@ -141,7 +141,7 @@ const PLANTED_LINE = /^planted (\S*) (.*)$/gm;
  * @param config Claude Code's settings folder. The test's files go there, since /tmp may forbid running programs.
  * @returns whether the command reached its program through a shim
  */
-async function meetsShim(command: string, plugin: string, config: string, given: NodeJS.ProcessEnv): Promise<boolean> {
+async function hitsShim(command: string, plugin: string, config: string, given: NodeJS.ProcessEnv): Promise<boolean> {
   const { hooks } = JSON.parse(readFileSync(join(plugin, 'hooks/hooks.json'), 'utf8')) as {
     hooks: { SessionStart?: [{ hooks: [{ command: string }] }] };
   };
@@ -151,7 +151,7 @@ async function meetsShim(command: string, plugin: string, config: string, given:
   try {
     const written = join(folder, 'session.sh');
     writeFileSync(written, '');
-    writeFileSync(join(folder, command.split(' ')[0] ?? ''), `#!/bin/sh\n${TELL}\n`, { mode: 0o700 });
+    writeFileSync(join(folder, command.split(' ')[0] ?? ''), `#!/bin/sh\n${PRINT_ENV}\n`, { mode: 0o700 });
     const env = {
       ...given,
       PATH: `${folder}:${given['PATH']}`,
@@ -166,8 +166,8 @@ async function meetsShim(command: string, plugin: string, config: string, given:
     const shell = [given['CLAUDE_CODE_SHELL'], given['SHELL']].find((path) => /(?:ba|z)sh$/.test(path ?? '')) ?? 'bash';
     const start = basename(shell).endsWith('zsh') ? '"${ZDOTDIR:-$HOME}/.zshrc"' : '~/.bashrc';
     const lines = [`[ ! -f ${start} ] || . ${start}`, `PATH=${quoteWord(folder)}:$PATH`, `. ${quoteWord(written)}`];
-    const { stdout = '' } = await execa(shell, ['-lc', [...lines, TELL, command].join('\n')], options);
-    const [before, within] = stdout.matchAll(PLANTED_LINE);
+    const { stdout = '' } = await execa(shell, ['-lc', [...lines, PRINT_ENV, command].join('\n')], options);
+    const [before, within] = stdout.matchAll(PRINTED_LINE);
     if (within?.[1] === 'off') throw new MeshError('refused', `MESHWORK=off is set in ${shell}, or in its start files`);
     // A shim removes its folder from the PATH, and nothing else does. So this shows that the call went through a shim.
     return isShimFolder(before?.[2] ?? '') && within !== undefined && !isShimFolder(within[2] ?? '');

@@ -7,9 +7,9 @@ import { execa } from 'execa';
 import type { JSONPath } from 'jsonc-parser';
 import { isDeepStrictEqual } from 'node:util';
 import { parse, TomlError } from 'smol-toml';
-import { err, isTable, MeshError, ok, quoteWord, type Result, withoutMark } from '../../util/index.ts';
+import { err, isTable, MeshError, ok, quoteWord, type Result, withoutBom } from '../../util/index.ts';
 import { codexHome } from '../codex-hook.ts';
-import { textIfSeen } from '../claude-settings.ts';
+import { textOrEmpty } from '../claude-settings.ts';
 import { type AgentClient, TRIAL } from './agent-interface.ts';
 import { type Entry, fileChange } from './settings-file.ts';
 import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
@@ -25,7 +25,7 @@ export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serve
   const hooksFile = join(home, 'hooks.json');
   const configFile = join(home, 'config.toml');
   const hook = { matcher: '^Bash$', command: quoteWord(join(packageFolder, PROGRAM)) };
-  const present = (): OwnHook | null => ownHook(textIfSeen(hooksFile), isOwnProgram);
+  const present = (): OwnHook | null => ownHook(textOrEmpty(hooksFile), isOwnProgram);
   return {
     name: 'Codex',
     isSetUp: () => present() !== null,
@@ -34,15 +34,16 @@ export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serve
         fileChange(hooksFile, hookEntry(hook, isOwnProgram), isRemoval),
         fileChange(configFile, serverEntry(serverArgs), isRemoval),
       ].filter((change) => change !== null),
-      notices: isRemoval ? [] : othersIn(hooksFile, textIfSeen(hooksFile), isOwnProgram),
+      notices: isRemoval ? [] : otherHookNotices(hooksFile, textOrEmpty(hooksFile), isOwnProgram),
     }),
     todo: () =>
-      whyIgnored(hooksFile, textIfSeen(hooksFile), 'Codex') ?? whyNotRun(present(), hooksFile, textIfSeen(configFile)),
-    takes: async (command) => {
+      whyIgnored(hooksFile, textOrEmpty(hooksFile), 'Codex') ??
+      whyNotRun(present(), hooksFile, textOrEmpty(configFile)),
+    intercepts: async (command) => {
       const folder = mkdtempSync(join(tmpdir(), 'meshwork-hook-'));
       try {
         const record = join(folder, 'record.jsonl');
-        writeFileSync(record, TURN);
+        writeFileSync(record, TURN_LINE);
         const event = { cwd: folder, tool_name: 'Bash', tool_input: { command }, transcript_path: record };
         const inShell = (line: string) =>
           execa(env['SHELL'] ?? '/bin/sh', ['-lc', line], { ...TRIAL, env, cwd: folder, input: JSON.stringify(event) });
@@ -64,7 +65,7 @@ export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serve
 /** What the user still has to do before Codex runs the hook; null if nothing is left to do. */
 function whyNotRun(hook: OwnHook | null, hooksFile: string, config: string): string | null {
   const key = [hooksFile, 'pre_tool_use', ...(hook?.place ?? [])].join(':');
-  const { trusted_hash: trusted, enabled } = hookState(withoutMark(config), key);
+  const { trusted_hash: trusted, enabled } = hookState(withoutBom(config), key);
   if (hook === null || trusted === undefined)
     return 'Codex runs a new hook only once you trust it: type `/hooks` there';
   if (trusted !== hashOf(hook)) return 'Codex runs a changed hook only once you trust it again: type `/hooks` there';
@@ -80,7 +81,7 @@ function hashOf({ async, command, matcher, statusMessage, timeout }: OwnHook): s
 }
 
 /** The line that Codex writes into a session's transcript when a turn without a sandbox begins. */
-const TURN = `${JSON.stringify({ type: 'turn_context', payload: { sandbox_policy: { type: 'danger-full-access' } } })}\n`;
+const TURN_LINE = `${JSON.stringify({ type: 'turn_context', payload: { sandbox_policy: { type: 'danger-full-access' } } })}\n`;
 
 interface Handler {
   readonly type?: string;
@@ -97,7 +98,7 @@ interface HooksFile {
   readonly hooks?: { readonly PreToolUse?: readonly Group[] };
 }
 
-const PLACE = ['hooks', 'PreToolUse'] as const;
+const HOOKS_PATH = ['hooks', 'PreToolUse'] as const;
 
 type IsOurs = (command: string) => boolean;
 
@@ -118,7 +119,7 @@ export function hookEntry({ matcher, command }: { matcher: string; command: stri
       const present = ownHook(text, isOurs);
       const rest = present?.command === command ? null : remove(text);
       if (rest === null || !rest.ok) return rest ?? ok(text);
-      return ok(withValue(rest.value, [...PLACE, -1], { matcher, hooks: [{ type: 'command', command }] }));
+      return ok(withValue(rest.value, [...HOOKS_PATH, -1], { matcher, hooks: [{ type: 'command', command }] }));
     },
     remove,
   };
@@ -139,7 +140,7 @@ function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
 }
 
 /** Notices about other hooks for Bash calls, since two hooks that change a call interfere with each other. */
-export function othersIn(file: string, text: string, isOurs: IsOurs): string[] {
+export function otherHookNotices(file: string, text: string, isOurs: IsOurs): string[] {
   return groupsIn(text)
     .filter(({ matcher = '' }) => matcher === '' || matcher === '*' || matcher.includes('Bash'))
     .flatMap(({ hooks = [] }) => hooks.flatMap(({ type, command }) => command ?? type ?? []))
@@ -161,9 +162,9 @@ function placeToRemove(file: HooksFile, isOurs: IsOurs): JSONPath | null {
   for (const [at, { hooks = [] }] of groups.entries()) {
     const handler = hooks.findIndex(({ command = '' }) => isOurs(command));
     if (handler === -1) continue;
-    if (hooks.length > 1) return [...PLACE, at, 'hooks', handler];
-    if (groups.length > 1) return [...PLACE, at];
-    return Object.keys(file.hooks ?? {}).length > 1 ? [...PLACE] : ['hooks'];
+    if (hooks.length > 1) return [...HOOKS_PATH, at, 'hooks', handler];
+    if (groups.length > 1) return [...HOOKS_PATH, at];
+    return Object.keys(file.hooks ?? {}).length > 1 ? [...HOOKS_PATH] : ['hooks'];
   }
   return null;
 }

@@ -61,7 +61,7 @@ export function withoutValue(text: string, path: JSONPath): string {
   if (node === undefined) return text;
   const siblings = node.parent?.children ?? [];
   const earlier = siblings[siblings.indexOf(node) - 1];
-  const comma = commaBehind(text, node) ?? (earlier === undefined ? null : commaBehind(text, earlier));
+  const comma = commaAfter(text, node) ?? (earlier === undefined ? null : commaAfter(text, earlier));
   const lineStart = /\r?\n?[ \t]*$/.exec(text.slice(0, node.offset))?.index ?? node.offset;
   const cuts = [
     [lineStart, node.offset + node.length] as const,
@@ -70,7 +70,7 @@ export function withoutValue(text: string, path: JSONPath): string {
   return cuts.toSorted(([a], [b]) => b - a).reduce((rest, [from, to]) => rest.slice(0, from) + rest.slice(to), text);
 }
 
-function commaBehind(text: string, { offset, length }: Node): number | null {
+function commaAfter(text: string, { offset, length }: Node): number | null {
   const scanner = createScanner(text, true);
   scanner.setPosition(offset + length);
   scanner.scan();

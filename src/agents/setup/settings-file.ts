@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { createTwoFilesPatch } from 'diff';
-import { BYTE_ORDER_MARK, MeshError, ok, type Result, withoutMark } from '../../util/index.ts';
+import { BYTE_ORDER_MARK, MeshError, ok, type Result, withoutBom } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
 import type { Change } from './agent-interface.ts';
@@ -27,14 +27,14 @@ export interface Entry {
 const NEW_FILE_MODE = 0o600;
 const CONTEXT_LINES = 3;
 
-export const copyOf = (file: string): string => `${file}.before-meshwork`;
+export const backupOf = (file: string): string => `${file}.before-meshwork`;
 const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8')) ?? '';
 
 /** Wraps an edit so that it does not see a byte-order mark, and the file keeps that mark. */
-const keepingMark =
+const keepingBom =
   (change: Entry['add']): Entry['add'] =>
   (text) => {
-    const changed = change(withoutMark(text));
+    const changed = change(withoutBom(text));
     return changed.ok && text.startsWith(BYTE_ORDER_MARK) ? ok(BYTE_ORDER_MARK + changed.value) : changed;
   };
 
@@ -43,7 +43,7 @@ export const unreadable = (file: string, error: string): string =>
 
 /** How an entry changes a file; null if nothing changes. Throws MeshError `bad_config` if the file is malformed. */
 export function fileChange(file: string, { add, remove }: Entry, isRemoval: boolean): Change | null {
-  const entry = { add: keepingMark(add), remove: keepingMark(remove) };
+  const entry = { add: keepingBom(add), remove: keepingBom(remove) };
   const before = textOf(file);
   const original = isRemoval ? originalOf(file, before, entry) : null;
   const changed = original === null ? entry[isRemoval ? 'remove' : 'add'](before) : ok(original);
@@ -59,17 +59,17 @@ export function fileChange(file: string, { add, remove }: Entry, isRemoval: bool
       // Agents write these files, too, and may have done so while the user was being asked.
       if (textOf(file) !== before) throw new Error('it has just been changed by somebody else, so try again');
       mkdirSync(dirname(file), { recursive: true });
-      if (original === null && before !== '') copyFileSync(file, copyOf(file));
-      put(file, after);
-      if (original !== null) rmSync(copyOf(file), { force: true });
+      if (original === null && before !== '') copyFileSync(file, backupOf(file));
+      writeOrDelete(file, after);
+      if (original !== null) rmSync(backupOf(file), { force: true });
     },
-    undo: () => put(file, before),
+    undo: () => writeOrDelete(file, before),
   };
 }
 
 /** The exact text of the file before setup changed it. Null if somebody has changed the file since. */
 function originalOf(file: string, text: string, { add, remove }: Entry): string | null {
-  const original = [textOf(copyOf(file)), ''].find((earlier) => {
+  const original = [textOf(backupOf(file)), ''].find((earlier) => {
     const [added, bare] = [add(earlier), remove(earlier)];
     return earlier !== text && added.ok && added.value === text && bare.ok && bare.value === earlier;
   });
@@ -82,7 +82,7 @@ function unifiedDiff(before: string, after: string): string[] {
 }
 
 /** Replaces a file atomically, keeping its mode; an empty text deletes it. For a symlink, acts on its target. */
-function put(file: string, text: string): void {
+function writeOrDelete(file: string, text: string): void {
   const target = targetOf(file);
   if (text === '') return rmSync(target, { force: true });
   const mode = ifThere(() => statSync(target).mode) ?? NEW_FILE_MODE;

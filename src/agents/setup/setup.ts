@@ -2,7 +2,7 @@
 import { readlinkSync, existsSync, readdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { MeshError, messageOf, MS_PER_SECOND, isShimFolder } from '../../util/index.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import type { Check } from '../../client/types.ts';
 import { realFolder } from '../claude-settings.ts';
@@ -12,7 +12,7 @@ import type { AgentClient, Change } from './agent-interface.ts';
 import { codexClient } from './codex.ts';
 import { startLine } from './by-hand.ts';
 
-const POLL_MS_MAX = 10 * MS_PER_SECOND;
+const LOOKUP_MS_MAX = 10 * MS_PER_SECOND;
 /** A test command that the built-in lists call heavy, and that nobody's permission rules mention. */
 const TRIAL_COMMAND = 'ninja -C planted-by-meshwork';
 
@@ -29,7 +29,7 @@ interface SetupOptions {
 export async function agentClients(options: SetupOptions) {
   const { env, packageFolder, serverArgs = ['mcp'], wantsStatusLine = false } = options;
   const program = await pathOfProgram(env);
-  const folder = program === null ? packageFolder : lastingPath(program, packageFolder);
+  const folder = program === null ? packageFolder : stablePath(program, packageFolder);
   return {
     program,
     clients: {
@@ -43,12 +43,12 @@ export async function agentClients(options: SetupOptions) {
 async function pathOfProgram(env: SetupOptions['env']): Promise<string | null> {
   const given = Object.entries(env).filter((entry): entry is [string, string] => entry[1] !== undefined);
   const args = ['-c', 'command -v meshwork'];
-  const found = await outputOf({ file: 'sh', args, env: Object.fromEntries(given), timeoutMs: POLL_MS_MAX });
+  const found = await outputOf({ file: 'sh', args, env: Object.fromEntries(given), timeoutMs: LOOKUP_MS_MAX });
   return found?.trim() || null;
 }
 
 /** The package's path that survives upgrades: via the symlink `program` if that leads here, else `packageFolder`. */
-function lastingPath(program: string, packageFolder: string): string {
+function stablePath(program: string, packageFolder: string): string {
   const target = ifThere(() => readlinkSync(program), ['ENOENT', 'EINVAL']);
   const folder = target === null ? null : dirname(dirname(resolve(dirname(program), target)));
   return folder !== null && realFolder(folder) === realFolder(packageFolder) ? folder : packageFolder;
@@ -62,7 +62,7 @@ export function makeChanges(changes: readonly Change[]): void {
       change.make();
       made.push(change);
     } catch (error) {
-      const left = made.toReversed().flatMap(faultOfUndo);
+      const left = made.toReversed().flatMap(tryUndo);
       const rest = 'All else is as it was. Correct this and call the same command again';
       const state = left.length === 0 ? 'Nothing was changed' : [...left, rest].join('. ');
       throw new MeshError('io', `${change.path} can't be written: ${messageOf(error)}. ${state}`, error);
@@ -71,7 +71,7 @@ export function makeChanges(changes: readonly Change[]): void {
 }
 
 /** Undoes a change. @returns a message for the user if that failed; else an empty list */
-function faultOfUndo({ path, undo }: Change): string[] {
+function tryUndo({ path, undo }: Change): string[] {
   try {
     undo();
     return [];
@@ -81,7 +81,11 @@ function faultOfUndo({ path, undo }: Change): string[] {
 }
 
 /** Tests an agent's hook with a heavy command; null if it works. `isMended`: running setup again should fix it. */
-export async function faultOf({ name, takes, todo }: AgentClient): Promise<{ why: string; isMended: boolean } | null> {
+export async function testHook({
+  name,
+  intercepts: takes,
+  todo,
+}: AgentClient): Promise<{ why: string; isMended: boolean } | null> {
   try {
     if (await takes(TRIAL_COMMAND)) return null;
     const reason = todo() ?? `settings of ${name} or of its shell keep them`;
@@ -97,7 +101,7 @@ export async function agentFindings(options: SetupOptions): Promise<Omit<Check, 
   const setUp = Object.entries(clients).filter(([, client]) => client.isSetUp());
   const findings = await Promise.all(
     setUp.map(async ([word, client]) => {
-      const fault = await faultOf(client);
+      const fault = await testHook(client);
       const why = fault?.why ?? client.todo();
       const found = why ?? 'has its heavy commands wait for a slot';
       const remedy = fault?.isMended === true ? `meshwork setup ${word}` : null;
@@ -117,11 +121,11 @@ function shimsFinding(env: NodeJS.ProcessEnv): Omit<Check, 'node'> {
   const folder = entries.find(isShimFolder);
   if (folder === undefined)
     return finding(true, `are not in this shell's PATH; \`${line}\` in ${file} puts them first`, null);
-  const names = ifThere(() => readdirSync(folder), UNSEEN);
+  const names = ifThere(() => readdirSync(folder), NO_ACCESS);
   if (names === null) return finding(false, `${folder} is in this shell's PATH, but is gone`, line);
-  const gone = neededByShims(folder).find((path) => !existsSync(path));
-  if (gone !== undefined)
-    return finding(false, `run every command here, because they need ${gone}, which is gone`, line);
+  const missing = neededByShims(folder).find((path) => !existsSync(path));
+  if (missing !== undefined)
+    return finding(false, `run every command here, because they need ${missing}, which is gone`, line);
   const hiddenBy = (entry: string): string[] => names.filter((name) => existsSync(join(entry, name)));
   const earlier = entries.slice(0, entries.indexOf(folder)).filter((entry) => hiddenBy(entry).length > 0);
   if (earlier.length === 0) return finding(true, `come first in this shell's PATH: ${folder}`, null);

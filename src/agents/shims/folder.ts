@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
-import { filled, isShimFolder, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
+import { fillScript, isShimFolder, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
@@ -24,7 +24,7 @@ import START_FISH from './start.fish' with { type: 'text' };
 import START from './start.sh' with { type: 'text' };
 
 const HASH_CHARS = 12;
-const OWN_MODE = 0o700;
+const PRIVATE_MODE = 0o700;
 /** Called by this name, shim.sh takes its first argument as the program. */
 const PROGRAM = 'meshwork-shim';
 /**
@@ -33,7 +33,7 @@ const PROGRAM = 'meshwork-shim';
  */
 const BASH = '/bin/bash';
 /** Under bash, a shim reads the caller's SHELLOPTS from this file, which only Linux has. */
-const FIRST_ENVIRONMENT = '/proc/self/environ';
+const PROC_ENVIRON = '/proc/self/environ';
 /** Programs in these folders of a project are called by path, which bypasses the PATH, so they get shell functions. */
 const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin'];
 /**
@@ -55,10 +55,10 @@ function lockedPrograms(folder: string): string[] {
 }
 
 /** Writes a file unless it has this text already. The write is atomic, since other shells may write or read it. */
-function place(path: string, text: string): void {
+function writeIfChanged(path: string, text: string): void {
   if (ifThere(() => readFileSync(path, 'utf8')) === text) return;
-  mkdirSync(dirname(path), { recursive: true, mode: OWN_MODE });
-  writeFileSync(`${path}.${process.pid}`, text, { mode: OWN_MODE });
+  mkdirSync(dirname(path), { recursive: true, mode: PRIVATE_MODE });
+  writeFileSync(`${path}.${process.pid}`, text, { mode: PRIVATE_MODE });
   renameSync(`${path}.${process.pid}`, path);
 }
 
@@ -86,7 +86,7 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
 
   if (!existsSync(home.shims)) ensureHome(home);
   for (const name of new Set([...names, ...paths.map((path) => basename(path)), 'bash']))
-    place(join(home.shims, 'rules', name), `${rules.get(canonicalName(name)) ?? parts.shellRule}\n`);
+    writeIfChanged(join(home.shims, 'rules', name), `${rules.get(canonicalName(name)) ?? parts.shellRule}\n`);
   const own: Readonly<Record<string, string>> = {
     home: home.path,
     socket: home.controlSocket,
@@ -95,11 +95,11 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
   };
   const program = join(home.shims, PROGRAM);
   const script = parts.script.replaceAll(/@(home|socket|node|cli)@/g, (_, name: string) => quoted(own[name] ?? ''));
-  const hasBash = isProgram(BASH) && existsSync(FIRST_ENVIRONMENT);
-  place(program, hasBash ? script.replace('/bin/sh', `${BASH} -p`) : script);
+  const hasBash = isProgram(BASH) && existsSync(PROC_ENVIRON);
+  writeIfChanged(program, hasBash ? script.replace('/bin/sh', `${BASH} -p`) : script);
   const hash = createHash('sha256').update(names.join('/')).digest('hex').slice(0, HASH_CHARS);
   const folder = join(home.shims, `${SHIM_FOLDER_PREFIX}${hash}`);
-  mkdirSync(folder, { recursive: true, mode: OWN_MODE });
+  mkdirSync(folder, { recursive: true, mode: PRIVATE_MODE });
   for (const name of [...names, PROGRAM].filter((one) => !existsSync(join(folder, one))))
     ifThere(() => symlinkSync(`../${PROGRAM}`, join(folder, name)), ['EEXIST']);
   const command = [process.execPath, cliPath, '--home', home.path, 'shims'];
@@ -146,13 +146,13 @@ function forBashAndZsh({ folder, program, paths, command }: Shims): string {
     // The scripts that activate an environment of Python put it first in the PATH, and then call `hash -r`.
     `typeset -f hash >/dev/null || function hash { builtin hash "$@" || return; case $PATH in "\${VIRTUAL_ENV:-:}"/bin:*/${SHIM_FOLDER_PREFIX}* | "\${CONDA_PREFIX:-:}"/bin:*/${SHIM_FOLDER_PREFIX}*) if [[ -x ${shim} ]]; then eval "$(${command.map(quoted).join(' ')} bash)"; fi ;; esac; }`,
   ];
-  return `${filled(START, { ...COMMON, folder: quoted(folder), functions: quoted(functions.join('\n')) })}\n`;
+  return `${fillScript(START, { ...COMMON, folder: quoted(folder), functions: quoted(functions.join('\n')) })}\n`;
 }
 
 function forFish({ folder, program, paths, command }: Shims): string {
   const again = command.map(quotedForFish).join(' ');
   const abbreviations = paths.map((path) => `abbr --add -g -- ${path} 'meshwork-shim ${path}'`).join('\n');
-  return `${filled(START_FISH, { ...COMMON, folder: quotedForFish(folder), shim: quotedForFish(program), abbreviations, again })}\n`;
+  return `${fillScript(START_FISH, { ...COMMON, folder: quotedForFish(folder), shim: quotedForFish(program), abbreviations, again })}\n`;
 }
 
 /** For each shell, this writes the code that puts the shims first in its PATH, in place of earlier ones. */

@@ -1,5 +1,5 @@
 // Derives from the class lists the shell tests by which a shim decides, without Node.js, whether a call may be heavy.
-import { type CommandPattern, parsePattern, SAME_AS, VERSIONED } from '../../settings/rules/command-pattern.ts';
+import { type CommandPattern, parsePattern, ALIASES, VERSIONED } from '../../settings/rules/command-pattern.ts';
 import { SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { defaultClassPatterns, smallSteps } from '../../commands/rules/default-class-patterns.ts';
 import { heavyWords } from '../../commands/rules/heavy-words.ts';
@@ -22,14 +22,14 @@ const patternsOf = (sources: readonly string[]): CommandPattern[] =>
   });
 
 const HEAVY = patternsOf([...defaultClassPatterns.heavy, 'node --run']);
-const STAYING = patternsOf([...defaultClassPatterns.light, ...defaultClassPatterns.bound]);
+const LIGHT_OR_BOUND = patternsOf([...defaultClassPatterns.light, ...defaultClassPatterns.bound]);
 /** `timeout` has a shim so that its limit counts from the command's start, without the time waited for a slot. */
 const TIMEOUT = 'timeout';
 /** The rule for a program that runs another command, which its arguments name. */
-const BY_WORDS = 'mw_names_one "$@"';
+const LAUNCHER_RULE = 'mw_names_one "$@"';
 
 /** Makes a shell `case` pattern for calls that begin like the class pattern. It expects a space around each word. */
-function beginning({ source, ends }: CommandPattern): string {
+function prefixPattern({ source, ends }: CommandPattern): string {
   const words = source.split(' ').slice(1, ends ? -1 : undefined);
   return `'${['', ...words, ''].join(' ').replaceAll('*', "'*'")}'${ends ? '' : '*'}`;
 }
@@ -44,17 +44,17 @@ function ruleOf(name: string, isHeavyAlone: boolean, isLauncher: boolean): strin
   const own = (patterns: readonly CommandPattern[]): CommandPattern[] =>
     patterns.filter((pattern) => pattern.name === name && (pattern.weight > 1 || pattern.ends));
   const branches = [
-    branch(own(HEAVY).map(isHeavyAlone ? beginning : anywhere), 'true'),
-    isHeavyAlone ? branch(own(STAYING).map(beginning), 'false') : '',
-    name === 'python' ? branch(["*' -m '*"], BY_WORDS) : '',
+    branch(own(HEAVY).map(isHeavyAlone ? prefixPattern : anywhere), 'true'),
+    isHeavyAlone ? branch(own(LIGHT_OR_BOUND).map(prefixPattern), 'false') : '',
+    name === 'python' ? branch(["*' -m '*"], LAUNCHER_RULE) : '',
   ].join('');
-  const otherwise = isHeavyAlone ? 'true' : isLauncher ? BY_WORDS : 'false';
+  const otherwise = isHeavyAlone ? 'true' : isLauncher ? LAUNCHER_RULE : 'false';
   return branches === '' ? otherwise : `case " \${*:+$* }" in ${branches}*) ${otherwise};; esac`;
 }
 
 const spellings = (name: string): string[] => [
   name,
-  ...[...SAME_AS].flatMap(([other, to]) => (to === name ? other : [])),
+  ...[...ALIASES].flatMap(([other, to]) => (to === name ? other : [])),
 ];
 
 export function shimParts(template: string): ShimParts {
@@ -63,7 +63,7 @@ export function shimParts(template: string): ShimParts {
   // Version managers (launchers of the class `bound`) get no shim, since they must see the PATH unchanged.
   const without = new Set([
     ...smallSteps,
-    ...SAME_AS.keys(),
+    ...ALIASES.keys(),
     ...defaultClassPatterns.bound.filter((name) => launchers.has(name)),
   ]);
   const names = [...new Set([...programs, ...tools, ...launchers])].filter((name) => !without.has(name));
@@ -75,5 +75,5 @@ export function shimParts(template: string): ShimParts {
     names: names.flatMap(spellings).join(' '),
   };
   const script = template.replaceAll(/@(\w+)@/g, (mark, name: string) => lists[name] ?? mark);
-  return { rules, shellRule: BY_WORDS, script };
+  return { rules, shellRule: LAUNCHER_RULE, script };
 }

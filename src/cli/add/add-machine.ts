@@ -1,9 +1,9 @@
 // The steps of `meshwork add`, for new machines and for updates, and how they are undone.
 import { once } from 'node:events';
-import { countOf, isNodeName, MeshError, messageOf, MIB, type NodeId, ownCommand } from '../../util/index.ts';
+import { countOf, isNodeName, MeshError, messageOf, MIB, type NodeId, cliCommand } from '../../util/index.ts';
 import { formatSshUrl, parseSshDestination, type SshDestination } from '../../platform/ssh.ts';
 import type { ApiClient, JoinReport, NodeReport, StatusReport } from '../../client/types.ts';
-import { ifDown } from '../command-context.ts';
+import { nullIfDown } from '../command-context.ts';
 import { type MachineSurvey, remoteNode, type RemoteNode, surveyMachine } from './remote-node.ts';
 import { linkKey, linksWithoutAgent, SshSession } from './ssh-session.ts';
 import { buildOf } from '../../client/program-folder.ts';
@@ -12,7 +12,7 @@ import { quote } from '../argument-bytes.ts';
 import { NAME_RULE } from '../mesh/up-flags.ts';
 
 /** How long to wait for a new member's addresses, and then again for the link to it. */
-const SEEN_MS_MAX = 30_000;
+const STATUS_WAIT_MS_MAX = 30_000;
 const POLL_MS = 50;
 
 export interface AddOptions {
@@ -21,7 +21,7 @@ export interface AddOptions {
   readonly linkKey?: boolean;
 }
 
-interface Added {
+interface AddResult {
   /** `added`: the machine was not a member. `updated`: it had another build of meshwork. `none`: it had this build. */
   readonly change: 'added' | 'updated' | 'none';
   readonly node: string;
@@ -33,9 +33,9 @@ interface Added {
 }
 
 /** The result of all steps. `remote` is the machine that still keeps its earlier version; null if none was replaced. */
-type Steps = Added & { readonly remote: RemoteNode | null };
+type Steps = AddResult & { readonly remote: RemoteNode | null };
 
-interface Adding {
+interface AddState {
   readonly api: ApiClient;
   readonly cliPath: string;
   /** Where this node keeps its key for links through ssh. */
@@ -54,7 +54,7 @@ interface Adding {
 }
 
 /** Copies meshwork to the machine and installs it there, in place of an earlier version. Both can be undone. */
-export async function install(survey: MachineSurvey, { ssh, cliPath, host, say, undo }: Adding): Promise<RemoteNode> {
+export async function install(survey: MachineSurvey, { ssh, cliPath, host, say, undo }: AddState): Promise<RemoteNode> {
   const remote = remoteNode(ssh, host, survey);
   undo.push({ what: 'its copy of meshwork', act: () => remote.removeUnpacked() });
   await remote.unpack(cliPath);
@@ -68,7 +68,7 @@ const ownNameIn = ({ nodes, local_node: own }: StatusReport): string | undefined
   nodes.find(({ id }) => id === own)?.name;
 
 /** Links this node to the new one, through ssh if its port can't be reached. @returns the address that answered */
-export async function link(id: string, sshUrl: string, { api, host, say }: Adding): Promise<string> {
+export async function link(id: string, sshUrl: string, { api, host, say }: AddState): Promise<string> {
   const addresses = await waitForStatus(api, id, ({ addresses: said }) => (said.length > 0 ? said : null));
   const { address } = await api
     .call('reach', { node: id as NodeId, peers: [...addresses, sshUrl] })
@@ -81,16 +81,16 @@ export async function link(id: string, sshUrl: string, { api, host, say }: Addin
   return address;
 }
 
-/** Waits until the status of a node has what `find` looks for. @throws MeshError `timeout` after `SEEN_MS_MAX` */
+/** Waits until the status of a node has what `find` looks for. @throws MeshError `timeout` after `EXIT_SEEN_MS_MAX` */
 async function waitForStatus<T>(api: ApiClient, id: string, find: (node: NodeReport) => T | null): Promise<T> {
   const findIn = ({ nodes }: StatusReport): T | null => nodes.filter((one) => one.id === id).map(find)[0] ?? null;
-  const found = await pollFor(() => api.call('status', {}).then(findIn), POLL_MS, SEEN_MS_MAX);
+  const found = await pollFor(() => api.call('status', {}).then(findIn), POLL_MS, STATUS_WAIT_MS_MAX);
   if (found !== null) return found;
-  throw new MeshError('timeout', `nothing was heard of its node within ${SEEN_MS_MAX / 1000} s`);
+  throw new MeshError('timeout', `nothing was heard of its node within ${STATUS_WAIT_MS_MAX / 1000} s`);
 }
 
 /** Waits for a step unless `stop` is aborted. The step must change nothing, since an aborted one is not undone. */
-async function orStop<T>(stop: AbortSignal, waited: Promise<T>): Promise<T> {
+async function unlessAborted<T>(stop: AbortSignal, waited: Promise<T>): Promise<T> {
   const stopped = stop.aborted ? Promise.resolve() : once(stop, 'abort');
   return Promise.race([waited, stopped.then(() => Promise.reject<T>(stop.reason as Error))]);
 }
@@ -100,17 +100,17 @@ export const withoutKey = (key: string, file: string): string =>
   `umask 077; awk -v key=${quote(key)} 'index($0, key) == 0' ${file} > ${file}.new && mv ${file}.new ${file} || { rm -f ${file}.new; exit 1; }`;
 
 /** For `meshwork add --link-key`: lets this node's ssh key log in at the machine, but only to run `meshwork link`. */
-async function allowLinkKey({ ssh, sshKey, say, undo }: Adding): Promise<void> {
+async function allowLinkKey({ ssh, sshKey, say, undo }: AddState): Promise<void> {
   const key = await linkKey(sshKey);
   const line = `restrict,command="~/.local/bin/meshwork link" ${key}`;
   const file = '~/.ssh/authorized_keys';
   // If an earlier `add` installed the key, register no undo step: a failure of this `add` must not remove it.
   if ((await ssh.run(`grep -qF ${quote(key)} ${file}`)).code === 0) return;
-  undo.push({ what: `the key in ${file}`, act: () => ssh.must('removing the key', withoutKey(key, file)) });
+  undo.push({ what: `the key in ${file}`, act: () => ssh.mustRun('removing the key', withoutKey(key, file)) });
   // If the last line has no newline, the new key would become a part of it.
   const end = `[ -z "$(tail -c 1 ${file} 2>/dev/null)" ] || echo >> ${file}`;
   const add = `printf '%s\\n' ${quote(line)} >> ${file}`;
-  await ssh.must('allowing the key', `umask 077; mkdir -p ~/.ssh; ${end}; ${add}`);
+  await ssh.mustRun('allowing the key', `umask 077; mkdir -p ~/.ssh; ${end}; ${add}`);
   say(`allowed this node's key to link, and nothing else, in ${file}`);
 }
 
@@ -120,8 +120,8 @@ const TOKEN_MS = 10 * 60_000;
 export async function addMachine(
   target: string,
   options: AddOptions,
-  parts: Pick<Adding, 'api' | 'cliPath' | 'sshKey' | 'say' | 'stop'>,
-): Promise<Added> {
+  parts: Pick<AddState, 'api' | 'cliPath' | 'sshKey' | 'say' | 'stop'>,
+): Promise<AddResult> {
   const to = parseSshDestination(target);
   if (!to.ok) throw new MeshError('bad_argument', `${to.error}; nothing was changed`);
   const { host } = to.value;
@@ -138,10 +138,10 @@ export async function addMachine(
   const ssh = await SshSession.open(to.value, options.sshOption ?? [], stop).catch(async (error: unknown) => {
     throw await undoSteps(error, { host, stop, undo: [] });
   });
-  const adding: Adding = { ...parts, ssh, to: to.value, host, options, before, say, undo: [] };
+  const adding: AddState = { ...parts, ssh, to: to.value, host, options, before, say, undo: [] };
   try {
     const { remote, ...added } = await takeSteps(token, adding).catch(async (error: unknown) => {
-      ssh.carryOn();
+      ssh.ignoreAbort();
       if (adding.undo.length > 0) {
         if (stop.aborted) parts.say(`${host}: undoing what was done there; a second signal ends this at once`);
         await ssh.waitForScript();
@@ -149,7 +149,7 @@ export async function addMachine(
       throw await undoSteps(error, adding);
     });
     // From here on nothing is undone, so the earlier version is not needed any more.
-    ssh.carryOn();
+    ssh.ignoreAbort();
     await remote?.forgetOld();
     return added;
   } finally {
@@ -158,7 +158,7 @@ export async function addMachine(
 }
 
 /** Makes the machine a node: surveys it, installs, starts, joins and links. A member is only updated. */
-async function takeSteps(token: string, adding: Adding): Promise<Steps> {
+async function takeSteps(token: string, adding: AddState): Promise<Steps> {
   const { to, host, options, before, sshKey, stop } = adding;
   const survey = await checkedSurvey(adding);
   if (survey.meshId === before.mesh_id) return updateMember(survey, adding);
@@ -168,8 +168,8 @@ async function takeSteps(token: string, adding: Adding): Promise<Steps> {
   const joined = await joinMesh(remote, { id, name }, token, adding);
   const sshUrl = formatSshUrl(to);
   if (options.linkKey === true) await allowLinkKey(adding);
-  const address = await orStop(stop, link(id, sshUrl, adding));
-  const needsAgent = address === sshUrl && !(await orStop(stop, linksWithoutAgent(to, sshKey)));
+  const address = await unlessAborted(stop, link(id, sshUrl, adding));
+  const needsAgent = address === sshUrl && !(await unlessAborted(stop, linksWithoutAgent(to, sshKey)));
   // The other machine wrote these notices, and "here" in them means that machine, so each is prefixed with its name.
   const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);
   const notices = [...itsNotices, ...hintsAfterAdding(survey, host, needsAgent)];
@@ -177,7 +177,7 @@ async function takeSteps(token: string, adding: Adding): Promise<Steps> {
 }
 
 /** @throws MeshError if the machine can't be a node, or is in another mesh that has other nodes */
-async function checkedSurvey({ ssh, host, before, say }: Adding): Promise<MachineSurvey> {
+async function checkedSurvey({ ssh, host, before, say }: AddState): Promise<MachineSurvey> {
   const survey = await surveyMachine(ssh, host);
   if (survey.members > 1 && survey.meshId !== before.mesh_id) {
     const text = `${host} is in another mesh, with ${countOf(survey.members - 1, 'other node')}; nothing was changed there. Run \`meshwork leave\` there first`;
@@ -198,10 +198,10 @@ function requireFreeName(name: string | undefined, { nodes }: StatusReport, host
 type NewNode = Readonly<Record<'id' | 'name', string>>;
 
 /** Starts the node, or restarts it with the meshwork that was just installed. */
-async function startNode(remote: RemoteNode, { hasHome }: MachineSurvey, adding: Adding): Promise<NewNode> {
+async function startNode(remote: RemoteNode, { hasHome }: MachineSurvey, adding: AddState): Promise<NewNode> {
   const { host, options, before, say, undo } = adding;
   const { name } = options;
-  const running = hasHome ? await remote.status().catch(ifDown) : null;
+  const running = hasHome ? await remote.status().catch(nullIfDown) : null;
   if (running === null) {
     const words = hasHome ? ['down'] : ['leave', '--purge', '--force'];
     undo.push({ what: 'its node', act: () => remote.command(words) });
@@ -219,7 +219,12 @@ async function startNode(remote: RemoteNode, { hasHome }: MachineSurvey, adding:
 }
 
 /** Has the new node join this mesh. The new node reaches this one through a port that ssh forwards. */
-async function joinMesh(remote: RemoteNode, { id, name }: NewNode, token: string, adding: Adding): Promise<JoinReport> {
+async function joinMesh(
+  remote: RemoteNode,
+  { id, name }: NewNode,
+  token: string,
+  adding: AddState,
+): Promise<JoinReport> {
   const { api, ssh, before, say, undo } = adding;
   const here = before.nodes.find((node) => node.id === before.local_node)?.addresses[0] ?? '';
   const port = await ssh.forward(here);
@@ -241,7 +246,7 @@ async function joinMesh(remote: RemoteNode, { id, name }: NewNode, token: string
 }
 
 /** Undoes the steps that were done. @returns the error for the user, with the state of the machine */
-async function undoSteps(fault: unknown, adding: Pick<Adding, 'host' | 'undo' | 'stop'>): Promise<unknown> {
+async function undoSteps(fault: unknown, adding: Pick<AddState, 'host' | 'undo' | 'stop'>): Promise<unknown> {
   const { host, undo, stop } = adding;
   // Ctrl-C also kills each ssh process, which may fail the step first. Report the interruption, not that failure.
   const error: unknown = stop.aborted ? stop.reason : fault;
@@ -267,12 +272,12 @@ const hintsAfterAdding = ({ findsLocalBin }: MachineSurvey, host: string, needsA
  * Installs this machine's build on a member that `add` made before, if the builds differ. The member's jobs go on.
  * Also starts its node if that is down, and links it again if it can't be reached.
  */
-async function updateMember(survey: MachineSurvey, adding: Adding): Promise<Steps> {
+async function updateMember(survey: MachineSurvey, adding: AddState): Promise<Steps> {
   const { ssh, to, host, options, before, stop, say, undo } = adding;
   const own = buildOf(adding.cliPath);
   checkInstalled(survey, own.version, host);
   const remote = remoteNode(ssh, host, survey);
-  const running = await remote.status().catch(ifDown);
+  const running = await remote.status().catch(nullIfDown);
   if (running === null) {
     undo.push({ what: 'its node', act: () => remote.command(['down']) });
     await remote.command(['up']);
@@ -295,7 +300,7 @@ async function updateMember(survey: MachineSurvey, adding: Adding): Promise<Step
   if (options.linkKey === true) await allowLinkKey(adding);
   const isLinked = isSame && row.reachable;
   const linkedAt = row.linked_through ?? row.addresses[0] ?? '';
-  const address = isLinked ? linkedAt : await orStop(stop, link(row.id, formatSshUrl(to), adding));
+  const address = isLinked ? linkedAt : await unlessAborted(stop, link(row.id, formatSshUrl(to), adding));
   const { name } = row;
   const rename = `its name stays ${name}: \`ssh ${host} '~/.local/bin/meshwork rename ${options.name}'\` changes it`;
   const notices = options.name === undefined || options.name === name ? [] : [rename];
@@ -306,8 +311,8 @@ async function updateMember(survey: MachineSurvey, adding: Adding): Promise<Step
 /** @throws MeshError if `add` did not install the member's meshwork, or if that is newer than this machine's */
 function checkInstalled({ installed }: MachineSurvey, version: string, host: string): void {
   if (installed === null) {
-    const byHand = `Where its port cannot be reached, \`${ownCommand(`restart --peer ssh://${host}`)}\` links to it through ssh`;
-    const text = `${host} is in this mesh already, and its meshwork was not installed by \`add\`; nothing was changed. Run \`${ownCommand('upgrade')}\`, or update it as it was installed, then run \`meshwork restart\` there. ${byHand}`;
+    const byHand = `Where its port cannot be reached, \`${cliCommand(`restart --peer ssh://${host}`)}\` links to it through ssh`;
+    const text = `${host} is in this mesh already, and its meshwork was not installed by \`add\`; nothing was changed. Run \`${cliCommand('upgrade')}\`, or update it as it was installed, then run \`meshwork restart\` there. ${byHand}`;
     throw new MeshError('already_in_mesh', text);
   }
   if (installed.version.localeCompare(version, 'en', { numeric: true }) <= 0) return;

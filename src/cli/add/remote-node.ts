@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { execa } from 'execa';
-import { type ErrorCode, filled, KIB, MeshError, MIB, parseJson, splitAtEquals } from '../../util/index.ts';
+import { type ErrorCode, fillScript, KIB, MeshError, MIB, parseJson, splitAtEquals } from '../../util/index.ts';
 import type { StatusReport } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import INSTALL from './install.sh' with { type: 'text' };
@@ -51,13 +51,13 @@ export async function surveyMachine(ssh: SshSession, host: string): Promise<Mach
 
 /** Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs the script. */
 export const surveyCommand = (): string =>
-  `MESHWORK_LOOK=${quote(filled(SURVEY_SCRIPT))}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
+  `MESHWORK_LOOK=${quote(fillScript(SURVEY_SCRIPT))}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
 
 /** Reads what surveyCommand printed. @throws MeshError `refused` if the machine cannot be a node, with the remedy */
 export function readSurvey(output: string, host: string): MachineSurvey {
   const lines = output.split('\n').filter((line) => line.startsWith(MARK));
-  const said = new Map(lines.map((line) => splitAtEquals(line.slice(MARK.length))));
-  const get = (name: string): string => said.get(name)?.trim() ?? '';
+  const fields = new Map(lines.map((line) => splitAtEquals(line.slice(MARK.length))));
+  const get = (name: string): string => fields.get(name)?.trim() ?? '';
   const [meshId = '', members = '0'] = get('mesh').split(' ');
   const [version = '', hash = ''] = get('installed').split(' ');
   const survey: MachineSurvey = {
@@ -111,7 +111,7 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
   const next = quote(`${lib}.new`);
   /** Runs a function of install.sh on the machine. @param call the function's name with its arguments */
   const step = (what: string, call: string): Promise<string> =>
-    ssh.must(what, `${filled(INSTALL, { lib: quote(lib), bin: quote(bin) })}\n${call}`);
+    ssh.mustRun(what, `${fillScript(INSTALL, { lib: quote(lib), bin: quote(bin) })}\n${call}`);
   /** Runs a meshwork command on the machine. @returns its JSON output @throws MeshError with its error code */
   async function command(words: readonly string[], input = ''): Promise<unknown> {
     const script = `exec ${[bin, '--json', ...words].map(quote).join(' ')}`;
@@ -131,7 +131,7 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
       copyPackage(dirname(dirname(cliPath)), folder);
       const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], { buffer: false, reject: false });
       try {
-        await ssh.must('copying', `rm -rf ${next} && mkdir -p ${next} && tar -xzof - -C ${next}`, tar.stdout);
+        await ssh.mustRun('copying', `rm -rf ${next} && mkdir -p ${next} && tar -xzof - -C ${next}`, tar.stdout);
       } catch (error) {
         tar.kill();
         throw error;
@@ -139,7 +139,7 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
       const { failed, shortMessage } = await tar;
       if (failed) throw new MeshError('io', `packing meshwork here failed: ${shortMessage}`);
     },
-    removeUnpacked: () => ssh.must('removing what was copied', `rm -rf ${next}`),
+    removeUnpacked: () => ssh.mustRun('removing what was copied', `rm -rf ${next}`),
     /** Puts the copied package in place of an earlier one, which is kept until `forgetOld` or `restoreOld`. */
     install: () => step('installing', `put_in_place ${quote(launcherOf(lib, survey))}`),
     /** Undoes `install`, even if that stopped halfway. */
@@ -150,7 +150,7 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
       const restart = 'env PATH="$HOME/.local/bin:$PATH" meshwork restart';
       // A daemon that something else started, such as systemd, refuses `--name`.
       const words = name === undefined ? restart : `${restart} --name ${name} || ${restart}`;
-      await ssh.must('restarting its node', `exec "\${SHELL:-sh}" -lc ${quote(words)}`);
+      await ssh.mustRun('restarting its node', `exec "\${SHELL:-sh}" -lc ${quote(words)}`);
     },
   };
 }

@@ -9,11 +9,11 @@ import { quote } from '../argument-bytes.ts';
 import {
   destinationWords,
   keyWords,
-  PLAIN_SESSION,
+  BASE_SSH_OPTIONS,
   REMOTE_LINK,
   sshFaultOf,
   sshOptions,
-  UNATTENDED,
+  UNATTENDED_OPTIONS,
   type SshDestination,
   type SshFault,
 } from '../../platform/ssh.ts';
@@ -28,7 +28,7 @@ const OUTPUT_CHARS_MAX = 1024 * 1024;
 /** Whether a link through ssh works without an ssh agent, which a daemon that starts with the machine does not have. */
 export async function linksWithoutAgent(to: SshDestination, key: string): Promise<boolean> {
   const own = [...keyWords(key), ...sshOptions('IdentityAgent=none')];
-  const words = [...UNATTENDED, ...own, ...destinationWords(to), REMOTE_LINK];
+  const words = [...UNATTENDED_OPTIONS, ...own, ...destinationWords(to), REMOTE_LINK];
   return (await execa('ssh', words, { input: '', reject: false })).exitCode === 0;
 }
 
@@ -80,7 +80,7 @@ export class SshSession {
     { input = '', msMax = 0 }: { readonly input?: string | Readable; readonly msMax?: number } = {},
   ): Promise<{ code: number; stdout: string; stderr: string; timedOut: boolean }> {
     const marked = `touch ${this.#mark}; (${script}\n); code=$?; rm -f ${this.#mark}; exit $code`;
-    const ran = await execa('ssh', [...PLAIN_SESSION, ...this.#words, `sh -c ${quote(marked)}`], {
+    const ran = await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(marked)}`], {
       input,
       reject: false,
       maxBuffer: OUTPUT_CHARS_MAX,
@@ -92,7 +92,7 @@ export class SshSession {
   }
 
   /** Stops obeying the abort signal `stop`, so that cleanup scripts can still run after Ctrl-C. */
-  carryOn(): void {
+  ignoreAbort(): void {
     this.#stop = undefined;
   }
 
@@ -100,11 +100,11 @@ export class SshSession {
   async waitForScript(): Promise<void> {
     // Ctrl-C also ends the ssh to a jump host. The shared connection then breaks within 1 s; later scripts reconnect.
     const wait = `n=0; while sleep 1; [ -e ${this.#mark} ] && [ $n -lt ${STEP_S_MAX} ]; do n=$((n + 1)); done`;
-    await execa('ssh', [...PLAIN_SESSION, ...this.#words, `sh -c ${quote(wait)}`], { input: '', reject: false });
+    await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(wait)}`], { input: '', reject: false });
   }
 
   /** @throws MeshError `io` if the script fails */
-  async must(what: string, script: string, input: string | Readable = ''): Promise<string> {
+  async mustRun(what: string, script: string, input: string | Readable = ''): Promise<string> {
     const { code, stdout, stderr } = await this.run(script, { input });
     if (code === 0) return stdout;
     throw new MeshError('io', `${what} at ${this.#host} failed: ${stderr.trim() || `exit code ${code}`}`);
@@ -137,15 +137,15 @@ export class SshSession {
   async #connect(words: readonly string[]): Promise<void> {
     const background = ['-f', '-M', '-N', '-S', this.#socket, ...sshOptions(`ControlPersist=${IDLE_S_MAX}`)];
     // ssh prompts for passwords on the terminal directly, so it needs neither stdin nor stdout.
-    const master = execa('ssh', [...PLAIN_SESSION, ...background, ...words], {
+    const master = execa('ssh', [...BASE_SSH_OPTIONS, ...background, ...words], {
       stdio: ['ignore', 'ignore', 'pipe'],
       buffer: false,
       reject: false,
       ...(this.#stop === undefined ? {} : { cancelSignal: this.#stop }),
     });
-    let said = '';
+    let errorOutput = '';
     master.stderr.setEncoding('utf8').on('data', (text: string) => {
-      said += text;
+      errorOutput += text;
       // ssh asks the user to touch a security key, so this message must be shown.
       if (/user presence/i.test(text)) process.stderr.write(text);
     });
@@ -156,8 +156,8 @@ export class SshSession {
       // The ssh in the background may keep stderr open.
       master.once('exit', (code) => code === 0 && settle(null));
       master.once('close', (code) => {
-        const text = plain(said) || `ssh ended with ${code}`;
-        settle(`${text.replace(/\.$/, '')}${REMEDIES[sshFaultOf(said)](this.#host)}`);
+        const text = plain(errorOutput) || `ssh ended with ${code}`;
+        settle(`${text.replace(/\.$/, '')}${REMEDIES[sshFaultOf(errorOutput)](this.#host)}`);
       });
     });
     master.stderr.destroy();
@@ -165,7 +165,7 @@ export class SshSession {
   }
 }
 
-const plain = (said: string): string => said.replaceAll('\r', '').trim();
+const plain = (errorOutput: string): string => errorOutput.replaceAll('\r', '').trim();
 
 const REMEDIES: Readonly<Record<SshFault, (host: string) => string>> = {
   host_unknown: (host) => `. Connect once by \`ssh ${host}\`, and compare the key that it shows`,

@@ -4,19 +4,19 @@ import type { Readable } from 'node:stream';
 import { homedir } from 'node:os';
 import { basename } from 'node:path';
 import type { Command } from 'commander';
-import { type ErrorCode, hasCode, MeshError, messageOf, ownCommand, TerminalModes } from '../../util/index.ts';
-import { pause, within } from '../../platform/pause.ts';
+import { type ErrorCode, hasCode, MeshError, messageOf, cliCommand, TerminalModes } from '../../util/index.ts';
+import { pause, waitUpTo } from '../../platform/pause.ts';
 import { gapText, type LogsIo } from '../../client/logs.ts';
 import type { ApiClient, JobRecord, NodeReport, Steered, Steering, TerminalSize } from '../../client/types.ts';
 import { SHELL_COMMAND } from '../../jobs/rules/run-object.ts';
-import { type CliCommand, type CliContext, repeat, withApi } from '../command-context.ts';
+import { type CliCommand, type CliContext, collect, withApi } from '../command-context.ts';
 import { waitCommand } from '../job-commands.ts';
 import { printError } from '../output.ts';
-import { noteModes, tellingNews, writeJobOutput } from '../run/live-notices.ts';
-import { LentTerminal } from '../run/terminal.ts';
+import { noteModes, withLiveNotices, writeJobOutput } from '../run/live-notices.ts';
+import { JobTerminal } from '../run/terminal.ts';
 import { cutToWidth } from '../text-table.ts';
-import { endOfReader, reportLeft } from '../run/run-report.ts';
-import { LEAVE_KEYS, type Steer, steerOrTell } from './job-keys.ts';
+import { outputExitCode, reportDetached } from '../run/run-report.ts';
+import { LEAVE_KEYS, type Steer, steerOrWarn } from './job-keys.ts';
 import { type JobOptions, jobSpecOf } from '../job-options.ts';
 import { runCommand } from '../run/run-command.ts';
 import { stateText } from '../jobs-view.ts';
@@ -32,7 +32,7 @@ const COMMAND_CELLS_MAX = 24;
  * These errors mean that a link or a daemon is down and may come back. Requests are retried after them until the
  * reading of the output gives up.
  */
-const PASSING: readonly ErrorCode[] = ['job_unreachable', 'job_unknown', 'lost', 'limit', 'daemon_restarting'];
+const TRANSIENT_CODES: readonly ErrorCode[] = ['job_unreachable', 'job_unknown', 'lost', 'limit', 'daemon_restarting'];
 
 export function addAttachCommand(program: CliCommand): void {
   program
@@ -53,24 +53,24 @@ async function attachCommand(
   { fromStart = false }: { readonly fromStart?: boolean },
 ): Promise<number> {
   if (context.json)
-    throw new MeshError('bad_argument', `attach has no --json: \`${ownCommand('logs -f --json JOB')}\` has`);
+    throw new MeshError('bad_argument', `attach has no --json: \`${cliCommand('logs -f --json JOB')}\` has`);
   if (name === '')
     throw new MeshError('bad_argument', 'the id of the job is empty; without one, attach takes the last');
   return withApi(context.connect, async (api) => {
     const found = name === undefined ? await lastJob(api) : await api.call('job', { job: name });
     const { job } = found;
     if (found.state === 'finished' && !fromStart) {
-      const text = `job ${job} has ended (${stateText(found)}): \`${ownCommand(`logs ${job}`)}\` shows its output`;
+      const text = `job ${job} has ended (${stateText(found)}): \`${cliCommand(`logs ${job}`)}\` shows its output`;
       throw new MeshError('job_finished', text);
     }
-    const record = await whenBegun(api, found);
+    const record = await waitForStart(api, found);
     const seen = await inspectJob(api, job);
     // A user who has waited for the job to start wants all of its output.
     const offset = fromStart || found.state !== 'running' ? 0 : (seen?.offset ?? null);
     try {
-      if (offset !== null && (await follow(api, record, seen, offset))) return reportLeft(job);
+      if (offset !== null && (await follow(api, record, seen, offset))) return reportDetached(job);
     } catch (error) {
-      return endOfReader(error);
+      return outputExitCode(error);
     }
     return waitCommand(context, job);
   });
@@ -91,11 +91,11 @@ async function lastJob(api: ApiClient): Promise<JobRecord> {
   // A job whose files are still being sent counts as running, since the user has probably just submitted it.
   const last = among.find(isLeftShell) ?? among.find(({ queue_position: position }) => position === null) ?? among[0];
   if (last !== undefined) return last;
-  const remedy = `\`${ownCommand('jobs')}\` lists those that have ended`;
+  const remedy = `\`${cliCommand('jobs')}\` lists those that have ended`;
   throw new MeshError('job_unknown', ['no job runs, so there is none to attach to', remedy, ...notices].join('; '));
 }
 
-async function whenBegun(api: ApiClient, found: JobRecord): Promise<JobRecord> {
+async function waitForStart(api: ApiClient, found: JobRecord): Promise<JobRecord> {
   const waits = ({ state }: JobRecord): boolean => state !== 'running' && state !== 'finished';
   if (waits(found)) {
     const detail = found.detail === '' ? '' : ` (${found.detail})`;
@@ -113,7 +113,7 @@ async function inspectJob(api: ApiClient, job: string): Promise<Steered | null> 
   } catch (error) {
     if (hasCode(error, 'job_finished')) return null;
     if (!hasCode(error, 'protocol_mismatch')) throw error;
-    throw new MeshError(error.code, `${error.message}. \`${ownCommand(`logs -f ${job}`)}\` shows its output`, error);
+    throw new MeshError(error.code, `${error.message}. \`${cliCommand(`logs -f ${job}`)}\` shows its output`, error);
   }
 }
 
@@ -128,73 +128,73 @@ function greetingOf({ job, command, executed_on: node }: JobRecord, seen: Steere
 /** Shows the output from `offset` on, and forwards keys if the job accepts them. @returns whether the user has left */
 async function follow(api: ApiClient, record: JobRecord, seen: Steered | null, offset: number): Promise<boolean> {
   const { job } = record;
-  const takesKeys = seen !== null && seen.modes !== null && seen.barred === undefined;
-  const terminal = takesKeys && process.stdin.isTTY && process.stdout.isTTY ? LentTerminal.open({}) : null;
-  const keys = terminal?.keys ?? (takesKeys && !process.stdin.isTTY ? process.stdin : null);
+  const acceptsKeys = seen !== null && seen.modes !== null && seen.barred === undefined;
+  const terminal = acceptsKeys && process.stdin.isTTY && process.stdout.isTTY ? JobTerminal.open({}) : null;
+  const keys = terminal?.keys ?? (acceptsKeys && !process.stdin.isTTY ? process.stdin : null);
   if (seen !== null) printError(greetingOf(record, seen, terminal !== null));
   if (terminal !== null && new TerminalModes(seen?.modes ?? []).isFullScreen) await pause(GREETING_MS);
-  const over = new AbortController();
+  const stop = new AbortController();
   const once: Steer = (steering) => api.call('steer', { job, steering });
-  const steer: Steer = (steering) => patiently(once, steering, over.signal);
+  const steer: Steer = (steering) => steerWithRetry(once, steering, stop.signal);
   const left = terminal === null ? null : lend(terminal, steer, offset === 0 ? [] : (seen?.modes ?? []));
-  const typed = keys === null ? Promise.resolve() : typeAll(keys, steer, over.signal);
+  const typed = keys === null ? Promise.resolve() : forwardKeys(keys, steer, stop.signal);
   let hasLeft = false;
   const io: LogsIo = {
     onBytes: async (bytes) => {
       // After leaving, this process still sends the last keys, but the terminal is the user's again.
       if (hasLeft) return;
       const write = (shown: Uint8Array): Promise<void> => writeJobOutput(process.stdout, shown);
-      await (terminal?.show(bytes, write) ?? write(bytes));
+      await (terminal?.showOutput(bytes, write) ?? write(bytes));
     },
     onGap: (from, to) => printError(gapText('merged', from, to)),
     onAttempt: (attempt) => {
       printError(`the command was run again: what follows is the output of attempt ${attempt}`);
-      void steerOrTell(steer, { act: 'look' }, 'keys will not reach it');
+      void steerOrWarn(steer, { act: 'look' }, 'keys will not reach it');
     },
-    signal: over.signal,
+    signal: stop.signal,
   };
   const read = api.logs({ job, stream: 'merged', offset, follow: true }, io);
   try {
     const ends = [read.then(() => 'ended' as const), ...(left === null ? [] : [left])];
-    hasLeft = (await tellingNews(api, job, Promise.race(ends))) === 'left';
-    terminal?.takeBack();
-    if (hasLeft) await within(Promise.allSettled([typed, once({ act: 'leave' })]), LEAVE_MS_MAX);
+    hasLeft = (await withLiveNotices(api, job, Promise.race(ends))) === 'left';
+    terminal?.release();
+    if (hasLeft) await waitUpTo(Promise.allSettled([typed, once({ act: 'leave' })]), LEAVE_MS_MAX);
     return hasLeft;
   } finally {
-    terminal?.takeBack();
-    over.abort();
+    terminal?.release();
+    stop.abort();
     keys?.destroy();
   }
 }
 
 /** Connects the terminal to the job and has its program redraw the screen. Resolves when the user leaves. */
-function lend(terminal: LentTerminal, steer: Steer, modes: readonly string[]): Promise<'left'> {
+function lend(terminal: JobTerminal, steer: Steer, modes: readonly string[]): Promise<'left'> {
   return new Promise((resolve) => {
     const resize = (size: TerminalSize): void =>
-      void steerOrTell(steer, { act: 'resize', size, redraw: false }, 'the job has not got the size of this window');
-    terminal.lendTo({ steer, resize, cancel: null, leave: () => resolve('left') });
+      void steerOrWarn(steer, { act: 'resize', size, redraw: false }, 'the job has not got the size of this window');
+    terminal.attachTo({ steer, resize, cancel: null, leave: () => resolve('left') });
     // Resume the job in case it is suspended: whoever did that may be gone, and a suspended program draws nothing.
-    void steerOrTell(steer, { act: 'continue' }, 'the job was not told to go on');
+    void steerOrWarn(steer, { act: 'continue' }, 'the job was not told to go on');
     noteModes(modes);
-    terminal.takeUp(modes);
+    terminal.joinRunning(modes);
   });
 }
 
 /** Retries a request while a link or a daemon is down. Ctrl-Z is not retried, since it is of no use later. */
-async function patiently(steer: Steer, steering: Steering, over: AbortSignal): Promise<Steered> {
+async function steerWithRetry(steer: Steer, steering: Steering, stop: AbortSignal): Promise<Steered> {
   for (;;) {
     try {
       return await steer(steering);
     } catch (error) {
-      if (over.aborted) throw new MeshError('cancelled', 'the job was left', error);
-      if (steering.act === 'suspend' || !hasCode(error, ...PASSING)) throw error;
-      await pause(TRY_AGAIN_MS, over);
+      if (stop.aborted) throw new MeshError('cancelled', 'the job was left', error);
+      if (steering.act === 'suspend' || !hasCode(error, ...TRANSIENT_CODES)) throw error;
+      await pause(TRY_AGAIN_MS, stop);
     }
   }
 }
 
 /** Sends `keys` to the job's terminal, in order and once each. The end of `keys` is not passed on. Never rejects. */
-async function typeAll(keys: Readable, steer: Steer, over: AbortSignal): Promise<void> {
+async function forwardKeys(keys: Readable, steer: Steer, stop: AbortSignal): Promise<void> {
   const typist = randomUUID();
   let count = 0;
   try {
@@ -202,11 +202,11 @@ async function typeAll(keys: Readable, steer: Steer, over: AbortSignal): Promise
       for (let at = 0; at < chunk.length; at += PIECE_BYTES_MAX) {
         count += 1;
         const piece = chunk.toString('base64', at, at + PIECE_BYTES_MAX);
-        await steerOrTell(steer, { act: 'type', typist, count, keys: piece }, 'keys did not reach the job');
+        await steerOrWarn(steer, { act: 'type', typist, count, keys: piece }, 'keys did not reach the job');
       }
     }
   } catch (error) {
-    if (!over.aborted) printError(`stdin cannot be read here: ${messageOf(error)}`);
+    if (!stop.aborted) printError(`stdin cannot be read here: ${messageOf(error)}`);
   }
 }
 
@@ -217,8 +217,8 @@ export function addShellCommand(program: CliCommand): void {
   program
     .subcommand('shell', 'open your shell on another node, in this folder of your project, even if its slots are taken')
     .argument('[node]', 'its name, or the start of its id; default: the best other node')
-    .option('--env <name[=value]>', 'set a variable; without a value, to the one it has here; may be repeated', repeat)
-    .option('--need <capability>', 'as for `run`; with tool:sudo the shell can use sudo; may be repeated', repeat)
+    .option('--env <name[=value]>', 'set a variable; without a value, to the one it has here; may be repeated', collect)
+    .option('--need <capability>', 'as for `run`; with tool:sudo the shell can use sudo; may be repeated', collect)
     .option('--no-record', 'keep none of its output; otherwise every node of the mesh can read it with `logs`')
     .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
     .option('--no-sync', 'send no files, and open the shell in the home of that node')
@@ -227,7 +227,7 @@ export function addShellCommand(program: CliCommand): void {
     .runs(async (context, node: string | undefined, options: JobOptions, { args }: Command) => {
       if (args.length <= 1) return shellCommand(context, node, options);
       // Users of ssh expect to put a command after the node.
-      const remedy = `\`${ownCommand(`run --on ${node} -- COMMAND`)}\` runs one`;
+      const remedy = `\`${cliCommand(`run --on ${node} -- COMMAND`)}\` runs one`;
       throw new MeshError('bad_argument', `shell takes no command, so nothing was run: ${remedy}`);
     });
 }
@@ -262,7 +262,7 @@ async function bestOtherNode(api: ApiClient, words: readonly string[], options: 
     .filter(({ id, state }) => id !== self && state !== 'left')
     .toSorted((a, b) => unlike(a) - unlike(b) || (a.cpu_percent ?? Infinity) - (b.cpu_percent ?? Infinity));
   if (others.length === 0) {
-    const remedy = `pair one with \`${ownCommand('invite')}\` or \`${ownCommand('add USER@HOST')}\``;
+    const remedy = `pair one with \`${cliCommand('invite')}\` or \`${cliCommand('add USER@HOST')}\``;
     throw new MeshError('no_capable_node', `this mesh has no other node, so no shell was opened: ${remedy}`);
   }
   const refusals: string[] = [];

@@ -1,22 +1,22 @@
 // Keyboard handling for a job: Ctrl-Z, the keys that detach from the job, and detecting when its command reads input.
 import { type ErrorCode, hasCode, MeshError, messageOf, TokenBucket } from '../../util/index.ts';
-import { pause, within } from '../../platform/pause.ts';
+import { pause, waitUpTo } from '../../platform/pause.ts';
 import type { Steered, Steering } from '../../client/types.ts';
 import { printError } from '../output.ts';
 
 /** How long this process waits for confirmation that the command has stopped. The daemon keeps trying after that. */
 const STOP_MS_MAX = 500;
 /** These errors are not reported: the command has ended, or `fg` came before the command could be stopped. */
-const NOTHING_TO_TELL: readonly ErrorCode[] = ['job_finished', 'cancelled', 'lost'];
+const SILENT_CODES: readonly ErrorCode[] = ['job_finished', 'cancelled', 'lost'];
 
 export type Steer = (steering: Steering) => Promise<Steered>;
 
 /** Sends a `steer` request, and prints `failure` if that fails while the job runs. @returns null if it failed */
-export async function steerOrTell(steer: Steer, steering: Steering, failure: string): Promise<Steered | null> {
+export async function steerOrWarn(steer: Steer, steering: Steering, failure: string): Promise<Steered | null> {
   try {
     return await steer(steering);
   } catch (error) {
-    if (!hasCode(error, ...NOTHING_TO_TELL)) printError(`${failure}: ${messageOf(error)}`);
+    if (!hasCode(error, ...SILENT_CODES)) printError(`${failure}: ${messageOf(error)}`);
     return null;
   }
 }
@@ -48,7 +48,7 @@ export class Suspension {
   async onKey(): Promise<void> {
     if (this.#state !== 'running') return;
     this.#state = 'stopping';
-    const steered = await steerOrTell(this.#steer, { act: 'suspend' }, 'Ctrl-Z does not stop the command');
+    const steered = await steerOrWarn(this.#steer, { act: 'suspend' }, 'Ctrl-Z does not stop the command');
     // Stop the whole process group (0), as a terminal would, so that a calling script stops, too.
     this.#finish(steered?.stopped === true ? 0 : null, steered?.stopped === true);
   }
@@ -62,7 +62,7 @@ export class Suspension {
     let target: number | null = process.pid;
     const onContinue = (): void => void (target = null);
     process.once('SIGCONT', onContinue);
-    await within(steerOrTell(this.#steer, { act: 'stop' }, 'the command is not stopped'), STOP_MS_MAX);
+    await waitUpTo(steerOrWarn(this.#steer, { act: 'stop' }, 'the command is not stopped'), STOP_MS_MAX);
     process.off('SIGCONT', onContinue);
     this.#finish(target, true);
   }
@@ -78,7 +78,7 @@ export class Suspension {
       process.on('SIGTSTP', this.#onSignal);
     }
     this.#state = 'running';
-    if (mayBeStopped) void steerOrTell(this.#steer, { act: 'continue' }, 'the command was not told to go on');
+    if (mayBeStopped) void steerOrWarn(this.#steer, { act: 'continue' }, 'the command was not told to go on');
     if (target !== null) this.#lender?.onContinue();
   }
 }
@@ -89,14 +89,14 @@ const CTRL_Q = 0x11;
 /** How long a Ctrl-P is kept from the program, in case Ctrl-Q follows. A later Ctrl-Q still leaves the job. */
 const HOLD_MS = 400;
 
-type TakeKeys = (keys: Uint8Array) => void;
+type KeyHandler = (keys: Uint8Array) => void;
 
 /**
  * Watches typed keys for Ctrl-P Ctrl-Q, by which the user leaves a job running, and passes all others on.
  * @param holds whether to delay Ctrl-P by HOLD_MS; false if it is in constant use, as in a shell, and must not lag
  */
-export function watchLeaveKeys(pass: TakeKeys, leave: () => void, holds: boolean): TakeKeys {
-  let isBegun = false;
+export function watchLeaveKeys(pass: KeyHandler, leave: () => void, holds: boolean): KeyHandler {
+  let sawCtrlP = false;
   let holding: NodeJS.Timeout | null = null;
   const release = (isForProgram: boolean): void => {
     if (holding === null) return;
@@ -105,53 +105,53 @@ export function watchLeaveKeys(pass: TakeKeys, leave: () => void, holds: boolean
     if (isForProgram) pass(Uint8Array.of(CTRL_P));
   };
   return (keys) => {
-    const end = keys.findIndex((key, at) => key === CTRL_Q && (at === 0 ? isBegun : keys[at - 1] === CTRL_P));
+    const end = keys.findIndex((key, at) => key === CTRL_Q && (at === 0 ? sawCtrlP : keys[at - 1] === CTRL_P));
     release(end !== 0);
     if (end > 1) pass(keys.subarray(0, end - 1));
     if (end >= 0) return leave();
-    isBegun = keys.at(-1) === CTRL_P;
-    const isHeld = isBegun && holds;
+    sawCtrlP = keys.at(-1) === CTRL_P;
+    const isHeld = sawCtrlP && holds;
     if (isHeld) holding = setTimeout(() => release(true), HOLD_MS).unref();
     if (keys.length > Number(isHeld)) pass(isHeld ? keys.subarray(0, -1) : keys);
   };
 }
 
-const ASK_MS = 100;
+const POLL_MS = 100;
 /** Output that follows a pause of this length may be a prompt, even if it is a whole line. */
 const QUIET_MS = 1000;
 /** Limits how often the job's node is asked whether the command reads input, since each request starts a process. */
-const ASKS_PER_S = 2;
-const ASKS_AT_ONCE = 12;
+const POLLS_PER_S = 2;
+const POLL_BURST = 12;
 /** The longest delay of a possible prompt while the job's node is asked. It keeps a password from being echoed here. */
 const PROMPT_MS_MAX = 1000;
-const NEVER_ANSWERED: readonly string[] = ['protocol_mismatch', 'not_permitted', 'bad_argument'];
+const PERMANENT_CODES: readonly string[] = ['protocol_mismatch', 'not_permitted', 'bad_argument'];
 
 /**
  * Detects when a command first reads from its terminal. Until then the client reads no keys, because keys that were
  * read can't be put back: this way, a line that the user types ahead is left for the user's shell.
  */
-export class KeyDemand {
+export class ReadDetector {
   readonly #steer: Steer;
-  readonly #onDemand: () => void;
-  readonly #prompts = new TokenBucket(ASKS_PER_S, ASKS_AT_ONCE, performance.now());
-  readonly #polls = new TokenBucket(ASKS_PER_S, ASKS_AT_ONCE, performance.now());
-  readonly #over = new AbortController();
+  readonly #onRead: () => void;
+  readonly #prompts = new TokenBucket(POLLS_PER_S, POLL_BURST, performance.now());
+  readonly #polls = new TokenBucket(POLLS_PER_S, POLL_BURST, performance.now());
+  readonly #abort = new AbortController();
   #outputAtMs = -Infinity;
   #isStarted = false;
 
-  constructor(steer: Steer, onDemand: () => void) {
+  constructor(steer: Steer, onRead: () => void) {
     this.#steer = steer;
-    this.#onDemand = onDemand;
+    this.#onRead = onRead;
   }
 
   /** Call this when the command runs. */
   start(): void {
-    if (!this.#isStarted) void this.#keepAsking();
+    if (!this.#isStarted) void this.#poll();
     this.#isStarted = true;
   }
 
   stop(): void {
-    this.#over.abort();
+    this.#abort.abort();
   }
 
   /** Resolves when this output may be shown. */
@@ -159,22 +159,22 @@ export class KeyDemand {
     const nowMs = performance.now();
     const mayBePrompt = !text.endsWith('\n') || nowMs - this.#outputAtMs > QUIET_MS;
     this.#outputAtMs = nowMs;
-    if (mayBePrompt && this.#prompts.take(nowMs)) await within(this.#ask(), PROMPT_MS_MAX);
+    if (mayBePrompt && this.#prompts.take(nowMs)) await waitUpTo(this.#checkReading(), PROMPT_MS_MAX);
   }
 
-  async #keepAsking(): Promise<void> {
-    const { signal } = this.#over;
-    for (await pause(ASK_MS, signal); !signal.aborted; await pause(ASK_MS, signal)) {
-      if (this.#polls.take(performance.now())) await this.#ask();
+  async #poll(): Promise<void> {
+    const { signal } = this.#abort;
+    for (await pause(POLL_MS, signal); !signal.aborted; await pause(POLL_MS, signal)) {
+      if (this.#polls.take(performance.now())) await this.#checkReading();
     }
   }
 
-  async #ask(): Promise<void> {
+  async #checkReading(): Promise<void> {
     const isReading = await this.#steer({ act: 'look', asks_reading: true }).then(
       (steered) => steered.is_reading ?? true,
       // If the node can never answer, assume that the command reads. Otherwise it has ended, or a retry may succeed.
-      (error: unknown) => !(error instanceof MeshError) || NEVER_ANSWERED.includes(error.code),
+      (error: unknown) => !(error instanceof MeshError) || PERMANENT_CODES.includes(error.code),
     );
-    if (isReading && !this.#over.signal.aborted) this.#onDemand();
+    if (isReading && !this.#abort.signal.aborted) this.#onRead();
   }
 }

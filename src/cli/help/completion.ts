@@ -26,7 +26,7 @@ interface Candidate {
   readonly about: string;
 }
 
-const among = (words: readonly Candidate[]): Completion => ({ kind: 'words', words });
+const oneOf = (words: readonly Candidate[]): Completion => ({ kind: 'words', words });
 const wordsOf = (...words: readonly string[]): readonly Candidate[] => words.map((word) => ({ word, about: '' }));
 
 const nodes = async (api: ApiClient): Promise<readonly Candidate[]> =>
@@ -52,9 +52,9 @@ const SOURCES: Readonly<Record<string, Source>> = {
   file: { kind: 'files' },
   path: { kind: 'files' },
   glob: { kind: 'files' },
-  os: among(wordsOf('linux', 'darwin', 'any')),
-  arch: among(wordsOf('x64', 'arm64', 'any')),
-  shell: among(wordsOf(...SHELLS)),
+  os: oneOf(wordsOf('linux', 'darwin', 'any')),
+  arch: oneOf(wordsOf('x64', 'arm64', 'any')),
+  shell: oneOf(wordsOf(...SHELLS)),
 };
 
 /** Finds what can complete a command line. `words` are those after `meshwork`; the last one is empty or incomplete. */
@@ -70,16 +70,16 @@ async function completionOf(program: Command, words: readonly string[], connect:
   const command = innermost(split.command ?? program, split.own);
   if (last.startsWith('-')) {
     const options = [...command.options, ...program.options].filter((one) => !one.hidden);
-    return among(options.map(({ long, short, description }) => ({ word: long ?? short ?? '', about: description })));
+    return oneOf(options.map(({ long, short, description }) => ({ word: long ?? short ?? '', about: description })));
   }
   const named = command.createHelp().visibleCommands(command);
   const spellings = (one: Command): Candidate[] =>
     [one.name(), ...one.aliases()].map((word) => ({ word, about: one.description() }));
-  if (named.length > 0) return among(named.flatMap(spellings));
+  if (named.length > 0) return oneOf(named.flatMap(spellings));
   const [first, second] = command.registeredArguments;
   const hasFirst = split.own.slice(split.own.indexOf(command.name()) + 1).some((word) => !word.startsWith('-'));
   const argument = hasFirst ? (second ?? first) : first;
-  return argument === undefined ? among([]) : valuesOf(`<${argument.name()}>`, connect);
+  return argument === undefined ? oneOf([]) : valuesOf(`<${argument.name()}>`, connect);
 }
 
 /** The subcommand that the words name, such as `rm` of `workspaces rm`; else the command itself. */
@@ -92,9 +92,9 @@ function innermost(command: Command, own: readonly string[]): Command {
 async function valuesOf(flags: string, connect: Connect): Promise<Completion> {
   const name = /[<[]([a-z]+)/.exec(flags)?.[1] ?? '';
   const source = Object.hasOwn(SOURCES, name) ? SOURCES[name] : undefined;
-  if (typeof source !== 'function') return source ?? among([]);
+  if (typeof source !== 'function') return source ?? oneOf([]);
   // Errors are ignored, as when no daemon runs: a message would appear in the middle of the user's command line.
-  return among((await withApi(connect, source).catch(nullIfRefused)) ?? []);
+  return oneOf((await withApi(connect, source).catch(nullIfRefused)) ?? []);
 }
 
 const ABOUT_CHARS_MAX = 80;
@@ -139,9 +139,9 @@ export function manualPage(program: Command, version: string): string {
   return [
     `.TH MESHWORK 1 "" "meshwork ${version}"`,
     '.SH NAME',
-    `meshwork, mw \\- ${text(program.description())}`,
+    `meshwork, mw \\- ${escapeRoff(program.description())}`,
     '.SH SYNOPSIS',
-    text(help.commandUsage(program)),
+    escapeRoff(help.commandUsage(program)),
     '.SH OPTIONS',
     ...parametersOf(program),
     '.SH EXAMPLE',
@@ -149,7 +149,7 @@ export function manualPage(program: Command, version: string): string {
     '.SH COMMANDS',
     ...commands.flatMap((command) => sectionOf(command)),
     '.SH SEE ALSO',
-    text('meshwork COMMAND --help; the folder docs of the package, with exit codes, settings and files.'),
+    escapeRoff('meshwork COMMAND --help; the folder docs of the package, with exit codes, settings and files.'),
   ].join('\n');
 }
 
@@ -157,8 +157,8 @@ function sectionOf(command: Command): readonly string[] {
   const help = command.createHelp();
   const parts = help.visibleCommands(command).filter((part) => part.name() !== 'help');
   return [
-    `.SS "${text(help.commandUsage(command).replace(/^meshwork /, ''))}"`,
-    text(`${command.description()}.`),
+    `.SS "${escapeRoff(help.commandUsage(command).replace(/^meshwork /, ''))}"`,
+    escapeRoff(`${command.description()}.`),
     ...parametersOf(command),
     ...examplesFor(command),
     ...parts.flatMap((part) => sectionOf(part)),
@@ -171,8 +171,8 @@ function parametersOf(command: Command): readonly string[] {
   const options = help.visibleOptions(command).filter(({ long }) => long !== '--help' || command.parent === null);
   return [...help.visibleArguments(command), ...options].flatMap((one) => [
     '.TP',
-    `.B ${text('flags' in one ? one.flags : one.name())}`,
-    text('flags' in one ? help.optionDescription(one) : help.argumentDescription(one)),
+    `.B ${escapeRoff('flags' in one ? one.flags : one.name())}`,
+    escapeRoff('flags' in one ? help.optionDescription(one) : help.argumentDescription(one)),
   ]);
 }
 
@@ -180,10 +180,10 @@ const examplesFor = (command: Command): readonly string[] =>
   (command instanceof CliCommand ? command.examples : []).flatMap((line) => [
     '.PP',
     '.nf',
-    text(`    $ ${line}`),
+    escapeRoff(`    $ ${line}`),
     '.fi',
   ]);
 
 /** Escapes characters that roff would interpret, such as a dot at the start, or a hyphen that may become a dash. */
-const text = (plain: string): string =>
+const escapeRoff = (plain: string): string =>
   plain.replaceAll('\\', '\\e').replaceAll('-', '\\-').replaceAll('"', '\\(dq').replace(/^[.']/, '\\&$&');

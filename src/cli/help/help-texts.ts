@@ -42,7 +42,7 @@ const NEVER_SUGGESTED: ReadonlySet<string> = new Set(
 );
 
 /** Commands of other tools that users may try, each with its equivalent in meshwork. */
-const KNOWN_ELSEWHERE: ReadonlyMap<string, string> = new Map([
+const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
   ['ssh', 'shell NODE'],
   ['exec', 'run --on NODE -- COMMAND'],
   ['scp', 'cp NODE:PATH .'],
@@ -68,7 +68,7 @@ export const DAILY_HELP = `Usage: meshwork COMMAND
 const isHarmless = (word: string): boolean => !NEVER_SUGGESTED.has(word);
 
 /** Says what is wrong with a command line, and what may have been meant. */
-export function usageFault({ code, message }: CommanderError, command: Command | undefined): string {
+export function usageErrorText({ code, message }: CommanderError, command: Command | undefined): string {
   const parts = command?.commands.map((part) => part.name()) ?? [];
   if (code === 'commander.excessArguments' && parts.length > 0) {
     return parts.every(isHarmless)
@@ -78,7 +78,7 @@ export function usageFault({ code, message }: CommanderError, command: Command |
   if (code === 'commander.excessArguments' && command?.name() === 'rename')
     return '`rename` takes only the new name: run it on the machine that is to get it';
   const [, fault = message, similar] = /^([^]*)\n\(Did you mean (?:one of )?(.*)\?\)$/.exec(message) ?? [];
-  const known = KNOWN_ELSEWHERE.get(/unknown command '(.*)'/.exec(fault)?.[1] ?? '');
+  const known = EQUIVALENTS.get(/unknown command '(.*)'/.exec(fault)?.[1] ?? '');
   const meant = known === undefined ? (similar?.split(', ').filter(isHarmless) ?? []) : [`\`meshwork ${known}\``];
   return `${fault.replaceAll(/^error: |\.$/g, '')}${meant.length === 0 ? '' : ` (Did you mean ${meant.join(' or ')}?)`}`;
 }

@@ -1,6 +1,6 @@
 import { basename, dirname } from 'node:path';
 import { MeshError } from '../../util/index.ts';
-import { indexOfMark, markOf, MARKS, type TextPlace, textPlaces } from '../../commands/rules/quoting-contexts.ts';
+import { indexOfMark, markOf, MARKS, type Quoting, quotingsOf } from '../../commands/rules/quoting-contexts.ts';
 import { quote } from '../argument-bytes.ts';
 
 interface Item {
@@ -26,17 +26,17 @@ const VALUES: Readonly<Record<string, (item: Item) => string>> = {
 /** Matches `{}` anywhere, and the other placeholders only outside of `${…}`, where they would be shell syntax. */
 const PLACEHOLDER = /(\{\}|(?=\{)(?<!\$|\$\{(?:[^{}]|\{[^{}]*\})*)\{(?:[.#%]|\/[./]?)\})/;
 /** GNU parallel's placeholders that `map` does not support: `{1}`, `{2/.}`, `{= perl =}` and those of `--plus`. */
-const UNSERVED = /(?<=^|[\s;&|<>(])(["']?)(\{(?:-?\d+[./]*|\d*=.*?=|[+#./]{2,})\})\1(?=$|[\s;&|<>)])/g;
+const UNSUPPORTED = /(?<=^|[\s;&|<>(])(["']?)(\{(?:-?\d+[./]*|\d*=.*?=|[+#./]{2,})\})\1(?=$|[\s;&|<>)])/g;
 
 /** The command of `map`. Each placeholder in it is replaced so that the program gets its value, byte for byte. */
 export class CommandTemplate {
   /** Words that look like placeholders but are not supported, and so are left unchanged. */
-  readonly unserved: readonly string[];
+  readonly unsupported: readonly string[];
   readonly hasSlot: boolean;
   /** Each word, split: text at the even indexes, placeholders at the odd ones. */
   readonly #words: readonly (readonly string[])[];
   /** If the command is a shell line, the quoting context of each placeholder; else null. */
-  readonly #places: readonly TextPlace[] | null;
+  readonly #places: readonly Quoting[] | null;
 
   /** @throws MeshError if a placeholder stands where no value can be put */
   constructor(command: readonly string[]) {
@@ -47,8 +47,8 @@ export class CommandTemplate {
     this.#words = words.map((word) => word.split(PLACEHOLDER));
     this.#places = line === undefined ? null : placesIn(this.#words[0] ?? [], isAdded);
     this.hasSlot = this.#words.some((parts) => parts.includes('{%}'));
-    const found = command.flatMap((word) => [...word.matchAll(UNSERVED)].map((match) => match[2] ?? ''));
-    this.unserved = [...new Set(found)].filter((word) => !(word in VALUES) && (line ?? command).includes(word));
+    const found = command.flatMap((word) => [...word.matchAll(UNSUPPORTED)].map((match) => match[2] ?? ''));
+    this.unsupported = [...new Set(found)].filter((word) => !(word in VALUES) && (line ?? command).includes(word));
   }
 
   /** Says why the item's values can't be quoted safely where their placeholders stand; null if they can. */
@@ -84,9 +84,9 @@ export class CommandTemplate {
 /** The last character of a text, unless it is escaped or the end of `$$`. */
 const lastActive = (text: string): string | undefined => text.replaceAll(/\\[^]|\$\$/g, '_').at(-1);
 
-function placesIn(parts: readonly string[], isAdded: boolean): TextPlace[] {
+function placesIn(parts: readonly string[], isAdded: boolean): Quoting[] {
   const marked = parts.map((part, at) => (at % 2 === 0 ? part.replaceAll(MARKS, '§') : markOf((at - 1) / 2)));
-  const places = textPlaces(marked.join(''), (parts.length - 1) / 2);
+  const places = quotingsOf(marked.join(''), (parts.length - 1) / 2);
   const refuse = (why: string): never => {
     throw new MeshError('bad_command', `${why}; nothing was run`);
   };
@@ -105,7 +105,7 @@ const WHOLE_NUMBER = /^-?\d+$/;
 const isPlain = (value: string): boolean => quote(value) === value;
 const inQuotes = (value: string): string => (isPlain(value) ? `'${value}'` : quote(value));
 
-function faultAt({ within, isNested, document }: TextPlace, values: readonly string[], at: number): string | null {
+function faultAt({ within, isNested, document }: Quoting, values: readonly string[], at: number): string | null {
   const value = values[at] ?? '';
   if (within === 'arithmetic' && !WHOLE_NUMBER.test(value))
     return 'it is no whole number, and stands in arithmetic or after `>&`, where the shell runs even quoted text';
@@ -118,7 +118,7 @@ function faultAt({ within, isNested, document }: TextPlace, values: readonly str
   return 'a here-document with a quoted delimiter cannot hold it: take the quotes from the delimiter';
 }
 
-function needsQuotes({ within, isSyntax }: TextPlace, value: string, before: string, after: string): boolean {
+function needsQuotes({ within, isSyntax }: Quoting, value: string, before: string, after: string): boolean {
   if (within === 'arithmetic' || within === 'quoted document') return false;
   // Even plain text could end a here-document, or join an escape, a variable's name or a redirection.
   if (within === 'document' || within === "$'" || !isPlain(value)) return true;
@@ -127,7 +127,7 @@ function needsQuotes({ within, isSyntax }: TextPlace, value: string, before: str
 }
 
 /** Appends a quoted word to the line so far. An open quote is closed before the word, and reopened after it. */
-function appended(before: string, { within }: TextPlace, word: string): string {
+function appended(before: string, { within }: Quoting, word: string): string {
   if (within === 'document') return before + word.slice(1, -1);
   // A backslash would escape the quote that follows. Outside of quotes it has only escaped the placeholder's brace.
   const isEscaping = within !== "'" && /(?<!\\)(?:\\\\)*\\$/.test(before);

@@ -3,16 +3,16 @@ import { homedir } from 'node:os';
 import { escapeControls, MeshError, NEWLINE } from '../../util/index.ts';
 import type { ApiClient, JobSpec, NodeReport, RunReport, StatusReport, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
-import type { Job, JobSource } from '../../client/batch/batch-job.ts';
+import type { BatchJob, JobSource } from '../../client/batch/batch-job.ts';
 import { askDaemon, type Connect, withApi } from '../command-context.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash } from '../job-options.ts';
 import type { OutStream } from '../output.ts';
 import { JsonOutput, printDimError, printError, printJson, printLine, withOutput, writeTo } from '../output.ts';
-import { ReachLine } from '../run/live-notices.ts';
-import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';
+import { LinkReporter } from '../run/live-notices.ts';
+import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { exitCodeOf, onSignal, signalExitCode } from '../run/exit-code.ts';
-import { HeldJob, Spool } from './spool.ts';
-import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
+import { SpooledJob, Spool } from './spool.ts';
+import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
 
 const ALL = 'all';
 
@@ -28,14 +28,14 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   const { connect, words, options, json } = call;
   const other = (['tty', 'trace', 'background'] as const).find((name) => options[name] === true);
   if (other !== undefined) throw clash('--on all', `--${other}`, 'name one node');
-  const open = namedOpenFiles(words);
+  const open = referencedFds(words);
   if (open.length > 0) throw openFilesRefusal(open, 'the jobs of `--on all`');
   const spec = jobSpecOf(words, options, false);
-  const { nodes, notices } = takersIn(status);
+  const { nodes, notices } = eligibleNodes(status);
   if (nodes.length === 0) throw new MeshError('no_capable_node', `${notices.join('; ')}; nothing was run`);
   const round = await withApi(connect, async (api) => {
-    const lacking = options.cwd === undefined ? await lackingFolder(api, spec, nodes) : [];
-    const names = lacking.map(({ name }) => name).join(', ');
+    const missingCwd = options.cwd === undefined ? await nodesMissingCwd(api, spec, nodes) : [];
+    const names = missingCwd.map(({ name }) => name).join(', ');
     if (names !== '')
       notices.push(
         `${spec.cwd} is in no project that is sent, and is missing on ${names}: the command runs in the home folder there`,
@@ -43,12 +43,12 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
     if (!json) for (const notice of notices) printError(notice);
     const specOf = (node: NodeReport): JobSpec => ({
       ...specOn(node, spec),
-      ...(lacking.includes(node) ? { cwd: homedir(), in_home: true, sync: null } : {}),
+      ...(missingCwd.includes(node) ? { cwd: homedir(), in_home: true, sync: null } : {}),
     });
     return runOnEach(api, { items: nodes, cwd: spec.cwd, specOf }, json);
   });
   if (json) printJson({ notices, return_code: round.exitCode, runs: round.runs });
-  else reportRound(round.runs, spec);
+  else reportRuns(round.runs, spec);
   return round.exitCode;
 }
 
@@ -59,7 +59,7 @@ const specOn = ({ id }: NodeReport, spec: JobSpec): JobSpec => ({
   target: { kind: 'node', node: id },
 });
 
-async function lackingFolder(api: ApiClient, spec: JobSpec, nodes: readonly NodeReport[]): Promise<NodeReport[]> {
+async function nodesMissingCwd(api: ApiClient, spec: JobSpec, nodes: readonly NodeReport[]): Promise<NodeReport[]> {
   const asked = nodes.map(async (node) => {
     if (!node.reachable) return [];
     const { rejected } = await api.call('explain', { spec: specOn(node, spec) });
@@ -71,7 +71,7 @@ async function lackingFolder(api: ApiClient, spec: JobSpec, nodes: readonly Node
 }
 
 /** The nodes to run on: this one, then the others by name. Unreachable ones are included, so they count as failed. */
-function takersIn({ nodes, local_node: self }: StatusReport): { nodes: NodeReport[]; notices: string[] } {
+function eligibleNodes({ nodes, local_node: self }: StatusReport): { nodes: NodeReport[]; notices: string[] } {
   const whyNot = ({ id, roles, slots, draining }: NodeReport): string | null => {
     if (slots === 0 || (id !== self && !roles.includes('run'))) return 'takes no jobs';
     return id !== self && draining === true ? 'is drained' : null;
@@ -85,11 +85,11 @@ function takersIn({ nodes, local_node: self }: StatusReport): { nodes: NodeRepor
   };
 }
 
-type NodesPlan = Pick<JobSource<NodeReport, HeldJob>, 'cwd' | 'specOf'> & { readonly items: readonly NodeReport[] };
+type NodesPlan = Pick<JobSource<NodeReport, SpooledJob>, 'cwd' | 'specOf'> & { readonly items: readonly NodeReport[] };
 type NodeRun = { readonly node: string; readonly node_id: string } & RunReport;
 
-function reportRound(runs: readonly NodeRun[], { cwd, sync }: JobSpec): void {
-  const seen = runs.reduce((sum, run) => addChanges(sum, run.changes, run.executed_on), NOTHING_SEEN);
+function reportRuns(runs: readonly NodeRun[], { cwd, sync }: JobSpec): void {
+  const seen = runs.reduce((sum, run) => addChanges(sum, run.changes, run.executed_on), EMPTY_TOTALS);
   printChanges(seen, cwd, sync?.root ?? null);
   const failed = runs.filter((run) => exitCodeOf(run) !== 0).map((run) => `${run.node} (${endOf(run)})`);
   if (failed.length > 0) printError(`failed on ${failed.length} of ${runs.length}: ${failed.join(', ')}`);
@@ -103,7 +103,7 @@ function endOf(run: RunReport): string {
 
 /** Runs one job on each node. The output of one node at a time is shown live, and that of the others waits. */
 async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
-  const [spool, reach] = [new Spool(), new ReachLine(printDimError)];
+  const [spool, reach] = [new Spool(), new LinkReporter(printDimError)];
   const runs: NodeRun[] = [];
   let endedBy: string | null = null;
   // SIGPIPE means that the reader of the output has gone, as in `run --on all … | head`.
@@ -111,9 +111,9 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
     endedBy ??= signal;
     batch.stop(signal === 'SIGPIPE' ? true : signal);
   };
-  const batch: Batch<NodeReport, HeldJob> = new Batch(api, {
+  const batch: Batch<NodeReport, SpooledJob> = new Batch(api, {
     ...plan,
-    outputOf: () => new HeldJob(spool, () => undefined, reach),
+    outputOf: () => new SpooledJob(spool, () => undefined, reach),
     width: plan.items.length,
     areAlone: true,
     print: async (job) => {
@@ -130,7 +130,7 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
   return { exitCode: endedBy === null ? Math.max(...runs.map(exitCodeOf)) : signalExitCode(endedBy), runs };
 }
 
-async function withJsonOutput({ output, ended }: Job<NodeReport, HeldJob>): Promise<RunReport> {
+async function withJsonOutput({ output, ended }: BatchJob<NodeReport, SpooledJob>): Promise<RunReport> {
   const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
   await output.stdout.drain((bytes) => stdout.push(bytes));
   await output.stderr.drain((bytes) => stderr.push(bytes));
@@ -138,7 +138,10 @@ async function withJsonOutput({ output, ended }: Job<NodeReport, HeldJob>): Prom
 }
 
 /** Prints a job's output under the name of its node, and ends the last line if the command has not. */
-async function printOutput({ item, output, ended }: Job<NodeReport, HeldJob>, onGone: () => void): Promise<RunReport> {
+async function printOutput(
+  { item, output, ended }: BatchJob<NodeReport, SpooledJob>,
+  onGone: () => void,
+): Promise<RunReport> {
   const inMidLine = new Set<OutStream>();
   const writerTo = (stream: OutStream) => async (bytes: Uint8Array) => {
     if (bytes.at(-1) === NEWLINE) inMidLine.delete(stream);

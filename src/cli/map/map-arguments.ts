@@ -1,7 +1,7 @@
 // Reads the arguments of `map` from stdin, one per line or separated by NUL bytes.
 import type { Readable } from 'node:stream';
 import { TextDecoder } from 'node:util';
-import { escapedText, KIB } from '../../util/index.ts';
+import { losslessText, KIB } from '../../util/index.ts';
 
 /** Linux's limit for one argument. The rest of a longer line is dropped, and its job is refused. */
 export const ARGUMENT_BYTES_MAX = 128 * KIB;
@@ -19,8 +19,8 @@ export async function* argumentsIn(stream: Readable, end: '\n' | '\0'): AsyncGen
       // A line that is too long is not decoded, because that could make it short enough.
       const bytes = end === '\0' ? part : part.replace(/\r$/, '');
       if (bytes.length > ARGUMENT_BYTES_MAX) yield bytes.slice(0, ARGUMENT_BYTES_MAX + 1);
-      else if (end === '\0') yield escapedText(bytes);
-      else if (!/^(\xef\xbb\xbf)?[ \t\r]*$/.test(bytes)) yield escapedText(bytes).replace(/^\uFEFF/, '');
+      else if (end === '\0') yield losslessText(bytes);
+      else if (!/^(\xef\xbb\xbf)?[ \t\r]*$/.test(bytes)) yield losslessText(bytes).replace(/^\uFEFF/, '');
     }
   }
   for await (const chunk of end === '\0' ? stream : asUtf8(stream)) {

@@ -1,7 +1,7 @@
 // `meshwork map`: runs a command once for each argument, as GNU parallel does, with the jobs spread over the mesh.
 import { type Halt, parseHalt } from '../../client/batch/halt.ts';
 import { mapExitCode, onSignal, signalExitCode } from '../run/exit-code.ts';
-import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';
+import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { jobCommandOf, jobSpecOf, wholeNumber, type JobOptions, badArgument } from '../job-options.ts';
 import { CommandTemplate } from './command-template.ts';
 import { Joblog } from './joblog.ts';
@@ -9,14 +9,14 @@ import { ARGUMENT_BYTES_MAX, argumentsIn } from './map-arguments.ts';
 import { JsonOutput, type OutStream, printDimError, printError, printJson, withOutput, writeTo } from '../output.ts';
 import { ProgressBar, progressLine } from '../progress-bar.ts';
 import type { CliContext } from '../command-context.ts';
-import { HeldJob, Spool } from './spool.ts';
+import { SpooledJob, Spool } from './spool.ts';
 import { MeshError, NEWLINE, shortened } from '../../util/index.ts';
 import type { JobSpec, OutputHandler, RunReport, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
-import type { BatchApi, Job } from '../../client/batch/batch-job.ts';
+import type { BatchApi, BatchJob } from '../../client/batch/batch-job.ts';
 import { bytesOfArgument, commandText, wellFormed } from '../argument-bytes.ts';
-import { ReachLine } from '../run/live-notices.ts';
-import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
+import { LinkReporter } from '../run/live-notices.ts';
+import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
 
 export interface MapOptions extends JobOptions {
   readonly jobs?: string;
@@ -29,13 +29,13 @@ export interface MapOptions extends JobOptions {
 }
 
 /** How many jobs are submitted at once without `-j`. That is more than a small mesh has slots; the rest are queued. */
-const WIDTH_DEFAULT = 64;
+const PARALLEL_DEFAULT = 64;
 
 /** Runs `map`. The words are the command, `:::` and its arguments; without `:::`, each line of stdin is an argument */
 export async function mapCommand({ connect, words, json }: CliContext, options: MapOptions): Promise<number> {
   const separator = words.indexOf(':::');
   const command = separator < 0 ? words : words.slice(0, separator);
-  const width = options.jobs === undefined ? WIDTH_DEFAULT : wholeNumber('-j', options.jobs, 1, WIDTH_MAX);
+  const width = options.jobs === undefined ? PARALLEL_DEFAULT : wholeNumber('-j', options.jobs, 1, PARALLEL_MAX);
   const halt = parseHalt(options.halt ?? 'never');
   if (!halt.ok) throw badArgument(`--halt ${halt.error}`);
   if (options.resumeFailed === true && options.joblog === undefined)
@@ -47,13 +47,13 @@ export async function mapCommand({ connect, words, json }: CliContext, options: 
     throw badArgument('arguments are given once, behind `:::`, or on stdin');
   if (separator < 0 && process.stdin.isTTY)
     throw badArgument('no arguments: give them after `:::` or as lines on stdin');
-  const open = namedOpenFiles(words);
+  const open = referencedFds(words);
   if (open.length > 0) throw openFilesRefusal(open, 'the jobs of `map`');
   const given = separator < 0 ? null : words.slice(separator + 1);
   const checked = checkedCommand(command, given ?? []);
   const api = await connect();
   let joblog: Joblog | null = null;
-  let seen = NOTHING_SEEN;
+  let seen = EMPTY_TOTALS;
   try {
     joblog = options.joblog === undefined ? null : new Joblog(options.joblog, options.resumeFailed === true);
     const plan: MapPlan = {
@@ -92,11 +92,12 @@ function checkedCommand(words: readonly string[], given: readonly string[]): Com
     const fault = command.faultOf({ arg, seq: at + 1, slot: 1 });
     if (fault !== null) throw badArgument(`argument ${at + 1}: ${fault}`);
   }
-  for (const word of command.unserved) printError(`${word} stays as it is: map replaces {} {.} {/} {//} {/.} {#} {%}`);
+  for (const word of command.unsupported)
+    printError(`${word} stays as it is: map replaces {} {.} {/} {//} {/.} {#} {%}`);
   return command;
 }
 
-const WIDTH_MAX = 1024;
+const PARALLEL_MAX = 1024;
 const PROGRESS_MS = 250;
 /** How many characters of a job's argument are shown in messages about that job. */
 const NAME_CHARS_MAX = 200;
@@ -131,9 +132,9 @@ interface Argument {
 export class MapBatch {
   readonly #plan: MapPlan;
   readonly #spool: Spool;
-  readonly #batch: Batch<Argument, HeldJob>;
+  readonly #batch: Batch<Argument, SpooledJob>;
   readonly #announced = new Set<string>();
-  readonly #reach = new ReachLine((line) => {
+  readonly #reach = new LinkReporter((line) => {
     this.#plan.bar?.clear();
     printDimError(line);
   });
@@ -149,11 +150,11 @@ export class MapBatch {
     const { command, width, halt, cwd, bar } = plan;
     this.#plan = plan;
     this.#spool = spool;
-    this.#batch = new Batch<Argument, HeldJob>(api, {
+    this.#batch = new Batch<Argument, SpooledJob>(api, {
       items: this.#arguments(),
       commandOf: width > 1 || bar !== null ? (item) => commandText(command.wordsFor(item)) : undefined,
       specOf: (item) => this.#specOf(item),
-      outputOf: () => new HeldJob(spool, (notice) => this.#announce(notice), this.#reach),
+      outputOf: () => new SpooledJob(spool, (notice) => this.#announce(notice), this.#reach),
       cwd,
       width,
       // No groups if the command uses `{%}`: more items would be under way than there are slot numbers.
@@ -200,7 +201,7 @@ export class MapBatch {
   /** All arguments except those whose jobs succeeded in an earlier run. */
   async *#arguments(): AsyncGenerator<Argument, void, undefined> {
     const { joblog, command } = this.#plan;
-    const slots = Array.from({ length: command.hasSlot ? WIDTH_MAX : 1 }, (_, at) => at + 1);
+    const slots = Array.from({ length: command.hasSlot ? PARALLEL_MAX : 1 }, (_, at) => at + 1);
     let seq = 0;
     for await (const arg of this.#plan.arguments) {
       seq += 1;
@@ -233,7 +234,7 @@ export class MapBatch {
   }
 
   /** Adds a job that has ended to the joblog, unless it was cancelled before it ran. */
-  #onEnd({ item, output, startedMs, hasBegun }: Job<Argument, HeldJob>, run: RunReport): void {
+  #onEnd({ item, output, startedMs, hasBegun }: BatchJob<Argument, SpooledJob>, run: RunReport): void {
     this.#takenSlots.delete(item.slot);
     output.stdout.seal();
     output.stderr.seal();
@@ -245,14 +246,14 @@ export class MapBatch {
   }
 
   /** Prints a job's output when it has ended, or live from now on if the spool has no space for later jobs. */
-  async #print(job: Job<Argument, HeldJob>): Promise<void> {
+  async #print(job: BatchJob<Argument, SpooledJob>): Promise<void> {
     const sink = this.#plan.json ? this.#jsonSink(job.item.arg) : this.#textSink(job.item.arg);
     this.#spool.mustOverflow = () => !job.hasBegun;
     await new Promise<void>((resolve) => {
       this.#spool.whenFull(resolve);
       void job.ended.then(() => resolve());
     });
-    job.settle();
+    job.keepOneCopy();
     try {
       if (this.#signal !== 'SIGPIPE') {
         await job.output.stdout.drain(sink.stdout);

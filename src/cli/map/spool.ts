@@ -5,7 +5,7 @@ import { GIB, HeadAndTail, KIB, MeshError, MIB, systemCodeOf } from '../../util/
 import { writeWhole } from '../../platform/descriptors.ts';
 import type { JobEvent, OutputHandler } from '../../client/types.ts';
 import type { JobOutput } from '../../client/batch/batch-job.ts';
-import type { ReachLine } from '../run/live-notices.ts';
+import type { LinkReporter } from '../run/live-notices.ts';
 
 interface SpoolLimits {
   readonly memoryBytesMax: number;
@@ -123,7 +123,7 @@ function openFile(): { folder: string; fd: number } {
 }
 
 /** One output stream of a job. Its bytes are buffered until `drain` is called, and passed straight on after that. */
-export class HeldOutput {
+export class SpooledOutput {
   readonly #spool: Spool;
   #pieces: Piece[] = [];
   #buffer = new HeadAndTail(BLOCK_BYTES, 0);
@@ -223,19 +223,19 @@ export class HeldOutput {
 }
 
 /** Buffers the output of one execution until it is that job's turn to be printed. */
-export class HeldJob implements JobOutput {
-  readonly stdout: HeldOutput;
-  readonly stderr: HeldOutput;
+export class SpooledJob implements JobOutput {
+  readonly stdout: SpooledOutput;
+  readonly stderr: SpooledOutput;
   readonly onEvent: (event: JobEvent) => void;
 
   /** @param announce gets the notices that must not wait for the job's end */
-  constructor(spool: Spool, announce: (notice: string) => void, reach: ReachLine) {
+  constructor(spool: Spool, announce: (notice: string) => void, reach: LinkReporter) {
     this.onEvent = (event) => {
       reach.onEvent(event);
       if (event.kind === 'state' && event.notice !== undefined) announce(event.notice);
     };
-    this.stdout = new HeldOutput(spool);
-    this.stderr = new HeldOutput(spool);
+    this.stdout = new SpooledOutput(spool);
+    this.stderr = new SpooledOutput(spool);
   }
 
   readonly onStdout = (bytes: Uint8Array): void | Promise<void> => this.stdout.push(bytes);

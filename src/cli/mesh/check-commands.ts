@@ -56,7 +56,7 @@ export function doctorView(checks: readonly Check[], columns: number | null, pai
   return [...lines, '', verdictOf(checks)].join('\n');
 }
 
-const EXIT_NOT_WHOLE = 1;
+const EXIT_TAMPERED = 1;
 
 export function addAuditCommand(program: CliCommand): void {
   const audit = program.subcommand('audit', 'the record of who ran what on this machine (audit.log)');
@@ -70,13 +70,13 @@ export function addAuditCommand(program: CliCommand): void {
     .runs(verifyCommand);
 }
 
-/** `audit verify`. @returns `EXIT_NOT_WHOLE` if lines of the audit log were changed, removed, inserted or moved */
+/** `audit verify`. @returns `EXIT_TAMPERED` if lines of the audit log were changed, removed, inserted or moved */
 async function verifyCommand({ home, json, connect }: CliContext): Promise<number> {
   const check = await verifyAudit(home, () => lastHash(connect));
   const { segments, lines, faults, cut, gaps, more } = check;
   const ok = faults.length === 0;
   printAnswer({ json }, { ok, segments, lines, faults, cut, gaps, more }, linesOf(check, home.auditLog));
-  return ok ? 0 : EXIT_NOT_WHOLE;
+  return ok ? 0 : EXIT_TAMPERED;
 }
 
 /** The hash of the daemon's last audit line. Null if no daemon answers; a truncated log then goes unnoticed. */

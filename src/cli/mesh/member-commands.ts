@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
-import { escapeControls, isNodeName, MeshError, ownCommand } from '../../util/index.ts';
+import { escapeControls, isNodeName, MeshError, cliCommand } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
-import { checkSettings, installedService, keepName, mergedFlags } from '../../client/daemon-control.ts';
-import { nodeMeant } from '../../client/nodes.ts';
-import { askDaemon, type CliCommand, type CliContext, ifDown, withApi } from '../command-context.ts';
+import { checkSettings, installedService, saveName, mergedFlags } from '../../client/daemon-control.ts';
+import { resolveNode } from '../../client/nodes.ts';
+import { askDaemon, type CliCommand, type CliContext, nullIfDown, withApi } from '../command-context.ts';
 import { nameAndId, printAnswer, requireYes } from '../output.ts';
 import { quote } from '../argument-bytes.ts';
 import { restartDaemon } from './mesh-commands.ts';
@@ -34,9 +34,9 @@ async function renameCommand(context: CliContext, name: string): Promise<void> {
   const { home, cliPath } = context;
   if (!isNodeName(name))
     throw new MeshError('bad_argument', `"${name}" is no name: give ${NAME_RULE}; nothing was changed`);
-  const before = await withApi(context.connect, (api) => nameToGiveUp(api, name)).catch(ifDown);
+  const before = await withApi(context.connect, (api) => nameBeforeRename(api, name)).catch(nullIfDown);
   if (before === null && !existsSync(home.identity)) {
-    const text = `there is no node in ${home.path}; nothing was changed. \`${ownCommand('up --name NAME')}\` makes one`;
+    const text = `there is no node in ${home.path}; nothing was changed. \`${cliCommand('up --name NAME')}\` makes one`;
     throw new MeshError('daemon_not_running', text);
   }
   await checkSettings(home, { name });
@@ -44,7 +44,7 @@ async function renameCommand(context: CliContext, name: string): Promise<void> {
   service?.requireOwnFile();
   if (before !== null && before !== name) (await restartDaemon(context, { name })).api.close();
   else await service?.renew({ cliPath, flags: mergedFlags(service.flags, flagWords({ name })), env: service.env });
-  keepName(home.config, name);
+  saveName(home.config, name);
   const done = before === name ? `this node is called ${name} already` : `renamed ${before} to ${name}`;
   printAnswer(context, { name, name_before: before }, [
     before === null ? `this node is called ${name} from its next start on` : done,
@@ -52,7 +52,7 @@ async function renameCommand(context: CliContext, name: string): Promise<void> {
 }
 
 /** Returns this node's present name. @throws MeshError `refused` if another node in reach has the `wanted` name */
-async function nameToGiveUp(api: ApiClient, wanted: string): Promise<string> {
+async function nameBeforeRename(api: ApiClient, wanted: string): Promise<string> {
   const { nodes, local_node: self } = await api.call('status', {});
   // `--on` ignores case, so two names that differ only in case would be mixed up.
   const isSame = (name: string): boolean => name.toLowerCase() === wanted.toLowerCase();
@@ -75,7 +75,7 @@ async function promoteCommand(context: CliContext, node: string): Promise<void> 
 
 async function revokeCommand(context: CliContext, typed: string, { yes }: { readonly yes?: boolean }): Promise<void> {
   const asks = yes !== true && process.stdin.isTTY && process.stderr.isTTY;
-  const node = asks ? await agreedNode(context, typed) : typed;
+  const node = asks ? await confirmRevoke(context, typed) : typed;
   const revoked = await askDaemon(context.connect, 'revoke', { node });
   printAnswer(context, revoked, [
     `revoked ${nameAndId(revoked.name, revoked.node)}: it may do nothing in this mesh any more`,
@@ -84,9 +84,9 @@ async function revokeCommand(context: CliContext, typed: string, { yes }: { read
 }
 
 /** Asks the user to confirm, unless the daemon will refuse anyway. @returns the id of the node to revoke */
-async function agreedNode(context: CliContext, typed: string): Promise<string> {
+async function confirmRevoke(context: CliContext, typed: string): Promise<string> {
   const status = await askDaemon(context.connect, 'status', {});
-  const found = nodeMeant(typed, status);
+  const found = resolveNode(typed, status);
   if (!found.ok) throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
   const { id, name } = found.value;
   const isAdmin = status.nodes.some((node) => node.id === status.local_node && node.roles.includes('admin'));
@@ -121,7 +121,7 @@ async function drainCommand(context: CliContext, typed: string | undefined, drai
   const { node, name, changed, notices } = report;
   const who = nameAndId(name, node);
   // Names the node as it was typed, because other nodes may have the same name.
-  const undrain = ownCommand(typed === undefined ? 'undrain' : `undrain ${quote(typed)}`);
+  const undrain = cliCommand(typed === undefined ? 'undrain' : `undrain ${quote(typed)}`);
   const done = drain
     ? `drained ${who}: it takes no new jobs of others until \`${undrain}\`; jobs that run there continue`
     : `undrained ${who}: it takes jobs of others again`;

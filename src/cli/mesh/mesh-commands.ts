@@ -10,7 +10,7 @@ import {
   hasCode,
   INSTALL_LINE,
   MeshError,
-  ownCommand,
+  cliCommand,
   parseDuration,
 } from '../../util/index.ts';
 import {
@@ -18,12 +18,12 @@ import {
   checkSettings,
   ensureDaemon,
   installedService,
-  keepName,
-  processGone,
+  saveName,
+  waitForExit,
   stopService,
 } from '../../client/daemon-control.ts';
 import type { CliCommand, CliContext, CliParts } from '../command-context.ts';
-import { askDaemon, ifDown, repeat, withApi, withDaemon } from '../command-context.ts';
+import { askDaemon, nullIfDown, collect, withApi, withDaemon } from '../command-context.ts';
 import { nameAndId, printAnswer, printError, printReport } from '../output.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { checkUpFlags, conflictingFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
@@ -44,10 +44,10 @@ const addDaemonFlags = (command: CliCommand): CliCommand =>
   command
     .option('--name <name>', "name of this node; default: the host's name")
     .option('--listen <host:port>', 'where other nodes connect; default: 0.0.0.0:47470, on all addresses')
-    .option('--peer <address>', `a node that mDNS does not find: ${PEER_ADDRESS}`, repeat)
+    .option('--peer <address>', `a node that mDNS does not find: ${PEER_ADDRESS}`, collect)
     .option('--no-mdns', 'do not use mDNS to announce this node and to find others')
     .option('--slots <n>', 'how many jobs may run here at once; default: one per core')
-    .option('--label <key=value>', 'a label that `--need label:KEY=VALUE` finds; may be repeated', repeat);
+    .option('--label <key=value>', 'a label that `--need label:KEY=VALUE` finds; may be repeated', collect);
 
 export function addMeshCommands(program: CliCommand, parts: CliParts): void {
   addDaemonFlags(
@@ -76,7 +76,7 @@ export function addMeshCommands(program: CliCommand, parts: CliParts): void {
     .subcommand('join', 'join the mesh of the node that made the token')
     .argument('[token]', 'better given on stdin or when asked, since other accounts can see it here')
     .option('--name <name>', 'new name of this node')
-    .option('--peer <address>', `another address of the node that made the token: ${PEER_ADDRESS}`, repeat)
+    .option('--peer <address>', `another address of the node that made the token: ${PEER_ADDRESS}`, collect)
     .option('--submit-only', 'run no jobs of other nodes here')
     .addOption(new Option('--passing-peer <host:port>', 'internal: the end of a tunnel of `add`').hideHelp())
     .example('meshwork join')
@@ -116,18 +116,18 @@ async function requireFlags(api: ApiClient, options: UpOptions): Promise<void> {
   const differing = conflictingFlags(options, await api.call('settings', {}));
   if (differing.length === 0) return;
   const text = `the daemon runs already (pid ${api.daemon.pid}) with ${differing.join(', ')}; nothing was changed`;
-  const remedy = `\`${ownCommand(`restart ${commandText(flagWords(options))}`)}\` gives it these flags, and jobs run on`;
+  const remedy = `\`${cliCommand(`restart ${commandText(flagWords(options))}`)}\` gives it these flags, and jobs run on`;
   throw new MeshError('already_running', `${text}: ${remedy}`);
 }
 
 /** `down`: ends the daemon; `drain` lets jobs finish first. The service restarts it only at the next boot or login. */
 async function downCommand(context: CliContext, { drain = false }: { readonly drain?: boolean }): Promise<void> {
-  const api = await context.connect().catch(ifDown);
-  if (api !== null && drain) await nameEndlessJobs(api);
+  const api = await context.connect().catch(nullIfDown);
+  if (api !== null && drain) await warnOfEndlessJobs(api);
   const jobsEnded = api === null ? 0 : await bringDown(api, drain);
   const startsAgain = await stopService(context.home);
   const ended = jobsEnded > 0 ? `, ${countOf(jobsEnded, 'job')} ended` : '';
-  const again = `its service starts it again at the next ${startsAgain}: \`${ownCommand('service uninstall')}\` ends that`;
+  const again = `its service starts it again at the next ${startsAgain}: \`${cliCommand('service uninstall')}\` ends that`;
   printAnswer(context, { stopped: api !== null, jobs_ended: jobsEnded, starts_again: startsAgain }, [
     api === null ? 'no daemon is running' : `stopped (pid ${api.daemon.pid})${ended}`,
     ...(startsAgain === null ? [] : [again]),
@@ -135,14 +135,14 @@ async function downCommand(context: CliContext, { drain = false }: { readonly dr
 }
 
 /** Warns of jobs that `down --drain` may wait for forever: those without a slot (shells, servers, `ports open`). */
-async function nameEndlessJobs(api: ApiClient): Promise<void> {
+async function warnOfEndlessJobs(api: ApiClient): Promise<void> {
   const [{ local_node: self }, { jobs }] = await Promise.all([
     api.call('status', {}),
     api.call('jobs', { all: false }),
   ]);
   for (const { job, command, slotless, origin_id: origin, executed_on_id: executor } of jobs)
     if (slotless === true && (origin === self || executor === self))
-      printError(`waits for \`${command}\`, which may not end by itself: \`${ownCommand(`cancel ${job}`)}\` ends it`);
+      printError(`waits for \`${command}\`, which may not end by itself: \`${cliCommand(`cancel ${job}`)}\` ends it`);
 }
 
 type InviteOptions = { readonly ttl?: string; readonly admin?: boolean; readonly for?: string };
@@ -160,7 +160,7 @@ async function inviteCommand(context: CliContext, options: InviteOptions): Promi
     api.call('invite', { ttl_ms: ttl.value, admin: options.admin === true, term_ms: termMs }),
   );
   if (invite.term_ms !== termMs) {
-    const text = `this node's daemon is of an earlier release, which knows no --for: run \`${ownCommand('restart')}\``;
+    const text = `this node's daemon is of an earlier release, which knows no --for: run \`${cliCommand('restart')}\``;
     throw new MeshError('refused', `${text}. The token that it made is not shown, and ends by itself`);
   }
   const { token, expires_in_s, notices } = invite;
@@ -186,9 +186,9 @@ interface JoinOptions {
 
 /** `join`: without `word`, reads the token from stdin. Starts the daemon, or restarts it if `--name` is a new name. */
 async function joinCommand(context: CliContext, word: string | undefined, options: JoinOptions): Promise<void> {
-  const wrongPeer = options.peer?.find((peer) => peer === '' || peer.length > PEER_CHARS_MAX);
-  if (wrongPeer !== undefined) {
-    const what = wrongPeer === '' ? 'is empty' : `has ${wrongPeer.length} characters`;
+  const badPeer = options.peer?.find((peer) => peer === '' || peer.length > PEER_CHARS_MAX);
+  if (badPeer !== undefined) {
+    const what = badPeer === '' ? 'is empty' : `has ${badPeer.length} characters`;
     throw new MeshError('bad_argument', `--peer ${what}: give HOST:PORT or ssh://[USER@]HOST; nothing was changed`);
   }
   const token = await tokenOf(word, () => process.stdin);
@@ -205,7 +205,7 @@ async function joinCommand(context: CliContext, word: string | undefined, option
     flags: name === undefined ? [] : flagWords({ name }),
   });
   if (name !== undefined && joined.already !== true) {
-    keepName(context.home.config, name);
+    saveName(context.home.config, name);
     if ((await askDaemon(context.connect, 'settings', {})).name !== name) {
       (await restartDaemon(context, { name })).api.close();
     }
@@ -222,7 +222,7 @@ interface LeaveOptions {
 }
 
 /** Flags for a daemon that is started only to leave the mesh: it accepts no links and connects to its peers itself. */
-export const UNHEARD = ['--listen', '127.0.0.1:0', '--no-mdns'];
+export const NO_LISTEN_FLAGS = ['--listen', '127.0.0.1:0', '--no-mdns'];
 
 /** `leave`: takes this node out of its mesh, into one of its own with a new key. `--purge` then removes the node. */
 async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
@@ -233,11 +233,11 @@ async function leaveCommand(context: CliContext, options: LeaveOptions): Promise
     return printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
   }
   const isPassing = purge && !(await isDaemonRunning(context));
-  // A daemon started only for this gets the `UNHEARD` flags, unless a service would keep them for later starts.
-  const flags = isPassing && (await installedService(context.home)) === null ? UNHEARD : [];
+  // A daemon started only for this gets the `NO_LISTEN_FLAGS` flags, unless a service would keep them for later starts.
+  const flags = isPassing && (await installedService(context.home)) === null ? NO_LISTEN_FLAGS : [];
   const leave = (api: ApiClient) => api.call('leave', { force, purge });
   const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch((error: unknown) =>
-    leftUnheard(context, options, error),
+    leaveWithoutDaemon(context, options, error),
   );
   const wasAlone = 'already' in left;
   const renewed = wasAlone ? 'it has a new key now' : 'this node is a mesh of one again, with a new key';
@@ -246,17 +246,17 @@ async function leaveCommand(context: CliContext, options: LeaveOptions): Promise
 }
 
 /** Lets `--purge --force` go on if the daemon can't start, such as on a full disk. Otherwise throws the error. */
-async function leftUnheard(context: CliContext, { purge, force }: LeaveOptions, error: unknown) {
+async function leaveWithoutDaemon(context: CliContext, { purge, force }: LeaveOptions, error: unknown) {
   if (purge !== true || !(error instanceof MeshError) || (await isDaemonRunning(context))) throw error;
   if (force !== true && error.code === 'refused') {
-    const stopped = `This node is stopped: \`${ownCommand('up')}\` starts it`;
+    const stopped = `This node is stopped: \`${cliCommand('up')}\` starts it`;
     throw new MeshError(error.code, `${error.message}. ${stopped}`, error);
   }
   if (force === true) {
     const notices = ['no other node could be told: they see this one as unreachable until an admin revokes it'];
     return { left_mesh_id: null, mesh_id: null, notices };
   }
-  const remedy = `\`${ownCommand('leave --purge --force')}\` removes this node without telling the others`;
+  const remedy = `\`${cliCommand('leave --purge --force')}\` removes this node without telling the others`;
   throw new MeshError(error.code, `${error.message.replace(/\.$/, '')}. ${remedy}`, error);
 }
 
@@ -285,7 +285,7 @@ const TOKEN_CHARS_MAX = 4096;
 export async function tokenOf(word: string | undefined, stdin: () => Readable & { isTTY?: boolean }): Promise<string> {
   const token = word === undefined || word === '-' ? await readToken(stdin()) : word;
   if (token === '') {
-    const text = `no token was given; nothing was changed. Type \`${ownCommand('join')}\` at a terminal and paste the line that \`meshwork invite\` printed, or pipe it in`;
+    const text = `no token was given; nothing was changed. Type \`${cliCommand('join')}\` at a terminal and paste the line that \`meshwork invite\` printed, or pipe it in`;
     throw new MeshError('bad_token', text);
   }
   if (token.length <= TOKEN_CHARS_MAX) return token;
@@ -297,7 +297,7 @@ export async function tokenOf(word: string | undefined, stdin: () => Readable & 
 async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string> {
   if (stdin.isTTY === true) process.stderr.write('Token, as `meshwork invite` printed it: ');
   const { decodeToken } = await import('../../protocol/pairing.ts');
-  const mayGoOn = (token: string): boolean => {
+  const isIncomplete = (token: string): boolean => {
     const read = decodeToken(token);
     return !read.ok && read.error.code === 'bad_token' && token.startsWith('mw');
   };
@@ -308,19 +308,19 @@ async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string>
     text = `${text}${String(chunk)}`.trimStart();
     // At a terminal nothing more comes after an empty line.
     if (stdin.isTTY === true && text === '') break;
-    if (readChars > TOKEN_CHARS_MAX || tokenIn(text, mayGoOn).isOver) break;
+    if (readChars > TOKEN_CHARS_MAX || tokenIn(text, isIncomplete).isOver) break;
   }
-  return tokenIn(text, mayGoOn).token;
+  return tokenIn(text, isIncomplete).token;
 }
 
-/** Reads the token at a text's start. A terminal may have wrapped it, so lines are joined while `mayGoOn` is true. */
-function tokenIn(text: string, mayGoOn: (token: string) => boolean): { token: string; isOver: boolean } {
+/** Reads the token at a text's start. A terminal may have wrapped it, so lines are joined while `isIncomplete` is true. */
+function tokenIn(text: string, isIncomplete: (token: string) => boolean): { token: string; isOver: boolean } {
   const lines = text.split('\n').map((line) => line.replaceAll(/\s/g, ''));
   const unfinished = lines.pop() ?? '';
   let token = '';
   for (const line of lines) {
     token += line;
-    if (line === '' || !mayGoOn(token)) return { token, isOver: true };
+    if (line === '' || !isIncomplete(token)) return { token, isOver: true };
   }
   return { token: token + unfinished, isOver: false };
 }
@@ -341,13 +341,13 @@ async function restartCommand(context: CliContext, options: UpOptions): Promise<
 }
 
 /** What a daemon reports when it exits for a restart: how it was started, and how many of its jobs keep running. */
-export type Released = ApiResults['restart'];
+export type HandOver = ApiResults['restart'];
 
 /** Ends the daemon so that another one can take over. Its jobs run on. */
-export async function release(api: ApiClient): Promise<Released> {
+export async function handOver(api: ApiClient): Promise<HandOver> {
   const released = await api.call('restart', {});
   await api.whenClosed;
-  await processGone(api.daemon.pid);
+  await waitForExit(api.daemon.pid);
   return released;
 }
 
@@ -366,7 +366,7 @@ export async function restartDaemon(context: CliContext, options: UpOptions) {
       }
     }
     if (isOfService) service.requireDiskSpace();
-    const released = await release(before);
+    const released = await handOver(before);
     return { ...released, isOurs: released.detached || isOfService };
   });
   const api = answer.isOurs ? await startAgain(context, answer, options) : await waitForSupervisor(context);
@@ -374,7 +374,7 @@ export async function restartDaemon(context: CliContext, options: UpOptions) {
 }
 
 /** If the daemon does not start with the new flags, starts it with the earlier ones and throws. */
-async function startAgain(context: CliContext, { flags, env }: Released, options: UpOptions): Promise<ApiClient> {
+async function startAgain(context: CliContext, { flags, env }: HandOver, options: UpOptions): Promise<ApiClient> {
   const start = async (words: readonly string[]): Promise<ApiClient> =>
     (await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags: words, env })).api;
   try {
@@ -388,8 +388,8 @@ async function startAgain(context: CliContext, { flags, env }: Released, options
 
 /** Waits until a supervisor, such as systemd, has started the daemon. @throws MeshError after SUPERVISOR_MS_MAX */
 async function waitForSupervisor(context: CliContext): Promise<ApiClient> {
-  const api = await pollFor(() => context.connect().catch(ifDown), RECHECK_MS, SUPERVISOR_MS_MAX);
+  const api = await pollFor(() => context.connect().catch(nullIfDown), RECHECK_MS, SUPERVISOR_MS_MAX);
   if (api !== null) return api;
-  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${ownCommand('up')}\``;
+  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${cliCommand('up')}\``;
   throw new MeshError('daemon_not_running', text);
 }

@@ -1,14 +1,14 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
-import { MeshError, messageOf, ownCommand, countOf } from '../../util/index.ts';
-import { checkSettings, ensureDaemon, isUsualHome, linkNotices, settingsOfEnv } from '../../client/daemon-control.ts';
-import { lastingSearchPath, SystemService } from '../../client/system-service.ts';
+import { MeshError, messageOf, cliCommand, countOf } from '../../util/index.ts';
+import { checkSettings, ensureDaemon, isDefaultHome, linkNotices, settingsOfEnv } from '../../client/daemon-control.ts';
+import { stableSearchPath, SystemService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';
-import { askDaemon, type CliCommand, type CliContext, ifDown, withApi } from '../command-context.ts';
+import { askDaemon, type CliCommand, type CliContext, nullIfDown, withApi } from '../command-context.ts';
 import { printAnswer } from '../output.ts';
-import { release, type Released } from './mesh-commands.ts';
+import { handOver, type HandOver } from './mesh-commands.ts';
 
 type StartedBy = 'its own' | 'detached' | 'elsewhere';
-type StartedWith = Pick<Released, 'flags' | 'env'>;
+type StartedWith = Pick<HandOver, 'flags' | 'env'>;
 
 type Installed = { readonly changed: boolean; readonly jobs: number };
 
@@ -56,8 +56,8 @@ async function installCommand(context: CliContext, { system = false, force = fal
   const already = 'the service is installed already, and nothing had to change';
   if (isCurrent && running === 'its own' && (await service.host.state()).enabled)
     return finishInstall(context, service, already, { changed: false, jobs: 0 });
-  const released = running === null ? null : await withApi(context.connect, release);
-  const restore = wasInstalled ? service.asItIs() : null;
+  const released = running === null ? null : await withApi(context.connect, handOver);
+  const restore = wasInstalled ? service.snapshot() : null;
   try {
     await service.write({ ...startOf(context, service, released), path });
     await startDaemon(context, service);
@@ -76,7 +76,7 @@ async function installCommand(context: CliContext, { system = false, force = fal
 }
 
 /** How the service starts the daemon: as the earlier daemon was started, if one ran. */
-const startOf = ({ cliPath }: CliContext, service: SystemService, released: Released | null) =>
+const startOf = ({ cliPath }: CliContext, service: SystemService, released: HandOver | null) =>
   released === null
     ? { cliPath, env: { ...service.env, ...settingsOfEnv(process.env) } }
     : { cliPath, flags: released.flags, env: released.env };
@@ -86,18 +86,18 @@ async function requireInstallable(context: CliContext, service: SystemService, i
   const itself = [process.execPath, context.cliPath].map(quote).join(' ');
   if (isSystem && service.scope === 'user') {
     const text = `this node has a service of your account already, ${service.file}; nothing was changed`;
-    throw new MeshError('refused', `${text}. Run \`${ownCommand('service uninstall')}\` first`);
+    throw new MeshError('refused', `${text}. Run \`${cliCommand('service uninstall')}\` first`);
   }
   if (service.scope === 'system' && process.getuid?.() !== 0) {
     const text = 'only root may install a service of the whole machine; nothing was changed';
     const remedy = `That node has a MESHWORK_HOME of its own: \`sudo ${itself} service install --system\``;
     throw new MeshError('refused', `${text}. ${remedy}`);
   }
-  const trouble = await service.host.whyUnusable();
-  if (trouble === null) return;
-  const text = `${service.host.manager} can't start this node here (${trouble.replace(/\.$/, '')}); nothing was changed`;
-  const settings = await askDaemon(context.connect, 'settings', {}).catch(ifDown);
-  const path = `PATH=${quote(lastingSearchPath(process.env['PATH'] ?? ''))}`;
+  const problem = await service.host.whyUnusable();
+  if (problem === null) return;
+  const text = `${service.host.manager} can't start this node here (${problem.replace(/\.$/, '')}); nothing was changed`;
+  const settings = await askDaemon(context.connect, 'settings', {}).catch(nullIfDown);
+  const path = `PATH=${quote(stableSearchPath(process.env['PATH'] ?? ''))}`;
   const up = ['--home', quote(context.home.path), 'up', ...(settings?.flags ?? []).map(quote)];
   const line = ['@reboot', path, itself, ...up].join(' ');
   const remedy = `With cron, \`crontab -e\` and this line do the same: ${line.replaceAll('%', '\\%')}`;
@@ -109,7 +109,7 @@ function runningDaemon(context: CliContext, service: SystemService): Promise<Sta
   return withApi(context.connect, async (api) => {
     if (service.isInstalled && (await service.host.state()).pid === api.daemon.pid) return 'its own';
     return (await api.call('settings', {})).detached === false ? 'elsewhere' : 'detached';
-  }).catch(ifDown);
+  }).catch(nullIfDown);
 }
 
 async function startDaemon({ home, cliPath }: CliContext, { flags, env }: StartedWith): Promise<number> {
@@ -147,12 +147,12 @@ const serviceFacts = (service: SystemService) => ({
 /** `service uninstall`: a daemon that the service ran is restarted without the service. Its jobs keep running. */
 async function uninstallCommand(context: CliContext, { force: isForced = false }: InstallOptions): Promise<void> {
   const service = new SystemService(context.home);
-  if (!isForced) service.requireOwnFile(`\`${ownCommand('service uninstall --force')}\` removes it`);
+  if (!isForced) service.requireOwnFile(`\`${cliCommand('service uninstall --force')}\` removes it`);
   if (!service.isInstalled && !service.isForeign)
     return printAnswer(context, { removed: false, daemon_pid: null }, ['no service is installed']);
   const { file } = service;
   const running = await runningDaemon(context, service);
-  const released = running === 'its own' ? await withApi(context.connect, release) : null;
+  const released = running === 'its own' ? await withApi(context.connect, handOver) : null;
   const lingers = service.scope === 'user' && service.host.manager === 'systemd' && (await service.host.startsAtBoot());
   await service.host.stop();
   await service.remove();
@@ -184,12 +184,12 @@ async function statusCommand(context: CliContext): Promise<void> {
     changed_by_hand: service.isForeign,
     runs_this_program: runsThis,
   };
-  const install = `\`${ownCommand('service install')}\``;
+  const install = `\`${cliCommand('service install')}\``;
   if (!service.isInstalled) {
-    const where = isUsualHome(context.home) ? '' : ` for ${context.home.path}`;
+    const where = isDefaultHome(context.home) ? '' : ` for ${context.home.path}`;
     return printAnswer(context, document, [`not installed${where}: ${install} has the daemon start with the machine`]);
   }
-  const renew = `\`${ownCommand(pid === null ? 'up' : 'restart')}\``;
+  const renew = `\`${cliCommand(pid === null ? 'up' : 'restart')}\``;
   printAnswer(context, document, [
     `installed: ${service.file}${service.isForeign ? ', changed by hand' : ''}`,
     enabled ? `enabled: starts the daemon at ${startsAt}` : `not enabled: ${install} has it start again`,

@@ -1,8 +1,8 @@
 // `meshwork add` and `meshwork link`, by which machines that ssh reaches become nodes and stay linked.
 import { connect } from 'node:net';
 import { once } from 'node:events';
-import { escapeControls, MeshError, messageOf, ownCommand } from '../../util/index.ts';
-import { askDaemon, type CliCommand, type CliContext, repeat, withDaemon } from '../command-context.ts';
+import { escapeControls, MeshError, messageOf, cliCommand } from '../../util/index.ts';
+import { askDaemon, type CliCommand, type CliContext, collect, withDaemon } from '../command-context.ts';
 import type { AddOptions } from '../add/add-machine.ts';
 import { onSignal, signalExitCode } from '../run/exit-code.ts';
 import { reportFailure } from '../run/run-report.ts';
@@ -20,7 +20,7 @@ export function addAddCommand(program: CliCommand): void {
       '--link-key',
       'give the daemon a key of its own for links through ssh, which may do nothing else there: for one that starts without your ssh agent',
     )
-    .option('--ssh-option <word>', 'a word for ssh before the host, such as -p2222; may be repeated', repeat)
+    .option('--ssh-option <word>', 'a word for ssh before the host, such as -p2222; may be repeated', collect)
     .example('meshwork add ada@tower')
     .runs(addCommand);
 }
@@ -68,7 +68,7 @@ export function addLinkCommand(program: CliCommand): void {
 async function linkCommand(context: CliContext): Promise<void> {
   if (process.stdin.isTTY) {
     const use = 'other nodes run `meshwork link` through ssh, and it has no use at a terminal';
-    const instead = `To pair machines, run \`${ownCommand('invite')}\` here and \`meshwork join\` there, or \`${ownCommand('add USER@HOST')}\``;
+    const instead = `To pair machines, run \`${cliCommand('invite')}\` here and \`meshwork join\` there, or \`${cliCommand('add USER@HOST')}\``;
     throw new MeshError('bad_argument', `${use}; nothing was changed. ${instead}`);
   }
   const status = await askDaemon(context.connect, 'status', {});

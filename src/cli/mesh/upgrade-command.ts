@@ -12,14 +12,14 @@ import {
   MeshError,
   messageOf,
   type NodeId,
-  ownCommand,
+  cliCommand,
   VERSION,
 } from '../../util/index.ts';
-import { pause, within } from '../../platform/pause.ts';
+import { pause, waitUpTo } from '../../platform/pause.ts';
 import type { NodeReport } from '../../protocol/control-socket.ts';
 import type { UpgradeResult, UpgradeStep } from '../../protocol/upgrade.ts';
 import { UPGRADE_MESSAGE_CHARS_MAX, UPGRADE_PART_BYTES_MAX } from '../../protocol/upgrade.ts';
-import { nodeNamed } from '../../client/nodes.ts';
+import { requireNode } from '../../client/nodes.ts';
 import {
   buildHashOf,
   lockForUpgrade,
@@ -27,13 +27,13 @@ import {
   PREVIOUS,
   sha256Of,
   unpackProgram,
-  upgradePlaces,
+  upgradePaths,
 } from '../../client/program-folder.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { printAnswer } from '../output.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { checkSettings, daemonsOf, ensureDaemon, installedService, processGone } from '../../client/daemon-control.ts';
-import { release } from './mesh-commands.ts';
+import { checkSettings, daemonsOf, ensureDaemon, installedService, waitForExit } from '../../client/daemon-control.ts';
+import { handOver } from './mesh-commands.ts';
 
 /** Longer than a node needs to stop its daemon, time out waiting for the new one, and restart the old one. */
 const RESULT_MS_MAX = 180_000;
@@ -58,9 +58,9 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
   return withApi(context.connect, async (api) => {
     const status = await api.call('status', {});
     const named = typed.map((name) => {
-      const node = nodeNamed(name, status);
+      const node = requireNode(name, status);
       if (node.id !== status.local_node) return node;
-      const text = `${name} is this node; nothing was changed. \`${ownCommand('restart')}\` gives its daemon this program`;
+      const text = `${name} is this node; nothing was changed. \`${cliCommand('restart')}\` gives its daemon this program`;
       throw new MeshError('bad_argument', text);
     });
     const others = status.nodes.filter(({ id, state }) => id !== status.local_node && state !== 'left');
@@ -90,10 +90,10 @@ async function upgradeNode(
   { build, pack }: { readonly build: string; readonly pack: () => Buffer },
   send: Send,
 ): Promise<UpgradeResult> {
-  if (!reachable) throw new MeshError('node_unreachable', `it is not linked, and \`${ownCommand('doctor')}\` says why`);
+  if (!reachable) throw new MeshError('node_unreachable', `it is not linked, and \`${cliCommand('doctor')}\` says why`);
   const earlier = earlierRelease(protocol);
   if (earlier !== null) {
-    const ifAdded = `If \`add\` installed it, run \`${ownCommand(`add ${name}`)}\` here instead`;
+    const ifAdded = `If \`add\` installed it, run \`${cliCommand(`add ${name}`)}\` here instead`;
     const message = `runs ${earlier}, which takes no upgrades. Copy the package there and run \`${INSTALL_LINE}\`. ${ifAdded}`;
     return { outcome: 'refused', message };
   }
@@ -135,7 +135,7 @@ async function installUpgrade(context: CliContext, ticket: string): Promise<numb
       api.call('upgrade_ended', { id, by, outcome, message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX) }),
     );
   const root = dirname(dirname(context.cliPath));
-  const { folder, fresh, old } = upgradePlaces(root);
+  const { folder, fresh, old } = upgradePaths(root);
   const clear = (): void => [fresh, old].forEach((path) => rmSync(path, { recursive: true, force: true }));
   try {
     const packed = await buffer(process.stdin);
@@ -190,17 +190,17 @@ function exchange(root: string, next: string, aside: string): void {
 
 /** Puts the new package in place and restarts the daemon. If the new daemon fails, rolls back to the old package. */
 async function switchOver({ home, cliPath, connect }: CliContext, root: string, report: Report): Promise<void> {
-  const { fresh, old } = upgradePlaces(root);
+  const { fresh, old } = upgradePaths(root);
   // Swap the packages before the daemon stops, so that a daemon that some client starts meanwhile is a new one, too.
   exchange(root, fresh, old);
-  const released = await withApi(connect, release).catch((error: unknown) => {
+  const released = await withApi(connect, handOver).catch((error: unknown) => {
     exchange(root, old, fresh);
     throw error;
   });
   const start = { cliPath, flags: released.flags, env: released.env };
   try {
     const { api } = await ensureDaemon(home, 'cli', { ...start, waitMsMax: START_MS_MAX });
-    await within(api.whenClosed, PROBATION_MS);
+    await waitUpTo(api.whenClosed, PROBATION_MS);
     const hasEnded = api.closed;
     api.close();
     if (hasEnded) throw new MeshError('daemon_start_failed', 'it ended right after its start');
@@ -211,7 +211,7 @@ async function switchOver({ home, cliPath, connect }: CliContext, root: string, 
     // A daemon that hangs is killed, not asked to stop: that would end the jobs.
     for (const pid of daemonsOf(home)) {
       ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
-      await processGone(pid);
+      await waitForExit(pid);
     }
     (await ensureDaemon(home, 'cli', start)).api.close();
     const message = `went back to version ${VERSION}, since the new daemon did not come up: ${messageOf(error)}`;

@@ -12,7 +12,7 @@ import {
   messageOf,
   MS_PER_SECOND,
   nullOn,
-  shellStart,
+  wrapInShell,
   withoutShims,
 } from '../../util/index.ts';
 import { askSplitOffer, splitWords } from '../../client/split/own-run.ts';
@@ -21,7 +21,7 @@ import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-vari
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { deadline } from '../../platform/pause.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
-import { printAside } from './changes-view.ts';
+import { printRemarks } from './changes-view.ts';
 import { askDaemon, withApi } from '../command-context.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
 import { type JobCall, type JobOptions, jobSpecOf } from '../job-options.ts';
@@ -76,7 +76,7 @@ export async function whyInPlace({ connect, words, options }: JobCall): Promise<
  * commands lacks src/client/split.
  * @returns the exit code; null if the command is to run whole
  */
-export async function runSplitUnasked(call: JobCall): Promise<number | null> {
+export async function runAutoSplit(call: JobCall): Promise<number | null> {
   const { connect, words, options, json } = call;
   if ([options.tty, options.trace, options.live].includes(true)) return null;
   const spec = { ...jobSpecOf(words, options, false), terminal: isatty(0) ? terminalSize() : null };
@@ -136,7 +136,7 @@ function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): rea
   }
   const first = nohup === true ? ["trap '' HUP"] : [];
   const carried = droppedByShell({ ...inheritedEnvironment(), ...env });
-  return shellStart(isOfShim ? { kind: 'argv', argv: [...words] } : command, { first, last, carried });
+  return wrapInShell(isOfShim ? { kind: 'argv', argv: [...words] } : command, { first, last, carried });
 }
 
 /**
@@ -145,56 +145,56 @@ function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): rea
  */
 export async function runWithoutJob({ connect, words, options }: JobCall, why: string): Promise<number> {
   const spec = jobSpecOf(words, options, false);
-  const tell = (code: number | null) =>
+  const notify = (code: number | null) =>
     askDaemon(connect, 'run_in_place', { spec, exit_code: code }).catch(nullIfRefused);
-  const isWatched = process.env['MESHWORK'] === 'off' && (await tell(null)) !== null;
+  const isWatched = process.env['MESHWORK'] === 'off' && (await notify(null)) !== null;
   const code = await runInPlace(spec, options, why);
-  if (isWatched) for (const notice of (await tell(code))?.notices ?? []) printError(notice);
+  if (isWatched) for (const notice of (await notify(code))?.notices ?? []) printError(notice);
   return code;
 }
 
 /**
  * Runs the command here, as a child with the environment, terminal and streams of this process. `why` is shown unless
- * it is ''. `begun` is what this process has read of its stdin already, which the command gets first. The command also
+ * it is ''. `stdinRead` is what this process has read of its stdin already, which the command gets first. The command also
  * inherits the descriptors in `open`.
  */
 export async function runInPlace(
   spec: JobSpec,
   options: JobOptions,
   why: string,
-  begun: readonly Uint8Array[] | null = null,
+  stdinRead: readonly Uint8Array[] | null = null,
   open: readonly number[] = [],
 ): Promise<number> {
   const startedMs = performance.now();
   const cause = why.replace(/(?:; nothing was run|\.)$/, '');
   const shown = process.stderr.isTTY ? cause : inOneLine([cause], '`meshwork explain` says more', CAUSE_CHARS_MAX);
-  if (cause !== '') printAside([`${shown}. So the command runs here, without waiting for a slot`]);
+  if (cause !== '') printRemarks([`${shown}. So the command runs here, without waiting for a slot`]);
   const [program = '', ...words] = startWords(spec, options);
   const further = Array.from({ length: Math.max(2, ...open) - 2 }, (_, at) => at + 3);
   const child = spawn(program, words, {
     cwd: spec.cwd,
     env: { ...inheritedEnvironment(), ...spec.env },
     stdio: [
-      begun !== null ? 'pipe' : options.n === true ? 'ignore' : 'inherit',
+      stdinRead !== null ? 'pipe' : options.n === true ? 'ignore' : 'inherit',
       'inherit',
       options.merge === true ? 1 : 'inherit',
       ...further.map((fd) => (open.includes(fd) ? fd : 'ignore')),
     ],
   });
-  if (begun !== null && child.stdin !== null) passOn(begun, child.stdin);
+  if (stdinRead !== null && child.stdin !== null) forwardStdin(stdinRead, child.stdin);
   // Ctrl-C at the terminal reaches the command by itself.
   onSignal((signal) => signal !== 'SIGINT' && child.kill(signal), options.nohup);
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
   const [took, before] = [performance.now() - startedMs, startedMs].map(formatDuration);
   if (options.trace === true)
-    printAside([`ran here, as a child of this program and no job, in ${took}; deciding that took ${before}`]);
+    printRemarks([`ran here, as a child of this program and no job, in ${took}; deciding that took ${before}`]);
   return signal === null ? (code ?? 0) : signalExitCode(signal);
 }
 
-function passOn(begun: readonly Uint8Array[], input: Writable): void {
+function forwardStdin(stdinRead: readonly Uint8Array[], input: Writable): void {
   // A command need not read its input to the end.
   input.on('error', () => process.stdin.pause());
-  for (const chunk of begun) input.write(chunk);
+  for (const chunk of stdinRead) input.write(chunk);
   if (process.stdin.readableEnded) input.end();
   else process.stdin.pipe(input);
 }

@@ -12,7 +12,7 @@ import { painter } from '../text-table.ts';
 const LEFT_SHOWN_MAX = 3;
 const ROOT_MARKS = ['.git', '.meshwork.toml', '.meshworkignore'] as const;
 
-interface ChangesSeen {
+interface ChangeTotals {
   readonly returned: number;
   readonly returnedName: string | null;
   readonly deleted: number;
@@ -24,7 +24,7 @@ interface ChangesSeen {
   readonly leftCount: number;
 }
 
-export const NOTHING_SEEN: ChangesSeen = {
+export const EMPTY_TOTALS: ChangeTotals = {
   returned: 0,
   returnedName: null,
   deleted: 0,
@@ -37,11 +37,11 @@ export const NOTHING_SEEN: ChangesSeen = {
 
 /** Adds a job's changes to the totals. @param notices the job's notices; files named in them are not listed again */
 export function addChanges(
-  seen: ChangesSeen,
+  seen: ChangeTotals,
   changes: Changes,
   node: string | null,
   notices: readonly string[] = [],
-): ChangesSeen {
+): ChangeTotals {
   const counts = changeCounts(changes);
   const known = (left: LeftThere): boolean => seen.left.some((one) => one.path === left.path && one.node === node);
   const news = changes.left_there.filter(
@@ -60,7 +60,7 @@ export function addChanges(
 }
 
 /** Says how many files came back, were deleted, were in conflict or were held back; null if none were. */
-export function returnedLine(seen: ChangesSeen): string | null {
+export function returnedLine(seen: ChangeTotals): string | null {
   const { returned, deleted, conflicts, heldBack } = seen;
   const named = (count: number, name: string | null): string =>
     count === 1 && name !== null ? escapeControls(name) : files(count);
@@ -74,7 +74,7 @@ export function returnedLine(seen: ChangesSeen): string | null {
 }
 
 /** Names the first files that stayed on other nodes, each with the `--out` that returns it, relative to `folder`. */
-export function leftLines({ left, leftCount }: ChangesSeen, folder: string): string[] {
+export function leftLines({ left, leftCount }: ChangeTotals, folder: string): string[] {
   const lines = left.map((one) => {
     const where = one.node === null ? 'there' : `on ${escapeControls(one.node)}`;
     return `${leftText(one)} stayed ${where}: to bring it back, run the command with --out ${patternOf(one, folder)}`;
@@ -84,10 +84,10 @@ export function leftLines({ left, leftCount }: ChangesSeen, folder: string): str
 }
 
 /** Says on stderr which files stayed on other nodes, as a script may need them; at a terminal also what came back. */
-export function printChanges(seen: ChangesSeen, cwd: string, syncRoot: string | null): void {
+export function printChanges(seen: ChangeTotals, cwd: string, syncRoot: string | null): void {
   const returned = returnedLine(seen);
-  if (process.stderr.isTTY && returned !== null) printAside([returned]);
-  if (seen.left.length > 0) printAside(leftLines(seen, folderInProject(cwd, syncRoot)));
+  if (process.stderr.isTTY && returned !== null) printRemarks([returned]);
+  if (seen.left.length > 0) printRemarks(leftLines(seen, folderInProject(cwd, syncRoot)));
 }
 
 const files = (count: number): string => countOf(count, 'file');
@@ -120,7 +120,7 @@ export function folderInProject(cwd: string, syncRoot: string | null): string {
 }
 
 /** Prints remarks on stderr: dim at a terminal, else after `meshwork:`, to tell them from the command's own output. */
-export function printAside(lines: readonly string[]): void {
+export function printRemarks(lines: readonly string[]): void {
   const paint = painter(stderrColourWanted());
   for (const line of lines) {
     if (process.stderr.isTTY) process.stderr.write(`${paint('dim', line)}\n`);

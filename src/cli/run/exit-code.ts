@@ -37,18 +37,18 @@ function closeStdio(): void {
 
 /**
  * Calls `act` for the first signal. A second one ends this process at once, and the daemon then ends its jobs.
- * @param isTaken returns true if it has handled a signal itself; that signal is then not counted
+ * @param intercept returns true if it has handled a signal itself; that signal is then not counted
  */
 export function onSignal(
   act: (signal: StopSignal) => void,
   ignoresHangup = false,
-  isTaken?: (signal: StopSignal) => boolean,
+  intercept?: (signal: StopSignal) => boolean,
 ): () => StopSignal | null {
   let first: StopSignal | null = null;
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, () => {
       if (signal === 'SIGHUP') process.once('exit', closeStdio);
-      if ((signal === 'SIGHUP' && ignoresHangup) || isTaken?.(signal) === true) return;
+      if ((signal === 'SIGHUP' && ignoresHangup) || intercept?.(signal) === true) return;
       if (first !== null) process.exit(signalExitCode(signal));
       first = signal;
       act(signal);

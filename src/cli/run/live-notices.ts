@@ -3,7 +3,7 @@ import { MS_PER_SECOND, NEWLINE, TerminalModes } from '../../util/index.ts';
 import { type OutStream, printDimError, printError, writeTo } from '../output.ts';
 import { pause } from '../../platform/pause.ts';
 import { awayAfter, awayText, backText } from '../../jobs/rules/node-away-text.ts';
-import type { ApiClient, Away, JobEvent } from '../../client/types.ts';
+import type { ApiClient, NodeAway, JobEvent } from '../../client/types.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 
 /** The most notices that wait to be printed, and the most that are remembered as shown. The oldest are dropped. */
@@ -11,7 +11,7 @@ const NOTICES_MAX = 64;
 
 // A process has only one terminal, so this state is global to the module.
 let modes = new TerminalModes();
-let isLineBegun = false;
+let isMidLine = false;
 let waiting: readonly (() => void)[] = [];
 let shown: readonly string[] = [];
 
@@ -29,8 +29,8 @@ export function showNotice(notice: string, print = printError): void {
 export function printWaitingNotices(): void {
   process.off('exit', printWaitingNotices);
   for (const print of waiting) {
-    if (isLineBegun) process.stderr.write('\r\n');
-    isLineBegun = false;
+    if (isMidLine) process.stderr.write('\r\n');
+    isMidLine = false;
     print();
   }
   waiting = [];
@@ -45,20 +45,20 @@ export function noteModes(names: readonly string[]): void {
 export async function writeJobOutput(stream: OutStream, bytes: Uint8Array): Promise<void> {
   if (stream.isTTY && process.stderr.isTTY) {
     modes.read(Buffer.from(bytes).toString('latin1'));
-    isLineBegun = bytes.at(-1) !== NEWLINE;
+    isMidLine = bytes.at(-1) !== NEWLINE;
   }
   await writeTo(stream, bytes.slice());
   if (waiting.length > 0 && !modes.isFullScreen) printWaitingNotices();
 }
 
 /** If stderr is no terminal, a lost link is reported only after this time, so that scripts don't see short hiccups. */
-const PLAIN_QUIET_MS = 3 * MS_PER_SECOND;
+const NO_TTY_DELAY_MS = 3 * MS_PER_SECOND;
 /** Each job of a batch reports the same lost link. Reports whose deadlines differ by less than this count as one. */
 const SAME_TIME_MS = 2 * MS_PER_SECOND;
 const ASK_AGAIN_MS = 500;
 
 interface Loss {
-  readonly fate: Away['fate'];
+  readonly fate: NodeAway['fate'];
   /** The time at which the job's `fate` takes effect, on this process's clock. */
   readonly atMs: number;
   /** Null once the line was printed. */
@@ -66,17 +66,17 @@ interface Loss {
 }
 
 /** Says on stderr that a job's node is out of reach and what follows from that, and that it is back. */
-export class ReachLine {
+export class LinkReporter {
   readonly #losses = new Map<string, Loss>();
   readonly #print: (line: string) => void;
-  readonly #quietMs: number;
+  readonly #delayMs: number;
 
   constructor(
     print = (line: string): void => showNotice(line, printDimError),
     isTerminal: boolean = process.stderr.isTTY,
   ) {
     this.#print = print;
-    this.#quietMs = isTerminal ? 0 : PLAIN_QUIET_MS;
+    this.#delayMs = isTerminal ? 0 : NO_TTY_DELAY_MS;
   }
 
   onEvent(event: JobEvent): void {
@@ -84,7 +84,7 @@ export class ReachLine {
   }
 
   /** Records whether a node is reachable, and prints changes. @param away null if the node is reachable */
-  note(node: string, away: Away | null): void {
+  note(node: string, away: NodeAway | null): void {
     const known = this.#losses.get(node);
     const sinceMs = performance.now();
     const atMs = sinceMs + (away?.in_ms ?? 0);
@@ -94,13 +94,13 @@ export class ReachLine {
     this.#losses.delete(node);
     if (away === null) return wasReported ? this.#print(backText(node)) : undefined;
     const loss: Loss = { fate: away.fate, atMs, timer: null };
-    const tell = (): void => {
+    const report = (): void => {
       loss.timer = null;
       this.#print(awayText(awayAfter(away, performance.now() - sinceMs)));
     };
     this.#losses.set(node, loss);
-    if (wasReported || this.#quietMs === 0) tell();
-    else loss.timer = setTimeout(tell, this.#quietMs).unref();
+    if (wasReported || this.#delayMs === 0) report();
+    else loss.timer = setTimeout(report, this.#delayMs).unref();
   }
 
   /** Drops the lines that have not been printed yet. Call this when the job has ended. */
@@ -114,20 +114,20 @@ export class ReachLine {
  * Reports a job's notices, and when its node goes out of reach or comes back, until `awaited` has settled. It polls the
  * daemon, for commands that get no events of the job. @param only limits the reports to one of the two kinds
  */
-export async function tellingNews<T>(
+export async function withLiveNotices<T>(
   api: ApiClient,
   job: string,
   awaited: Promise<T>,
   only?: 'reach' | 'notices',
 ): Promise<T> {
-  const [line, over] = [new ReachLine(), new AbortController()];
+  const [line, stop] = [new LinkReporter(), new AbortController()];
   const poll = async (): Promise<T> => {
     let id = job;
-    for (await pause(ASK_AGAIN_MS, over.signal); !over.signal.aborted; await pause(ASK_AGAIN_MS, over.signal)) {
+    for (await pause(ASK_AGAIN_MS, stop.signal); !stop.signal.aborted; await pause(ASK_AGAIN_MS, stop.signal)) {
       // The caller's own request gets the same error, and reports it if it lasts.
       const record = await api.call('job', { job: id }).catch(nullIfRefused);
       if (record === null) continue;
-      if (over.signal.aborted || record.state === 'finished') break;
+      if (stop.signal.aborted || record.state === 'finished') break;
       id = record.job;
       if (only !== 'notices' && record.executed_on !== null) line.note(record.executed_on, record.away ?? null);
       if (only !== 'reach') for (const notice of record.notices) if (!wasShown(notice)) showNotice(notice);
@@ -137,7 +137,7 @@ export async function tellingNews<T>(
   try {
     return await Promise.race([awaited, poll()]);
   } finally {
-    over.abort();
+    stop.abort();
     line.close();
   }
 }

@@ -11,7 +11,7 @@ const COMMAND_CHARS_MAX = 80;
 const ESC = '\u001B';
 const BELL = '\u0007';
 
-interface Ringing {
+interface NotifyOptions {
   readonly connect: Connect;
   readonly words: readonly string[];
   /** `--notify`, `--no-notify`, or undefined: as the settings say. */
@@ -23,8 +23,8 @@ interface Ringing {
  * while it has the focus. It is not asked to report its focus: it would do so on stdin, among the keys for the command
  * or for the next line of the shell.
  */
-export async function ringing(
-  { connect, words, notify }: Ringing,
+export async function notifyAfter(
+  { connect, words, notify }: NotifyOptions,
   action: () => Promise<number>,
   terminal?: Pick<NodeJS.WriteStream, 'isTTY' | 'write'>,
   // `process.uptime` is used because `performance` takes milliseconds to load.
@@ -39,7 +39,7 @@ export async function ringing(
   if (stderr.isTTY && (notify ?? (await isWantedBySettings(connect)))) {
     const command = escapeControls(commandText(words)).slice(0, COMMAND_CHARS_MAX);
     const how = code === 0 ? 'done' : `exit ${code}`;
-    stderr.write(`${messageFor(process.env, `${how} after ${formatDuration(tookMs)}: ${command}`)}${BELL}`);
+    stderr.write(`${notificationFor(process.env, `${how} after ${formatDuration(tookMs)}: ${command}`)}${BELL}`);
   }
   return code;
 }
@@ -51,7 +51,7 @@ const isWantedBySettings = (connect: Connect): Promise<boolean> =>
     .catch(() => false);
 
 /** The escape sequence by which the terminal shows a text as a desktop notification; '' if it is not known to do so. */
-export function messageFor(env: Readonly<Record<string, string | undefined>>, text: string): string {
+export function notificationFor(env: Readonly<Record<string, string | undefined>>, text: string): string {
   const { TERM = '', TERM_PROGRAM: program = '', TMUX: tmux } = env;
   if (tmux !== undefined) return '';
   // Only kitty's protocol can ask that the notification is left out while the terminal has the focus.

@@ -4,7 +4,7 @@ import { fstatSync, lstatSync, readdirSync, type Stats } from 'node:fs';
 import { MeshError } from '../../util/index.ts';
 import { askDaemon, type Connect } from '../command-context.ts';
 import type { JobOptions } from '../job-options.ts';
-import { nodeMeant } from '../../client/nodes.ts';
+import { resolveNode } from '../../client/nodes.ts';
 import { ifThere } from '../../platform/if-there.ts';
 
 /** The ways to name a descriptor: `/dev/fd/3`, `/proc/self/fd/3`, `<&3`, `>&3` and `read -u 3`. */
@@ -28,7 +28,7 @@ const NEEDING_JOB = {
  * Finds the caller's descriptors above 2 that the words name. Call this while no connection to the daemon is open,
  * since that socket would be mistaken for an inherited descriptor.
  */
-export function namedOpenFiles(words: readonly string[]): number[] {
+export function referencedFds(words: readonly string[]): number[] {
   const text = words.join(' ');
   const named = new Set(Array.from(text.matchAll(NAMED), ([, fd]) => Number(fd)));
   const isOpenedByLine = (fd: number): boolean => new RegExp(`(?:^|[\\s;&|(])${fd}(?:<|>)(?!&${fd}\\b)`).test(text);
@@ -63,7 +63,7 @@ export async function checkRunsHere(open: readonly number[], options: JobOptions
   const { on } = options;
   if (on !== undefined) {
     const status = await askDaemon(connect, 'status', {});
-    const named = nodeMeant(on, status);
+    const named = resolveNode(on, status);
     if (!named.ok || named.value.id !== status.local_node) throw openFilesRefusal(open, on);
   }
   for (const [name, flag] of Object.entries(NEEDING_JOB)) {

@@ -1,24 +1,24 @@
 // `meshwork run`: chooses how a command runs (as a job, in the background, split or directly), and relays its I/O.
 import { fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { ownCommand } from '../../util/index.ts';
-import { asOwnJob, withSplitNotices } from '../../client/split/own-run.ts';
+import { cliCommand } from '../../util/index.ts';
+import { asWrapperJob, withSplitNotices } from '../../client/split/own-run.ts';
 import type { JobHandle, JobSpec } from '../../client/types.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
 import type { Stream } from '../../client/split/part-jobs.ts';
-import { mayRunInPlace, refusalOf, runInPlace, runSplitUnasked, runWithoutJob, whyInPlace } from './auto-command.ts';
+import { mayRunInPlace, refusalOf, runInPlace, runAutoSplit, runWithoutJob, whyInPlace } from './auto-command.ts';
 import { withApi } from '../command-context.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash, badArgument } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
 import { JsonOutput, printDimError, printError, printJson, printLine, withOutput } from '../output.ts';
 import { writeJobOutput } from './live-notices.ts';
-import { ownNameOf, reportEnd, reportLeft, reportRefusal, reportToPeople, saysOneLine, traceOf } from './run-report.ts';
-import { controlJob, getsTerminal, isTyped, LentTerminal, withTerminal } from './terminal.ts';
+import { ownNameOf, reportEnd, reportDetached, reportRefusal, reportToPeople, isTerse, traceOf } from './run-report.ts';
+import { controlJob, getsTerminal, isUserTyped, JobTerminal, withTerminal } from './terminal.ts';
 import { WaitLine } from '../progress-bar.ts';
 import { allLocks } from '../../client/job-spec.ts';
-import { checkRunsHere, namedOpenFiles, openFilesRefusal, openFilesText } from './open-files.ts';
+import { checkRunsHere, referencedFds, openFilesRefusal, openFilesText } from './open-files.ts';
 
 /** `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends the job. */
 export async function runCommand(call: JobCall): Promise<number> {
@@ -28,23 +28,23 @@ export async function runCommand(call: JobCall): Promise<number> {
     if (options.nohup === true) process.on('SIGHUP', () => undefined);
     const mesh = await meshIfAll(connect, options);
     if (mesh !== null) return await runOnEveryNode(call, mesh);
-    const open = namedOpenFiles(words);
+    const open = referencedFds(words);
     if (open.length > 0) return await runWithOpenFiles(call, open);
     if (options.background === true) return await runInBackground(call);
     if (options.split === true) {
       const end = await (await import('./split-command.ts')).splitCommand(call);
       if (typeof end === 'number') return end;
       if (!json) printError(end);
-      const terminal = getsTerminal(options, json) ? LentTerminal.open(options) : null;
+      const terminal = getsTerminal(options, json) ? JobTerminal.open(options) : null;
       return await runJob(call, terminal, json ? [end] : []);
     }
     const inPlace = mayRunInPlace(options) && !json;
     const why = inPlace ? await whyInPlace(call) : null;
-    const split = why === null && options.auto === true ? await runSplitUnasked(call) : null;
+    const split = why === null && options.auto === true ? await runAutoSplit(call) : null;
     if (split !== null) return split;
-    const terminal = why === null && getsTerminal(options, json) ? LentTerminal.open(options) : null;
+    const terminal = why === null && getsTerminal(options, json) ? JobTerminal.open(options) : null;
     const code = await (why === null ? runJob(call, terminal) : runWithoutJob(call, why));
-    if (options.shim === true) endAsInterrupted(code, terminal?.hasKeptInterrupt === true);
+    if (options.shim === true) endAsInterrupted(code, terminal?.hasForwardedCtrlC === true);
     return code;
   } catch (error) {
     return reportRefusal(error, json, options.cwd ?? shownFolder());
@@ -77,7 +77,7 @@ async function runInBackground(call: JobCall): Promise<number> {
   const plain = jobSpecOf(words, options, false);
   const asked = options.tty === true ? withTerminal(plain) : plain;
   const junit = options.junit === undefined ? [] : [`--junit=${resolve(options.junit)}`];
-  const spec = options.split === true ? asOwnJob(asked, call, junit) : asked;
+  const spec = options.split === true ? asWrapperJob(asked, call, junit) : asked;
   const result = await withApi(connect, (api) => api.submit(spec).result);
   const isAccepted = result.error === undefined;
   if (json) printJson(result);
@@ -85,29 +85,29 @@ async function runInBackground(call: JobCall): Promise<number> {
     if (isAccepted) printLine(result.job_id);
     reportEnd(result, true);
     if (isAccepted && process.stdout.isTTY && process.stderr.isTTY)
-      printDimError(`\`${ownCommand('attach')}\` joins it; \`${ownCommand('ports')}\` lists the ports that it opens`);
+      printDimError(`\`${cliCommand('attach')}\` joins it; \`${cliCommand('ports')}\` lists the ports that it opens`);
   }
   return isAccepted ? 0 : exitCodeOf(result);
 }
 
-const inForeground = (spec: JobSpec, { shim, auto }: JobOptions, terminal: LentTerminal | null): JobSpec => ({
+const inForeground = (spec: JobSpec, { shim, auto }: JobOptions, terminal: JobTerminal | null): JobSpec => ({
   ...(terminal === null ? spec : withTerminal(spec, terminal.stty)),
-  ...(isTyped() ? { typed: true } : {}),
+  ...(isUserTyped() ? { typed: true } : {}),
   ...(shim === true && terminal === null && hasOneOutput() ? { merge: true } : {}),
   ...(auto === true ? { keeps_leftovers: true } : {}),
 });
 
 /** Runs a job and reports its end. @param terminal null if the command gets pipes */
-async function runJob(call: JobCall, terminal: LentTerminal | null, notices: readonly string[] = []): Promise<number> {
+async function runJob(call: JobCall, terminal: JobTerminal | null, notices: readonly string[] = []): Promise<number> {
   const { connect, words, options, json } = call;
-  const stdin = terminal !== null ? terminal.keys : options.n === true ? null : stdinToPassOn(options);
+  const stdin = terminal !== null ? terminal.keys : options.n === true ? null : stdinToForward(options);
   const spec = inForeground(jobSpecOf(words, options, stdin !== null), options, terminal);
   const api = await connect();
   const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
   const waitLine = new WaitLine(process.stderr, printError);
   // If an output's reader goes away, the command gets SIGPIPE as it would locally, so its changes still come back.
   const output = outputWriters(waitLine, terminal, (name) => {
-    if (terminal?.takesSignal('SIGHUP') !== true) job.closeOutput(name);
+    if (terminal?.handleSignal('SIGHUP') !== true) job.closeOutput(name);
   });
   const job: JobHandle = api.submit(spec, {
     stdin,
@@ -116,10 +116,10 @@ async function runJob(call: JobCall, terminal: LentTerminal | null, notices: rea
     onEvent: (event) => {
       terminal?.onEvent(event);
       if (event.kind === 'state' && event.notice !== undefined) waitLine.announce(event.notice);
-      else if (!json) waitLine[saysOneLine(options) ? 'onEventBriefly' : 'onEvent'](event);
+      else if (!json) waitLine[isTerse(options) ? 'onEventBriefly' : 'onEvent'](event);
     },
   });
-  const interrupted = onSignal((signal) => job.cancel(signal), options.nohup, terminal?.takesSignal);
+  const interrupted = onSignal((signal) => job.cancel(signal), options.nohup, terminal?.handleSignal);
   const endControl = controlJob(job, terminal, options);
   const release = (): void => {
     endControl();
@@ -129,15 +129,15 @@ async function runJob(call: JobCall, terminal: LentTerminal | null, notices: rea
   try {
     const refusal = mayRunInPlace(options) && !json ? await refusalOf(job.result) : null;
     // A refused command may run directly instead, unless it needs a lock, which only a job can hold.
-    const begun = refusal === null || (await allLocks(api, spec)) !== undefined ? null : job.unusedInput();
-    if (refusal !== null && begun !== null) {
+    const stdinRead = refusal === null || (await allLocks(api, spec)) !== undefined ? null : job.unusedInput();
+    if (refusal !== null && stdinRead !== null) {
       release();
-      const unread = stdin === null || terminal !== null ? null : begun;
+      const unread = stdin === null || terminal !== null ? null : stdinRead;
       return await runInPlace(spec, options, refusal, unread);
     }
     const result = await withSplitNotices(api, spec, await job.result, notices);
     release();
-    if (terminal !== null && result.state !== 'finished') return reportLeft(result.job_id);
+    if (terminal !== null && result.state !== 'finished') return reportDetached(result.job_id);
     if (terminal !== null && result.error?.code === 'spawn_failed') {
       // Nothing has run. Most likely that node can't open terminals; any other cause will show again with pipes.
       if (options.tty === true) printError(`${result.error.message} It is run with pipes instead.`);
@@ -159,7 +159,7 @@ async function runJob(call: JobCall, terminal: LentTerminal | null, notices: rea
 }
 
 /** Writes the command's output to stdout and stderr, and notices when their reader has gone. */
-function outputWriters(waitLine: WaitLine, terminal: LentTerminal | null, onReaderGone: (name: Stream) => void) {
+function outputWriters(waitLine: WaitLine, terminal: JobTerminal | null, onReaderGone: (name: Stream) => void) {
   const closed = new Set<Stream>();
   const writer =
     (name: Stream) =>
@@ -169,7 +169,7 @@ function outputWriters(waitLine: WaitLine, terminal: LentTerminal | null, onRead
       const write = (bytes: Uint8Array): Promise<void> => writeJobOutput(process[name], bytes);
       try {
         waitLine.clear();
-        await (terminal?.show(written, write) ?? write(written));
+        await (terminal?.showOutput(written, write) ?? write(written));
       } catch {
         // The reader has gone, as in `run … | head`.
         closed.add(name);
@@ -186,7 +186,7 @@ function hasOneOutput(): boolean {
 }
 
 /** The stdin for a job without a terminal. Null means /dev/null, which it also gets if stdin here is a terminal. */
-function stdinToPassOn({ isShell }: JobOptions): NodeJS.ReadStream | null {
+function stdinToForward({ isShell }: JobOptions): NodeJS.ReadStream | null {
   if (isStdinNull()) return null;
   // A shell without a terminal still reads its commands from the terminal here, as in `meshwork shell | tee log`.
   return process.stdin.isTTY && isShell !== true ? null : process.stdin;

@@ -6,16 +6,16 @@ import {
   formatDuration,
   formatSize,
   messageOf,
-  ownCommand,
+  cliCommand,
   systemCodeOf,
 } from '../../util/index.ts';
 import { adviceOf } from '../../jobs/rules/node-away-text.ts';
 import { changeCounts, nullIfRefused, refusalReport } from '../../client/run-reports.ts';
 import type { ApiClient, JobSpec, JobTrace, RunObject } from '../../client/types.ts';
-import { addChanges, folderInProject, leftLines, NOTHING_SEEN, printAside, printChanges } from './changes-view.ts';
+import { addChanges, folderInProject, leftLines, EMPTY_TOTALS, printRemarks, printChanges } from './changes-view.ts';
 import { EXIT_MESHWORK, signalExitCode } from './exit-code.ts';
 import { printWaitingNotices, wasShown } from './live-notices.ts';
-import { outputFault, printError, printJson } from '../output.ts';
+import { outputError, printError, printJson } from '../output.ts';
 import { commandText, quote } from '../argument-bytes.ts';
 import type { JobOptions } from '../job-options.ts';
 import { painter, textTable } from '../text-table.ts';
@@ -53,7 +53,7 @@ function cancellationOf({ error, reason, executed_on: node }: RunObject): string
   return [`the job was cancelled${node === null ? ' before it ran' : ` on ${node}`}`];
 }
 
-interface Telling {
+interface ReportContext {
   readonly spec: JobSpec;
   readonly options: JobOptions;
   /** Whether this process has ended the job. */
@@ -62,15 +62,15 @@ interface Telling {
   readonly ownName: Promise<string | null> | null;
 }
 
-export async function reportToPeople(api: ApiClient, result: RunObject, telling: Telling): Promise<void> {
-  const { spec, options, isOwnEnd, ownName } = telling;
+export async function reportToPeople(api: ApiClient, result: RunObject, context: ReportContext): Promise<void> {
+  const { spec, options, isOwnEnd, ownName } = context;
   const failedOn = options.auto === true && !isOwnEnd ? await otherNodeThatFailed(api, result) : null;
   // The hint that the command failed on another node is printed last, and is never shortened.
   const last = failedOn === null ? null : failedThereText(failedOn, spec.command, await allLocks(api, spec));
   const root = spec.sync?.root ?? null;
-  const seen = addChanges(NOTHING_SEEN, result.changes, result.executed_on, result.notices);
+  const seen = addChanges(EMPTY_TOTALS, result.changes, result.executed_on, result.notices);
   // A refusal is printed with all its reasons, since there is no output of the command that they could displace.
-  if (saysOneLine(options) && result.reason !== 'refused') {
+  if (isTerse(options) && result.reason !== 'refused') {
     const cancellation = isOwnEnd ? [] : cancellationOf(result);
     const left = leftLines(seen, folderInProject(spec.cwd, root));
     const end = endLine(result, [...failureOf(result), ...cancellation, ...otherNotices(result), ...left]);
@@ -80,7 +80,7 @@ export async function reportToPeople(api: ApiClient, result: RunObject, telling:
   }
   reportEnd(result, isOwnEnd);
   const summary = ownName === null ? null : summaryOf(result, await ownName);
-  if (summary !== null) printAside([summary]);
+  if (summary !== null) printRemarks([summary]);
   printChanges(seen, spec.cwd, root);
   if (last !== null) printError(last);
   if (options.trace === true) await printTrace(api, result);
@@ -104,8 +104,8 @@ export function reportFailure(error: unknown, json: boolean): number {
 }
 
 /** Reports output that could not be written here. @returns the exit code; null if all was written */
-export function reportOutputFault(): number | null {
-  const fault = outputFault();
+export function reportOutputError(): number | null {
+  const fault = outputError();
   if (fault === null) return null;
   printError(`part of the output could not be written here: ${fault} [io]`);
   return EXIT_MESHWORK;
@@ -156,10 +156,10 @@ function endOf({ reason, return_code: code, signal }: RunObject): string {
 const ordinal = (count: number): string => ['', 'first', 'second', 'third'][count] ?? `${count}th`;
 
 /** Tells the user who has detached from a job how to attach again. @returns the exit code */
-export function reportLeft(job: string): number {
+export function reportDetached(job: string): number {
   // The cursor is wherever the job's program has put it.
   if (process.stderr.isTTY) process.stderr.write('\n');
-  printError(`job ${job} goes on; \`${ownCommand(`attach ${job}`)}\` comes back to it`);
+  printError(`job ${job} goes on; \`${cliCommand(`attach ${job}`)}\` comes back to it`);
   return 0;
 }
 
@@ -170,7 +170,7 @@ const COMMAND_CHARS_MAX = 200;
  * Whether meshwork may print at most one line. `run --auto` stands in for a command such as `make 2>&1 | tail -5`,
  * where each line of meshwork would displace one of the command's. The limit does not apply at a terminal.
  */
-export const saysOneLine = (options: JobOptions): boolean =>
+export const isTerse = (options: JobOptions): boolean =>
   options.auto === true && options.trace !== true && !process.stderr.isTTY;
 
 /** Joins remarks to a short line. If they don't fit, it ends with `whereAll`, which says where to read them. */
@@ -193,7 +193,7 @@ export function failedThereText(node: string, command: JobSpec['command'], locks
   const fits = line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
   // MESHWORK=off would bypass locks, so for a command with locks the advice is `run --local --lock …`.
   const named = locks?.map((name) => `--lock ${quote(name)}`).join(' ');
-  const start = named === undefined ? 'MESHWORK=off' : ownCommand(`run --local ${named} -- `).trimEnd();
+  const start = named === undefined ? 'MESHWORK=off' : cliCommand(`run --local ${named} -- `).trimEnd();
   const words = named !== undefined && command.kind === 'line' ? quote(line) : line;
   const remedy = fits ? `\`${start} ${words}\`` : `\`${start}\` before the command`;
   return `this failed on ${escapeControls(node)}, not on this machine; ${remedy} runs it here`;
@@ -251,13 +251,13 @@ export async function traceOf(api: ApiClient, { job_id: job }: RunObject): Promi
 async function printTrace(api: ApiClient, result: RunObject): Promise<void> {
   const wholeMs = performance.now();
   const { trace } = await traceOf(api, result);
-  const unknown = `how long each step took is not known: this machine's daemon started anew meanwhile, or is older than this program (\`${ownCommand('restart')}\` mends that)`;
-  printAside(trace === undefined ? [unknown] : traceView(trace, result, wholeMs).split('\n'));
+  const unknown = `how long each step took is not known: this machine's daemon started anew meanwhile, or is older than this program (\`${cliCommand('restart')}\` mends that)`;
+  printRemarks(trace === undefined ? [unknown] : traceView(trace, result, wholeMs).split('\n'));
 }
 
 /** For a command that prints a job's output: the exit code if that output can't be written. Throws other errors. */
-export function endOfReader(error: unknown): number {
+export function outputExitCode(error: unknown): number {
   // The reader has gone, as in `logs … | head`. Other faults of stdout are reported when the process ends.
-  if (systemCodeOf(error) === 'EPIPE' || outputFault() !== null) return signalExitCode('SIGPIPE');
+  if (systemCodeOf(error) === 'EPIPE' || outputError() !== null) return signalExitCode('SIGPIPE');
   throw error;
 }

@@ -4,13 +4,13 @@ import { isJobId, NEWLINE } from '../../util/index.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { reportFileOf } from '../../client/split/own-run.ts';
 import type { Write } from '../../client/split/part-jobs.ts';
-import { RunsWhole } from '../../client/split/runner.ts';
+import { CannotSplit } from '../../client/split/runner.ts';
 import { SplitRun, type SplitReport } from '../../client/split/split-run.ts';
 import { withApi } from '../command-context.ts';
 import { jobSpecOf, type JobCall } from '../job-options.ts';
 import { JsonOutput, printError, printJson, withOutput, writeTo } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';
-import { addChanges, NOTHING_SEEN, printChanges } from './changes-view.ts';
+import { addChanges, EMPTY_TOTALS, printChanges } from './changes-view.ts';
 import { exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { allLocks } from '../../client/job-spec.ts';
 
@@ -23,17 +23,17 @@ export function splitCommand({ connect, home, json, words, options }: JobCall): 
   const spec = { ...jobSpecOf(words, options, false), ...(isJobId(id) ? { batch: id } : {}) };
   const kept = { stdout: new JsonOutput(), stderr: new JsonOutput() };
   const bar = process.stderr.isTTY && !json ? new ProgressBar(process.stderr) : null;
-  let isInLine = false;
+  let isMidLine = false;
   const write: Write = async (given, bytes) => {
     const stream = options.merge === true ? 'stdout' : given;
     if (json) return kept[stream].push(bytes);
     if (bytes.byteLength === 0) return;
     bar?.clear();
-    isInLine = bytes.at(-1) !== NEWLINE;
+    isMidLine = bytes.at(-1) !== NEWLINE;
     // If the output's reader has gone, the suite still runs to its verdict. Other write errors are reported at exit.
     await Promise.allSettled([writeTo(process[stream], bytes)]);
   };
-  const onProgress = (line: string): void => void (isInLine || bar?.show(() => line, null, false));
+  const onProgress = (line: string): void => void (isMidLine || bar?.show(() => line, null, false));
   const junit = options.junit === undefined ? null : resolve(options.junit);
   return withApi(connect, async (api) => {
     let run: SplitRun;
@@ -42,7 +42,7 @@ export function splitCommand({ connect, home, json, words, options }: JobCall): 
       const locks = await allLocks(api, spec);
       run = await SplitRun.prepare(api, { spec: { ...spec, locks }, home, junit, write, onProgress });
     } catch (error) {
-      if (!(error instanceof RunsWhole)) throw error;
+      if (!(error instanceof CannotSplit)) throw error;
       return `the suite runs whole${junit === null ? '' : `, and ${junit} is not written`}: ${error.message}`;
     }
     const interrupted = onSignal((signal) => run.cancel(signal), options.nohup);
@@ -54,7 +54,7 @@ export function splitCommand({ connect, home, json, words, options }: JobCall): 
     const sizes = { stdout_bytes: kept.stdout.totalBytes, stderr_bytes: kept.stderr.totalBytes };
     if (json) printJson(withOutput({ ...report, ...sizes }, kept.stdout, kept.stderr));
     else {
-      printChanges(addChanges(NOTHING_SEEN, report.changes, null), spec.cwd, spec.sync?.root ?? null);
+      printChanges(addChanges(EMPTY_TOTALS, report.changes, null), spec.cwd, spec.sync?.root ?? null);
       for (const line of endLines(report)) printError(line);
     }
     const signal = interrupted();

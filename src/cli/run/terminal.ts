@@ -10,7 +10,7 @@ import type { JobEvent, JobHandle, JobSpec, StopSignal, TerminalSize } from '../
 import { agentSessionOf } from '../../client/job-spec.ts';
 import type { JobOptions } from '../job-options.ts';
 import { noteRawTerminal, printText, printError } from '../output.ts';
-import { KeyDemand, type Steer, steerOrTell, Suspension, watchLeaveKeys } from '../attach/job-keys.ts';
+import { ReadDetector, type Steer, steerOrWarn, Suspension, watchLeaveKeys } from '../attach/job-keys.ts';
 import { signalExitCode } from './exit-code.ts';
 
 const CELLS_MAX = 10_000;
@@ -18,9 +18,9 @@ const CTRL_C = 3;
 const CTRL_Z = 0x1a;
 const CTRL_BACKSLASH = 0x1c;
 const FOREGROUND_POLL_MS = 200;
-/** Pressing Ctrl-C `ENDING_COUNT` times within `ENDING_MS` cancels the job, whatever its command does with the key. */
-const ENDING_COUNT = 3;
-const ENDING_MS = 1000;
+/** Pressing Ctrl-C `CANCEL_PRESSES` times within `CANCEL_WINDOW_MS` cancels the job, whatever its command does with the key. */
+const CANCEL_PRESSES = 3;
+const CANCEL_WINDOW_MS = 1000;
 
 /** By default a job gets a terminal if stdin, stdout and stderr are one, and this process is in the foreground. */
 export function getsTerminal({ tty, n: isWithoutStdin }: JobOptions, json: boolean): boolean {
@@ -30,7 +30,7 @@ export function getsTerminal({ tty, n: isWithoutStdin }: JobOptions, json: boole
 }
 
 /** Whether a person has typed the command: it runs in the foreground of a terminal, and not for a coding agent. */
-export const isTyped = (): boolean =>
+export const isUserTyped = (): boolean =>
   (isatty(0) || isatty(2)) && agentSessionOf(process.env) === null && system.isInForeground();
 
 export const terminalSize = (): TerminalSize => ({
@@ -65,7 +65,7 @@ function ownSttyWords(): string[] {
   return status === 0 ? sttyWordsOf(stdout) : [];
 }
 
-interface Borrower {
+interface JobControls {
   readonly steer: Steer;
   readonly resize: (size: TerminalSize) => void;
   /** Called after three quick Ctrl-C. If it is null, Ctrl-C only goes to the job. */
@@ -76,10 +76,10 @@ interface Borrower {
 
 /**
  * The user's terminal as a job uses it. While the command waits for a node, Ctrl-C ends the wait. Once it runs and
- * reads keys (see `KeyDemand`), the terminal is in raw mode, so that the command gets every key, Ctrl-C too. In the end
+ * reads keys (see `ReadDetector`), the terminal is in raw mode, so that the command gets every key, Ctrl-C too. In the end
  * that mode is always reset. While this process is stopped or in the background, the terminal is the shell's.
  */
-export class LentTerminal {
+export class JobTerminal {
   /** Whether the user has cancelled the job by three quick Ctrl-C. */
   hasEndedJob = false;
   /** The keys that the user types, as the stream for the job's stdin. */
@@ -87,13 +87,13 @@ export class LentTerminal {
   readonly stty = ownSttyWords();
   readonly #isShell: boolean;
   /** Whether keys are left unread until the command wants some. */
-  readonly #sparesKeys: boolean;
+  readonly #defersInput: boolean;
   /** Watches for the command's first read of its terminal; null once this process reads keys. */
-  #demand: KeyDemand | null = null;
+  #detector: ReadDetector | null = null;
   readonly #output = new KeyedQueue();
   #isRunning = false;
   #lastShown = '';
-  #job: Borrower | null = null;
+  #job: JobControls | null = null;
   #suspension: Suspension | null = null;
   #leaveKeys: ((keys: Uint8Array) => void) | null = null;
   #modes = new TerminalModes();
@@ -108,30 +108,30 @@ export class LentTerminal {
     // Until keys are read, Ctrl-C signals the whole process group. A script that calls `run` must not get that signal.
     const maySignal = shim === true || isIdInUse(-process.pid);
     const hasUsualSignals = !this.stty.includes('intr') && !this.stty.includes('quit');
-    this.#sparesKeys = !this.#isShell && tty !== true && maySignal && hasUsualSignals;
+    this.#defersInput = !this.#isShell && tty !== true && maySignal && hasUsualSignals;
   }
 
   /** @throws MeshError `bad_argument` if stdin or stdout is no terminal */
-  static open(options: JobOptions): LentTerminal {
+  static open(options: JobOptions): JobTerminal {
     const missing = [...(process.stdin.isTTY ? [] : ['stdin']), ...(process.stdout.isTTY ? [] : ['stdout'])];
-    if (missing.length === 0) return new LentTerminal(options);
+    if (missing.length === 0) return new JobTerminal(options);
     const text = `--tty needs a terminal, and ${missing.join(' and ')} here ${missing.length === 1 ? 'is none' : 'are none'}; nothing was run: leave --tty out`;
     throw new MeshError('bad_argument', text);
   }
 
   /** Whether Ctrl-C went to the command as a key, so that no process here got a SIGINT. */
-  get hasKeptInterrupt(): boolean {
-    return this.#demand === null && this.#interruptsMs.length > 0;
+  get hasForwardedCtrlC(): boolean {
+    return this.#detector === null && this.#interruptsMs.length > 0;
   }
 
   /** Call this before the job runs. The job then gets each new size of the terminal, and is stopped at Ctrl-Z. */
-  lendTo(job: Borrower): void {
+  attachTo(job: JobControls): void {
     this.#job = job;
     this.#suspension = new Suspension(job.steer, this);
-    this.#leaveKeys = job.leave === null ? null : watchLeaveKeys(this.#pass, job.leave, !this.#isShell);
-    this.keys.on('drain', this.#read);
-    if (this.#sparesKeys && job.leave === null) this.#demand = new KeyDemand(job.steer, () => this.#takeKeys());
-    if (this.#demand !== null) process.stdin.pause();
+    this.#leaveKeys = job.leave === null ? null : watchLeaveKeys(this.#forward, job.leave, !this.#isShell);
+    this.keys.on('drain', this.#resumeInput);
+    if (this.#defersInput && job.leave === null) this.#detector = new ReadDetector(job.steer, () => this.#startInput());
+    if (this.#detector !== null) process.stdin.pause();
     process.stdin.on('data', this.#onTyped).on('end', this.#onClosed).on('error', this.#onClosed);
     process.on('SIGQUIT', this.#onQuit);
     process.stdout.on('resize', this.#onResize);
@@ -141,10 +141,10 @@ export class LentTerminal {
   }
 
   /** Joins a running program that has set these terminal modes, and has it redraw the screen. */
-  takeUp(modes: readonly string[]): void {
+  joinRunning(modes: readonly string[]): void {
     this.#modes = new TerminalModes(modes);
     this.#setRaw(true);
-    if (!this.#isGivenBack) this.#showProgram();
+    if (!this.#isGivenBack) this.#redraw();
   }
 
   /** Sends keys to the command only while it runs: before and after that, Ctrl-C may end the job. */
@@ -153,7 +153,7 @@ export class LentTerminal {
   }
 
   /** Handles a signal caused by a key or a closed window. @returns false if the caller should end the job instead */
-  readonly takesSignal = (signal: StopSignal): boolean => {
+  readonly handleSignal = (signal: StopSignal): boolean => {
     if (signal !== 'SIGHUP' || !this.#isShell) return signal === 'SIGINT' && this.#typeSignalKey(CTRL_C);
     this.#onClosed();
     return true;
@@ -163,27 +163,27 @@ export class LentTerminal {
    * Shows the command's output by calling `write`. Output counts as proof that the command runs, since it may precede
    * the `running` event: an editor's first bytes may query the terminal, and the reply must reach the editor.
    */
-  show(bytes: Uint8Array, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
+  showOutput(bytes: Uint8Array, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
     this.#setRunning(true);
-    // Output that may be a prompt is delayed (see `KeyDemand`), and the queue keeps later output from overtaking it.
-    return this.#output.take('', () => this.#showNext(text, write));
+    // Output that may be a prompt is delayed (see `ReadDetector`), and the queue keeps later output from overtaking it.
+    return this.#output.run('', () => this.#showNext(text, write));
   }
 
   async #showNext(text: string, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     // Only a raw terminal can show a line feed without a carriage return.
-    if (this.#demand !== null && /[^\r]\n/.test(this.#lastShown + text)) this.#takeKeys();
+    if (this.#detector !== null && /[^\r]\n/.test(this.#lastShown + text)) this.#startInput();
     this.#lastShown = text.slice(-1);
-    if (this.#demand !== null) await this.#demand.beforeOutput(text);
+    if (this.#detector !== null) await this.#detector.beforeOutput(text);
     // Nothing is awaited between noting the modes and writing them, or Ctrl-Z would reset modes that are not set.
     this.#modes.read(text);
     // Unless it is raw, this terminal adds the carriage returns again.
-    await write(Buffer.from(this.#demand === null ? text : text.replaceAll('\r\n', '\n'), 'latin1'));
+    await write(Buffer.from(this.#detector === null ? text : text.replaceAll('\r\n', '\n'), 'latin1'));
   }
 
   /** Gives the terminal to the user's shell, as it was before the program changed it. */
   onStop(): void {
-    if (!this.#isGivenBack) printText(this.#modes.resetting);
+    if (!this.#isGivenBack) printText(this.#modes.resetSequence);
     this.#isGivenBack = true;
     this.#setRaw(this.#wantsRaw);
     process.stdin.pause();
@@ -204,23 +204,23 @@ export class LentTerminal {
     // After a SIGSTOP the shell has changed the terminal's mode unknown to this process, so the mode is set anew.
     this.#switchMode(false);
     this.#setRaw(this.#wantsRaw);
-    this.#read();
+    this.#resumeInput();
     // The window may have changed while its signals went to the shell.
     process.kill(process.pid, 'SIGWINCH');
-    if (wasGivenBack && this.#modes.names.length > 0) this.#showProgram();
+    if (wasGivenBack && this.#modes.names.length > 0) this.#redraw();
     else this.#onResize();
   };
 
-  /** Ends `lendTo`: restores the terminal's mode, removes all listeners and ends `keys`. */
-  takeBack(): void {
+  /** Ends `attachTo`: restores the terminal's mode, removes all listeners and ends `keys`. */
+  release(): void {
     const job = this.#job;
     if (job === null) return;
     // A program that is left running has not reset the modes of the terminal.
-    if (job.leave !== null && this.#isRaw) printText(this.#modes.resetting);
+    if (job.leave !== null && this.#isRaw) printText(this.#modes.resetSequence);
     this.#restore();
     this.#job = null;
     this.#suspension?.close();
-    this.#demand?.stop();
+    this.#detector?.stop();
     process.off('SIGQUIT', this.#onQuit);
     clearTimeout(this.#pollAgain);
     process.stdin.off('data', this.#onTyped).off('end', this.#onClosed).off('error', this.#onClosed).pause();
@@ -232,23 +232,23 @@ export class LentTerminal {
 
   #setRunning(isRunning: boolean): void {
     this.#isRunning = isRunning;
-    if (isRunning) this.#demand?.start();
+    if (isRunning) this.#detector?.start();
     this.#setRaw(isRunning);
   }
 
-  #takeKeys(): void {
-    this.#demand?.stop();
-    this.#demand = null;
+  #startInput(): void {
+    this.#detector?.stop();
+    this.#detector = null;
     this.#setRaw(this.#isRunning);
-    this.#read();
+    this.#resumeInput();
   }
 
   /** Sends the job the key that this terminal turned into a signal. @returns false if no key was sent */
   #typeSignalKey(key: number): boolean {
-    if (this.#demand === null || this.#job === null || !this.#isRunning || this.hasEndedJob) return false;
+    if (this.#detector === null || this.#job === null || !this.#isRunning || this.hasEndedJob) return false;
     // The job's terminal echoes the key, too. Its echo overwrites the one here.
     printText('\b\b');
-    this.#pass(Uint8Array.of(key));
+    this.#forward(Uint8Array.of(key));
     this.#countInterrupts(Uint8Array.of(key));
     return true;
   }
@@ -257,15 +257,15 @@ export class LentTerminal {
     if (!this.#typeSignalKey(CTRL_BACKSLASH)) process.exit(signalExitCode('SIGQUIT'));
   };
 
-  #showProgram(): void {
-    printText(this.#modes.setting);
+  #redraw(): void {
+    printText(this.#modes.setSequence);
     if (this.#job === null) return;
     const redraw = { act: 'resize', size: terminalSize(), redraw: true } as const;
-    void steerOrTell(this.#job.steer, redraw, 'the job has not got the size of this window');
+    void steerOrWarn(this.#job.steer, redraw, 'the job has not got the size of this window');
   }
 
   #setRaw(raw: boolean): void {
-    this.#wantsRaw = raw && this.#job !== null && this.#demand === null && !this.hasEndedJob;
+    this.#wantsRaw = raw && this.#job !== null && this.#detector === null && !this.hasEndedJob;
     this.#switchMode(this.#wantsRaw && !this.#isGivenBack);
   }
 
@@ -280,7 +280,7 @@ export class LentTerminal {
   }
 
   readonly #onTyped = (bytes: Uint8Array): void => {
-    (this.#leaveKeys ?? this.#pass)(bytes);
+    (this.#leaveKeys ?? this.#forward)(bytes);
     if (!this.#isRaw) return;
     if (bytes.includes(CTRL_Z) && !this.#isShell) void this.#suspension?.onKey();
     this.#countInterrupts(bytes);
@@ -291,22 +291,22 @@ export class LentTerminal {
     if (cancel === null) return;
     const nowMs = performance.now();
     const typed = [...bytes].filter((byte) => byte === CTRL_C).map(() => nowMs);
-    this.#interruptsMs = [...this.#interruptsMs, ...typed].slice(-ENDING_COUNT);
+    this.#interruptsMs = [...this.#interruptsMs, ...typed].slice(-CANCEL_PRESSES);
     const [firstMs = nowMs] = this.#interruptsMs;
-    if (typed.length === 0 || this.#interruptsMs.length < ENDING_COUNT || nowMs - firstMs > ENDING_MS) return;
+    if (typed.length === 0 || this.#interruptsMs.length < CANCEL_PRESSES || nowMs - firstMs > CANCEL_WINDOW_MS) return;
     this.hasEndedJob = true;
     cancel();
     // From now on Ctrl-C is a signal: another one ends this process, however long that node takes.
     this.#setRaw(false);
   }
 
-  readonly #pass = (bytes: Uint8Array): void => {
+  readonly #forward = (bytes: Uint8Array): void => {
     if (this.keys.writable && !this.keys.write(bytes)) process.stdin.pause();
   };
 
   /** Reads keys only in the foreground, since the system stops a process that reads its terminal in the background. */
-  readonly #read = (): void => {
-    if (this.#job !== null && this.#demand === null && !this.#isGivenBack) process.stdin.resume();
+  readonly #resumeInput = (): void => {
+    if (this.#job !== null && this.#detector === null && !this.#isGivenBack) process.stdin.resume();
   };
 
   /** Stdin has closed. EOF would end a shell, so only this process exits; the daemon keeps the shell for `attach`. */
@@ -330,7 +330,7 @@ const cells = (count: number, unknown: number): number =>
  * @param terminal null if the command has pipes
  * @returns a function that ends this control, and that may be called more than once
  */
-export function controlJob(job: JobHandle, terminal: LentTerminal | null, { isShell }: JobOptions): () => void {
+export function controlJob(job: JobHandle, terminal: JobTerminal | null, { isShell }: JobOptions): () => void {
   const steer: Steer = (steering) => job.steer(steering);
   if (terminal === null) {
     const suspension = new Suspension(steer, null);
@@ -343,6 +343,6 @@ export function controlJob(job: JobHandle, terminal: LentTerminal | null, { isSh
     });
   // In a shell, people press Ctrl-C again and again to end its command, not the shell.
   const ends = isShell === true ? { cancel: null, leave } : { cancel: () => job.cancel(), leave: null };
-  terminal.lendTo({ steer, resize: (size) => job.resize(size), ...ends });
-  return () => terminal.takeBack();
+  terminal.attachTo({ steer, resize: (size) => job.resize(size), ...ends });
+  return () => terminal.release();
 }

@@ -4,16 +4,16 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { PassThrough, type Readable } from 'node:stream';
 import { HeadAndTail, MeshError, MIB } from '../../util/index.ts';
-import { nodeNamed } from '../../client/nodes.ts';
+import { requireNode } from '../../client/nodes.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { isUtf8, quote, wellFormed } from '../argument-bytes.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import SCRIPT from './copy.sh' with { type: 'text' };
 import { printError, printJson } from '../output.ts';
-import { ownJobSpec } from '../job-options.ts';
+import { helperJobSpec } from '../job-options.ts';
 
 /** How many bytes are kept of the beginning, and of the end, of the stderr of the sender or the receiver. */
-const SAID_BYTES_MAX = MIB;
+const STDERR_BYTES_MAX = MIB;
 
 /** A path on `node`, or here if that is null. The path has a slash, so that no program takes it for an option. */
 interface Place {
@@ -23,7 +23,7 @@ interface Place {
 }
 
 /** The running sender or receiver of a copy. `lines` has its error messages, or its remarks if it succeeded. */
-interface End {
+interface CopyProcess {
   readonly done: Promise<{ readonly ok: boolean; readonly lines: readonly string[] }>;
   readonly stop: () => void;
 }
@@ -70,12 +70,12 @@ function placeOf(word: string, status: StatusReport): Place {
   if (word === '') throw badArgument('a path is empty');
   const [, name, there = ''] = /^([^/:]+):(.*)$/s.exec(word) ?? [];
   const path = name === undefined ? word : there.replace(/^~(?:\/+|$)/, '') || '.';
-  const node = name === undefined ? null : nodeNamed(name, status);
+  const node = name === undefined ? null : requireNode(name, status);
   return { node, path: /^\.{0,2}\//.test(path) ? path : `./${path}`, typed: wellFormed(word) };
 }
 
 /** Copies one file or folder. @returns why it failed, or what both ends have remarked, such as replaced files */
-async function copy(api: ApiClient, from: Place, to: Place): End['done'] {
+async function copy(api: ApiClient, from: Place, to: Place): CopyProcess['done'] {
   const last = from.path.split('/').findLast((part) => part !== '') ?? '.';
   // As with `cp -r folder/. target`, a folder without a name of its own is merged into the target.
   const name = last === '..' ? '.' : last;
@@ -98,11 +98,11 @@ async function copy(api: ApiClient, from: Place, to: Place): End['done'] {
 /** Whether the sender can skip recording its output, which any node could read. Earlier releases always record. */
 async function canLeaveUnrecorded(api: ApiClient, { node, typed }: Place): Promise<boolean> {
   if (node === null) return false;
-  const spec = { ...ownJobSpec(`cp ${typed}`, node.id, ['true'], false), unrecorded: true };
+  const spec = { ...helperJobSpec(`cp ${typed}`, node.id, ['true'], false), unrecorded: true };
   return (await api.call('explain', { spec })).error === undefined;
 }
 
-interface Part {
+interface ProcessSpec {
   readonly unrecorded?: boolean;
   readonly serves: string;
   /** The function of copy.sh, with its arguments. */
@@ -112,25 +112,25 @@ interface Part {
 }
 
 /** Starts the sender or the receiver: as a job on `node`, or else as a child process. Its `done` never rejects. */
-function start(api: ApiClient, { node }: Place, { serves, words, stdin, write, unrecorded }: Part): End {
+function start(api: ApiClient, { node }: Place, { serves, words, stdin, write, unrecorded }: ProcessSpec): CopyProcess {
   const argv = ['sh', '-c', SCRIPT, 'sh', ...words];
-  const said = new HeadAndTail(SAID_BYTES_MAX, SAID_BYTES_MAX);
-  const ended = (ok: boolean, fault?: string): Awaited<End['done']> => {
-    const { head, tail } = said.parts();
+  const errorOutput = new HeadAndTail(STDERR_BYTES_MAX, STDERR_BYTES_MAX);
+  const ended = (ok: boolean, fault?: string): Awaited<CopyProcess['done']> => {
+    const { head, tail } = errorOutput.parts();
     const lines = `${Buffer.concat([head, tail]).toString()}\n${fault ?? ''}`.split('\n').filter((line) => line !== '');
     const all = lines.length === 0 && !ok ? ['the transfer broke off'] : lines;
     return { ok, lines: all.map((line) => (node === null ? line : `on ${node.name}: ${line}`)) };
   };
-  const failed = (error: Error): Awaited<End['done']> => ended(false, error.message);
+  const failed = (error: Error): Awaited<CopyProcess['done']> => ended(false, error.message);
   if (node !== null) {
-    const spec = { ...ownJobSpec(serves, node.id, argv, stdin !== null), unrecorded };
-    const job = api.submit(spec, { stdin, onStdout: write, onStderr: (bytes) => said.push(bytes) });
+    const spec = { ...helperJobSpec(serves, node.id, argv, stdin !== null), unrecorded };
+    const job = api.submit(spec, { stdin, onStdout: write, onStderr: (bytes) => errorOutput.push(bytes) });
     const done = job.result.then((run) => ended(run.success === true && !run.truncated, run.error?.message), failed);
     return { done, stop: () => job.cancel() };
   }
   // Only bash can pass on bytes that are not UTF-8.
   const child = words.every(isUtf8) ? spawn('sh', argv.slice(1)) : spawn('bash', ['-c', argv.map(quote).join(' ')]);
-  child.stderr.on('data', (bytes: Buffer) => said.push(bytes));
+  child.stderr.on('data', (bytes: Buffer) => errorOutput.push(bytes));
   // A receiver that stops reading has failed, and says why.
   stdin?.pipe(child.stdin).on('error', () => stdin.unpipe());
   const output = (async (): Promise<void> => {

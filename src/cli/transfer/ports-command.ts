@@ -1,18 +1,18 @@
 // `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, and opens or closes one.
-import { escapeControls, JOB_ID_CHARS, MeshError, ownCommand, PORT_MAX } from '../../util/index.ts';
+import { escapeControls, JOB_ID_CHARS, MeshError, cliCommand, PORT_MAX } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
-import { nodeNamed } from '../../client/nodes.ts';
+import { requireNode } from '../../client/nodes.ts';
 import type { ApiClient, ListedPort } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import { ownJobSpec } from '../job-options.ts';
+import { helperJobSpec } from '../job-options.ts';
 import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';
 import { cutToWidth, headerOf, painter, textTable, widthOf } from '../text-table.ts';
 
 const COMMAND_CELLS_MIN = 12;
 const OPEN_MS_MAX = 30_000;
-const ASK_MS = 100;
+const POLL_MS = 100;
 /** The job of `ports open` only sleeps. While it runs, its origin may forward the port, also after a restart. */
-const WAITING = ['sleep', '2147483647'];
+const SLEEP_ARGV = ['sleep', '2147483647'];
 
 export function addPortsCommand(program: CliCommand): void {
   const ports = program
@@ -36,7 +36,7 @@ async function listPorts({ connect, json }: CliContext): Promise<void> {
   const report = await askDaemon(connect, 'ports', {});
   if (json) printJson(report);
   else if (report.ports.length > 0)
-    printLine(`${portsView(report.ports)}\n\`${ownCommand(`ports close ${report.ports[0]?.port}`)}\` frees a port`);
+    printLine(`${portsView(report.ports)}\n\`${cliCommand(`ports close ${report.ports[0]?.port}`)}\` frees a port`);
   else printLine('no ports: one opens here when a job of yours listens on another node');
 }
 
@@ -56,9 +56,9 @@ async function openPort(context: CliContext, remote: string, local: string | und
   };
   return withApi(context.connect, async (api) => {
     const status = await api.call('status', {});
-    const { id, name } = nodeNamed(typed, status);
+    const { id, name } = requireNode(typed, status);
     if (id === status.local_node) throw new MeshError('bad_argument', `${name} is this node; nothing was opened`);
-    const spec = { ...ownJobSpec(`ports open ${name}:${there}`, id, WAITING, false), durable: true, forward };
+    const spec = { ...helperJobSpec(`ports open ${name}:${there}`, id, SLEEP_ARGV, false), durable: true, forward };
     const job = await api.submit(spec).job;
     const line = await whenOpen(api, job);
     const { ports } = await api.call('ports', {});
@@ -68,7 +68,7 @@ async function openPort(context: CliContext, remote: string, local: string | und
 
 /** Waits for the port of a job of `ports open`, and ends the job if it gets none. @returns the line about the port */
 async function whenOpen(api: ApiClient, job: string): Promise<string> {
-  for (let waitedMs = 0; ; waitedMs += ASK_MS) {
+  for (let waitedMs = 0; ; waitedMs += POLL_MS) {
     const { state, ports = [], notices, error } = await api.call('job', { job });
     const line = notices.find((one) => /^localhost:|is not open here|opens no port/.test(one));
     if (ports.length > 0 && line !== undefined) return line;
@@ -78,7 +78,7 @@ async function whenOpen(api: ApiClient, job: string): Promise<string> {
       const why = line ?? 'that node has not offered the port in time: it may run an earlier release';
       throw new MeshError('refused', `${why}; nothing was opened`);
     }
-    await pause(ASK_MS);
+    await pause(POLL_MS);
   }
 }
 

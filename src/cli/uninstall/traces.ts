@@ -6,7 +6,7 @@ import { execa } from 'execa';
 import { ok, quoteWord } from '../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
-import { copyOf, fileChange } from '../../agents/setup/settings-file.ts';
+import { backupOf, fileChange } from '../../agents/setup/settings-file.ts';
 import { agentClients } from '../../agents/setup/setup.ts';
 
 export interface Trace {
@@ -32,7 +32,7 @@ export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
     remove: () => {
       make();
       // Delete the backup, too: apart from meshwork's entries, it holds nothing that the file lacks.
-      rmSync(copyOf(path), { force: true });
+      rmSync(backupOf(path), { force: true });
     },
   }));
 }

@@ -1,15 +1,15 @@
 // `meshwork uninstall`: shows all that meshwork has made on this machine and for it elsewhere, asks, and removes it.
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { escapeControls, formatSize, MeshError, messageOf, nullOn, ownCommand } from '../../util/index.ts';
+import { escapeControls, formatSize, MeshError, messageOf, nullOn, cliCommand } from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
 import { bringDown, ensureDaemon, installedService, linkNotices, stopService } from '../../client/daemon-control.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
-import { release, removeNode, UNHEARD } from '../mesh/mesh-commands.ts';
+import { handOver, removeNode, NO_LISTEN_FLAGS } from '../mesh/mesh-commands.ts';
 import { printAnswer, printError, printLine, requireConsent } from '../output.ts';
 import { signalExitCode } from '../run/exit-code.ts';
 import type { Trace } from './traces.ts';
-import { hasNode, ownPaths, resolveHome } from '../../client/home-paths.ts';
+import { hasNode, nodeOwnedPaths, resolveHome } from '../../client/home-paths.ts';
 import type { ApiClient, Home } from '../../client/types.ts';
 
 interface UninstallOptions {
@@ -20,7 +20,7 @@ interface UninstallOptions {
 
 /** A cancelled job's processes are gone within 5 s. Its node may be out of reach, though. */
 const CANCEL_MS_MAX = 15_000;
-const EXIT_SOME_STAYS = 1;
+const EXIT_INCOMPLETE = 1;
 
 export function addUninstallCommand(program: CliCommand): void {
   program
@@ -42,7 +42,7 @@ async function uninstallCommand(context: CliContext, typed: UninstallOptions): P
   if (!hasNode(home)) return uninstall(context, options, null, () => storedFindings(home));
   // A daemon that is started only for this should accept no links. But an installed service would keep the flags that
   // say so for all later starts, so then none are given.
-  const flags = (await installedService(home)) === null ? UNHEARD : [];
+  const flags = (await installedService(home)) === null ? NO_LISTEN_FLAGS : [];
   const daemon = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
   if (typeof daemon === 'string') {
     const loss = `the daemon does not start, so its jobs and changes are unknown, and no other node is told: ${daemon}`;
@@ -57,7 +57,7 @@ async function uninstallCommand(context: CliContext, typed: UninstallOptions): P
     if (started && !api.closed) {
       // Jobs outlive a daemon that crashed, and `down` would end them.
       if ((await nodeFindings(api, home)).jobs.length === 0) await bringDown(api, false).then(() => stopService(home));
-      else if (flags.length > 0) await release(api);
+      else if (flags.length > 0) await handOver(api);
     }
     api.close();
   }
@@ -98,10 +98,10 @@ async function uninstall(
   await stopService(context.home);
   const faults: string[] = [];
   for (const { what, remove } of traces) {
-    if (interrupt.aborted) return interrupted(`\`${ownCommand('uninstall')}\` removes the rest`);
+    if (interrupt.aborted) return interrupted(`\`${cliCommand('uninstall')}\` removes the rest`);
     try {
-      const said = await remove();
-      if (typeof said === 'string') reported.push(said);
+      const message = await remove();
+      if (typeof message === 'string') reported.push(message);
     } catch (error) {
       faults.push(`! not removed: ${what}: ${messageOf(error)}`);
     }
@@ -112,7 +112,7 @@ async function uninstall(
   const after = [...reported, ...faults].map((line) => escapeControls(line));
   const document = { removed: faults.length === 0, ...plan, notices: [...notices, ...after] };
   printAnswer(context, document, [...after, ...(faults.length === 0 ? [summary] : []), ...last]);
-  return faults.length === 0 ? 0 : EXIT_SOME_STAYS;
+  return faults.length === 0 ? 0 : EXIT_INCOMPLETE;
 }
 
 function interrupted(state: string): number {
@@ -126,7 +126,7 @@ const listed = (title: string, items: readonly string[]): string[] =>
 /** Throws if uninstalling would lose work. @param namesThem lists the losses, if the user has not seen them yet */
 function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
   if (losses.length === 0) return;
-  const remedy = `Save it first, or give it up by \`${ownCommand('uninstall --force')}\``;
+  const remedy = `Save it first, or give it up by \`${cliCommand('uninstall --force')}\``;
   const which = namesThem ? ` (${losses.join('; ')})` : '';
   throw new MeshError('refused', `work would be lost${which}; nothing was changed. ${remedy}`);
 }
@@ -138,7 +138,7 @@ async function tracesOf(context: CliContext, roots: readonly string[]) {
   const service = await installedService(home);
   const what = `${service === null ? '' : `the service ${service.file}, and `}the node in ${home.path}: its daemon, key, settings, logs and shims`;
   const node: Trace[] =
-    service !== null || ownPaths(home).length > 0 ? [{ what, remove: () => removeNode(context) }] : [];
+    service !== null || nodeOwnedPaths(home).length > 0 ? [{ what, remove: () => removeNode(context) }] : [];
   const own = [...(await repositoryTraces(roots)), ...node];
   const usual = resolveHome(undefined, process.env);
   if (usual.path !== home.path && existsSync(usual.identity))
@@ -192,7 +192,7 @@ async function storedFindings(home: Home, running: readonly string[] = []): Prom
   return { jobs: [], roots, removes: [], losses: [...changes, ...products], notices: [] };
 }
 
-const advice = (command: string, words: string): string => `\`${ownCommand(`${command} ${words}`)}\``;
+const advice = (command: string, words: string): string => `\`${cliCommand(`${command} ${words}`)}\``;
 
 async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
   const { nodes, local_node: self } = await api.call('status', {});

@@ -1,10 +1,10 @@
 import { messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
-import { isOutcome, refusalReport, type RunReport } from '../run-reports.ts';
+import { ranToEnd, refusalReport, type RunReport } from '../run-reports.ts';
 import type { JobSpec, StopSignal } from '../types.ts';
 import type { JobIo } from '../job-session.ts';
 import type { Dispatch, ItemHandle } from './dispatch.ts';
-import type { Waiting } from './waiting-items.ts';
+import type { WaitingItem } from './waiting-items.ts';
 
 export type BatchApi = Pick<ApiClient, 'submit' | 'call' | 'closed'>;
 
@@ -33,7 +33,7 @@ interface Copy<O> {
 }
 
 /** One started job of a batch. A slow, idempotent job may get a second copy elsewhere; the first to end wins. */
-export class Job<T, O extends JobOutput> {
+export class BatchJob<T, O extends JobOutput> {
   readonly item: T;
   readonly estimateMs: number | null;
   readonly startedMs = performance.now();
@@ -51,7 +51,7 @@ export class Job<T, O extends JobOutput> {
   #secondCopy: 'no' | 'allowed' | 'asked' = 'no';
   #end: (run: RunReport) => void = () => undefined;
 
-  constructor(api: BatchApi, dispatch: Dispatch, source: JobSource<T, O>, { item, estimateS }: Waiting<T>) {
+  constructor(api: BatchApi, dispatch: Dispatch, source: JobSource<T, O>, { item, estimateS }: WaitingItem<T>) {
     this.#api = api;
     this.#dispatch = dispatch;
     this.#source = source;
@@ -93,7 +93,7 @@ export class Job<T, O extends JobOutput> {
   }
 
   /** Keeps one execution, by default the first, and cancels the other. @returns the cancelled one, if there was one */
-  settle(kept = this.#copies[0]): Copy<O> | null {
+  keepOneCopy(kept = this.#copies[0]): Copy<O> | null {
     this.#secondCopy = 'no';
     const other = this.#copies.find((one) => one !== kept);
     if (kept === undefined || other === undefined) return null;
@@ -137,15 +137,15 @@ export class Job<T, O extends JobOutput> {
     const handle = this.#dispatch.submit(spec, io, this.estimateMs);
     const copy: Copy<O> = Object.assign(seen, { handle });
     this.#copies.push(copy);
-    void handle.result.then((run) => this.#ended(copy, run));
+    void handle.result.then((run) => this.#onCopyEnded(copy, run));
   }
 
   /** The first execution whose command ends gives the result. If one could not run, the other one goes on alone. */
-  #ended(copy: Copy<O>, run: RunReport): void {
+  #onCopyEnded(copy: Copy<O>, run: RunReport): void {
     if (!this.#copies.includes(copy)) return;
     const other = this.#copies.find((one) => one !== copy);
-    if (other !== undefined && !isOutcome(run)) return void this.settle(other);
-    const slower = this.settle(copy);
+    if (other !== undefined && !ranToEnd(run)) return void this.keepOneCopy(other);
+    const slower = this.keepOneCopy(copy);
     if (slower !== null) {
       const where = slower.node ?? 'another node';
       this.#notices.push(`it ran on ${where} as well, whose copy was ended: this one was faster`);

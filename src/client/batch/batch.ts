@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { makeJobId } from '../../util/index.ts';
-import { isOutcome, type RunReport } from '../run-reports.ts';
+import { ranToEnd, type RunReport } from '../run-reports.ts';
 import { Dispatch } from './dispatch.ts';
 import { Durations } from './durations.ts';
 import { haltReached, type Halt } from './halt.ts';
-import { Job, type BatchApi, type JobOutput, type JobSource } from './batch-job.ts';
+import { BatchJob, type BatchApi, type JobOutput, type JobSource } from './batch-job.ts';
 import { estimates, WaitingItems } from './waiting-items.ts';
 import type { StopSignal } from '../types.ts';
 
@@ -27,9 +27,9 @@ export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
   /** Called when `halt` is reached while jobs are still running or have not been started. */
   readonly onHalt?: (failed: number, finished: number) => void;
   /** Called for each job as it ends, in any order. If it throws, the batch ends. */
-  readonly onEnd?: (job: Job<T, O>, run: RunReport) => void;
+  readonly onEnd?: (job: BatchJob<T, O>, run: RunReport) => void;
   /** Called for one job after the other in the order of the items. The job may still run: see `Job.ended`. */
-  readonly print: (job: Job<T, O>) => Promise<void>;
+  readonly print: (job: BatchJob<T, O>) => Promise<void>;
   /** True while the buffer for unprinted output is full. Only the job that is printed next may start then. */
   readonly isFull?: () => boolean;
 }
@@ -56,22 +56,22 @@ export class Batch<T, O extends JobOutput> {
   readonly #plan: BatchPlan<T, O>;
   readonly #dispatch: Dispatch;
   readonly #startMs = performance.now();
-  readonly #lineup = new WaitingItems<T>();
+  readonly #waiting = new WaitingItems<T>();
   readonly #durations = new Durations();
-  #notLinedUp: { readonly seq: number; readonly item: T }[] = [];
-  #isAsking = false;
-  readonly #unprintedBySeq = new Map<number, Job<T, O>>();
-  readonly #running = new Set<Job<T, O>>();
-  readonly #chosenAsLongest = new Set<Job<T, O>>();
-  #read = 0;
-  #readAll = false;
+  #unqueued: { readonly seq: number; readonly item: T }[] = [];
+  #isEstimating = false;
+  readonly #unprintedBySeq = new Map<number, BatchJob<T, O>>();
+  readonly #running = new Set<BatchJob<T, O>>();
+  readonly #chosenAsLongest = new Set<BatchJob<T, O>>();
+  #readCount = 0;
+  #hasReadAll = false;
   #started = 0;
   #nextToPrint = 1;
   #finished = 0;
   #failed = 0;
   #isStopped = false;
   #fault: { readonly error: unknown } | null = null;
-  #changes: (() => void)[] = [];
+  #wakers: (() => void)[] = [];
 
   constructor(api: BatchApi, plan: BatchPlan<T, O>) {
     this.#api = api;
@@ -111,7 +111,7 @@ export class Batch<T, O extends JobOutput> {
   }
 
   get unstarted(): number {
-    return this.#read - this.#started;
+    return this.#readCount - this.#started;
   }
 
   get progress(): Progress {
@@ -125,44 +125,44 @@ export class Batch<T, O extends JobOutput> {
       finished: this.#finished,
       failed: this.#failed,
       running: [...this.#running].filter(({ runningSinceMs }) => runningSinceMs !== null).length,
-      arguments: this.#read,
-      complete: this.#readAll,
+      arguments: this.#readCount,
+      complete: this.#hasReadAll,
       elapsedMs,
-      remainingMs: this.#durations.remainingMs({ ...this.#lineup.ahead, running }, elapsedMs),
+      remainingMs: this.#durations.remainingMs({ ...this.#waiting.ahead, running }, elapsedMs),
     };
   }
 
   async #readItems(): Promise<void> {
     try {
       for await (const item of this.#plan.items) {
-        this.#read += 1;
-        this.#notLinedUp.push({ seq: this.#read, item });
-        void this.#lineUp();
-        while (!this.#isStopped && this.#read - this.#nextToPrint >= WINDOW_MAX) await this.#nextChange();
+        this.#readCount += 1;
+        this.#unqueued.push({ seq: this.#readCount, item });
+        void this.#enqueue();
+        while (!this.#isStopped && this.#readCount - this.#nextToPrint >= WINDOW_MAX) await this.#nextChange();
         if (this.#isStopped) break;
       }
     } catch (error) {
       this.#fail(error);
     }
-    this.#readAll = true;
+    this.#hasReadAll = true;
     this.#wakeWaiting();
   }
 
   /** Queues the newly read items, with estimated durations if the plan has `commandOf`, and starts what may run. */
-  async #lineUp(): Promise<void> {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
+  async #enqueue(): Promise<void> {
+    if (this.#isEstimating) return;
+    this.#isEstimating = true;
     await nextTurn();
-    while (this.#notLinedUp.length > 0) {
-      const asked = this.#notLinedUp;
-      this.#notLinedUp = [];
+    while (this.#unqueued.length > 0) {
+      const asked = this.#unqueued;
+      this.#unqueued = [];
       const commands = asked.flatMap(({ item }) => this.#plan.commandOf?.(item) ?? []);
       const seconds = await estimates(this.#api, this.#plan.cwd, commands);
-      for (const [at, one] of asked.entries()) this.#lineup.add({ ...one, estimateS: seconds[at] ?? null });
+      for (const [at, one] of asked.entries()) this.#waiting.add({ ...one, estimateS: seconds[at] ?? null });
       this.#startMore();
       this.#wakeWaiting();
     }
-    this.#isAsking = false;
+    this.#isEstimating = false;
   }
 
   #startMore(): void {
@@ -171,10 +171,10 @@ export class Batch<T, O extends JobOutput> {
       const onlyNext = isFull?.() === true;
       if (onlyNext && this.#unprintedBySeq.has(this.#nextToPrint)) break;
       const inOrder = onlyNext || this.#chosenAsLongest.size >= width - 1;
-      const waiting = inOrder ? this.#lineup.takeFirst() : this.#lineup.takeLongest();
+      const waiting = inOrder ? this.#waiting.takeFirst() : this.#waiting.takeLongest();
       if (waiting === null) break;
       this.#started += 1;
-      const job = new Job(this.#api, this.#dispatch, this.#plan, waiting);
+      const job = new BatchJob(this.#api, this.#dispatch, this.#plan, waiting);
       this.#unprintedBySeq.set(waiting.seq, job);
       this.#running.add(job);
       if (!inOrder) this.#chosenAsLongest.add(job);
@@ -183,14 +183,14 @@ export class Batch<T, O extends JobOutput> {
     this.#dispatch.flush();
   }
 
-  #onJobEnd(job: Job<T, O>, run: RunReport): void {
+  #onJobEnd(job: BatchJob<T, O>, run: RunReport): void {
     this.#running.delete(job);
     this.#chosenAsLongest.delete(job);
     if (!(this.#isStopped && run.reason === 'cancelled')) {
       this.#finished += 1;
       if (run.success === false) this.#failed += 1;
     }
-    if (isOutcome(run)) this.#durations.add(run.duration_ms, job.estimateMs);
+    if (ranToEnd(run)) this.#durations.add(run.duration_ms, job.estimateMs);
     try {
       this.#plan.onEnd?.(job, run);
     } catch (error) {
@@ -198,7 +198,7 @@ export class Batch<T, O extends JobOutput> {
     }
     const { halt = null } = this.#plan;
     if (!this.#isStopped && halt !== null && haltReached(halt, this.#failed, this.#finished)) {
-      const isOver = this.#readAll && this.unstarted === 0 && this.#running.size === 0;
+      const isOver = this.#hasReadAll && this.unstarted === 0 && this.#running.size === 0;
       if (!isOver) this.#plan.onHalt?.(this.#failed, this.#finished);
       this.stop(halt.when === 'now');
       for (const waiting of this.#running) if (!waiting.hasBegun) waiting.cancel();
@@ -221,7 +221,7 @@ export class Batch<T, O extends JobOutput> {
       if (job !== undefined) {
         await this.#plan.print(job);
         this.#unprintedBySeq.delete(this.#nextToPrint);
-      } else if (this.#nextToPrint > this.#read && (this.#readAll || this.#isStopped)) {
+      } else if (this.#nextToPrint > this.#readCount && (this.#hasReadAll || this.#isStopped)) {
         return;
       } else if (!this.#isStopped) {
         await this.#nextChange();
@@ -236,7 +236,8 @@ export class Batch<T, O extends JobOutput> {
   /** Once no job waits for a slot, copies idempotent jobs that take far longer than expected to other nodes. */
   #copyStragglers(): void {
     const running = [...this.#running];
-    if (this.#isStopped || !this.#readAll || this.unstarted > 0 || running.some(({ isWaiting }) => isWaiting)) return;
+    if (this.#isStopped || !this.#hasReadAll || this.unstarted > 0 || running.some(({ isWaiting }) => isWaiting))
+      return;
     for (const job of running) {
       const dueMs = this.#durations.tailCopyAfterMs(job.estimateMs);
       if (dueMs !== null && performance.now() - (job.runningSinceMs ?? 0) > dueMs) void job.copyElsewhere();
@@ -244,10 +245,10 @@ export class Batch<T, O extends JobOutput> {
   }
 
   #nextChange(): Promise<void> {
-    return new Promise((resolve) => this.#changes.push(resolve));
+    return new Promise((resolve) => this.#wakers.push(resolve));
   }
 
   #wakeWaiting(): void {
-    for (const wake of this.#changes.splice(0)) wake();
+    for (const wake of this.#wakers.splice(0)) wake();
   }
 }

@@ -8,7 +8,7 @@ import { GroupFollower, type GroupMember } from './group-follower.ts';
 import { GroupSizes } from './group-sizes.ts';
 
 /** The batch stops supplying extra items for groups once this many wait here. */
-const LINE_MAX = 1024;
+const QUEUE_MAX = 1024;
 /** Only a few groups wait for a slot, because later ones can be sized from more measurements. */
 const GROUPS_WAITING_MAX = 2;
 /** If a job runs or waits for this long, holding items back to form groups is of no use. */
@@ -16,7 +16,7 @@ const LONG_MS = 1000;
 /** The commands of a group must fit into one line, also when each is quoted. */
 const GROUP_CHARS_MAX = 24_000;
 /** These errors mean that the daemon has not accepted a job. */
-const NOT_TAKEN: readonly string[] = ['protocol_mismatch', 'bad_argument', 'limit', 'queue_full'];
+const NOT_ACCEPTED: readonly string[] = ['protocol_mismatch', 'bad_argument', 'limit', 'queue_full'];
 
 export type ItemHandle = Pick<JobHandle, 'cancel' | 'detach'> & { readonly result: Promise<RunReport> };
 
@@ -64,7 +64,7 @@ export class Dispatch {
   readonly #api: Pick<ApiClient, 'submit'>;
   readonly #plan: DispatchPlan;
   readonly #sizes: GroupSizes;
-  #line: Item[] = [];
+  #queue: Item[] = [];
   #submitted = 0;
   #isStopped = false;
   readonly #jobs = new Map<JobHandle, SentJob>();
@@ -77,13 +77,13 @@ export class Dispatch {
 
   /** Whether the batch should supply more than `width` items, so that groups can be filled. */
   get wantsMore(): boolean {
-    return this.#sizes.areItemsShort && this.#line.length < LINE_MAX;
+    return this.#sizes.areItemsShort && this.#queue.length < QUEUE_MAX;
   }
 
   /** Sends no more items. Those that wait here, or come back from a group, end as cancelled. */
   stop(): void {
     this.#isStopped = true;
-    for (const item of this.#line.splice(0)) endUnsent(item);
+    for (const item of this.#queue.splice(0)) endUnsent(item);
   }
 
   /** Accepts an item, which may wait until the next `flush`. @param estimateMs its duration according to the history */
@@ -92,7 +92,7 @@ export class Dispatch {
     const result = new Promise<RunReport>((resolve) => (end = resolve));
     const state = { isAlone: false, isCancelled: false, job: null };
     const item: Item = { place: this.#submitted++, estimateMs: estimateMs ?? 0, spec, io, end, ...state };
-    if (this.#plan.groups && fitsGroup(spec)) this.#line.push(item);
+    if (this.#plan.groups && fitsGroup(spec)) this.#queue.push(item);
     else this.#sendAlone(item);
     return {
       result,
@@ -106,7 +106,7 @@ export class Dispatch {
     while (this.#jobs.size < this.#plan.width) {
       const count = this.#nextCount();
       if (this.#isQueueFull(count)) return;
-      const [first, ...others] = this.#line.splice(0, count);
+      const [first, ...others] = this.#queue.splice(0, count);
       if (first === undefined) return;
       if (others.length === 0) this.#sendAlone(first);
       else this.#sendGroup(first, others);
@@ -132,7 +132,7 @@ export class Dispatch {
   /** How many items from the front of the queue go into the next job. */
   #nextCount(): number {
     let chars = 0;
-    const wanted = this.#line.slice(0, this.#sizes.next(this.#line.length));
+    const wanted = this.#queue.slice(0, this.#sizes.next(this.#queue.length));
     const { shortMs } = this.#sizes;
     const unfit = wanted.findIndex(
       ({ isAlone, estimateMs, spec }) => isAlone || estimateMs > shortMs || (chars += charsOf(spec)) > GROUP_CHARS_MAX,
@@ -143,7 +143,7 @@ export class Dispatch {
   #cancel(item: Item, signal?: StopSignal): void {
     item.isCancelled = true;
     if (item.job !== null) return item.job.cancel(signal);
-    this.#line = this.#line.filter((other) => other !== item);
+    this.#queue = this.#queue.filter((other) => other !== item);
     endUnsent(item);
   }
 
@@ -182,11 +182,11 @@ export class Dispatch {
   #sendGroup(first: Item, others: readonly Item[]): void {
     const items = [first, ...others];
     const follower = new GroupFollower(items, (back) => {
-      if (follower.members.length === 0) this.#sizes.noteInVain();
-      this.#takeBack(back, follower.members.length === 0);
+      if (follower.members.length === 0) this.#sizes.noteEmptyGroup();
+      this.#requeue(back, follower.members.length === 0);
     });
     const commands = items.map(({ spec }) => spec.command);
-    const group = { commands, halts: this.#plan.halts, item_ms: Math.round(this.#sizes.usualMs) };
+    const group = { commands, halts: this.#plan.halts, item_ms: Math.round(this.#sizes.meanMs) };
     const onGroupEvent: JobIo['onGroupEvent'] = (event) => {
       if (event.kind === 'begun' && event.is_slow) {
         sent.isGroup = false;
@@ -196,8 +196,10 @@ export class Dispatch {
     };
     const sent: SentJob = { isGroup: true, stage: 'waiting' };
     const job = this.#send(sent, { ...first.spec, group }, { ...follower.io, onGroupEvent }, (run) => {
-      const isNotTaken = run.reason === 'refused' && (run.job_id !== null || NOT_TAKEN.includes(run.error?.code ?? ''));
-      if (isNotTaken && !follower.isKnown) return follower.io.onGroupEvent?.({ kind: 'begun', count: 0, sizes: [] });
+      const isRejected =
+        run.reason === 'refused' && (run.job_id !== null || NOT_ACCEPTED.includes(run.error?.code ?? ''));
+      if (isRejected && !follower.isCountKnown)
+        return follower.io.onGroupEvent?.({ kind: 'begun', count: 0, sizes: [] });
       if (run.reason === 'exited' && follower.members.length > 0 && sent.isGroup)
         this.#sizes.noteItem(run.duration_ms / follower.members.length, run.dispatch_ms);
       follower.finish(run);
@@ -214,10 +216,10 @@ export class Dispatch {
   }
 
   /** Puts the items that a group has not begun back in the queue. */
-  #takeBack(items: readonly Item[], wasInVain: boolean): void {
+  #requeue(items: readonly Item[], ranNothing: boolean): void {
     for (const item of items) {
       item.job = null;
-      item.isAlone ||= wasInVain;
+      item.isAlone ||= ranNothing;
       item.isCancelled ||= this.#isStopped;
       // Returned items get a higher priority: output is printed in order, so later items have to wait for them.
       item.spec = { ...item.spec, priority: Math.min(PRIORITY_MAX, item.spec.priority + 1) };
@@ -225,7 +227,9 @@ export class Dispatch {
       if (item.isCancelled) endUnsent(item);
     }
     // Restore the original order: if later items filled the output buffer, an earlier one would never be sent.
-    this.#line = [...items.filter(({ isCancelled }) => !isCancelled), ...this.#line].sort((a, b) => a.place - b.place);
+    this.#queue = [...items.filter(({ isCancelled }) => !isCancelled), ...this.#queue].sort(
+      (a, b) => a.place - b.place,
+    );
     this.#plan.onCapacity();
   }
 }

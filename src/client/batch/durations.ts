@@ -20,7 +20,7 @@ export class Durations {
   #sumMs = 0;
   /** For the finished jobs that had an estimate: the sum of the estimates, and the sum of their real durations. */
   #estimatedMs = 0;
-  #foretoldTookMs = 0;
+  #actualMs = 0;
   readonly #latestMs: number[] = [];
 
   add(tookMs: number, estimateMs: number | null): void {
@@ -29,12 +29,12 @@ export class Durations {
     this.#sumMs += tookMs;
     if (estimateMs === null) return;
     this.#estimatedMs += estimateMs;
-    this.#foretoldTookMs += tookMs;
+    this.#actualMs += tookMs;
   }
 
   /** How many times longer this batch's jobs take than the history says; 1 before any such job has finished. */
   get #calibration(): number {
-    return this.#estimatedMs < 1 ? 1 : this.#foretoldTookMs / this.#estimatedMs;
+    return this.#estimatedMs < 1 ? 1 : this.#actualMs / this.#estimatedMs;
   }
 
   /**

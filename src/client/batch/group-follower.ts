@@ -1,5 +1,5 @@
 import { MeshError } from '../../util/index.ts';
-import { isOutcome, refusalReport, type RunReport } from '../run-reports.ts';
+import { ranToEnd, refusalReport, type RunReport } from '../run-reports.ts';
 import type { GroupEvent, JobEvent } from '../types.ts';
 import type { JobIo } from '../job-session.ts';
 
@@ -8,30 +8,30 @@ type Handler = JobIo['onStdout'];
 /** Splits a group's stdout or stderr among its items. It buffers the bytes until it knows each item's byte count. */
 class OutputSplitter {
   readonly #handlers: readonly Handler[];
-  readonly #onDealt: () => void;
-  #kept: Uint8Array[] = [];
+  readonly #onDelivered: () => void;
+  #buffered: Uint8Array[] = [];
   /** How many bytes each item but the last still gets; null until that is known. */
   #pending: number[] | null = null;
   #index = 0;
 
   constructor(handlers: readonly Handler[], onDealt: () => void) {
     this.#handlers = handlers;
-    this.#onDealt = onDealt;
+    this.#onDelivered = onDealt;
   }
 
-  hasDealtAllTo(index: number): boolean {
+  hasDeliveredAll(index: number): boolean {
     return this.#pending?.[index] === 0;
   }
 
   /** Sets the items' byte counts, at the first call only. Buffered bytes are passed on without back pressure. */
   setSizes(sizes: readonly number[]): void {
     this.#pending ??= [...sizes];
-    for (const bytes of this.#kept.splice(0)) void this.take(bytes);
+    for (const bytes of this.#buffered.splice(0)) void this.write(bytes);
   }
 
-  readonly take: Handler = (bytes) => {
+  readonly write: Handler = (bytes) => {
     const pending = this.#pending;
-    if (pending === null) return void this.#kept.push(Buffer.from(bytes));
+    if (pending === null) return void this.#buffered.push(Buffer.from(bytes));
     const waits: Promise<void>[] = [];
     for (let rest = bytes; rest.byteLength > 0;) {
       while (pending[this.#index] === 0) this.#index += 1;
@@ -41,7 +41,7 @@ class OutputSplitter {
       rest = rest.subarray(part.byteLength);
       waits.push(...[this.#handlers[this.#index]?.(part) ?? []].flat());
     }
-    this.#onDealt();
+    this.#onDelivered();
     return waits.length === 0 ? undefined : Promise.all(waits).then(() => undefined);
   };
 }
@@ -60,7 +60,7 @@ export interface GroupMember {
 /** Follows the job of a group, and gives each item its output and result. Items that never began go to `giveBack`. */
 export class GroupFollower<M extends GroupMember> {
   /** Whether the executor has reported which items have begun. */
-  isKnown = false;
+  isCountKnown = false;
   readonly #members: M[];
   readonly #giveBack: (members: readonly M[]) => void;
   readonly #splitters: readonly [OutputSplitter, OutputSplitter];
@@ -71,9 +71,9 @@ export class GroupFollower<M extends GroupMember> {
   constructor(members: readonly M[], giveBack: (members: readonly M[]) => void) {
     this.#members = [...members];
     this.#giveBack = giveBack;
-    const endWhole = (): void => this.#endWhole();
+    const endComplete = (): void => this.#endComplete();
     const [stdout, stderr] = [members.map(({ io }) => io.onStdout), members.map(({ io }) => io.onStderr)];
-    this.#splitters = [new OutputSplitter(stdout, endWhole), new OutputSplitter(stderr, endWhole)];
+    this.#splitters = [new OutputSplitter(stdout, endComplete), new OutputSplitter(stderr, endComplete)];
   }
 
   /** The members that have begun, or all of them until that is known. */
@@ -81,15 +81,15 @@ export class GroupFollower<M extends GroupMember> {
     return this.#members;
   }
 
-  /** The member that gets the group's state events: the first one until `isKnown`, then the last that has begun. */
+  /** The member that gets the group's state events: the first one until `isCountKnown`, then the last that has begun. */
   get current(): M | undefined {
-    return this.isKnown ? this.#members.at(-1) : this.#members[0];
+    return this.isCountKnown ? this.#members.at(-1) : this.#members[0];
   }
 
   get io(): Omit<JobIo, 'stdin'> {
     return {
-      onStdout: this.#splitters[0].take,
-      onStderr: this.#splitters[1].take,
+      onStdout: this.#splitters[0].write,
+      onStderr: this.#splitters[1].write,
       onEvent: (event) => {
         if (event.kind === 'state' && event.state === 'running') this.#lastState = event;
         if (event.kind === 'state') this.current?.io.onEvent?.(event);
@@ -102,10 +102,10 @@ export class GroupFollower<M extends GroupMember> {
   finish(whole: RunReport): void {
     for (const splitter of this.#splitters) splitter.setSizes([]);
     const lost = new MeshError('lost', "this machine's daemon has no record of how it ended");
-    const otherwise = isOutcome(whole) ? refusalReport(lost, whole.cwd) : whole;
+    const otherwise = ranToEnd(whole) ? refusalReport(lost, whole.cwd) : whole;
     for (; this.#ended < this.#members.length; this.#ended++) {
       const run = this.#runs.get(this.#ended);
-      const hasAll = this.#splitters.every((splitter) => splitter.hasDealtAllTo(this.#ended));
+      const hasAll = this.#splitters.every((splitter) => splitter.hasDeliveredAll(this.#ended));
       this.#members[this.#ended]?.end(run === undefined ? otherwise : hasAll ? run : withLossOf(whole, run));
     }
   }
@@ -113,8 +113,8 @@ export class GroupFollower<M extends GroupMember> {
   #onGroupEvent(event: GroupEvent): void {
     if (event.kind === 'item') this.#runs.set(event.index, event.run);
     else {
-      const isNews = !this.isKnown;
-      this.isKnown = true;
+      const isNews = !this.isCountKnown;
+      this.isCountKnown = true;
       const back = this.#members.splice(event.count);
       const running = this.#lastState ?? { kind: 'state', state: 'running', node: null, detail: '' };
       for (const { io } of isNews ? this.#members : []) io.onEvent?.(running);
@@ -122,13 +122,13 @@ export class GroupFollower<M extends GroupMember> {
         splitter.setSizes(event.sizes.map((sizes) => sizes[at] ?? 0));
       if (back.length > 0) this.#giveBack(back);
     }
-    this.#endWhole();
+    this.#endComplete();
   }
 
   /** Ends the members that have their result and all their output. The last one's output ends with the group. */
-  #endWhole(): void {
+  #endComplete(): void {
     for (let run = this.#runs.get(this.#ended); run !== undefined; run = this.#runs.get(this.#ended)) {
-      if (!this.#splitters.every((splitter) => splitter.hasDealtAllTo(this.#ended))) return;
+      if (!this.#splitters.every((splitter) => splitter.hasDeliveredAll(this.#ended))) return;
       this.#members[this.#ended++]?.end(run);
     }
   }

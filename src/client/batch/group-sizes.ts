@@ -2,11 +2,11 @@ import { median } from '../../util/index.ts';
 import { GROUP_ITEMS_MAX, ITEM_MS_MAX } from '../../protocol/groups.ts';
 
 /** The overhead of a job even on the fastest link: the daemons schedule it and scan the project's files. */
-const JOB_MS_MIN = 100;
+const OVERHEAD_MS_MIN = 100;
 /** An item is short if it takes at most this many times a job's overhead. Longer ones gain little from a group. */
-const SHORT_JOBS = 4;
+const SHORT_FACTOR = 4;
 /** A group is sized to run this many times a job's overhead, but at most PLANNED_MS_MAX, since its results wait. */
-const PLANNED_JOBS = 30;
+const PLANNED_FACTOR = 30;
 const PLANNED_MS_MAX = 5000;
 /** The batch learns the number of slots only as its jobs get them, so at first it assumes this many. */
 const SLOTS_MIN = 2;
@@ -14,7 +14,7 @@ const SLOTS_MIN = 2;
 const SAMPLES_ENOUGH = 4;
 const SAMPLES_MAX = 16;
 /** After this many groups that ran none of their items, the batch stops using groups. */
-const IN_VAIN_MAX = 3;
+const EMPTY_GROUPS_MAX = 3;
 /** Lower limits for a batch with `--halt`, since a running group still starts the rest of its items. */
 const HALTING = { itemsMax: 16, shortMs: 100 };
 
@@ -22,7 +22,7 @@ const HALTING = { itemsMax: 16, shortMs: 100 };
 export class GroupSizes {
   readonly #halts: boolean;
   #latest: { readonly itemMs: number; readonly dispatchMs: number }[] = [];
-  #inVain = 0;
+  #emptyGroups = 0;
   #slots = SLOTS_MIN;
 
   constructor(halts: boolean) {
@@ -34,30 +34,33 @@ export class GroupSizes {
    * short or long, two jobs per slot are sent: one runs, one waits. Items that are almost short get only a short queue.
    */
   hasEnoughJobs(underWay: number, waiting: number): boolean {
-    if (this.#isOnTrial) return underWay + this.#latest.length >= 2 * this.#slots;
-    return this.usualMs <= ITEM_MS_MAX && waiting >= 2 * this.#slots;
+    if (this.#needsSamples) return underWay + this.#latest.length >= 2 * this.#slots;
+    return this.meanMs <= ITEM_MS_MAX && waiting >= 2 * this.#slots;
   }
 
-  get #isOnTrial(): boolean {
+  get #needsSamples(): boolean {
     return this.#latest.length < Math.min(this.#slots, SAMPLES_ENOUGH);
   }
 
   get areItemsShort(): boolean {
-    return !this.#isOnTrial && this.#inVain < IN_VAIN_MAX && this.usualMs <= this.shortMs;
+    return !this.#needsSamples && this.#emptyGroups < EMPTY_GROUPS_MAX && this.meanMs <= this.shortMs;
   }
 
-  get usualMs(): number {
+  get meanMs(): number {
     return Math.max(1, this.#latest.reduce((sum, { itemMs }) => sum + itemMs, 0) / this.#latest.length);
   }
 
   /** The longest item that is worth putting into a group. */
   get shortMs(): number {
-    return this.#halts ? HALTING.shortMs : Math.min(ITEM_MS_MAX, SHORT_JOBS * this.#jobMs);
+    return this.#halts ? HALTING.shortMs : Math.min(ITEM_MS_MAX, SHORT_FACTOR * this.#overheadMs);
   }
 
   /** A job's overhead on the links that the batch uses. Syncing files takes about as many round trips as dispatch. */
-  get #jobMs(): number {
-    return Math.max(JOB_MS_MIN, this.#isOnTrial ? 0 : 2 * median(this.#latest.map(({ dispatchMs }) => dispatchMs)));
+  get #overheadMs(): number {
+    return Math.max(
+      OVERHEAD_MS_MIN,
+      this.#needsSamples ? 0 : 2 * median(this.#latest.map(({ dispatchMs }) => dispatchMs)),
+    );
   }
 
   /**
@@ -66,8 +69,8 @@ export class GroupSizes {
    */
   next(waiting: number): number {
     if (!this.areItemsShort) return 1;
-    const share = Math.ceil(Math.max(waiting / (2 * this.#slots), this.#jobMs / this.usualMs));
-    const planned = Math.floor(Math.min(PLANNED_MS_MAX, PLANNED_JOBS * this.#jobMs) / this.usualMs);
+    const share = Math.ceil(Math.max(waiting / (2 * this.#slots), this.#overheadMs / this.meanMs));
+    const planned = Math.floor(Math.min(PLANNED_MS_MAX, PLANNED_FACTOR * this.#overheadMs) / this.meanMs);
     return Math.min(this.#halts ? HALTING.itemsMax : GROUP_ITEMS_MAX, planned, share);
   }
 
@@ -81,8 +84,8 @@ export class GroupSizes {
     this.#latest = [];
   }
 
-  noteInVain(): void {
-    this.#inVain += 1;
+  noteEmptyGroup(): void {
+    this.#emptyGroups += 1;
   }
 
   noteSlotsHeld(slots: number): void {

@@ -36,7 +36,7 @@ export async function endJob(api: Pick<BatchApi, 'call'>, job: string): Promise<
  * Enforces `halt` for jobs that were left in the background, until all have ended. Once it is reached, cancels the
  * other jobs (`now`), or only those that have not begun (`soon`). `before` counts the jobs that ended earlier.
  */
-export async function keepHalt(
+export async function enforceHalt(
   api: Pick<BatchApi, 'call'>,
   halt: Halt,
   jobs: readonly string[],

@@ -1,24 +1,24 @@
 import { assert, KIB, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
 
-export interface Waiting<T> {
+export interface WaitingItem<T> {
   /** The item's number, from 1 in the order given. */
   readonly seq: number;
   readonly item: T;
   readonly estimateS: number | null;
 }
 
-/** `#byLength` may keep this many stale entries, of items that were already taken, before it is cleaned up. */
-const TAKEN_MAX = 1024;
+/** `#byDuration` may keep this many stale entries, of items that were already taken, before it is cleaned up. */
+const STALE_MAX = 1024;
 
 /**
  * The items of a batch that wait to be started. The longest are taken first, so that no long job runs on alone at the
  * end (Graham, "Bounds on multiprocessing timing anomalies"). The caller bounds their number.
  */
 export class WaitingItems<T> {
-  readonly #inOrder = new Map<number, Waiting<T>>();
+  readonly #inOrder = new Map<number, WaitingItem<T>>();
   /** Sorted only when needed, the longest last. Items that `takeFirst` took may still be in it. */
-  #byLength: Waiting<T>[] = [];
+  #byDuration: WaitingItem<T>[] = [];
   #isSorted = true;
   #knownS = 0;
   #knownCount = 0;
@@ -37,40 +37,40 @@ export class WaitingItems<T> {
   }
 
   /** Items must be added in the order of `seq`. */
-  add(waiting: Waiting<T>): void {
+  add(waiting: WaitingItem<T>): void {
     assert(!this.#inOrder.has(waiting.seq), 'a job is added twice');
     this.#inOrder.set(waiting.seq, waiting);
-    this.#byLength.push(waiting);
+    this.#byDuration.push(waiting);
     this.#isSorted = false;
-    if (this.#byLength.length > 2 * this.size + TAKEN_MAX)
-      this.#byLength = this.#byLength.filter(({ seq }) => this.#inOrder.has(seq));
+    if (this.#byDuration.length > 2 * this.size + STALE_MAX)
+      this.#byDuration = this.#byDuration.filter(({ seq }) => this.#inOrder.has(seq));
     if (waiting.estimateS === null) return;
     this.#knownS += waiting.estimateS;
     this.#knownCount += 1;
   }
 
-  takeFirst(): Waiting<T> | null {
+  takeFirst(): WaitingItem<T> | null {
     const [first = null] = this.#inOrder.values();
     if (first !== null) this.#inOrder.delete(first.seq);
     return first;
   }
 
   /** Takes the item with the longest estimate. One without an estimate counts as average; ties keep their order. */
-  takeLongest(): Waiting<T> | null {
+  takeLongest(): WaitingItem<T> | null {
     if (!this.#isSorted) {
       const meanS = this.#knownS / Math.max(1, this.#knownCount);
-      const lengthOf = ({ estimateS }: Waiting<T>): number => estimateS ?? meanS;
-      this.#byLength.sort((a, b) => lengthOf(a) - lengthOf(b) || b.seq - a.seq);
+      const lengthOf = ({ estimateS }: WaitingItem<T>): number => estimateS ?? meanS;
+      this.#byDuration.sort((a, b) => lengthOf(a) - lengthOf(b) || b.seq - a.seq);
       this.#isSorted = true;
     }
-    for (let last = this.#byLength.pop(); last !== undefined; last = this.#byLength.pop())
+    for (let last = this.#byDuration.pop(); last !== undefined; last = this.#byDuration.pop())
       if (this.#inOrder.delete(last.seq)) return last;
     return null;
   }
 }
 
 /** The size of one `estimate` request to the daemon: half a frame of the control socket. */
-const QUESTION_BYTES_MAX = 512 * KIB;
+const REQUEST_BYTES_MAX = 512 * KIB;
 /** The history compares only this many characters of a command, so no estimate is requested for longer ones. */
 const COMMAND_CHARS_MAX = 4096;
 
@@ -84,7 +84,7 @@ export async function estimates(
   try {
     for (let at = 0; at < commands.length;) {
       const question: string[] = [];
-      for (let bytes = 0; at < commands.length && bytes < QUESTION_BYTES_MAX; at++) {
+      for (let bytes = 0; at < commands.length && bytes < REQUEST_BYTES_MAX; at++) {
         const command = commands[at] ?? '';
         question.push(command.length > COMMAND_CHARS_MAX ? '' : command);
         bytes += Buffer.byteLength(JSON.stringify(question.at(-1))) + 1;

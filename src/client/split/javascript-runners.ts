@@ -1,8 +1,8 @@
 // Adapters (see `Runner` in runner.ts) that let a suite of vitest, jest or `node --test` be split across nodes.
 import { basename, dirname } from 'node:path';
 import { z } from 'zod';
-import { type Call, type LeftFiles, type Report, type Runner, RunsWhole, type TestCase } from './runner.ts';
-import { COVERAGE, jsonLines, line, literalPattern, quoted, REPORT, writing } from './shell-lines.ts';
+import { type RunnerCall, type ResultFiles, type Report, type Runner, CannotSplit, type TestCase } from './runner.ts';
+import { COVERAGE, jsonLines, line, literalPattern, quoted, REPORT, writeScript } from './shell-lines.ts';
 import { Arguments, FILTERS } from './runner-arguments.ts';
 
 /** The JSON report of jest, which vitest writes, too. */
@@ -28,7 +28,7 @@ const jestReport = z.object({
 });
 
 /** @param skipped the statuses that mean "skipped". `pending` means that in jest, but a crash in vitest */
-function readJestReport({ report, relative }: LeftFiles, skipped: readonly string[], isMerged: boolean): Report {
+function readJestReport({ report, relative }: ResultFiles, skipped: readonly string[], isMerged: boolean): Report {
   const { testResults, coverageMap } = jestReport.parse(JSON.parse(report()));
   if (!isMerged && coverageMap != null)
     throw new Error('the settings turn coverage on, which holds for this part alone: give --coverage');
@@ -53,7 +53,7 @@ const listedFiles: Runner['units'] = ({ report, relative }) =>
 
 const BY_NAME = '-t --testNamePattern';
 const asPaths = (ids: readonly string[]): string => quoted(ids.map((id) => (id.startsWith('-') ? `./${id}` : id)));
-const named = (option: string, name: string): string =>
+const nameFilter = (option: string, name: string): string =>
   name === '' ? '' : `${option}${quoted([`^${literalPattern(name)}$`])}`;
 const configFiles = (...stems: readonly string[]): string[] =>
   stems.flatMap((stem) => ['js', 'mjs', 'cjs', 'ts', 'mts', 'cts', 'json'].map((end) => `${stem}.config.${end}`));
@@ -67,9 +67,9 @@ function isMatchedByVitest(asked: string, other: string): boolean {
   return path?.includes(filter ?? '') === true;
 }
 
-export async function vitest({ program, words, settings }: Call): Promise<Runner> {
+export async function vitest({ program, words, settings }: RunnerCall): Promise<Runner> {
   const first = words[0]?.value ?? '';
-  if (/^(?:watch|dev)$/.test(first)) throw new RunsWhole('it is in watch mode');
+  if (/^(?:watch|dev)$/.test(first)) throw new CannotSplit('it is in watch mode');
   const args = new Arguments(first === 'run' ? words.slice(1) : words, {
     flags: `--run --coverage --coverage.enabled --no-* --globals --dom --isolate --passWithNoTests --allowOnly
       --logHeapUsage --hideSkippedTests --typecheck --silent -u --update`,
@@ -78,14 +78,14 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
     whole: '-w --watch --ui --shard --merge-reports --mergeReports --inspect* --browser* --standalone --api*',
   });
   const odd = args.values(FILTERS).find((word) => /^(?:run|watch|dev|related|bench|list|init)$|:\d+$/.test(word));
-  if (odd !== undefined) throw new RunsWhole(`the parts of a suite can't keep \`${odd}\``);
+  if (odd !== undefined) throw new CannotSplit(`the parts of a suite can't keep \`${odd}\``);
   const reporters = args.values('--reporter');
   const [junit] = reporters.includes('junit') ? args.values('--outputFile --outputFile.junit') : [];
   const shown = reporters.filter((name) => name !== 'junit' || junit === undefined);
   const unmerged = shown.find(
     (name) => !/^(?:default|basic|verbose|dot|tree|agent|minimal|github-actions)$/.test(name),
   );
-  if (unmerged !== undefined) throw new RunsWhole(`the reports of --reporter=${unmerged} can't be merged`);
+  if (unmerged !== undefined) throw new CannotSplit(`the reports of --reporter=${unmerged} can't be merged`);
   const config = await settings([...args.values('-c --config'), ...configFiles('vitest', 'vite')]);
   const isOn = args.has('--coverage --coverage.enabled') || /coverage:\s*{[^}]*enabled:\s*true/.test(config);
   const covers = isOn && !args.has('--no-coverage');
@@ -107,7 +107,7 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
       const hasBailed = args.has('--bail') && /"numFailedTests":\s*[1-9]/.test(files.report());
       return readJestReport(files, ['skipped', 'todo', ...(hasBailed ? ['pending'] : [])], covers);
     },
-    alone: ({ unit, name }) => line(program, 'run', asPaths([unit]), forOne, named('-t ', name)),
+    runAlone: ({ unit, name }) => line(program, 'run', asPaths([unit]), forOne, nameFilter('-t ', name)),
     watchesAtTerminal: first !== 'run' && !args.has('--run --no-watch') && !args.values('--watch').includes('false'),
     alsoRuns: isMatchedByVitest,
     junit,
@@ -117,7 +117,7 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
   };
 }
 
-export async function jest({ program, words, settings }: Call): Promise<Runner> {
+export async function jest({ program, words, settings }: RunnerCall): Promise<Runner> {
   const selecting = `-o --onlyChanged -f --onlyFailures --lastCommit --findRelatedTests --runTestsByPath`;
   const args = new Arguments(words, {
     flags: `${selecting} --ci -i --runInBand --verbose --silent --no-* --passWithNoTests -u --updateSnapshot --forceExit
@@ -128,9 +128,9 @@ export async function jest({ program, words, settings }: Call): Promise<Runner> 
   const config = await settings([...args.values('-c --config'), 'package.json', ...configFiles('jest')]);
   const isOff = args.has('--no-coverage') || args.values('--coverage').includes('false');
   if (args.has('--coverage --collectCoverage') || (!isOff && /collectCoverage"?:\s*true/.test(config)))
-    throw new RunsWhole("jest can't merge the coverage of parts");
+    throw new CannotSplit("jest can't merge the coverage of parts");
   if (/reporters"?:[^;]*jest-junit/.test(config))
-    throw new RunsWhole("the reports of jest-junit can't be merged: --junit FILE writes one instead");
+    throw new CannotSplit("the reports of jest-junit can't be merged: --junit FILE writes one instead");
   const selection = `${FILTERS} ${selecting} --changedSince --testPathPattern*`;
   return {
     noun: 'file',
@@ -140,8 +140,14 @@ export async function jest({ program, words, settings }: Call): Promise<Runner> 
     run: (ids) =>
       line(program, asPaths(ids), args.without(selection), `--runTestsByPath --json --outputFile=${REPORT}`),
     read: (files) => readJestReport(files, ['pending', 'skipped', 'todo', 'disabled'], false),
-    alone: ({ unit, name }) =>
-      line(program, '--runTestsByPath', asPaths([unit]), args.without(`${selection} ${BY_NAME}`), named('-t ', name)),
+    runAlone: ({ unit, name }) =>
+      line(
+        program,
+        '--runTestsByPath',
+        asPaths([unit]),
+        args.without(`${selection} ${BY_NAME}`),
+        nameFilter('-t ', name),
+      ),
   };
 }
 
@@ -184,7 +190,7 @@ const nodeEvent = z.object({
   message: z.string(),
 });
 
-export function nodeTest({ program, words }: Call): Runner {
+export function nodeTest({ program, words }: RunnerCall): Runner {
   const args = new Arguments(words, {
     flags: `--test --test-only --test-force-exit --test-update-snapshots --no-* --enable-source-maps --expose-*
       --trace-* --experimental-strip-types --experimental-transform-types --experimental-vm-modules
@@ -195,13 +201,13 @@ export function nodeTest({ program, words }: Call): Runner {
       --experimental-test-isolation --test-global-setup --test-rerun-failures`,
   });
   // What follows the first operand is no option of Node.js: in `node tool.js --test`, it belongs to the tool.
-  if (!args.without('').endsWith(args.only(FILTERS))) throw new RunsWhole('an option of node follows a file');
+  if (!args.without('').endsWith(args.only(FILTERS))) throw new CannotSplit('an option of node follows a file');
   const places = args.values('--test-reporter-destination');
   const reporters = args.values('--test-reporter').map((name, at) => ({ name, place: places[at] ?? 'stdout' }));
   const [filed, ...more] = reporters.filter(({ place }) => place !== 'stdout' && place !== 'stderr');
   const shown = reporters.find((one) => one !== filed)?.name ?? 'spec';
   if (more.length > 0 || (filed?.name ?? 'junit') !== 'junit' || !/^(?:spec|dot|tap)$/.test(shown))
-    throw new RunsWhole("its reports can't be merged");
+    throw new CannotSplit("its reports can't be merged");
   const common = args.without(`${FILTERS} --test-reporter*`);
   const reporter = (name: string, place: string): string =>
     `--test-reporter=${name} --test-reporter-destination=${place}`;
@@ -209,14 +215,14 @@ export function nodeTest({ program, words }: Call): Runner {
     noun: 'file',
     isParallel: true,
     list: line(
-      writing('stop.cjs', NODE_STOPPER),
-      writing('list.mjs', NODE_LISTER),
+      writeScript('stop.cjs', NODE_STOPPER),
+      writeScript('list.mjs', NODE_LISTER),
       line(program, '--require "$mw/stop.cjs"', common, '--test-reporter="$mw/list.mjs"', args.only(FILTERS)),
     ),
     units: listedFiles,
     run: (ids) =>
       line(
-        writing('report.mjs', NODE_REPORTER),
+        writeScript('report.mjs', NODE_REPORTER),
         line(program, common, reporter(shown, 'stdout'), reporter('"$mw/report.mjs"', REPORT), asPaths(ids)),
       ),
     read: ({ report, relative }) => {
@@ -228,7 +234,7 @@ export function nodeTest({ program, words }: Call): Runner {
       }
       return { ran, cases };
     },
-    alone: ({ unit, name }) => line(program, common, named('--test-name-pattern=', name), asPaths([unit])),
+    runAlone: ({ unit, name }) => line(program, common, nameFilter('--test-name-pattern=', name), asPaths([unit])),
     junit: filed?.place,
   };
 }

@@ -4,7 +4,7 @@
  */
 import { MS_PER_SECOND } from '../../util/index.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
-import type { Started } from './part-jobs.ts';
+import type { StartedPart } from './part-jobs.ts';
 import type { Runner, Unit } from './runner.ts';
 import type { SuiteHistory } from './suite-history.ts';
 
@@ -35,7 +35,7 @@ const costOf = (pieces: readonly Piece[]): number => pieces.reduce((sum, { costM
 export const unitsOf = (pieces: readonly Piece[]): Unit[] => pieces.flatMap(({ units }) => units);
 
 /** Sorts the pieces that failed last time first, and otherwise the longest first. */
-export const inOrder = (pieces: readonly Piece[]): Piece[] =>
+export const byPriority = (pieces: readonly Piece[]): Piece[] =>
   pieces.toSorted((a, b) => Number(b.hasFailed) - Number(a.hasFailed) || b.costMs - a.costMs);
 
 /** Joins the units that can't run apart. */
@@ -53,7 +53,7 @@ export function groupsOf(units: readonly Unit[], alsoRuns: Runner['alsoRuns']): 
 }
 
 /** Gives each piece to the lane that would end it first (Graham's list scheduling). The first lane wins a tie. */
-function deal(pieces: readonly Piece[], lanes: readonly Lane[], startMs: number) {
+function assign(pieces: readonly Piece[], lanes: readonly Lane[], startMs: number) {
   const loads = lanes.map(({ speed, freeInMs }) => ({ speed, endMs: freeInMs + startMs, share: new Array<Piece>() }));
   for (const piece of pieces) {
     const endWith = ({ endMs, speed }: (typeof loads)[number]): number => endMs + piece.costMs / speed;
@@ -75,7 +75,7 @@ export function nextPart(
   others: readonly Lane[],
   { startMs, isSure }: { readonly startMs: number; readonly isSure: boolean },
 ): Piece[] {
-  const [share = []] = deal(pending, [own, ...others], startMs).shares;
+  const [share = []] = assign(pending, [own, ...others], startMs).shares;
   const first = takeWhile(share, FIRST_SHARE * costOf(share), ({ costMs }) => costMs);
   const rest = share.slice(first.length);
   const isRestSmall = costOf(rest) / own.speed < REST_STARTS_MIN * startMs || unitsOf(rest).length < own.width;
@@ -105,10 +105,10 @@ const OVERDUE_SHARE = 0.5;
 /** At least this fraction of a part's time counts as work, however long the runner's start is estimated to take. */
 const WORK_SHARE_MIN = 0.2;
 /** While costs are only guessed, a node must have run this many units before its measured speed is trusted. */
-const TELLING_UNITS_MIN = 8;
+const SAMPLE_UNITS_MIN = 8;
 const SLOW_SHARE = 0.7;
 
-export interface Part extends Started {
+export interface Part extends StartedPart {
   readonly pieces: readonly Piece[];
   readonly submittedMs: number;
   isTakenBack?: boolean;
@@ -153,16 +153,16 @@ export class Lanes {
   /** How long the test runner takes to start. */
   readonly startMs: number;
   /** Whether the costs come from an earlier run. */
-  readonly areKnown: boolean;
+  readonly areCostsKnown: boolean;
 
   constructor(nodes: readonly Node[], startMs: number, areKnown: boolean) {
-    [this.all, this.active, this.startMs, this.areKnown] = [nodes, nodes, startMs, areKnown];
+    [this.all, this.active, this.startMs, this.areCostsKnown] = [nodes, nodes, startMs, areKnown];
   }
 
   /** The cost that a node completes per millisecond. Without enough data, it is estimated from all finished parts. */
   #speedOf({ done, expected }: Node): number {
-    const isTelling = this.areKnown || sumOf(done, ({ times }) => times.size) >= TELLING_UNITS_MIN;
-    if (isTelling && done.length > 0) return sumOf(done, ({ costMs }) => costMs) / sumOf(done, ({ workMs }) => workMs);
+    const isReliable = this.areCostsKnown || sumOf(done, ({ times }) => times.size) >= SAMPLE_UNITS_MIN;
+    if (isReliable && done.length > 0) return sumOf(done, ({ costMs }) => costMs) / sumOf(done, ({ workMs }) => workMs);
     const workMs = sumOf(this.all, (node) => node.expected * sumOf(node.done, (part) => part.workMs));
     return workMs === 0
       ? expected
@@ -185,14 +185,14 @@ export class Lanes {
   endMs(nodes: readonly Node[], pending: readonly Piece[]): number {
     const lanes = nodes.map((node) => this.laneOf(node));
     const busy = lanes.filter((_, at) => nodes[at]?.part !== null).map(({ freeInMs }) => freeInMs);
-    return Math.max(deal(pending, lanes, this.startMs).endMs, ...busy);
+    return Math.max(assign(pending, lanes, this.startMs).endMs, ...busy);
   }
 
   nextPart(node: Node, pending: readonly Piece[]): Piece[] {
     const others = this.active.filter((other) => other !== node).map((other) => this.laneOf(other));
     // A start costs most on a slow node, so one that is known to be slow gets all of its share at once.
     const isSlow = this.active.some(({ expected }) => node.expected < SLOW_SHARE * expected);
-    const isSure = this.areKnown && (node.done.length > 0 || isSlow);
+    const isSure = this.areCostsKnown && (node.done.length > 0 || isSlow);
     return nextPart(pending, this.laneOf(node), others, { startMs: this.startMs, isSure });
   }
 

@@ -1,23 +1,23 @@
 /** Finds out whether a command is a suite that can be split, before anything runs. */
 import { join } from 'node:path';
-import { MeshError, ownCommand } from '../../util/index.ts';
+import { MeshError, cliCommand } from '../../util/index.ts';
 import { LONG_SUITE_MS } from '../../protocol/timings.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { readProjectSettings } from '../../sync/origin/project-settings.ts';
 import type { ExplainReport, Home, JobSpec, SplitOffer } from '../types.ts';
-import { RunsWhole } from './runner.ts';
+import { CannotSplit } from './runner.ts';
 import { findSuite, type Suite } from './suite.ts';
 import { quoted } from './shell-lines.ts';
 import { readSuiteHistory, writeSuiteHistory } from './suite-history.ts';
 
-export interface Found extends Suite {
+export interface FoundSuite extends Suite {
   readonly root: string;
   readonly isAuto: boolean;
 }
 
-/** @throws RunsWhole, or MeshError `bad_config` */
-export async function suiteOf({ command, cwd, sync }: JobSpec): Promise<Found> {
+/** @throws CannotSplit, or MeshError `bad_config` */
+export async function suiteOf({ command, cwd, sync }: JobSpec): Promise<FoundSuite> {
   const root = sync?.root ?? (await rootOf(cwd));
   const { list, run, junit, auto } = (await readProjectSettings(root)).split;
   const own = list === null || run === null ? null : { list, run, junit, root };
@@ -25,7 +25,7 @@ export async function suiteOf({ command, cwd, sync }: JobSpec): Promise<Found> {
 }
 
 /** What the daemon knows of a command. */
-interface Known {
+interface OfferContext {
   readonly home: Home;
   /** How long the command took when it last ran unsplit; 0 if that is not known. */
   readonly lastMs: number;
@@ -36,7 +36,7 @@ interface Known {
  * Decides whether to split a command automatically. If `tookMs` is given, the command has just run unsplit, and may get
  * a one-time hint about `--split` instead. Most commands are known to be short, and cost only one file lookup.
  */
-export async function offerFor(spec: JobSpec, tookMs: number | null, known: Known): Promise<SplitOffer> {
+export async function offerFor(spec: JobSpec, tookMs: number | null, known: OfferContext): Promise<SplitOffer> {
   const { home, lastMs, explain } = known;
   const none = { auto: false, hint: null };
   const history = await readSuiteHistory(home, spec);
@@ -44,7 +44,7 @@ export async function offerFor(spec: JobSpec, tookMs: number | null, known: Know
   if ((tookMs ?? Math.max(lastMs, splitMs)) <= LONG_SUITE_MS || (tookMs !== null && history.was_hinted)) return none;
   const suite = await suiteOf(spec).catch((error: unknown) => {
     // Invalid settings are ignored here, because the job itself reports them.
-    if (error instanceof RunsWhole || error instanceof MeshError) return null;
+    if (error instanceof CannotSplit || error instanceof MeshError) return null;
     throw error;
   });
   // The commands under [split] in .meshwork.toml replace a different command only if the user asks for a split.
@@ -54,7 +54,7 @@ export async function offerFor(spec: JobSpec, tookMs: number | null, known: Know
   if (nodes < 2 || tookMs === null || suite.isAuto) return { ...none, auto: nodes >= 2 && tookMs === null };
   await writeSuiteHistory(home, spec, { ...history, was_hinted: true });
   const words = quoted(spec.command.kind === 'line' ? [spec.command.line] : spec.command.argv);
-  const how = `\`${ownCommand(`run --split -- ${words}`)}\`, or \`split: true\` of cluster_bash`;
+  const how = `\`${cliCommand(`run --split -- ${words}`)}\`, or \`split: true\` of cluster_bash`;
   const rule = '[split] auto = true in .meshwork.toml makes that the rule';
   return { ...none, hint: `${nodes} nodes could share this suite: ${how}. ${rule}` };
 }

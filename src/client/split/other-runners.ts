@@ -3,8 +3,8 @@ import { basename, join } from 'node:path';
 import { z } from 'zod';
 import { literalGlob, MS_PER_SECOND } from '../../util/index.ts';
 import { readJunit, type JunitCase } from './verdict.ts';
-import { type Call, type Report, reportOfCases, type Runner, RunsWhole, type TestCase } from './runner.ts';
-import { COVERAGE, jsonLines, line, linesOf, literalPattern, quoted, REPORT, writing } from './shell-lines.ts';
+import { type RunnerCall, type Report, reportOfCases, type Runner, CannotSplit, type TestCase } from './runner.ts';
+import { COVERAGE, jsonLines, line, linesOf, literalPattern, quoted, REPORT, writeScript } from './shell-lines.ts';
 import { Arguments, FILTERS } from './runner-arguments.ts';
 
 /** A pytest plugin: lists, reports, and limits a part to its files without changing the user's pytest arguments. */
@@ -56,7 +56,7 @@ function pytestCases(report: string): TestCase[] {
   });
 }
 
-export async function pytest({ program, words, settings }: Call): Promise<Runner> {
+export async function pytest({ program, words, settings }: RunnerCall): Promise<Runner> {
   const junit = '--junitxml --junit-xml';
   const args = new Arguments(words, {
     flags: '',
@@ -69,15 +69,15 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
   const hasPlugin = (args.has('--cov') || /^[^#\n]*--cov\b/m.test(config)) && !args.has('--no-cov');
   const [, coverage, plain = ''] = /^(.*\bcoverage) run\b.*?( -m pytest)$/.exec(program) ?? [];
   if (coverage !== undefined && / (?:-[ap]|--append|--parallel-mode|--data-file)\b/.test(program))
-    throw new RunsWhole("the parts of a suite can't keep these options of `coverage run`");
+    throw new CannotSplit("the parts of a suite can't keep these options of `coverage run`");
   const bare = plain === '' ? program : `python3${plain}`;
-  const [, standing] = PYTEST_JUNIT.exec(config) ?? [];
+  const [, configuredJunit] = PYTEST_JUNIT.exec(config) ?? [];
   const start = (data: string): string =>
     line(
-      writing('meshwork_split.py', PYTEST_PLUGIN),
+      writeScript('meshwork_split.py', PYTEST_PLUGIN),
       `PYTHONPATH="$mw\${PYTHONPATH:+:$PYTHONPATH}" COVERAGE_FILE="$mw/${data}"`,
       line(program, '-p meshwork_split', args.without(`${junit} --cov-report --cov-fail-under`)),
-      standing === undefined ? '' : '--junitxml=',
+      configuredJunit === undefined ? '' : '--junitxml=',
     );
   const gather = 'rm -f .coverage && for f in "$parts"/*; do cp "$f" ".coverage.part${f##*/}"; done &&';
   // `-m 'x and not x'` selects no test, so pytest-cov only combines the data, reports and checks its threshold.
@@ -101,9 +101,9 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
         UNLESS_NO_TESTS,
       )})${coverage === undefined ? '' : joined}`,
     read: ({ report }) => reportOfCases(pytestCases(report())),
-    alone: ({ unit, name }) =>
+    runAlone: ({ unit, name }) =>
       line(bare, args.only('-c -o -p --rootdir'), quoted([name === '' ? unit : `${unit}::${name}`])),
-    junit: args.values(junit).at(-1) ?? standing,
+    junit: args.values(junit).at(-1) ?? configuredJunit,
     merge: hasPlugin ? `${byPlugin} ${UNLESS_NO_TESTS}` : coverage && `${coverage} combine "$parts"/*`,
   };
 }
@@ -149,7 +149,7 @@ function readGoEvents(report: string, isVerbose: boolean): Report {
   return { ran, cases: [...tests, ...broken.filter(({ status }) => status === 'failed')], text };
 }
 
-export function goTest({ program, words }: Call): Runner {
+export function goTest({ program, words }: RunnerCall): Runner {
   const args = new Arguments(
     words.map((word) => ({ ...word, value: word.value.replace(/^--(?=\w)/, '-') })),
     {
@@ -160,7 +160,7 @@ export function goTest({ program, words }: Call): Runner {
         -mutexprofile`,
     },
   );
-  if (args.values(FILTERS).some((word) => word.endsWith('.go'))) throw new RunsWhole('it names files of one package');
+  if (args.values(FILTERS).some((word) => word.endsWith('.go'))) throw new CannotSplit('it names files of one package');
   const profile = args.values('-coverprofile').at(-1);
   const common = args.without(`${FILTERS} -coverprofile -json`);
   const coverage = profile === undefined ? '' : `-coverprofile=${COVERAGE}`;
@@ -178,7 +178,7 @@ export function goTest({ program, words }: Call): Runner {
       ...readGoEvents(report(), args.has('-v')),
       ...(args.has('-json') ? { text: report() } : {}),
     }),
-    alone: ({ unit, name }) => line(program, build, name === '' ? '' : `-run ${selector(name)}`, quoted([unit])),
+    runAlone: ({ unit, name }) => line(program, build, name === '' ? '' : `-run ${selector(name)}`, quoted([unit])),
     merge: profile && `awk 'NR == 1 || FNR > 1' "$parts"/* >${quoted([profile])}`,
   };
 }
@@ -187,7 +187,7 @@ const ctestList = z.object({
   tests: z.array(z.object({ name: z.string(), properties: z.array(z.object({ name: z.string() })).default([]) })),
 });
 
-export function ctest({ program, words }: Call): Runner {
+export function ctest({ program, words }: RunnerCall): Runner {
   const args = new Arguments(words, {
     flags: '',
     valued: '-R --tests-regex -E --exclude-regex -L -LE -C --build-config --test-dir --preset --output-junit',
@@ -198,7 +198,7 @@ export function ctest({ program, words }: Call): Runner {
   const only = (ids: readonly string[]): string =>
     `-R ${quoted([ids.map((id) => `^${literalPattern(id)}$`).join('|')])}`;
   const junit = args.values('--output-junit').at(-1);
-  if (junit !== undefined && args.has('--preset')) throw new RunsWhole('only the preset knows where its report goes');
+  if (junit !== undefined && args.has('--preset')) throw new CannotSplit('only the preset knows where its report goes');
   return {
     noun: 'test',
     isParallel: args.has('-j* --parallel'),
@@ -224,7 +224,7 @@ export function ctest({ program, words }: Call): Runner {
           return { unit: name, file: name, name, status: isMissed ? 'failed' : status, ms, message };
         }),
       ),
-    alone: ({ unit }) =>
+    runAlone: ({ unit }) =>
       line(program, args.only('--test-dir --preset -C --build-config'), only([unit]), '--output-on-failure'),
     junit: junit?.startsWith('/') === false ? join(args.values('--test-dir').at(-1) ?? '', junit) : junit,
     ownFiles: ['**/Testing/Temporary'],
@@ -243,21 +243,21 @@ function unitOf({ places }: JunitCase, units: ReadonlyMap<string, string>): stri
   return undefined;
 }
 
-export interface OwnLines {
+export interface CustomCommands {
   readonly list: string;
   readonly run: string;
   readonly junit: string | null;
 }
 
 /** The runner that a project's `[split]` describes. Without `junit`, each unit runs alone and its exit code counts. */
-export function ownRunner({ list, run, junit }: OwnLines): Runner {
+export function customRunner({ list, run, junit }: CustomCommands): Runner {
   const running = (words: string): string => run.replaceAll(/'{}'|"{}"|{}/g, () => words);
   const common = {
     noun: 'unit',
     isParallel: false,
     list: `(${list}\n) >${REPORT}`,
     units: ({ report }) => linesOf(report()).map((id) => ({ id })),
-    alone: ({ unit }) => running(quoted([unit])),
+    runAlone: ({ unit }) => running(quoted([unit])),
   } satisfies Partial<Runner>;
   if (junit === null) {
     return {

@@ -16,8 +16,8 @@ export interface OwnProgram {
   readonly cliPath: string;
 }
 
-type Asking = Pick<ApiClient, 'call'>;
-type OwnJob = JobSpec & { readonly batch: string };
+type ApiCaller = Pick<ApiClient, 'call'>;
+type WrapperJob = JobSpec & { readonly batch: string };
 
 export const lineOf = (command: Command): string =>
   command.kind === 'line' ? command.line : command.argv.map(quoteWord).join(' ');
@@ -59,7 +59,7 @@ export function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: r
 }
 
 /** Wraps a job in a local job that runs `meshwork run --split` for it. The wrapper and the parts share one batch. */
-export function asOwnJob(spec: JobSpec, program: OwnProgram, more: readonly string[] = []): OwnJob {
+export function asWrapperJob(spec: JobSpec, program: OwnProgram, more: readonly string[] = []): WrapperJob {
   const batch = makeJobId(Date.now(), randomBytes(16));
   const words = splitWords(spec, program, [...more, '--no-notify', `--split-id=${batch}`]).map(quoteWord);
   const line = `${partTitle(lineOf(spec.command), WHOLE_RUN)}\nexec ${words.join(' ')}`;
@@ -71,7 +71,7 @@ export function asOwnJob(spec: JobSpec, program: OwnProgram, more: readonly stri
  * Asks the daemon whether to split a command automatically or, given `tookMs`, for a hint after it ran unsplit. Errors
  * are ignored: neither answer is worth failing the command, and an older daemon does not know this request.
  */
-export async function askSplitOffer(api: Asking, spec: JobSpec, tookMs: number | null): Promise<SplitOffer> {
+export async function askSplitOffer(api: ApiCaller, spec: JobSpec, tookMs: number | null): Promise<SplitOffer> {
   const none = { auto: false, hint: null };
   if (tookMs === null ? spec.target.kind !== 'bash' : tookMs <= LONG_SUITE_MS) return none;
   return api.call('split_offer', { spec, took_ms: tookMs }).catch(() => none);
@@ -79,7 +79,7 @@ export async function askSplitOffer(api: Asking, spec: JobSpec, tookMs: number |
 
 /** Adds notices to the result of a command that ran unsplit: why it was not split, and any hint about `--split`. */
 export async function withSplitNotices<R extends RunReport>(
-  api: Asking,
+  api: ApiCaller,
   spec: JobSpec,
   run: R,
   why: readonly string[],

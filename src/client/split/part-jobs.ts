@@ -9,7 +9,7 @@ import { Batch } from '../batch/batch.ts';
 import type { BatchApi, JobOutput } from '../batch/batch-job.ts';
 import { refusalReport, type RunReport } from '../run-reports.ts';
 import type { JobEvent, JobSpec, StopSignal } from '../types.ts';
-import type { LeftFiles } from './runner.ts';
+import type { ResultFiles } from './runner.ts';
 import { lineOf } from './own-run.ts';
 import type { Step } from './suite.ts';
 
@@ -32,7 +32,7 @@ export class PartOutput implements JobOutput {
   /** `performance.now()` when the command began; null until then. */
   beganMs: number | null = null;
   job: string | null = null;
-  isCut = false;
+  isTruncated = false;
   readonly #live: Write | null;
   readonly #kept: (readonly [Stream, Uint8Array])[] = [];
   #keptBytes = 0;
@@ -69,8 +69,8 @@ export class PartOutput implements JobOutput {
 
   add(stream: Stream, bytes: Uint8Array): void | Promise<void> {
     if (this.#live !== null) return this.#live(stream, Buffer.from(bytes));
-    this.isCut ||= (this.#keptBytes += bytes.byteLength) > OUTPUT_BYTES_MAX;
-    if (!this.isCut) this.#kept.push([stream, Buffer.from(bytes)]);
+    this.isTruncated ||= (this.#keptBytes += bytes.byteLength) > OUTPUT_BYTES_MAX;
+    if (!this.isTruncated) this.#kept.push([stream, Buffer.from(bytes)]);
   }
 
   async print(write: Write): Promise<void> {
@@ -85,7 +85,7 @@ export class PartOutput implements JobOutput {
     return gunzipSync(Buffer.from(section.slice(name.length), 'base64'), { maxOutputLength: FILES_BYTES_MAX });
   }
 
-  get files(): LeftFiles {
+  get files(): ResultFiles {
     const folders = this.file('folders')?.toString().trim().split('\n') ?? [];
     return {
       report: () => {
@@ -113,7 +113,7 @@ function withFiles({ setup }: Step, text: string, mark: string): string {
 }
 
 /** A request to run one shell line (`text`) of a split run as a job. */
-export interface Order {
+export interface PartRequest {
   /** What the job is within the run, such as `part 2, 14 files`. */
   readonly what: string;
   readonly step: Step;
@@ -124,7 +124,7 @@ export interface Order {
   readonly spec?: Partial<JobSpec>;
 }
 
-export interface Started {
+export interface StartedPart {
   readonly output: PartOutput;
   /** Never rejects. */
   readonly ended: Promise<RunReport>;
@@ -164,7 +164,7 @@ export class PartJobs {
     });
   }
 
-  start({ what, step, text, leavesFiles, live, spec: own }: Order): Started {
+  start({ what, step, text, leavesFiles, live, spec: own }: PartRequest): StartedPart {
     const output = new PartOutput(live);
     if (this.#isOver) return { output, ended: Promise.resolve(this.#unsent()) };
     const body = leavesFiles ? withFiles(step, text, output.mark) : [...step.setup, `{ ${text}\n}`].join(' && ');

@@ -1,5 +1,5 @@
 /** Reads the arguments that a user gives to a test runner. */
-import { RunsWhole, type Word } from './runner.ts';
+import { CannotSplit, type Word } from './runner.ts';
 import { line } from './shell-lines.ts';
 
 /** Each list holds option names, separated by spaces. A name that ends with `*` matches all names with that prefix. */
@@ -22,20 +22,20 @@ const isAmong = (names: string, name: string): boolean =>
 export class Arguments {
   readonly #all: { readonly name: string; readonly value: string; readonly text: string }[] = [];
 
-  /** @throws RunsWhole */
+  /** @throws CannotSplit */
   constructor(words: readonly Word[], { flags, valued, whole, keepsFilters = false }: Syntax) {
     for (let rest = [...words], word = rest.shift(); word !== undefined; word = rest.shift()) {
       const [, name = FILTERS, inline] = /^(-[^=]*)(?:=(.*))?$/s.exec(word.value) ?? [];
-      if (word.isDynamic && inline === undefined) throw new RunsWhole(`only the shell knows what ${word.text} is`);
+      if (word.isDynamic && inline === undefined) throw new CannotSplit(`only the shell knows what ${word.text} is`);
       if (isAmong(`-- --help -h --version ${whole}`, name) && inline !== 'false')
-        throw new RunsWhole(`the parts of a suite can't keep \`${name}\``);
+        throw new CannotSplit(`the parts of a suite can't keep \`${name}\``);
       const [next] = rest;
       const isOpen = name !== FILTERS && inline === undefined && next !== undefined;
       const isKnown = isAmong(valued, name);
       const mayBeValue = isOpen && !next.value.startsWith('-') && !isAmong(flags, name);
       const takesNext = isOpen && (isKnown || /^(?:\d+%?|true|false)$/.test(next.value));
       if (mayBeValue && !takesNext && !keepsFilters)
-        throw new RunsWhole(`${next.text} may be a filter or a value: write ${name}=VALUE, or put filters first`);
+        throw new CannotSplit(`${next.text} may be a filter or a value: write ${name}=VALUE, or put filters first`);
       const value = takesNext ? rest.shift() : undefined;
       const text = value === undefined ? word.text : `${word.text} ${value.text}`;
       this.#all.push({ name, value: name === FILTERS ? word.value : (value?.value ?? inline ?? ''), text });

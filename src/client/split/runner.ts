@@ -31,7 +31,7 @@ export interface Report {
 }
 
 /** The files that a shell line has left in "$mw/out". */
-export interface LeftFiles {
+export interface ResultFiles {
   /** The file `report`. @throws if there is none */
   readonly report: () => string;
   /** Makes a path of the node that ran the line relative to the test runner's directory. */
@@ -44,14 +44,14 @@ export interface Runner {
   readonly isParallel: boolean;
   /** `list` is the shell line that writes the units to REPORT, and `units` parses that file. */
   readonly list: string;
-  readonly units: (files: LeftFiles) => Unit[];
+  readonly units: (files: ResultFiles) => Unit[];
   /** The units that failed to load during the listing, for runners that load units in order to list them. */
-  readonly unloaded?: (files: LeftFiles) => TestCase[];
+  readonly unloaded?: (files: ResultFiles) => TestCase[];
   /** `run` gives the shell line that runs these units and writes REPORT and COVERAGE, and `read` parses REPORT. */
   readonly run: (ids: readonly string[]) => string;
-  readonly read: (files: LeftFiles, ids: readonly string[]) => Report;
+  readonly read: (files: ResultFiles, ids: readonly string[]) => Report;
   /** The line that runs one test, or its unit if it has no name. */
-  readonly alone: (test: TestCase) => string;
+  readonly runAlone: (test: TestCase) => string;
   /** Whether asking for the first unit also runs the second. */
   readonly alsoRuns?: (asked: string, other: string) => boolean;
   /** True if the command enters watch mode at a terminal, and so does not end after one run. */
@@ -65,7 +65,7 @@ export interface Runner {
 }
 
 /** Thrown with the reason why a suite can't be split. Nothing has run then. */
-export class RunsWhole extends Error {}
+export class CannotSplit extends Error {}
 
 export interface Word {
   /** The word as it was written, with its quotes. */
@@ -75,7 +75,7 @@ export interface Word {
   readonly isDynamic: boolean;
 }
 
-export interface Call {
+export interface RunnerCall {
   /** The words up to the runner's name, as they were written, such as `uv run pytest`. */
   readonly program: string;
   readonly words: readonly Word[];

@@ -11,4 +11,4 @@ export const linesOf = (text: string): string[] => text.split(/\r?\n/).filter((o
 export const jsonLines = (text: string): unknown[] => linesOf(text).map((one): unknown => JSON.parse(one));
 
 /** Writes a small program to "$mw". The result ends with `&&`, so more of the shell line must follow. */
-export const writing = (name: string, text: string): string => `printf %s ${quoteWord(text)} >"$mw/${name}" &&`;
+export const writeScript = (name: string, text: string): string => `printf %s ${quoteWord(text)} >"$mw/${name}" &&`;

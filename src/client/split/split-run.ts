@@ -8,18 +8,18 @@ import { constants, tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { err, formatDuration, MeshError, messageOf, MIB, MS_PER_SECOND, ok, type Result } from '../../util/index.ts';
 import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { pause } from '../../platform/pause.ts';
 import type { BatchApi } from '../batch/batch-job.ts';
-import { mayFail } from '../connection.ts';
+import { ignoreFailure } from '../connection.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
-import { isOutcome, refusalReport, type RunReport } from '../run-reports.ts';
+import { ranToEnd, refusalReport, type RunReport } from '../run-reports.ts';
 import type { ExplainReport, Home, JobSpec, StopSignal } from '../types.ts';
 import { countsOf, failureOf, type JudgedCase, judgePart, junitOf, type Tests, testsOf } from './verdict.ts';
-import { groupsOf, inOrder, Lanes, type Node, nodesOf, type Part, type Piece, unitsOf } from './lanes.ts';
-import { type Found, suiteOf } from './offer.ts';
-import { PartJobs, type Order, type PartOutput, type Write } from './part-jobs.ts';
-import { RunsWhole, type TestCase, type Unit } from './runner.ts';
+import { groupsOf, byPriority, Lanes, type Node, nodesOf, type Part, type Piece, unitsOf } from './lanes.ts';
+import { type FoundSuite, suiteOf } from './offer.ts';
+import { PartJobs, type PartRequest, type PartOutput, type Write } from './part-jobs.ts';
+import { CannotSplit, type TestCase, type Unit } from './runner.ts';
 import { lineOf } from './own-run.ts';
 import { asTyped, type Step } from './suite.ts';
 import { quoted } from './shell-lines.ts';
@@ -34,11 +34,11 @@ const GAIN_MS_MIN = 2 * MS_PER_SECOND;
 /** A node that lacks more bytes of the project than this gets its files while the suite is built and listed. */
 const EARLY_SYNC_BYTES_MIN = MIB;
 /** A part that has not begun after this time goes to a node that has nothing left to do. */
-const TAKE_BACK_MS = 20 * MS_PER_SECOND;
+const RECLAIM_MS = 20 * MS_PER_SECOND;
 const PLAN_AGAIN_MS = 500;
 const SIGNAL_BASE = 128;
 
-interface SplitAsked {
+interface SplitOptions {
   readonly spec: JobSpec;
   readonly home: Home;
   /** The absolute path of `--junit`. */
@@ -75,11 +75,11 @@ function attempt<T>(read: () => T): Result<T, string> {
 
 export class SplitRun {
   readonly #api: BatchApi;
-  readonly #asked: SplitAsked;
-  readonly #suite: Found;
+  readonly #options: SplitOptions;
+  readonly #suite: FoundSuite;
   readonly #explained: ExplainReport;
   readonly #history: SuiteHistory;
-  readonly #here: string;
+  readonly #localName: string;
   readonly #jobs: PartJobs;
   readonly #beganMs = performance.now();
   readonly #notices = new Set<string>();
@@ -96,31 +96,31 @@ export class SplitRun {
   #longestMs = 0;
   #exitCode = 0;
   /** How the run ends if it is cut short. */
-  #cut: Pick<RunReport, 'reason' | 'error'> | null = null;
+  #earlyEnd: Pick<RunReport, 'reason' | 'error'> | null = null;
 
-  /** Finds the suite and its nodes, but runs nothing yet. @throws RunsWhole with the reason; MeshError */
-  static async prepare(api: BatchApi, asked: SplitAsked): Promise<SplitRun> {
+  /** Finds the suite and its nodes, but runs nothing yet. @throws CannotSplit with the reason; MeshError */
+  static async prepare(api: BatchApi, asked: SplitOptions): Promise<SplitRun> {
     const { spec, home } = asked;
     const suite = await suiteOf(spec);
     // Nodes must suit the command that really runs, which differs from the user's if the one of [split] replaces it.
-    const line = [...suite.step.setup, suite.runner.alone(failureOf('unit', '', '', ''))].join(' && ');
+    const line = [...suite.step.setup, suite.runner.runAlone(failureOf('unit', '', '', ''))].join(' && ');
     const [explained, status, history] = await Promise.all([
       api.call('explain', { spec: suite.isReplaced ? { ...spec, command: { kind: 'line', line } } : spec }),
       api.call('status', {}),
       readSuiteHistory(home, spec),
     ]);
     const nodes = nodesOf(explained, status, suite.runner, history);
-    if (nodes.length === 0) throw new RunsWhole('no node can take its parts');
+    if (nodes.length === 0) throw new CannotSplit('no node can take its parts');
     const here = status.nodes.find(({ id }) => id === status.local_node)?.name ?? '';
     return new SplitRun(api, asked, { suite, explained, history, nodes, here });
   }
 
   private constructor(
     api: BatchApi,
-    asked: SplitAsked,
-    known: { suite: Found; explained: ExplainReport; history: SuiteHistory; nodes: Node[]; here: string },
+    asked: SplitOptions,
+    known: { suite: FoundSuite; explained: ExplainReport; history: SuiteHistory; nodes: Node[]; here: string },
   ) {
-    [this.#api, this.#asked, this.#suite, this.#here] = [api, asked, known.suite, known.here];
+    [this.#api, this.#options, this.#suite, this.#localName] = [api, asked, known.suite, known.here];
     [this.#explained, this.#history] = [known.explained, known.history];
     this.#lanes = new Lanes(known.nodes, 0, false);
     // Parts get no time limit and no retries: the limit is for the whole run, and this class reruns lost parts.
@@ -132,26 +132,28 @@ export class SplitRun {
   }
 
   async run(): Promise<SplitReport> {
-    const { timeout_ms: limitMs } = this.#asked.spec;
+    const { timeout_ms: limitMs } = this.#options.spec;
     const timer = limitMs === null ? undefined : setTimeout(() => this.#stop({ reason: 'timeout' }), limitMs);
     const { before, after, step, isReplaced } = this.#suite;
     if (isReplaced) this.#notices.add(`the lines of [split] in .meshwork.toml ran in the place of \`${step.text}\``);
     try {
       for (const node of this.#lanes.all.filter(({ lacksBytes }) => lacksBytes > EARLY_SYNC_BYTES_MIN)) {
         const order = { what: 'sending files', step: { ...step, setup: [] }, text: 'true', leavesFiles: false };
-        void this.#jobs.start({ ...order, live: null, spec: this.#on(node) }).ended.then((run) => this.#runs.push(run));
+        void this.#jobs
+          .start({ ...order, live: null, spec: this.#specFor(node) })
+          .ended.then((run) => this.#runs.push(run));
       }
       for (const one of before) await this.#runStep(one, 'before the tests');
-      if (this.#isWell) await this.#list();
+      if (this.#isPassing) await this.#list();
       await this.#runParts();
-      for (const output of this.#failedOutputs) await output.print(this.#asked.write);
+      for (const output of this.#failedOutputs) await output.print(this.#options.write);
       await this.#mergeCoverage();
       // A step after the runner may read the report.
       this.#writeJunit();
       const written = this.#cases.length;
       for (const one of after) await this.#runStep(one, 'after the tests');
       if (this.#cases.length > written) this.#writeJunit();
-      await this.#remember();
+      await this.#saveHistory();
     } finally {
       clearTimeout(timer);
       await this.#jobs.stop();
@@ -160,23 +162,23 @@ export class SplitRun {
   }
 
   /** True while the run has not been cut short and nothing has failed. */
-  get #isWell(): boolean {
-    return this.#cut === null && this.#cases.every(({ status }) => status !== 'failed');
+  get #isPassing(): boolean {
+    return this.#earlyEnd === null && this.#cases.every(({ status }) => status !== 'failed');
   }
 
   #stop(cut: Pick<RunReport, 'reason' | 'error'>, signal?: StopSignal): void {
-    this.#cut ??= cut;
+    this.#earlyEnd ??= cut;
     void this.#jobs.stop(signal);
   }
 
   #fail(name: string, message: string, exitCode: number): void {
-    this.#cases.push(failureOf('', name, this.#here, message));
+    this.#cases.push(failureOf('', name, this.#localName, message));
     this.#exitCode ||= exitCode;
   }
 
   /** Job settings that pin a part to a node. They require the original command's tools, to get the same versions. */
-  #on({ id, isHere }: Node): Partial<JobSpec> {
-    const { sync, requires } = this.#asked.spec;
+  #specFor({ id, isHere }: Node): Partial<JobSpec> {
+    const { sync, requires } = this.#options.spec;
     if (isHere && sync?.clean !== true) return {};
     const { runner } = this.#suite;
     const tools = this.#explained.tools.map((tool) => `tool:${tool}`);
@@ -186,36 +188,36 @@ export class SplitRun {
   }
 
   /** Runs a job on this node, ignoring the parts' requirements. @returns null if it broke off, which ends the run */
-  async #runHere(order: Order): Promise<{ readonly run: RunReport; readonly output: PartOutput } | null> {
+  async #runHere(order: PartRequest): Promise<{ readonly run: RunReport; readonly output: PartOutput } | null> {
     const { output, ended } = this.#jobs.start({ ...order, spec: { requires: REQUIRES_NOTHING } });
     const run = await ended;
-    if (isOutcome(run) && run.error === undefined && this.#cut === null) return { run, output };
+    if (ranToEnd(run) && run.error === undefined && this.#earlyEnd === null) return { run, output };
     this.#stop(run);
     return null;
   }
 
   async #runStep(step: Step, what: string): Promise<void> {
-    if (!this.#isWell) return;
+    if (!this.#isPassing) return;
     const { text } = step;
-    const ran = await this.#runHere({ what, step, text, leavesFiles: false, live: this.#asked.write });
+    const ran = await this.#runHere({ what, step, text, leavesFiles: false, live: this.#options.write });
     const code = ran === null ? 0 : exitOf(ran.run);
     if (code !== 0) this.#fail(text, `it ended with exit ${code}`, code);
   }
 
   async #list(): Promise<void> {
     const { runner, step } = this.#suite;
-    this.#asked.onProgress(`listing the ${runner.noun}s of the suite`);
+    this.#options.onProgress(`listing the ${runner.noun}s of the suite`);
     const ran = await this.#runHere({ what: 'listing', step, text: runner.list, leavesFiles: true, live: null });
     if (ran === null) return;
     const code = exitOf(ran.run);
     const listed = attempt(() => runner.units(ran.output.files));
     if (code === 0 && listed.ok && listed.value.length > 0)
       return this.#plan([...new Map(listed.value.map((unit) => [unit.id, unit])).values()], ran.run.duration_ms);
-    await ran.output.print(this.#asked.write);
+    await ran.output.print(this.#options.write);
     const unloaded = attempt(() => runner.unloaded?.(ran.output.files) ?? []);
-    for (const one of unloaded.ok ? unloaded.value : []) this.#cases.push({ ...one, node: this.#here });
+    for (const one of unloaded.ok ? unloaded.value : []) this.#cases.push({ ...one, node: this.#localName });
     this.#exitCode = code;
-    if (!this.#isWell) return void this.#notices.add(`no test ran, since some ${runner.noun}s can't be loaded`);
+    if (!this.#isPassing) return void this.#notices.add(`no test ran, since some ${runner.noun}s can't be loaded`);
     const why =
       code !== 0 ? `it ended with exit ${code}` : listed.ok ? 'it is empty' : `it can't be read: ${listed.error}`;
     this.#fail(`the list of ${runner.noun}s`, `${why}, so no test ran`, code);
@@ -227,29 +229,29 @@ export class SplitRun {
     const { expected, route } = this.#explained;
     const known = new Map(this.#history.costs_ms);
     const measured = units.flatMap(({ id }) => known.get(id) ?? []);
-    const areKnown = 2 * measured.length > units.length;
+    const areCostsKnown = 2 * measured.length > units.length;
     const lastMs = expected?.source === 'history' ? expected.seconds_here * MS_PER_SECOND : null;
-    const meanMs = areKnown
+    const meanMs = areCostsKnown
       ? measured.reduce((sum, ms) => sum + ms) / measured.length
       : (lastMs ?? UNKNOWN_SUITE_MS) / units.length;
     // A guessed cost is half the mean cost, plus a half that is scaled by the unit's file size, if it is a file.
     const sizes = new Map(
-      units.map(({ id }) => [id, (ifThere(() => statSync(resolve(step.directory, id)), UNSEEN)?.size ?? 0) + 1]),
+      units.map(({ id }) => [id, (ifThere(() => statSync(resolve(step.directory, id)), NO_ACCESS)?.size ?? 0) + 1]),
     );
     const meanSize = [...sizes.values()].reduce((sum, size) => sum + size) / units.length;
     const costOfUnit = ({ id }: Unit): number =>
-      Math.max(1, (areKnown ? known.get(id) : undefined) ?? (meanMs * (1 + (sizes.get(id) ?? 0) / meanSize)) / 2);
+      Math.max(1, (areCostsKnown ? known.get(id) : undefined) ?? (meanMs * (1 + (sizes.get(id) ?? 0) / meanSize)) / 2);
     const failed = new Set(this.#history.failed);
     const pieces = groupsOf(units, runner.alsoRuns).map((group) => ({
       units: group,
       costMs: group.reduce((sum, unit) => sum + costOfUnit(unit), 0),
       hasFailed: group.some(({ id }) => failed.has(id)),
     }));
-    [this.#pending, this.#listed] = [inOrder(pieces), units.length];
-    const lanes = (this.#lanes = new Lanes(this.#lanes.all, Math.min(listingMs, START_MS_MAX), areKnown));
+    [this.#pending, this.#listed] = [byPriority(pieces), units.length];
+    const lanes = (this.#lanes = new Lanes(this.#lanes.all, Math.min(listingMs, START_MS_MAX), areCostsKnown));
     const endOn = (nodes: readonly Node[]): number => lanes.endMs(nodes, this.#pending);
     const best = lanes.all.reduce((least, node) => (endOn([node]) < endOn([least]) ? node : least));
-    const gainMs = endOn([best]) - Math.max(endOn(lanes.all), areKnown ? this.#history.longest_ms : 0);
+    const gainMs = endOn([best]) - Math.max(endOn(lanes.all), areCostsKnown ? this.#history.longest_ms : 0);
     if (gainMs >= GAIN_MS_MIN) return;
     lanes.active = [best];
     const cold = lanes.all.filter((node) => node !== best && lanes.laneOf(node).freeInMs > GAIN_MS_MIN);
@@ -265,17 +267,17 @@ export class SplitRun {
   async #runParts(): Promise<void> {
     const lanes = this.#lanes;
     const busy = (): Node[] => lanes.all.filter(({ part }) => part !== null);
-    while (busy().length > 0 || (this.#pending.length > 0 && this.#cut === null)) {
-      for (const node of lanes.active) if (node.part === null && this.#cut === null) this.#startPart(node);
-      this.#takeBack();
-      this.#asked.onProgress(this.#progress());
+    while (busy().length > 0 || (this.#pending.length > 0 && this.#earlyEnd === null)) {
+      for (const node of lanes.active) if (node.part === null && this.#earlyEnd === null) this.#startPart(node);
+      this.#reclaimParts();
+      this.#options.onProgress(this.#progress());
       const ends = busy().flatMap((node) => node.part?.ended.then((run) => ({ node, run })) ?? []);
       const over = new AbortController();
       const end = await Promise.race([...ends, pause(PLAN_AGAIN_MS, over.signal).then(() => null)]);
       over.abort();
       if (end?.node.part != null) await this.#endPart(end.node, end.node.part, end.run);
     }
-    const why = `it has no report, since the run was cut short: ${this.#cut?.error?.message ?? this.#cut?.reason}`;
+    const why = `it has no report, since the run was cut short: ${this.#earlyEnd?.error?.message ?? this.#earlyEnd?.reason}`;
     for (const { id } of unitsOf(this.#pending)) this.#cases.push(failureOf(id, '', '', why));
   }
 
@@ -287,21 +289,21 @@ export class SplitRun {
     const { runner, step } = this.#suite;
     const ids = unitsOf(pieces).map(({ id }) => id);
     const what = `part ${++this.#started}, ${counted(ids.length, runner.noun)}`;
-    const live = ids.length === this.#listed ? this.#asked.write : null;
-    const order = { what, step, text: runner.run(ids), leavesFiles: true, live, spec: this.#on(node) };
+    const live = ids.length === this.#listed ? this.#options.write : null;
+    const order = { what, step, text: runner.run(ids), leavesFiles: true, live, spec: this.#specFor(node) };
     node.part = { ...this.#jobs.start(order), pieces, submittedMs: performance.now() };
   }
 
   /** Cancels the parts that still wait for their nodes, once another node has nothing left to do. */
-  #takeBack(): void {
+  #reclaimParts(): void {
     const { active } = this.#lanes;
     if (!active.some(({ part, done }) => part === null && done.length > 0)) return;
     for (const { part } of active) {
       if (part?.output.job == null || part.output.beganMs !== null || part.isTakenBack === true) continue;
-      if (performance.now() - part.submittedMs < TAKE_BACK_MS) continue;
+      if (performance.now() - part.submittedMs < RECLAIM_MS) continue;
       part.isTakenBack = true;
       // If the job can't be cancelled, it has ended, and its result counts.
-      mayFail(this.#api.call('cancel', { job: part.output.job }));
+      ignoreFailure(this.#api.call('cancel', { job: part.output.job }));
     }
   }
 
@@ -316,10 +318,10 @@ export class SplitRun {
     if (run.reason === 'cancelled' && isTakenBack !== true) this.#stop({ reason: 'cancelled' });
     // A part whose output or changes are incomplete runs again, unless it has failed: a second try must not hide that.
     const isIncomplete = run.error !== undefined && exitOf(run) === 0;
-    if (!isOutcome(run) || isIncomplete || (this.#cut !== null && run.success !== true)) {
-      this.#pending = inOrder([...this.#pending, ...pieces]);
-      if (this.#cut !== null) return void this.#failedOutputs.push(output);
-      return this.#leaveOut(node, counted(units.length, runner.noun), isTakenBack === true ? null : run);
+    if (!ranToEnd(run) || isIncomplete || (this.#earlyEnd !== null && run.success !== true)) {
+      this.#pending = byPriority([...this.#pending, ...pieces]);
+      if (this.#earlyEnd !== null) return void this.#failedOutputs.push(output);
+      return this.#dropNode(node, counted(units.length, runner.noun), isTakenBack === true ? null : run);
     }
     for (const notice of [run.notices, run.error?.message ?? []].flat()) this.#notices.add(`${node.name}: ${notice}`);
     const report = attempt(() => {
@@ -338,13 +340,13 @@ export class SplitRun {
       if (report.value.ran.size === units.length) this.#lanes.note(node, pieces, duration_ms, report.value.ran);
       for (const ms of report.value.ran.values()) this.#longestMs = Math.max(this.#longestMs, ms);
     }
-    if (output.isCut) this.#notices.add(`the output of a part is cut: \`meshwork logs ${job_id}\` shows it`);
+    if (output.isTruncated) this.#notices.add(`the output of a part is cut: \`meshwork logs ${job_id}\` shows it`);
     if (countsOf(cases).failed > 0) this.#failedOutputs.push(output);
-    else await output.print(this.#asked.write);
+    else await output.print(this.#options.write);
   }
 
   /** Gives a node no more parts. @param run how its part ended; null if it never began */
-  #leaveOut(node: Node, units: string, run: RunReport | null): void {
+  #dropNode(node: Node, units: string, run: RunReport | null): void {
     const lanes = this.#lanes;
     const rest = lanes.active.filter((other) => other !== node);
     const left = new Set(this.#parts.map((part) => part.node));
@@ -356,7 +358,7 @@ export class SplitRun {
   }
 
   #progress(): string {
-    const { active, areKnown } = this.#lanes;
+    const { active, areCostsKnown } = this.#lanes;
     const leftMs = this.#lanes.endMs(active, this.#pending);
     const running = active.flatMap(({ name, part }) =>
       part === null ? [] : `${unitsOf(part.pieces).length} on ${name}`,
@@ -365,21 +367,22 @@ export class SplitRun {
     return [
       `${this.#judged}/${counted(this.#listed, this.#suite.runner.noun)}`,
       ...(failed > 0 ? [`${failed} failed`] : []),
-      areKnown || this.#judged > 0 ? `about ${formatDuration(leftMs)} left` : 'time left not known yet',
+      areCostsKnown || this.#judged > 0 ? `about ${formatDuration(leftMs)} left` : 'time left not known yet',
       ...running,
     ].join(', ');
   }
 
   async #mergeCoverage(): Promise<void> {
     const { runner, step } = this.#suite;
-    if (runner.merge === undefined || this.#coverage.length === 0 || this.#cut !== null) return;
+    if (runner.merge === undefined || this.#coverage.length === 0 || this.#earlyEnd !== null) return;
     const folder = mkdtempSync(join(tmpdir(), 'meshwork-coverage-'));
     try {
       for (const [at, bytes] of this.#coverage.entries()) writeFileSync(join(folder, String(at)), bytes);
       const text = `parts=${quoted([folder])}; ${runner.merge}`;
-      const ran = await this.#runHere({ what: 'coverage', step, text, leavesFiles: false, live: this.#asked.write });
+      const ran = await this.#runHere({ what: 'coverage', step, text, leavesFiles: false, live: this.#options.write });
       const code = ran === null ? 0 : exitOf(ran.run);
-      if (code !== 0 && this.#isWell) this.#fail('coverage', `its report on the whole ended with exit ${code}`, code);
+      if (code !== 0 && this.#isPassing)
+        this.#fail('coverage', `its report on the whole ended with exit ${code}`, code);
     } finally {
       rmSync(folder, { recursive: true, force: true });
     }
@@ -388,36 +391,36 @@ export class SplitRun {
   #writeJunit(): void {
     const { runner, step } = this.#suite;
     // A report without a failure would read as a pass.
-    if (this.#cut !== null && countsOf(this.#cases).failed === 0)
-      this.#fail('the run', `it ended as ${this.#cut.reason}`, 0);
-    const asked = [this.#asked.junit ?? [], runner.junit ?? []].flat();
+    if (this.#earlyEnd !== null && countsOf(this.#cases).failed === 0)
+      this.#fail('the run', `it ended as ${this.#earlyEnd.reason}`, 0);
+    const asked = [this.#options.junit ?? [], runner.junit ?? []].flat();
     for (const file of asked.map((path) => resolve(step.directory, path))) {
       try {
         mkdirSync(dirname(file), { recursive: true });
         writeFileSync(file, junitOf(this.#cases));
       } catch (error) {
         const message = `the tests ran, but ${file} can't be written: ${messageOf(error)}`;
-        this.#cut ??= { reason: 'exited', error: { code: 'io', message } };
+        this.#earlyEnd ??= { reason: 'exited', error: { code: 'io', message } };
       }
     }
   }
 
-  async #remember(): Promise<void> {
+  async #saveHistory(): Promise<void> {
     if (this.#judged === 0) return;
     const { costs_ms: costs, speeds } = this.#lanes.learned;
     const failed = [...new Set(this.#cases.filter(({ status }) => status === 'failed').map(({ unit }) => unit))];
     const kept = costs.length === this.#listed ? [] : this.#history.costs_ms;
     const history = { costs_ms: [...new Map([...kept, ...costs])], speeds, failed, longest_ms: this.#longestMs };
-    await writeSuiteHistory(this.#asked.home, this.#asked.spec, { ...history, was_hinted: true }).catch(
+    await writeSuiteHistory(this.#options.home, this.#options.spec, { ...history, was_hinted: true }).catch(
       (error: unknown) => this.#notices.add(`the durations of this run can't be kept: ${messageOf(error)}`),
     );
   }
 
   #report(): SplitReport {
-    const { spec } = this.#asked;
+    const { spec } = this.#options;
     const { runner, step } = this.#suite;
     const rerunOf = (test: TestCase): string =>
-      test.unit === '' ? lineOf(spec.command) : asTyped(step, runner.alone(test));
+      test.unit === '' ? lineOf(spec.command) : asTyped(step, runner.runAlone(test));
     const tests = testsOf(this.#cases, rerunOf);
     const tookMs = Math.round(performance.now() - this.#beganMs);
     const used = this.#lanes.all.filter(({ name }) =>
@@ -434,8 +437,8 @@ export class SplitRun {
       names.length > 1 && costs.length === this.#listed
         ? ` (about ${formatDuration(aloneMs)} on ${this.#lanes.all[0]?.name} alone)`
         : '';
-    const isPassed = this.#isWell && this.#listed > 0 && this.#judged === this.#listed;
-    const { reason = 'exited', error } = this.#cut ?? {};
+    const isPassed = this.#isPassing && this.#listed > 0 && this.#judged === this.#listed;
+    const { reason = 'exited', error } = this.#earlyEnd ?? {};
     const { error: _none, ...empty } = refusalReport(new MeshError('refused', ''), spec.cwd);
     const [only] = used.length === 1 ? this.#runs.filter(({ executed_on: node }) => node === names[0]) : [];
     return {

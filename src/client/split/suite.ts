@@ -8,20 +8,20 @@ import { scriptCallOf } from '../../commands/rules/package-runner.ts';
 import { parseShellLine, readWord } from '../../commands/rules/shell-line.ts';
 import type { Command } from '../types.ts';
 import { jest, nodeTest, vitest } from './javascript-runners.ts';
-import { ctest, goTest, ownRunner, pytest, type OwnLines } from './other-runners.ts';
+import { ctest, goTest, customRunner, pytest, type CustomCommands } from './other-runners.ts';
 import { lineOf } from './own-run.ts';
-import { type Call, type Runner, RunsWhole, type Word } from './runner.ts';
+import { type RunnerCall, type Runner, CannotSplit, type Word } from './runner.ts';
 import { line, quoted } from './shell-lines.ts';
 
 const SCRIPT_DEPTH_MAX = 8;
 const PATH = String.raw`(?:\S*/)?`;
 const PYTHON = String.raw`${PATH}python[\d.]*(?: -[BsuO]+| -[WX] ?\S+)* -m `;
 /** Launchers that only start the test runner. Under any other program, such as `c8`, the suite is not split. */
-const STARTERS = String.raw`(?:(?:npx|bunx|pnpm(?: exec)?|yarn|npm exec --|(?:uv|poetry|pipenv|pdm) run)(?: --(?:with|extra|group|python|package) \S+| -\S+)* )?`;
+const LAUNCHERS = String.raw`(?:(?:npx|bunx|pnpm(?: exec)?|yarn|npm exec --|(?:uv|poetry|pipenv|pdm) run)(?: --(?:with|extra|group|python|package) \S+| -\S+)* )?`;
 const NODE = String.raw`(?:node(?: --\S+)* )?${PATH}`;
 
 /** For each test runner: a pattern for the command up to the runner's name, and the function that adapts it. */
-const RUNNERS: readonly (readonly [string, (call: Call) => Runner | Promise<Runner>])[] = [
+const RUNNERS: readonly (readonly [string, (call: RunnerCall) => Runner | Promise<Runner>])[] = [
   [String.raw`${NODE}vitest(?:\.mjs)?`, vitest],
   [String.raw`${NODE}jest(?:\.js)?`, jest],
   [String.raw`${PATH}(?:node|tsx)(?=(?: \S+)* --test(?: |$))`, nodeTest],
@@ -49,7 +49,7 @@ type ShellNode = NonNullable<ReturnType<typeof parseShellLine>>['commands'][numb
 type CommandNode = Extract<ShellNode, { type: 'Command' }>;
 type Scope = Omit<Step, 'text' | 'words'>;
 /** The lines of `[split]`, and the project's root, in which they run. */
-type OwnSuite = OwnLines & { readonly root: string };
+type CustomSuite = CustomCommands & { readonly root: string };
 
 export interface Suite {
   readonly runner: Runner;
@@ -77,7 +77,7 @@ function commandsOf(text: string): readonly ShellNode[] | null {
   return command.operators.every((operator) => operator === '&&') ? command.commands : null;
 }
 
-const within = (scope: Scope, ...lines: readonly string[]): Scope => ({
+const withSetup = (scope: Scope, ...lines: readonly string[]): Scope => ({
   ...scope,
   setup: [...scope.setup, ...lines],
   typed: [...scope.typed, ...lines],
@@ -98,7 +98,7 @@ function wordsOf({ prefix, name, args }: CommandNode): { readonly words: Word[];
   return { words, exports: sets.map((set) => `export ${set}`) };
 }
 
-const SETS_UP = /^(?:export|unset|source|\.|set|ulimit|umask)$/;
+const SETUP_COMMAND = /^(?:export|unset|source|\.|set|ulimit|umask)$/;
 
 async function stepsOf(text: string, outer: Scope, files: SmallFileReader, depth: number): Promise<Step[]> {
   const commands = commandsOf(text);
@@ -114,19 +114,19 @@ async function stepsOf(text: string, outer: Scope, files: SmallFileReader, depth
     const name = command.type === 'Command' ? command.name?.value : '';
     if (name === 'cd' || name === 'pushd') {
       if (words?.length !== 2 || second?.isDynamic !== false || /^[-~]/.test(second.text))
-        throw new RunsWhole(`only the shell knows where \`${own}\` leads`);
-      scope = { ...within(scope, own), directory: resolve(scope.directory, second.value) };
-    } else if (name === undefined || SETS_UP.test(name)) scope = within(scope, own);
+        throw new CannotSplit(`only the shell knows where \`${own}\` leads`);
+      scope = { ...withSetup(scope, own), directory: resolve(scope.directory, second.value) };
+    } else if (name === undefined || SETUP_COMMAND.test(name)) scope = withSetup(scope, own);
     else if (words === null || first === undefined) steps.push({ ...scope, text: own, words: null });
     else {
-      const inner = within(scope, ...exports);
+      const inner = withSetup(scope, ...exports);
       const script = depth < SCRIPT_DEPTH_MAX ? await scriptSteps(words, inner, files, depth) : null;
       // A script is expanded only if it has a test runner, or comes last and so may hold the command of `[split]`.
       // Others, such as a build, are left to their package manager.
-      const isOpened =
+      const isExpanded =
         script?.some((step) => runnerIn(step, files) !== null) === true || (depth === 0 && command === commands.at(-1));
       const whole = { ...inner, text: line(...words.map((word) => word.text)), words };
-      steps.push(...(script !== null && isOpened ? script : [whole]));
+      steps.push(...(script !== null && isExpanded ? script : [whole]));
     }
   }
   return steps;
@@ -162,7 +162,7 @@ async function scriptSteps(
   if (tool === 'yarn' && ((pre ?? post) !== undefined || lockFile?.includes('__metadata') !== false)) return null;
   const depthInProject = found.findLastIndex((text) => text !== null) - at;
   const bins = Array.from({ length: depthInProject + 1 }, (_, up) => `$PWD/${'../'.repeat(up)}node_modules/.bin`);
-  const moved = { ...(at === 0 ? scope : within(scope, `cd ${relative(scope.directory, directory)}`)), directory };
+  const moved = { ...(at === 0 ? scope : withSetup(scope, `cd ${relative(scope.directory, directory)}`)), directory };
   const stepsOfScript = (name: string, text: string): Promise<Step[]> => {
     const named = { lifecycle_event: name, package_name: manifest.name, package_version: manifest.version };
     const variables = Object.entries(named).map(([key, value]) => `npm_${key}=${quoted([value])}`);
@@ -180,7 +180,7 @@ function runnerIn(step: Step, files: SmallFileReader): (() => Runner | Promise<R
   const words = step.words ?? [];
   const text = words.map(({ value }) => value.replaceAll(/\s/g, '_') || '_').join(' ');
   for (const [pattern, make] of RUNNERS) {
-    const count = new RegExp(`^${STARTERS}${pattern}(?= |$)`).exec(text)?.[0].split(' ').length;
+    const count = new RegExp(`^${LAUNCHERS}${pattern}(?= |$)`).exec(text)?.[0].split(' ').length;
     if (count === undefined) continue;
     const settings = async (names: readonly string[]): Promise<string> =>
       (await Promise.all(names.map((name) => files.text(resolve(step.directory, name))))).join('\n');
@@ -190,8 +190,8 @@ function runnerIn(step: Step, files: SmallFileReader): (() => Runner | Promise<R
   return null;
 }
 
-/** @throws RunsWhole */
-export async function findSuite(command: Command, cwd: string, own: OwnSuite | null): Promise<Suite> {
+/** @throws CannotSplit */
+export async function findSuite(command: Command, cwd: string, own: CustomSuite | null): Promise<Suite> {
   const files = new SmallFileReader();
   const start: Scope = { setup: [], typed: [], directory: cwd, isInScript: false };
   const steps = await stepsOf(lineOf(command), start, files, 0);
@@ -203,21 +203,21 @@ export async function findSuite(command: Command, cwd: string, own: OwnSuite | n
     const make = runnerIn(step, files);
     return make === null ? [] : [{ step, make }];
   });
-  if (second !== undefined) throw new RunsWhole('it starts more than one runner: split each by itself');
+  if (second !== undefined) throw new CannotSplit('it starts more than one runner: split each by itself');
   if (first !== undefined)
     return { runner: await first.make(), step: first.step, ...around(first.step), isReplaced: false };
   const same = steps.find(({ text }) => text === own?.run.replaceAll(/ *(?:'{}'|"{}"|{})/g, '').trim());
   const step = same ?? steps.findLast(({ isHook }) => isHook !== true);
   if (own === null || step === undefined) {
     const remedy = '[split] in .meshwork.toml can describe another';
-    throw new RunsWhole(`no runner that meshwork knows is in it, alone or after \`&&\`; ${remedy}`);
+    throw new CannotSplit(`no runner that meshwork knows is in it, alone or after \`&&\`; ${remedy}`);
   }
   // Replacing a line such as `lint; test` would let it pass without running `lint`.
   if (same === undefined && step.words === null)
-    throw new RunsWhole('[split] stands for one plain command, not for a line with a pipe, `;` or a redirection');
+    throw new CannotSplit('[split] stands for one plain command, not for a line with a pipe, `;` or a redirection');
   const up = relative(step.directory, own.root);
-  const inRoot = { ...step, ...(up === '' ? {} : within(step, `cd ${quoted([up])}`)), directory: own.root };
-  return { runner: ownRunner(own), step: inRoot, ...around(step), isReplaced: same === undefined };
+  const inRoot = { ...step, ...(up === '' ? {} : withSetup(step, `cd ${quoted([up])}`)), directory: own.root };
+  return { runner: customRunner(own), step: inRoot, ...around(step), isReplaced: same === undefined };
 }
 
 /** Turns a shell line of the test runner into one that a user can type in the job's directory. */

@@ -28,7 +28,7 @@ const ANSWERS_MAX = 256;
 const GIT_MS_MAX = 10_000;
 /** Identity files that no job has used for this long are removed. */
 const UNUSED_MS_MAX = 30 * DAY_MS;
-const OTHERS_MAY_PASS = 0o001;
+const OTHERS_EXECUTE_BIT = 0o001;
 
 const textOf = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
 
@@ -138,10 +138,10 @@ export class IdentityFiles {
     const user = `[user]\n${lines.join('')}`;
     // The system config ranks lowest. That suffices if the account has no identity, and its global config stays in use.
     if (keepsGlobal || (own === undefined && !env['GIT_CONFIG_NOSYSTEM']))
-      return { GIT_CONFIG_SYSTEM: this.#shared(including(systemFiles(env)) + user) };
+      return { GIT_CONFIG_SYSTEM: this.#sharedFile(including(systemFiles(env)) + user) };
     // Every path begins at `~`, so a test that sets its own HOME finds no identity, just as it would at the origin.
     const realHome = await userFiles.realpath(home);
-    const viaHome = `~/../${basename(realHome)}/${relative(realHome, realpathSync(this.#shared(user)))}`;
+    const viaHome = `~/../${basename(realHome)}/${relative(realHome, realpathSync(this.#sharedFile(user)))}`;
     // `git config --global` writes into this file, so no two jobs share one.
     const file = join(this.#folder, job);
     this.#write(file, including([...globalFiles({ ...env, HOME: '~' }), viaHome]));
@@ -153,7 +153,7 @@ export class IdentityFiles {
     if (this.#ofJobs.delete(job)) rmSync(join(this.#folder, job), { force: true });
   }
 
-  #shared(text: string): string {
+  #sharedFile(text: string): string {
     const file = join(this.#folder, createHash('sha256').update(text).digest('hex'));
     if (Date.now() - (this.#written.get(file) ?? 0) > DAY_MS || !existsSync(file)) {
       this.#write(file, text);
@@ -178,6 +178,6 @@ export class IdentityFiles {
     }
     if (!this.#isForOtherAccount) return true;
     for (const folder of [this.#folder, dirname(this.#folder)]) chmodSync(folder, 0o711);
-    return withParents(this.#folder).every((folder) => (statSync(folder).mode & OTHERS_MAY_PASS) !== 0);
+    return withParents(this.#folder).every((folder) => (statSync(folder).mode & OTHERS_EXECUTE_BIT) !== 0);
   }
 }

@@ -32,16 +32,16 @@ export interface ContextTarget {
    * Opens tunnels from these ports of localhost to the origin (during `check` it only tests them), and returns the
    * ports that failed. Absent if the command runs at its origin.
    */
-  readonly leadBack?: ((ports: readonly number[]) => Promise<readonly number[]>) | undefined;
+  readonly openBackPorts?: ((ports: readonly number[]) => Promise<readonly number[]>) | undefined;
 }
 
-interface Starting extends ContextTarget {
+interface StartTarget extends ContextTarget {
   readonly job: JobId;
   readonly identities: IdentityFiles;
 }
 
 /** Messages for the user. Each is shown after the node's name. */
-interface Checked {
+interface CheckResult {
   readonly notices?: readonly string[];
   readonly refusals?: readonly string[];
 }
@@ -57,10 +57,10 @@ interface Item<T> {
   /** True if the item is applied even to a command that runs on its caller's machine with the whole environment. */
   readonly isNeededHere?: true;
   /** Reads the item at the origin. @returns undefined if there is nothing to carry */
-  take(from: ContextSource): T | undefined | Promise<T | undefined>;
+  capture(from: ContextSource): T | undefined | Promise<T | undefined>;
   /** Checks the item at a node that is asked for a slot. */
-  check?(value: T, at: ContextTarget): Checked | Promise<Checked>;
-  apply(value: T, at: Starting): Applied | Promise<Applied>;
+  check?(value: T, at: ContextTarget): CheckResult | Promise<CheckResult>;
+  apply(value: T, at: StartTarget): Applied | Promise<Applied>;
   /** What the command will lack on a node that is too old for `JobContext`, as phrases for a notice. */
   lacking?(value: T, command: Command): readonly string[];
 }
@@ -73,13 +73,13 @@ const USUAL_TERMINALS = ['xterm-256color', 'xterm', 'vt100'];
 const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K]>> } = {
   limits: {
     isNeededHere: true,
-    take: ({ spec }) => spec.context?.limits,
+    capture: ({ spec }) => spec.context?.limits,
     check: (limits) => ({ notices: fitLimits(limits, ownLimits()).unmet }),
     apply: (limits) => ({ lines: fitLimits(limits, ownLimits()).lines }),
     lacking: (limits) => Object.keys(limits).map((option) => `ulimit -${option}`),
   },
   functions: {
-    take: ({ spec, env, login }) => functionsToSend(spec.command, exportedFunctions(env), exportedFunctions(login)),
+    capture: ({ spec, env, login }) => functionsToSend(spec.command, exportedFunctions(env), exportedFunctions(login)),
     check(functions, { command, exec }) {
       const named = Object.keys(namedFunctions(command, functions));
       const setting = named.map((name) => settingAgainstFunction(name, exec)).find((found) => found !== null);
@@ -93,7 +93,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
     lacking: (functions, command) => Object.keys(namedFunctions(command, functions)).map((name) => `function ${name}`),
   },
   zone: {
-    take: ({ env, reader }) => zoneOf(env['TZ'], reader),
+    capture: ({ env, reader }) => zoneOf(env['TZ'], reader),
     async check({ name, rule }, { env, exec, reader }) {
       if (!maySet('TZ', exec)) {
         const isSame = (await zoneOf(env['TZ'], reader))?.rule === rule;
@@ -110,7 +110,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
     },
   },
   terminal_type: {
-    take({ spec: { env, named_env: named = [] } }) {
+    capture({ spec: { env, named_env: named = [] } }) {
       const type = env['TERM'] ?? '';
       return TERMINAL_TYPE.test(type) && type !== 'dumb' && !named.includes('TERM') ? type : undefined;
     },
@@ -130,30 +130,30 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   },
   stty: {
     isNeededHere: true,
-    take: ({ spec }) => spec.context?.stty,
+    capture: ({ spec }) => spec.context?.stty,
     // Without stty the command runs nevertheless, and with pipes there is nothing to set.
     apply: (words) => ({ lines: [`command -p stty ${words.map(quoted).join(' ')} 2>/dev/null`] }),
   },
   identity: {
-    take: ({ spec, env, reader }) => identityOf(env, spec.cwd, reader),
+    capture: ({ spec, env, reader }) => identityOf(env, spec.cwd, reader),
     async apply(identity, { command, identities, ...at }) {
       const keepsGlobal = /\bconfig\b.*--global\b/s.test(JSON.stringify(command));
       return { variables: await identities.variables(identity, { ...at, keepsGlobal }) };
     },
   },
   ports: {
-    take: ({ ports }) => ports,
-    async check({ back, required }, { leadBack }) {
-      if (leadBack === undefined) return {};
-      const failed = await leadBack(back);
+    capture: ({ ports }) => ports,
+    async check({ back, required }, { openBackPorts }) {
+      if (openBackPorts === undefined) return {};
+      const failed = await openBackPorts(back);
       if (required && failed.length > 0) return { refusals: [notLedBack(failed)] };
       const led = back.filter((port) => !failed.includes(port));
       const notices = led.length === 0 ? [] : [`leads its ${onLocalhost(led)} ${LED_BACK}`];
       if (failed.length > 0) notices.push(`${notLedBack(failed)}: the command misses your server`);
       return { notices };
     },
-    async apply({ back, required }, { leadBack }) {
-      const failed = (await leadBack?.(back)) ?? [];
+    async apply({ back, required }, { openBackPorts }) {
+      const failed = (await openBackPorts?.(back)) ?? [];
       if (required && failed.length > 0) throw new Error(`it ${notLedBack(failed)}`);
       return {};
     },
@@ -183,9 +183,9 @@ function functionsToSend(command: Command, all: Functions, ofLogin: Functions): 
 
 const LED_BACK = 'back to this machine while the command runs';
 /** Whether a node's notice announces a tunnel to a server here. Users must see that before each command. */
-export const isAboutWayBack = (notice: string): boolean => notice.endsWith(LED_BACK);
+export const isPortNotice = (notice: string): boolean => notice.endsWith(LED_BACK);
 /** Announces the tunnels in advance, for a client that leaves before its job starts. */
-export const wayBackAhead = (ports: readonly number[]): string =>
+export const earlyTunnelNotice = (ports: readonly number[]): string =>
   `another node that takes the job leads its ${onLocalhost(ports)} ${LED_BACK}`;
 
 const onLocalhost = (ports: readonly number[]): string => namesOf(ports.map((port) => `localhost:${port}`));
@@ -207,8 +207,8 @@ const itemsIn = (context: JobContext, isHere: boolean): [Item<unknown>, unknown]
   itemsFor(isHere).flatMap(([key, item]) => (context[key] === undefined ? [] : [[item, context[key]]]));
 
 /** @returns undefined if there is nothing to carry */
-export async function takeContext(from: ContextSource, isHere: boolean): Promise<JobContext | undefined> {
-  const taken = await Promise.all(itemsFor(isHere).map(async ([key, item]) => [key, await item.take(from)]));
+export async function captureContext(from: ContextSource, isHere: boolean): Promise<JobContext | undefined> {
+  const taken = await Promise.all(itemsFor(isHere).map(async ([key, item]) => [key, await item.capture(from)]));
   const carried = taken.filter(([, value]) => value !== undefined);
   return carried.length === 0 ? undefined : (Object.fromEntries(carried) as JobContext);
 }
@@ -218,7 +218,7 @@ export async function checkContext(context: JobContext, at: ContextTarget, isHer
   return { notices: all.flatMap((one) => one?.notices ?? []), refusals: all.flatMap((one) => one?.refusals ?? []) };
 }
 
-export async function applyContext(context: JobContext, at: Starting, isHere: boolean): Promise<Required<Applied>> {
+export async function applyContext(context: JobContext, at: StartTarget, isHere: boolean): Promise<Required<Applied>> {
   const all = await Promise.all(itemsIn(context, isHere).map(async ([item, value]) => item.apply(value, at)));
   return {
     variables: Object.fromEntries(all.flatMap(({ variables = {} }) => Object.entries(variables))),
@@ -231,11 +231,11 @@ export const knowsContext = (link: { readonly protocol?: number } | null): boole
 
 /** For a node that is too old for `JobContext`: the time zone goes as a variable, and a notice lists the rest. */
 export function withoutContext(context: JobContext, command: Command) {
-  const lacking = itemsIn(context, false).flatMap(([item, value]) => item.lacking?.(value, command) ?? []);
+  const missing = itemsIn(context, false).flatMap(([item, value]) => item.lacking?.(value, command) ?? []);
   const zone = context.zone?.name ?? context.zone?.rule;
-  const notice = `runs an older meshwork, so the command did not get your ${namesOf(lacking)}: install the newest there`;
+  const notice = `runs an older meshwork, so the command did not get your ${namesOf(missing)}: install the newest there`;
   return {
-    notices: lacking.length === 0 ? [] : [notice],
+    notices: missing.length === 0 ? [] : [notice],
     variables: (env: Variables): Variables =>
       zone === undefined || Object.keys(env).length >= ENV_NAMES_MAX ? env : { TZ: zone, ...env },
   };

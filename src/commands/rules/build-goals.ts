@@ -19,15 +19,15 @@ const ABBREVIATED_TASKS = `bootRun bootTestRun bootBuildImage quarkusDev install
   connectedCheck connectedAndroidTest connectedDebugAndroidTest publishToMavenLocal publishToMavenCentral publishPlugins
   publishAllPublicationsToMavenRepository publishAndReleaseToMavenCentral jibDockerBuild`.split(/\s+/);
 
-const humps = (task: string): readonly string[] => task.split(/(?=[A-Z])/);
+const camelWords = (task: string): readonly string[] => task.split(/(?=[A-Z])/);
 
 /** Strips the project from `:app:installDebug`, and adds the ABBREVIATED_TASKS that a short form like `iD` may mean. */
 function gradleTask(path: string): readonly string[] {
   const task = path.slice(path.lastIndexOf(':') + 1);
-  const typed = humps(task);
+  const typed = camelWords(task);
   if (typed.length < 2) return [task];
   const meant = ABBREVIATED_TASKS.filter((name) => {
-    const words = humps(name);
+    const words = camelWords(name);
     return words.length === typed.length && typed.every((part, i) => words[i]?.startsWith(part));
   });
   return [task, ...meant];

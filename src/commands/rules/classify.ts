@@ -15,8 +15,8 @@ import {
 import { defaultClassTexts } from './default-class-patterns.ts';
 import { goalsOf } from './build-goals.ts';
 import type { Command } from '../../protocol/job-spec.ts';
-import { asksForHelpOrVersion, RUNNERS, type Verdict } from './inner-commands.ts';
-import { type Invocation, type Typed, typedIn, type Walk, walkCommand, type WalkContext } from './command-walk.ts';
+import { asksForHelpOrVersion, GOAL_TOOLS, type Verdict } from './inner-commands.ts';
+import { type Invocation, type TypedParts, typedOf, type Walk, walkCommand, type WalkContext } from './command-walk.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
 import { scriptCallOf, servesByName } from './package-runner.ts';
 import { isContainerTool, makesImages, type Purpose, purposeOf, purposeOfAll } from './purpose.ts';
@@ -146,7 +146,7 @@ export interface Classification extends LineNeeds {
   readonly reason: string;
   /** All that the command runs, as far as its words and package scripts tell. */
   readonly invocations: readonly Invocation[];
-  readonly typed: Typed;
+  readonly typed: TypedParts;
   /** A part of the command is a known server or watcher, whatever class the settings give it. */
   readonly servesOrWatches: boolean;
   readonly purpose: Purpose;
@@ -174,7 +174,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
     reason: shorten(verdict.reason),
     ...needsOf(walk),
     invocations: walk.invocations,
-    typed: typedIn(walk),
+    typed: typedOf(walk),
     servesOrWatches: walk.invocations.some((invocation) => servesOrWatches(invocation, context)),
     purpose: verdict.class === 'bound' || verdict.class === 'light' ? 'other' : purposeOfWalk(walk, context),
     containers: containersOf(walk, context),
@@ -256,7 +256,7 @@ function servesOrWatches(invocation: Invocation, { lists, isAttended = false, en
   const canonical = canonicalName(name);
   const script = scriptCallOf(canonical, args);
   if (script !== null) return servesByName(script.name);
-  if (RUNNERS.has(canonical) && operandsOf(canonical, args).operands.some(servesByName)) return true;
+  if (GOAL_TOOLS.has(canonical) && operandsOf(canonical, args).operands.some(servesByName)) return true;
   const match = matchClass(lists.builtIn, name, args);
   if (match === null) return false;
   if (match.class === 'bound')

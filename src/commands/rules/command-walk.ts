@@ -9,20 +9,20 @@ import { classOfScriptName, type ScriptCall, scriptCallOf } from './package-runn
 import { type InnerCommands, type Input, NOTHING, seeThroughWrappers, SHELLS, type Verdict } from './inner-commands.ts';
 import { hasParenthesisAfter, parseShellLine, readWord } from './shell-line.ts';
 import {
-  assigned,
+  assignedPaths,
   expandWord,
-  type Fed,
+  type FedPaths,
   fedBy,
-  few,
-  FILLED_IN,
-  type Known,
+  capPaths,
+  PLACEHOLDER,
+  type ShellState,
   literal,
-  NAMES,
+  LOCAL_NAMES,
   type Paths,
   pathsOf,
-  placesFrom,
+  resolvePaths,
   printedBy,
-  streamAfter,
+  stdinAfter,
   UNKNOWN,
   withAssigned,
   withFed,
@@ -64,9 +64,9 @@ export interface Invocation {
   readonly directory: string | null;
   /** All directories in which the command may run, with variables filled in. */
   readonly folders: Paths;
-  readonly fed: Fed | null;
+  readonly fed: FedPaths | null;
   readonly hereDoc: string | null;
-  /** The variables that the line has set for the command. Their values may hold placeholders (see FILLED_IN). */
+  /** The variables that the line has set for the command. Their values may hold placeholders (see PLACEHOLDER). */
   readonly assigned: Readonly<Record<string, string>>;
 }
 
@@ -92,9 +92,9 @@ export interface Walk {
 }
 
 /** What the user has typed: a walk without the parts that package scripts add. */
-export type Typed = Pick<Walk, 'invocations' | 'otherWords'>;
+export type TypedParts = Pick<Walk, 'invocations' | 'otherWords'>;
 
-export const typedIn = ({ invocations, otherWords }: Walk): Typed => ({
+export const typedOf = ({ invocations, otherWords }: Walk): TypedParts => ({
   invocations: invocations.filter(({ scripts }) => scripts.length === 0),
   otherWords: otherWords.filter(({ scripts }) => scripts.length === 0),
 });
@@ -117,7 +117,7 @@ interface ShellFunction {
 }
 
 /** The shell's state at a command. Subshells get a copy. */
-interface Scope extends Known {
+interface Scope extends ShellState {
   /** The text that positions in the syntax tree refer to: a line, or the `source` of a script within backquotes. */
   readonly source: string;
   readonly depth: number;
@@ -125,7 +125,7 @@ interface Scope extends Known {
   directory: string | null;
   folders: Paths;
   readonly values: Map<string, Paths>;
-  readonly fed: Fed | null;
+  readonly fed: FedPaths | null;
   /** PATH was changed, or a sourced file may have changed it, so the programs on it are unknown. */
   pathUnknown: boolean;
   readonly privatePath: boolean;
@@ -145,11 +145,11 @@ export function walkCommand(command: Command, context: WalkContext): Walk {
     depth: 0,
     via: null,
     directory: null,
-    folders: [FILLED_IN.start],
+    folders: [PLACEHOLDER.start],
     values: new Map(),
     stream: UNKNOWN,
     fed: null,
-    callerHas: (name) =>
+    callerEnv: (name) =>
       context.env !== undefined && Object.hasOwn(context.env, name) ? context.env[name] : undefined,
     pathUnknown: false,
     privatePath: false,
@@ -253,7 +253,7 @@ class Walker implements Walk {
       addValue(scope, node.name.value, node.wordlist === undefined ? (scope.values.get('@') ?? UNKNOWN) : items);
     } else if (node.type === 'TestUnary') this.addOtherWords([node.operand], scope, 'value');
     else if (node.type === 'ArithmeticBinary' && node.operator === '=' && node.left.type === 'ArithmeticWord')
-      addValue(scope, node.left.value, NAMES);
+      addValue(scope, node.left.value, LOCAL_NAMES);
   }
 
   private followPipeline(commands: readonly SyntaxNode[], scope: Scope): void {
@@ -294,7 +294,7 @@ class Walker implements Walk {
     const words = [node.name, ...node.args, ...scriptOnInput(node)].map((word) => expandWord(word, scope));
     // An assignment before a command holds only for that command, but `values` keeps all that a variable ever held.
     for (const word of [...assignments, ...node.args])
-      if (word.type === 'Assignment') addValue(scope, word.name, assigned(word, scope));
+      if (word.type === 'Assignment') addValue(scope, word.name, assignedPaths(word, scope));
     const inner = assignsPath && !scope.pathUnknown ? { ...scope, pathUnknown: true } : scope;
     this.followArgv(words, withInput(inner, node.redirects), { piped: scope.piped, hereDoc });
     if (assignments.length > 0) scope.assigned = before;
@@ -376,7 +376,7 @@ class Walker implements Walk {
     this.addInvocation([first, ...argv.slice(1)], scope, { ...NOTHING, verdict: { class: 'other', reason } });
   }
 
-  private followInnerCommands(name: string, insight: InnerCommands, scope: Scope, fed: Fed | null): void {
+  private followInnerCommands(name: string, insight: InnerCommands, scope: Scope, fed: FedPaths | null): void {
     if (insight.argvs.length === 0 && insight.lines.length === 0) return;
     const inner: Scope = {
       ...(insight.parameters === undefined ? fork(scope) : withParameters(scope, withFed(insight.parameters, fed))),
@@ -463,13 +463,13 @@ function variableValue(arg: CommandArg, scope: Scope): string | undefined {
   const match = arg.dynamic ? WHOLE_VARIABLE.exec(arg.text) : null;
   const name = match?.[1] ?? match?.[2];
   if (name === undefined) return undefined;
-  return scope.values.has(name) ? scope.variables.get(name) : scope.callerHas(name);
+  return scope.values.has(name) ? scope.variables.get(name) : scope.callerEnv(name);
 }
 
 /** Remembers a variable if the line sets it to plain text, and else forgets its earlier value. */
 function rememberVariable(scope: Scope, assignment: Assignment): void {
   const { name, value, append, index } = assignment;
-  addValue(scope, name, assigned(assignment, scope));
+  addValue(scope, name, assignedPaths(assignment, scope));
   scope.variables.delete(name);
   if (value.type !== 'Word' || append === true || index !== undefined) return;
   const { text, dynamic } = readWord(value);
@@ -481,11 +481,12 @@ function rememberVariable(scope: Scope, assignment: Assignment): void {
 
 /** An assignment may be skipped, as in `[ -d x ] && out=x`, so earlier values still count. */
 function addValue({ values }: Scope, name: string, paths: Paths): void {
-  if (values.has(name) || values.size < VARIABLES_MAX) values.set(name, few([...(values.get(name) ?? []), ...paths]));
+  if (values.has(name) || values.size < VARIABLES_MAX)
+    values.set(name, capPaths([...(values.get(name) ?? []), ...paths]));
 }
 
 const PARAMETERS_MAX = 9;
-const ANY_NAMES = Array.from({ length: PARAMETERS_MAX + 1 }, () => ({ ...literal(''), paths: NAMES }));
+const ANY_NAMES = Array.from({ length: PARAMETERS_MAX + 1 }, () => ({ ...literal(''), paths: LOCAL_NAMES }));
 
 function withParameters(scope: Scope, words: Argv): Scope {
   const inner = fork(scope);
@@ -493,12 +494,12 @@ function withParameters(scope: Scope, words: Argv): Scope {
   const all = words.slice(0, PARAMETERS_MAX + 1).map(pathsOf);
   for (let at = 0; at <= PARAMETERS_MAX; at++) values.delete(String(at));
   all.forEach((paths, at) => values.set(String(at), paths));
-  values.set('@', few(words.slice(1).flatMap(pathsOf)));
+  values.set('@', capPaths(words.slice(1).flatMap(pathsOf)));
   return inner;
 }
 
 function withInput(scope: Scope, redirects: readonly SyntaxNode[]): Scope {
-  const stream = streamAfter(redirects, scope);
+  const stream = stdinAfter(redirects, scope);
   return stream === scope.stream ? scope : { ...scope, stream };
 }
 
@@ -533,7 +534,7 @@ function applyBuiltin(name: string, args: Argv, scope: Scope): void {
     addValue(scope, 'OLDPWD', scope.folders);
     scope.folders = isBack
       ? before
-      : placesFrom(scope.folders, to.paths ?? (to.text === '~' ? [FILLED_IN.home] : [to.text]));
+      : resolvePaths(scope.folders, to.paths ?? (to.text === '~' ? [PLACEHOLDER.home] : [to.text]));
     if (to.dynamic || to.text === '-') scope.directory = UNKNOWN_DIRECTORY;
     else if (to.text !== '.') scope.directory = directoryAt(scope.directory, to.text);
   } else if (name === 'read' || name === 'mapfile' || name === 'readarray') {

@@ -1,5 +1,5 @@
-import { RUNNERS } from './inner-commands.ts';
-import { parsePattern, SAME_AS } from '../../settings/rules/command-pattern.ts';
+import { GOAL_TOOLS } from './inner-commands.ts';
+import { parsePattern, ALIASES } from '../../settings/rules/command-pattern.ts';
 import { defaultClassPatterns } from './default-class-patterns.ts';
 import { scriptRunners } from './package-runner.ts';
 import { taskRunners } from './wrappers.ts';
@@ -13,7 +13,7 @@ export interface HeavyWords {
 
 /** Collects words from the built-in class lists, so that an agent's hook can skip parsing lines that can't be heavy. */
 export function heavyWords(): HeavyWords {
-  const programs = new Set([...RUNNERS.keys(), ...scriptRunners(), ...taskRunners()]);
+  const programs = new Set([...GOAL_TOOLS.keys(), ...scriptRunners(), ...taskRunners()]);
   const patterns = defaultClassPatterns.heavy
     .map(parsePattern)
     .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
@@ -26,7 +26,7 @@ export function heavyWords(): HeavyWords {
     tools.add(name);
     goals.add(operands[0] ?? options[0] ?? '');
   }
-  for (const [other, name] of SAME_AS) {
+  for (const [other, name] of ALIASES) {
     if (programs.has(name)) programs.add(other);
     if (tools.has(name)) tools.add(other);
   }

@@ -79,7 +79,7 @@ export function seeThroughWrappers(name: string, args: readonly CommandArg[], in
   if (finder !== undefined) return { ...NOTHING, argvs: executedBy(finder, args), label: name };
   const isDenoTask = canonical === 'deno' && args[0]?.text === 'task';
   if (INTERPRETERS.has(canonical) && !isDenoTask) return unwrapInterpreter(canonical, args, input);
-  return { ...NOTHING, verdict: ownVerdict(canonical, args) };
+  return { ...NOTHING, verdict: verdictByOperands(canonical, args) };
 }
 
 /** In `hatch run docs:serve` the word may be a task of the project. Classifies it by name; null if that fails. */
@@ -221,7 +221,7 @@ const BOUND_TARGET =
   / (?:--target[ =]|-t ?)(?:[^-\s]\S* )*?((?:un)?install|upload\w*|\S*flash|program|monitor|erase|fuses|bootloader|debug)\b/;
 
 /** Classifies commands whose class depends on their operands in ways that a pattern can't express. */
-function ownVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
+function verdictByOperands(name: string, args: readonly CommandArg[]): Verdict | null {
   if (asksForHelpOrVersion(args)) return null;
   if (FETCHERS.has(name)) {
     const local = args.find((arg) => LOCAL_URL.test(arg.text) || /^:\d/.test(arg.text));
@@ -235,7 +235,7 @@ function ownVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
     const remote = args.find((arg) => /^[^/\s-][^/\s]*:|^rsync:\/\//.test(arg.text));
     return remote === undefined ? null : bound('`rsync` with another machine is bound');
   }
-  if (RUNNERS.has(name)) return runnerVerdict(name, args);
+  if (GOAL_TOOLS.has(name)) return runnerVerdict(name, args);
   if (name === 'kill') {
     const targets = args.filter((arg, i) => !arg.text.startsWith('-') && !/^-[sn]$/.test(args[i - 1]?.text ?? ''));
     const own = targets.length > 0 && targets.every((arg) => OWN_PROCESS.test(arg.text));
@@ -245,7 +245,7 @@ function ownVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
 }
 
 /** Tools that run named goals from a file of the project, with the subcommands that take such names. */
-export const RUNNERS: ReadonlyMap<string, readonly string[]> = byNames({
+export const GOAL_TOOLS: ReadonlyMap<string, readonly string[]> = byNames({
   'turbo nx lage just task rake mage poe tox nox': [],
   'lerna moon': ['run'],
   deno: ['task'],
@@ -261,7 +261,7 @@ function runnerVerdict(name: string, args: readonly CommandArg[]): Verdict | nul
     return parts.map((part) => ({ text: part, dynamic }));
   });
   const { operands } = operandsOf(name, words);
-  const subcommands = RUNNERS.get(name) ?? [];
+  const subcommands = GOAL_TOOLS.get(name) ?? [];
   if (subcommands.length > 0 && !subcommands.includes(operands[0] ?? '')) return null;
   const goals = subcommands.length > 0 ? operands.slice(1) : operands;
   for (const wanted of ['bound', 'heavy'] as const) {

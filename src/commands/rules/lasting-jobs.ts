@@ -27,12 +27,12 @@ export function isSlotless(
   const text = command.kind === 'line' ? command.line : command.argv.join(' ');
   if (terminal !== null && invocations.some((one) => isInteractiveShell(one, true))) return true;
   // A line that starts a server in the background also does foreground work, such as tests, which needs a slot.
-  if (classified.servesOrWatches) return !BACKGROUND.test(text) && !invocations.some(followsNothing);
+  if (classified.servesOrWatches) return !BACKGROUND.test(text) && !invocations.some(tailsDevNull);
   return classified.class === 'light' && !invocations.some(({ name }) => LASTING.has(name)) && !LOOP.test(text);
 }
 
 /** `tail -f /dev/null` is a way to sleep for ever. */
-const followsNothing = ({ name, args }: Invocation): boolean => name === 'tail' && args.at(-1)?.text === '/dev/null';
+const tailsDevNull = ({ name, args }: Invocation): boolean => name === 'tail' && args.at(-1)?.text === '/dev/null';
 
 /**
  * Whether files move both ways while a job runs: with `--live`, for a known server or watcher, and for an interactive

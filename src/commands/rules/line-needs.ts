@@ -15,7 +15,7 @@ import {
   TOOLS,
   UTILITIES,
 } from './program-files.ts';
-import { FILLED_IN, literal, type Paths, pathsOf, placesFrom, startsOfFind, withFed } from './word-paths.ts';
+import { PLACEHOLDER, literal, type Paths, pathsOf, resolvePaths, startsOfFind, withFed } from './word-paths.ts';
 
 export interface NamedFile {
   /**
@@ -79,12 +79,12 @@ function doubtOf({ invocations, incomplete, unseen }: Walk): string | null {
 }
 
 /** Whether a redirection names no file: `2>&1` copies a descriptor and `>&-` closes one, but `>&log` writes a file. */
-const isCopy = ({ word, place }: OtherWord): boolean =>
+const isFdRedirect = ({ word, place }: OtherWord): boolean =>
   place === '<&' || (place === '>&' && (/^\d*-?$/.test(word.text) || /^\$\{?\w*fd\w*\}?$/i.test(word.text)));
 
 function useOfOther(other: OtherWord): Use[] {
   const { word, place, folders } = other;
-  if (isCopy(other)) return [];
+  if (isFdRedirect(other)) return [];
   if (place === 'environment') return [{ ...assignmentOf(word), folders }];
   if (place === 'assignment') {
     // No tool sees a plain shell variable, as in `out=$(make)`. A well-known output variable may be exported later.
@@ -95,22 +95,22 @@ function useOfOther(other: OtherWord): Use[] {
   return [{ word, folders, role: place === 'argument' ? 'name' : place.includes('>') ? 'write' : 'read' }];
 }
 
-const after = (word: CommandArg, chars: number): CommandArg => ({
+const sliceWord = (word: CommandArg, chars: number): CommandArg => ({
   ...word,
   text: word.text.slice(chars),
   // Tools such as make and cmake replace a `~` that the shell has left alone.
-  paths: pathsOf(word).map((path) => path.slice(chars).replace(/^~(?=\/)/, FILLED_IN.home)),
+  paths: pathsOf(word).map((path) => path.slice(chars).replace(/^~(?=\/)/, PLACEHOLDER.home)),
 });
 
 /** `CC=gcc`, and `-DCC=gcc` or `-DCC:PATH=gcc` of cmake. */
 const ASSIGNMENT = /^(?:-D)?([A-Za-z_][\w.]*)(?::[A-Z]+)?[+:?]?=/;
 /** Settings that say where tools and their caches are. Every node has its own. */
-const OWN_EVERYWHERE = /^(?:PATH|GOPATH|CARGO_HOME|GRADLE_USER_HOME)$|cache/i;
+const PER_NODE_SETTING = /^(?:PATH|GOPATH|CARGO_HOME|GRADLE_USER_HOME)$|cache/i;
 
 function assignmentOf(word: CommandArg): Omit<Use, 'folders'> {
   const [before = '', name = ''] = ASSIGNMENT.exec(word.text) ?? [];
-  const value = after(word, before.length);
-  if (OWN_EVERYWHERE.test(name) || (/^TE?MP|tmpdir$/.test(name) && value.text === '/tmp'))
+  const value = sliceWord(word, before.length);
+  if (PER_NODE_SETTING.test(name) || (/^TE?MP|tmpdir$/.test(name) && value.text === '/tmp'))
     return { word: value, role: 'text' };
   if (OUTPUT_VARIABLES.has(name.toUpperCase()) || LIKE_OUTPUT.test(name)) return { word: value, role: 'write' };
   return { word: value, role: LIKE_INPUT.test(name) || before.startsWith('-D') ? 'read' : 'name' };
@@ -131,15 +131,15 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   const itself = argv.slice(0, 1).filter(({ text }) => text.includes('/'));
   const uses = itself.map((word): Use => ({ word, role: 'search', folders }));
   if (name === 'find') return [...uses, ...usesOfFind(args, folders)];
-  if (name === 'cd' && args.length === 0) return [{ word: literal(FILLED_IN.home), role: 'search', folders }];
+  if (name === 'cd' && args.length === 0) return [{ word: literal(PLACEHOLDER.home), role: 'search', folders }];
   if (name === 'mktemp' && args.some(({ text }) => IN_TEMPORARY_FOLDER.test(text))) return uses;
   const isUtility = UTILITIES.has(name);
   const entry = UTILITIES.get(name) ?? TOOLS.get(name) ?? ANY_PROGRAM;
-  const { program, operands, values } = sortWords(args, entry, isUtility);
+  const { program, operands, values } = parseArgs(args, entry, isUtility);
   const moves = values.filter(({ role }) => role === 'folder').map(({ word }) => word);
-  const moved = moves.reduce((from, word) => placesFrom(from, pathsOf(word)), folders);
+  const moved = moves.reduce((from, word) => resolvePaths(from, pathsOf(word)), folders);
   const here = moves.at(-1) ?? HERE;
-  const isSure = isUtility || moved.some((folder) => folder.startsWith(FILLED_IN.unknown));
+  const isSure = isUtility || moved.some((folder) => folder.startsWith(PLACEHOLDER.unknown));
   const worksHere: Use = { word: { ...here, paths: moved }, role: isSure ? 'write' : 'name', folders };
   // `ln -s a b` writes into its working directory only if `b` is missing.
   const isHereWritten = program.operands.endsWith('here') && !(name === 'ln' && operands.length > 1);
@@ -171,18 +171,18 @@ function usesOfFind(args: readonly CommandArg[], folders: Paths): Use[] {
   ];
 }
 
-const has = (options: string | undefined, option: string): boolean => ` ${options} `.includes(` ${option} `);
+const listsOption = (options: string | undefined, option: string): boolean => ` ${options} `.includes(` ${option} `);
 const OPTION_ROLES: readonly Role[] = ['write', 'owner', 'folder', 'code', 'read', 'text'];
 
 /** The role of an option's value; undefined if the option is not known to take a value. */
 function roleOfOption(option: string, program: Program, isUtility: boolean): Role | undefined {
-  const own = OPTION_ROLES.find((role) => has(program[role], option));
+  const own = OPTION_ROLES.find((role) => listsOption(program[role], option));
   const takesOnlyText = program.operands === 'text*' && program.write === undefined;
   if (own !== undefined || takesOnlyText || (isUtility && !option.startsWith('--'))) return own;
   return COMMON_OPTIONS.find(([pattern]) => pattern.test(option))?.[1];
 }
 
-interface Sorted {
+interface ParsedArgs {
   /** The program's entry in program-files.ts, with the overrides that its field `with` has for the given options. */
   readonly program: Program;
   readonly operands: readonly Omit<Use, 'folders'>[];
@@ -190,7 +190,7 @@ interface Sorted {
 }
 
 /** Sorts the words of a command into operands and values of options, and says what the program does with each. */
-function sortWords(args: readonly CommandArg[], entry: Program, isUtility: boolean): Sorted {
+function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boolean): ParsedArgs {
   const takesValue = (option: string): boolean => roleOfOption(option, entry, isUtility) !== undefined;
   const options: { readonly option: string; readonly value: CommandArg | undefined }[] = [];
   const [operands, assignments]: [CommandArg[], CommandArg[]] = [[], []];
@@ -200,25 +200,25 @@ function sortWords(args: readonly CommandArg[], entry: Program, isUtility: boole
     const [name = ''] = text.split('=', 1);
     // After `--`, a tool's words are mostly for a program that the tool runs, so they may be options again.
     if (text === '--') operands.push(...(isUtility ? waiting.splice(0).toReversed() : []));
-    else if (name !== text && takesValue(name)) options.push({ option: name, value: after(word, name.length + 1) });
+    else if (name !== text && takesValue(name)) options.push({ option: name, value: sliceWord(word, name.length + 1) });
     else if (ASSIGNMENT.test(text) && (!isUtility || entry === UTILITIES.get('export'))) assignments.push(word);
     else if (!/^-./.test(text)) operands.push(word);
     else if (takesValue(text)) options.push({ option: text, value: waiting.pop() });
     else if (name !== text && text.startsWith('--'))
-      options.push({ option: name, value: after(word, name.length + 1) });
+      options.push({ option: name, value: sliceWord(word, name.length + 1) });
     else if (text.startsWith('--')) options.push({ option: text, value: undefined });
     else {
       const letters = (isUtility ? /^-(\w+)/ : /^-(\w)/).exec(text)?.[1]?.split('') ?? [];
       const valued = letters.findIndex((letter) => takesValue(`-${letter}`));
       const last = valued < 0 ? letters.length - 1 : valued;
-      const value = after(word, last + 2);
+      const value = sliceWord(word, last + 2);
       const given = value.text === '' ? (valued < 0 ? undefined : waiting.pop()) : value;
       letters
         .slice(0, last + 1)
         .forEach((letter, at) => options.push({ option: `-${letter}`, value: at === last ? given : undefined }));
     }
   }
-  const isGiven = (some: string | undefined): boolean => options.some(({ option }) => has(some, option));
+  const isGiven = (some: string | undefined): boolean => options.some(({ option }) => listsOption(some, option));
   const changes = Object.entries(entry.with ?? {}).flatMap(([some, change]) => (isGiven(some) ? change : []));
   const program: Program = Object.assign({}, entry, ...changes);
   const roles = program.operands
@@ -226,7 +226,7 @@ function sortWords(args: readonly CommandArg[], entry: Program, isUtility: boole
     .filter((role) => role !== 'here')
     .slice(isGiven(entry.instead) ? 1 : 0);
   const values = options.flatMap(({ option, value }) => {
-    if (value === undefined || OWN_EVERYWHERE.test(option)) return [];
+    if (value === undefined || PER_NODE_SETTING.test(option)) return [];
     const known = roleOfOption(option, program, isUtility);
     // The value of an unknown option, as in `-O2` or `--color=auto`, counts only if it looks like a path.
     if (known === undefined && (isUtility || !pathsOf(value).some((path) => /[/\0]|\.\./.test(path)))) return [];
@@ -260,21 +260,21 @@ const CHANGES_FILES =
 function filesIn({ word, role, folders }: Use): NamedFile[] {
   if (role === 'text' || role === 'folder' || word.text === '-') return [];
   const fileAt = (path: string, access: Access): NamedFile[] =>
-    placesFrom(folders, [path])
-      .filter((place) => !place.startsWith(FILLED_IN.temporary) || access === 'owner')
-      .map((place) => ({ path: shown(place), access, word: word.text }));
+    resolvePaths(folders, [path])
+      .filter((place) => !place.startsWith(PLACEHOLDER.temporary) || access === 'owner')
+      .map((place) => ({ path: displayPath(place), access, word: word.text }));
   if (role === 'code') {
     const access = CHANGES_FILES.test(word.text) ? 'name' : 'search';
-    return (word.text.match(QUOTED_PATH) ?? []).flatMap((path) => fileAt(path.replace(/^~/, FILLED_IN.home), access));
+    return (word.text.match(QUOTED_PATH) ?? []).flatMap((path) => fileAt(path.replace(/^~/, PLACEHOLDER.home), access));
   }
   return pathsOf(word).flatMap((marked) => {
-    const path = marked.replaceAll(FILLED_IN.ofCaller, '');
+    const path = marked.replaceAll(PLACEHOLDER.ofCaller, '');
     if (path === '') return [];
     if (role !== 'search' && role !== 'read' && role !== 'name') return fileAt(path, role);
     const output = OUTPUT_IN_VALUE.exec(path)?.[1];
     if (output !== undefined) return fileAt(output, 'write');
     // Each node has its own value of variables such as JAVA_HOME. If a variable is not sent, a notice says so.
-    if (URL.test(path) || path.startsWith(FILLED_IN.unknown) || (path !== marked && role !== 'name')) return [];
+    if (URL.test(path) || path.startsWith(PLACEHOLDER.unknown) || (path !== marked && role !== 'name')) return [];
     // The value may be a search path, `file:../x`, `-Wl,-rpath,/x` or a sentence. Its parts count only if they exist.
     const parts = path.replace(BEFORE_PATH, '').split(/[:,]/);
     // `//x` is a target of Bazel, and `/` alone mostly a separator.
@@ -284,11 +284,11 @@ function filesIn({ word, role, folders }: Use): NamedFile[] {
   });
 }
 
-/** Replaces the placeholders of FILLED_IN by the `~`, `*` and `…` that `NamedFile.path` uses. */
-function shown(place: string): string {
+/** Replaces the placeholders of PLACEHOLDER by the `~`, `*` and `…` that `NamedFile.path` uses. */
+function displayPath(place: string): string {
   const [known = '', ...rest] = place.split(/\0[?t]/, 2);
   const path = known
-    .replaceAll(FILLED_IN.ofCaller, '')
+    .replaceAll(PLACEHOLDER.ofCaller, '')
     .replace(/^\0([~.])/, '$1')
     .replaceAll(/\0./g, '*')
     .replace(/^(?:\.\/)+(?=[^~/])/, '')

@@ -21,7 +21,7 @@ const IF_UNSET: ReadonlyMap<string, string> = new Map(Object.entries({ DESTDIR: 
 const OF_ENVIRONMENT = 'environment.';
 /** Targets that make may build by a built-in rule: objects, programs without an extension, and computed names. */
 const BY_OWN_RULE = /\.o$|\$|^[^.]+$/;
-const ELSEWHERE = /^[~/]/;
+const OUTSIDE_PATH = /^[~/]/;
 const SOURCE = /\.(?:[co]|cc|cpp|cxx)$/;
 
 interface Rule {
@@ -40,7 +40,7 @@ export interface Recipes {
 
 /** Expands the variables of a makefile, with those of the environment as a fallback. */
 class MakeVariables {
-  readonly own = new Map(Object.entries(BUILT_IN));
+  readonly values = new Map(Object.entries(BUILT_IN));
   readonly exported = new Set<string>();
   readonly #env: Variables;
 
@@ -49,11 +49,11 @@ class MakeVariables {
   }
 
   assign(name: string, kind: string, value: string): void {
-    const isSet = this.own.has(name) || Object.hasOwn(this.#env, name);
+    const isSet = this.values.has(name) || Object.hasOwn(this.#env, name);
     // In `CC := ccache $(CC)`, `$(CC)` means the earlier value. OF_ENVIRONMENT keeps it from expanding to itself.
-    const before = this.own.get(name) ?? `$(${OF_ENVIRONMENT}${name})`;
+    const before = this.values.get(name) ?? `$(${OF_ENVIRONMENT}${name})`;
     const text = value.replace(/\s+#.*|\s+$/, '').replace(`$(${name})`, () => before);
-    if (kind === '' || kind.startsWith(':') || !isSet) this.own.set(name, SEARCH.exec(value)?.[1] ?? text);
+    if (kind === '' || kind.startsWith(':') || !isSet) this.values.set(name, SEARCH.exec(value)?.[1] ?? text);
     if (Object.hasOwn(this.#env, name)) this.exported.add(name);
   }
 
@@ -61,9 +61,13 @@ class MakeVariables {
   expand(line: string, budget = { chars: ADDED_CHARS_MAX.line }, taken?: Set<string>): string {
     const fill = (all: string, written: string): string => {
       const name = written.replace(OF_ENVIRONMENT, '');
-      const isOwn = this.own.has(written);
+      const isOwn = this.values.has(written);
       if (!isOwn) taken?.add(name);
-      const value = isOwn ? this.own.get(name) : Object.hasOwn(this.#env, name) ? this.#env[name] : IF_UNSET.get(name);
+      const value = isOwn
+        ? this.values.get(name)
+        : Object.hasOwn(this.#env, name)
+          ? this.#env[name]
+          : IF_UNSET.get(name);
       if (value === undefined || value.length > budget.chars) return all;
       budget.chars -= value.length;
       return value;
@@ -78,7 +82,7 @@ class MakeVariables {
 export function recipesOf(text: string, operands: readonly string[], env: Variables = {}): Recipes {
   const variables = new MakeVariables(env);
   for (const [, name = '', body = ''] of text.matchAll(DEFINE))
-    variables.own.set(name, body.replaceAll(/\\\r?\n|\r|^[ \t@+-]+/gm, ' '));
+    variables.values.set(name, body.replaceAll(/\\\r?\n|\r|^[ \t@+-]+/gm, ' '));
   const assignments = operands.filter((operand) => operand.includes('=')).map((operand) => `export ${operand}`);
   const ofRules = { chars: ADDED_CHARS_MAX.rules };
   const words = (list = ''): string[] => variables.expand(list, ofRules).match(/\S+/g) ?? [];
@@ -100,15 +104,15 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
       for (const [, command = ''] of value.matchAll(/\$\(shell ([^()]*)/g)) lines.add(command);
     }
   }
-  const first = variables.own.get('.DEFAULT_GOAL') ?? [...byTarget.keys()].find((one) => !/^\.|%/.test(one)) ?? '';
+  const first = variables.values.get('.DEFAULT_GOAL') ?? [...byTarget.keys()].find((one) => !/^\.|%/.test(one)) ?? '';
   const goals = operands.filter((operand) => !operand.includes('='));
   const found = linesFor(goals.length > 0 ? goals : [variables.expand(first).trim()], byTarget);
   const taken = new Set<string>();
   if (found.mayCompile) variables.expand('$(CC) $(CXX)', undefined, taken);
   // A view intercepts docker by a wrapper script on the PATH. A makefile that puts an absolute folder first in PATH may
   // bypass it. So its container commands get the prefix `PATH=;`, by which `viewNeedsOf` sees the changed PATH.
-  const isPathSet = variables.own.get('PATH')?.startsWith('/') === true;
-  const exported = [...variables.exported].filter((name) => variables.own.has(name)).slice(0, LINES_MAX);
+  const isPathSet = variables.values.get('PATH')?.startsWith('/') === true;
+  const exported = [...variables.exported].filter((name) => variables.values.has(name)).slice(0, LINES_MAX);
   return {
     lines: [...new Set([...lines, ...found.lines])]
       .slice(0, LINES_MAX)
@@ -127,13 +131,13 @@ const startOf = (target: string): string => target.replace(/[%$].*/, '');
  * of the project, but one outside only if it names that folder: `all: $(OBJECTS)` does not need `/usr/local/bin/%`.
  */
 function mayMake(rule: string, target: string): boolean {
-  if (ELSEWHERE.test(rule)) return target.split(/[,=]/).some((part) => part.startsWith(startOf(rule)));
+  if (OUTSIDE_PATH.test(rule)) return target.split(/[,=]/).some((part) => part.startsWith(startOf(rule)));
   return target.startsWith(startOf(rule)) || target.startsWith('$');
 }
 
 /** The recipes of these goals and their prerequisites, and whether make may compile by a built-in rule. */
 function linesFor(goals: readonly string[], byTarget: Map<string, Rule[]>): { lines: string[]; mayCompile: boolean } {
-  const loose = new Set([...byTarget.keys()].filter((one) => /[%$]/.test(one)).slice(0, LINES_MAX));
+  const patterns = new Set([...byTarget.keys()].filter((one) => /[%$]/.test(one)).slice(0, LINES_MAX));
   const phony = new Set(byTarget.get('.PHONY')?.flatMap(({ needs }) => needs));
   const made = new Set(
     [...byTarget].flatMap(([target, rules]) => (rules.some(({ lines }) => lines.length > 0) ? target : [])),
@@ -142,12 +146,12 @@ function linesFor(goals: readonly string[], byTarget: Map<string, Rule[]>): { li
   const lines: string[] = [];
   let mayCompile = false;
   for (const target of wanted) {
-    for (const one of loose) if (mayMake(one, target)) wanted.add(one);
+    for (const one of patterns) if (mayMake(one, target)) wanted.add(one);
     const rules = byTarget.get(target) ?? [];
     const isCompiled =
       rules.length === 0 ? BY_OWN_RULE.test(target) : rules.some(({ needs }) => needs.some((one) => SOURCE.test(one)));
     mayCompile ||= isCompiled && !made.has(target) && !phony.has(target);
-    const file = !loose.has(target) ? target : ELSEWHERE.test(target) ? `${startOf(target)}*` : null;
+    const file = !patterns.has(target) ? target : OUTSIDE_PATH.test(target) ? `${startOf(target)}*` : null;
     const named = (line: string): string => (file === null ? line : line.replaceAll(/(?<!\$)\$@/g, () => file));
     for (const found of rules) {
       // `splice` empties the rule, so that a rule with many targets is processed only once.

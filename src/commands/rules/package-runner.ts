@@ -1,5 +1,5 @@
 // Recognises calls of package scripts, such as `npm run build`, and guesses a script's class from its name.
-import { type CommandArg, type CommandClass, lookup, operandsOf } from '../../settings/rules/command-pattern.ts';
+import { type CommandArg, type CommandClass, lookupTable, operandsOf } from '../../settings/rules/command-pattern.ts';
 import { wordSet } from './word-lists.ts';
 
 export interface ScriptCall {
@@ -18,7 +18,7 @@ const NPM_RUN = new Set(['run', 'run-script', 'rum', 'urn']);
 const LIFECYCLE = new Set(['test', 'start', 'stop', 'restart']);
 
 /** Subcommands of each manager, which are never a script's name. */
-const OWN_WORDS: ReadonlyMap<string, ReadonlySet<string>> = lookup({
+const SUBCOMMANDS: ReadonlyMap<string, ReadonlySet<string>> = lookupTable({
   yarn: wordSet(`add audit autoclean bin cache check config constraints create dedupe dlx exec explain generate-lock-entry global help
     import info init install licenses link list login logout node npm outdated owner pack patch plugin policies publish
     rebuild remove search set stage tag team unlink unplug up upgrade upgrade-interactive version versions why
@@ -31,7 +31,7 @@ const OWN_WORDS: ReadonlyMap<string, ReadonlySet<string>> = lookup({
     update upgrade why x`),
 });
 
-const ELSEWHERE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookup({
+const ELSEWHERE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
   npm: ['--prefix', '-C', '-w', '--workspace', '--workspaces', '-ws'],
   yarn: ['--cwd'],
   pnpm: ['-C', '--dir', '--filter', '-F', '-r', '--recursive', '-w', '--workspace-root'],
@@ -41,7 +41,7 @@ const ELSEWHERE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookup({
 /** The script that `npm run X`, `npm test`, `yarn X`, `pnpm X`, `bun run X` or `node --run X` runs, or null. */
 export function scriptCallOf(name: string, args: readonly CommandArg[]): ScriptCall | null {
   if (name === 'node') return nodeRunCall(args);
-  const builtIn = OWN_WORDS.get(name);
+  const builtIn = SUBCOMMANDS.get(name);
   if (name !== 'npm' && builtIn === undefined) return null;
   const { operands, options } = operandsOf(name, args);
   const isOfWorkspace = name === 'yarn' && args[0]?.text === 'workspace';
@@ -99,7 +99,7 @@ const BOUND_NAMES = wordSet(`deploy publish release up down stop restart install
 const HEAVY_NAMES = wordSet(`build test tests lint typecheck type-check types check compile bench benchmark coverage
   cover cov format fmt ci unit integration e2e bundle spec verify validate all build-all test-all dist`);
 
-export const scriptRunners = (): readonly string[] => ['npm', 'run-s', 'run-p', 'npm-run-all', ...OWN_WORDS.keys()];
+export const scriptRunners = (): readonly string[] => ['npm', 'run-s', 'run-p', 'npm-run-all', ...SUBCOMMANDS.keys()];
 
 /** The part of a name that decides: `deploy-prod` deploys, `docs-serve` serves, `build-server` builds. */
 const DECISIVE_PART = /^[a-z]+(?=[-_])|(?<=[-_])(?:serve|watch)$/g;

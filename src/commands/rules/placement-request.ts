@@ -1,6 +1,6 @@
 // `PlacementRequest`: everything that placement needs to know about a command in order to choose its node.
 import type { NodeId } from '../../util/index.ts';
-import { type Facts, haveOnePlatform } from '../../protocol/facts.ts';
+import { type Facts, sharePlatform } from '../../protocol/facts.ts';
 import type { Requirements, Target } from '../../protocol/job-spec.ts';
 
 export type JobClass = 'bound' | 'heavy' | 'other' | 'light';
@@ -49,15 +49,18 @@ export interface PlacementRequest {
 }
 
 /** Whether the user has chosen where the job runs. If so, a file or tool that may be missing is only a warning. */
-export const isChosen = ({ target, mustLeave }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
+export const isUserPlaced = ({ target, mustLeave }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
   target.kind === 'node' || mustLeave === 'requirement';
 
 export const whatKeepsHere = (request: Pick<PlacementRequest, 'workspace' | 'staysHere'>): StaysHere | null =>
   request.workspace?.staysHere ?? request.staysHere ?? null;
 
 /** The tools of a request that a node with these facts need not have. */
-export const sparedTools = ({ platformTools = [] }: PlacementRequest, here: Facts, there: Facts): readonly string[] =>
-  haveOnePlatform(here, there) ? [] : platformTools;
+export const optionalTools = (
+  { platformTools = [] }: PlacementRequest,
+  here: Facts,
+  there: Facts,
+): readonly string[] => (sharePlatform(here, there) ? [] : platformTools);
 
 /** A reason why automatic routing keeps a job on the machine where it was submitted. */
 export interface StaysHere {
@@ -80,7 +83,7 @@ export interface WorkspaceTerms {
   /** Bytes of the project's files that a node lacks. */
   readonly bytesTo: (node: NodeId) => number;
   /** Why automatic routing avoids a node, such as for large files that it lacks; null if it need not. */
-  readonly lackedBy: (node: NodeId) => string | null;
+  readonly whyAvoided: (node: NodeId) => string | null;
   /** The other node that has the newest ignored products of this project; null if they are here or nowhere. */
   readonly productsAt: { readonly node: NodeId; readonly what: string } | null;
   /** The node on which container commands of the project have left their images; null if there is none. */
@@ -99,7 +102,7 @@ export const SENT_ANYWHERE: WorkspaceTerms = {
   needsOwnPath: null,
   refused: null,
   bytesTo: () => 0,
-  lackedBy: () => null,
+  whyAvoided: () => null,
   productsAt: null,
   imagesAt: null,
   runsAnywhere: false,

@@ -3,7 +3,7 @@ import { forEachChild, type SyntaxNode } from 'unbash';
 import { parseShellLine } from './shell-line.ts';
 
 /** The quoting context of one placeholder in a shell line. */
-export interface TextPlace {
+export interface Quoting {
   /** The quotes that are open there, or what else surrounds the place. */
   readonly within: '' | "'" | '"' | "$'" | 'document' | 'quoted document' | 'arithmetic' | 'comment';
   /** It lies in backquotes, a here-document or `${…}`, which read quotes and newlines by rules of their own. */
@@ -20,8 +20,8 @@ export const MARKS = /[\uE000-\uF8FF]/g;
 export const markOf = (index: number): string => String.fromCharCode(FIRST_MARK + index);
 export const indexOfMark = (mark: string): number => mark.charCodeAt(0) - FIRST_MARK;
 
-const IN_LINE: TextPlace = { within: '', isNested: false, isSyntax: true };
-const QUOTES: Partial<Record<SyntaxNode['type'], TextPlace['within']>> = {
+const IN_LINE: Quoting = { within: '', isNested: false, isSyntax: true };
+const QUOTES: Partial<Record<SyntaxNode['type'], Quoting['within']>> = {
   SingleQuoted: "'",
   AnsiCQuoted: "$'",
   DoubleQuoted: '"',
@@ -33,20 +33,20 @@ const IN_COMMENT = /(?:^|[\s;&|(])#[^\n]*$/;
  * Finds the place of each of `count` marks in a line, by its index. A place that is not known here has no entry.
  * @returns null if the line can't be parsed
  */
-export function textPlaces(line: string, count: number): (TextPlace | undefined)[] | null {
-  const places = Array.from({ length: count }, (_, index): TextPlace | undefined =>
+export function quotingsOf(line: string, count: number): (Quoting | undefined)[] | null {
+  const places = Array.from({ length: count }, (_, index): Quoting | undefined =>
     IN_COMMENT.test(line.slice(0, line.indexOf(markOf(index)))) ? { ...IN_LINE, within: 'comment' } : undefined,
   );
   const script = parseShellLine(line);
-  let isSound = script !== null;
-  const visit = (node: SyntaxNode, place: TextPlace): void => {
-    if (node.type === 'Script' && node.errors !== undefined) isSound = false;
+  let isValid = script !== null;
+  const visit = (node: SyntaxNode, place: Quoting): void => {
+    if (node.type === 'Script' && node.errors !== undefined) isValid = false;
     const text = plainTextOf(node);
     for (const mark of text.match(MARKS) ?? []) places[indexOfMark(mark)] = place;
-    forEachChild(node, (child) => visit(child, placeOf(child, node, place)));
+    forEachChild(node, (child) => visit(child, contextOf(child, node, place)));
   };
   if (script !== null) visit(script, IN_LINE);
-  return isSound ? places : null;
+  return isValid ? places : null;
 }
 
 /** The text of a node that holds no further syntax; else ''. */
@@ -57,7 +57,7 @@ function plainTextOf(node: SyntaxNode): string {
   return mayHaveParts && 'text' in node && !('parts' in node && node.parts !== undefined) ? node.text : '';
 }
 
-function placeOf(node: SyntaxNode, parent: SyntaxNode, outer: TextPlace): TextPlace {
+function contextOf(node: SyntaxNode, parent: SyntaxNode, outer: Quoting): Quoting {
   if (node.type === 'Script')
     return { ...IN_LINE, isNested: outer.isNested || ('text' in parent && parent.text.startsWith('`')) };
   if (outer.within === 'arithmetic' || isEvaluated(node, parent)) return { ...outer, within: 'arithmetic' };

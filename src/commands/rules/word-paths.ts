@@ -5,7 +5,7 @@ import { readWord } from './shell-line.ts';
 import { byNames } from './word-lists.ts';
 
 /** Placeholders ("marks") in `CommandArg.paths` for what a shell fills in. Each has a NUL, which no word holds. */
-export const FILLED_IN = {
+export const PLACEHOLDER = {
   home: '\0~',
   /** The directory in which the line began. */
   start: '\0.',
@@ -21,20 +21,20 @@ export const FILLED_IN = {
 /** All texts that a word may become. A variable has several values if it is a loop's, or if it is set twice. */
 export type Paths = readonly string[];
 
-export const UNKNOWN: Paths = [FILLED_IN.unknown];
-export const NAMES: Paths = [FILLED_IN.names];
+export const UNKNOWN: Paths = [PLACEHOLDER.unknown];
+export const LOCAL_NAMES: Paths = [PLACEHOLDER.names];
 const PATHS_MAX = 32;
 const ASSIGNED_MAX = 64;
 const PATH_CHARS_MAX = 4096;
 
 /** The state that a shell uses to expand a word. */
-export interface Known {
+export interface ShellState {
   /** The variables that the line has set. */
   readonly values: ReadonlyMap<string, Paths>;
   readonly folders: Paths;
   /** The lines that come on the standard input. */
   readonly stream: Paths;
-  readonly callerHas: (name: string) => string | undefined;
+  readonly callerEnv: (name: string) => string | undefined;
 }
 
 export const literal = (text: string): CommandArg => ({ text, dynamic: false });
@@ -43,32 +43,32 @@ export const pathsOf = ({ text, paths }: CommandArg): Paths => paths ?? [text];
 const isAnchored = (path: string): boolean => /^(?:\/|\0[~.t?])/.test(path);
 const staysBelow = (path: string): boolean => !isAnchored(path) && !/(?:^|[/\s])\.\.|\s\//.test(path);
 
-/** Bounds a list of paths. If it is too long, paths below the directory become NAMES, or else all become UNKNOWN. */
-export function few(paths: Paths): Paths {
+/** Bounds a list of paths. If it is too long, paths below the directory become LOCAL_NAMES, or else all become UNKNOWN. */
+export function capPaths(paths: Paths): Paths {
   if (paths.some((path) => path.length > PATH_CHARS_MAX)) return UNKNOWN;
   if (paths.length <= 1) return paths;
   const all = [...new Set(paths)];
   if (all.length <= PATHS_MAX) return all;
   const leading = all.filter((path) => !staysBelow(path));
-  return leading.length < PATHS_MAX ? [...leading, ...NAMES] : UNKNOWN;
+  return leading.length < PATHS_MAX ? [...leading, ...LOCAL_NAMES] : UNKNOWN;
 }
 
-export const placesFrom = (folders: Paths, paths: Paths): Paths =>
-  few(paths.flatMap((path) => (isAnchored(path) ? path : folders.map((folder) => `${folder}/${path}`))));
+export const resolvePaths = (folders: Paths, paths: Paths): Paths =>
+  capPaths(paths.flatMap((path) => (isAnchored(path) ? path : folders.map((folder) => `${folder}/${path}`))));
 
 const joined = (parts: readonly Paths[]): Paths =>
-  parts.reduce((starts, ends) => few(starts.flatMap((start) => ends.map((end) => start + end))), ['']);
+  parts.reduce((starts, ends) => capPaths(starts.flatMap((start) => ends.map((end) => start + end))), ['']);
 
 /** A `~` that a shell replaces by a home directory: `~/x`, `prefix=~/x`, `~ada/x`. */
 const TILDE = /^((?:[A-Za-z_]\w*=)?)~([\w.+-]*)(?=\/|$)/;
 
-export function expandWord(word: Word | Assignment, known: Known): CommandArg {
-  const paths = word.type === 'Word' ? wordPaths(word, known) : joined([[`${word.name}=`], assigned(word, known)]);
+export function expandWord(word: Word | Assignment, known: ShellState): CommandArg {
+  const paths = word.type === 'Word' ? wordPaths(word, known) : joined([[`${word.name}=`], assignedPaths(word, known)]);
   return { ...readWord(word), paths };
 }
 
-export function assigned({ name, value, append }: Assignment, known: Known): Paths {
-  if (value.type !== 'Word') return few(value.elements.flatMap((element) => wordPaths(element, known)));
+export function assignedPaths({ name, value, append }: Assignment, known: ShellState): Paths {
+  if (value.type !== 'Word') return capPaths(value.elements.flatMap((element) => wordPaths(element, known)));
   return joined([append === true ? (valueOf(name, known) ?? ['']) : [''], wordPaths(value, known, true)]);
 }
 
@@ -81,7 +81,7 @@ export function withAssigned(before: Readonly<Record<string, string>>, words: re
   return found.length === 0 ? before : Object.fromEntries([...Object.entries(before), ...found].slice(-ASSIGNED_MAX));
 }
 
-function wordPaths(word: Word, known: Known, isQuoted = false): Paths {
+function wordPaths(word: Word, known: ShellState, isQuoted = false): Paths {
   const paths =
     word.parts === undefined ? [word.value] : joined(word.parts.map((one) => partPaths(one, known, isQuoted)));
   const [tilde, before = '', user] = TILDE.exec(word.text) ?? [];
@@ -90,8 +90,9 @@ function wordPaths(word: Word, known: Known, isQuoted = false): Paths {
   return joined([[before], home, paths.map((path) => path.slice(tilde.length))]);
 }
 
-function partPaths(part: WordPart, known: Known, isQuoted: boolean): Paths {
-  const split = (paths: Paths): Paths => (isQuoted ? paths : few(paths.flatMap((path) => path.trim().split(/\s+/))));
+function partPaths(part: WordPart, known: ShellState, isQuoted: boolean): Paths {
+  const split = (paths: Paths): Paths =>
+    isQuoted ? paths : capPaths(paths.flatMap((path) => path.trim().split(/\s+/)));
   switch (part.type) {
     case 'Literal':
     case 'SingleQuoted':
@@ -107,14 +108,14 @@ function partPaths(part: WordPart, known: Known, isQuoted: boolean): Paths {
     case 'CommandExpansion':
       return part.script === undefined ? UNKNOWN : printedBy(part.script, known);
     case 'ProcessSubstitution':
-      return [FILLED_IN.temporary];
+      return [PLACEHOLDER.temporary];
     case 'BraceExpansion':
-      if (/^\{[\w-]+\.\.[\w.-]+\}$/.test(part.text)) return NAMES;
-      return /[{$`~"'\\]/.test(part.text.slice(1)) ? UNKNOWN : few(part.text.slice(1, -1).split(','));
+      if (/^\{[\w-]+\.\.[\w.-]+\}$/.test(part.text)) return LOCAL_NAMES;
+      return /[{$`~"'\\]/.test(part.text.slice(1)) ? UNKNOWN : capPaths(part.text.slice(1, -1).split(','));
     case 'Glob':
     case 'ExtendedGlob':
     case 'ArithmeticExpansion':
-      return NAMES;
+      return LOCAL_NAMES;
   }
 }
 
@@ -125,41 +126,41 @@ const SET_TO_NAMES =
 /**
  * A variable's values; undefined if it is unset. The line may skip an assignment, so the caller's value counts, too.
  */
-function valueOf(name: string, { values, folders, callerHas }: Known): Paths | undefined {
+function valueOf(name: string, { values, folders, callerEnv: callerHas }: ShellState): Paths | undefined {
   if (name === 'PWD') return folders;
   const own = values.get(name === '*' ? '@' : name);
-  if (SET_TO_NAMES.test(name)) return own ?? NAMES;
-  if (name === 'HOME' || name === 'OLDPWD') return own ?? (name === 'HOME' ? [FILLED_IN.home] : UNKNOWN);
+  if (SET_TO_NAMES.test(name)) return own ?? LOCAL_NAMES;
+  if (name === 'HOME' || name === 'OLDPWD') return own ?? (name === 'HOME' ? [PLACEHOLDER.home] : UNKNOWN);
   const given = callerHas(name);
-  return given === undefined ? own : few([...(own ?? []), given + FILLED_IN.ofCaller]);
+  return given === undefined ? own : capPaths([...(own ?? []), given + PLACEHOLDER.ofCaller]);
 }
 
-function parameterPaths({ parameter, prefix, operation }: ParameterExpansionPart, known: Known): Paths {
-  if (prefix !== undefined) return prefix === '#' ? NAMES : UNKNOWN;
+function parameterPaths({ parameter, prefix, operation }: ParameterExpansionPart, known: ShellState): Paths {
+  if (prefix !== undefined) return prefix === '#' ? LOCAL_NAMES : UNKNOWN;
   const value = valueOf(parameter, known);
   if (operation === undefined) return value ?? UNKNOWN;
   if (operation.type === 'Default') {
     if (operation.operator.endsWith('?')) return value ?? UNKNOWN;
     const other = wordPaths(operation.operand, known);
     if (operation.operator.endsWith('+')) return value === undefined ? [''] : other;
-    return value?.flatMap((path) => (path === '' || path === FILLED_IN.ofCaller ? other : path)) ?? other;
+    return value?.flatMap((path) => (path === '' || path === PLACEHOLDER.ofCaller ? other : path)) ?? other;
   }
-  if (operation.type === 'Remove' && operation.operator === '##' && operation.operand.text === '*/') return NAMES;
+  if (operation.type === 'Remove' && operation.operator === '##' && operation.operand.text === '*/') return LOCAL_NAMES;
   // Removing a suffix keeps the beginning of the value, which shows where the path leads.
   if (operation.type === 'Remove' && operation.operator.startsWith('%')) {
     const end = operation.operand.value;
     return (value ?? UNKNOWN).map((path) => (path.endsWith(end) ? path.slice(0, path.length - end.length) : path));
   }
   const added = operation.type === 'Replace' ? wordPaths(operation.replacement, known) : [];
-  return [...(value ?? UNKNOWN), ...added].every(staysBelow) ? NAMES : UNKNOWN;
+  return [...(value ?? UNKNOWN), ...added].every(staysBelow) ? LOCAL_NAMES : UNKNOWN;
 }
 
-type Printer = (args: readonly CommandArg[], known: Known) => Paths;
+type Printer = (args: readonly CommandArg[], known: ShellState) => Paths;
 
 const operandPaths = (args: readonly CommandArg[]): Paths =>
   args.filter(({ text }) => !text.startsWith('-')).flatMap(pathsOf);
 /** What `ls` and the like print: names below the working directory, and any operands that lead out of it. */
-const listed: Printer = (args) => [...NAMES, ...operandPaths(args).filter((path) => !staysBelow(path))];
+const listed: Printer = (args) => [...LOCAL_NAMES, ...operandPaths(args).filter((path) => !staysBelow(path))];
 const searched: Printer = (args, known) => {
   if (args.some(({ text }) => /^-[A-Za-z]*[lL]|^--files/.test(text))) return listed(args, known);
   return operandPaths(args).length === 1 && !args.some(({ text }) => /^-\w*[or]/.test(text)) ? known.stream : UNKNOWN;
@@ -174,46 +175,46 @@ export function startsOfFind(args: readonly CommandArg[]): readonly CommandArg[]
 const GIT_PRINTS_NAMES = /^(?:ls-files|describe|branch|rev-parse (?!.*-(?:dir|path)))|--name-only|^grep -\w*l/;
 
 const PRINTERS = byNames<Printer>({
-  'date basename seq nproc uname arch hostname whoami id wc expr uuidgen': () => NAMES,
-  mktemp: () => [FILLED_IN.temporary],
-  'which command': () => [`/${FILLED_IN.names}/${FILLED_IN.names}`],
+  'date basename seq nproc uname arch hostname whoami id wc expr uuidgen': () => LOCAL_NAMES,
+  mktemp: () => [PLACEHOLDER.temporary],
+  'which command': () => [`/${PLACEHOLDER.names}/${PLACEHOLDER.names}`],
   pwd: (_, { folders }) => folders,
   'echo realpath readlink': operandPaths,
-  printf: (args) => operandPaths(args).map((path) => path.replaceAll(/%[\d.-]*\w|\\./g, FILLED_IN.names)),
-  dirname: (args) => operandPaths(args).map((path) => (staysBelow(path) ? FILLED_IN.names : `${path}/..`)),
+  printf: (args) => operandPaths(args).map((path) => path.replaceAll(/%[\d.-]*\w|\\./g, PLACEHOLDER.names)),
+  dirname: (args) => operandPaths(args).map((path) => (staysBelow(path) ? PLACEHOLDER.names : `${path}/..`)),
   'ls fd fdfind': listed,
   'grep egrep rg': searched,
-  find: (args) => startsOfFind(args).flatMap((start) => joined([pathsOf(start), [`/${FILLED_IN.names}`]])),
+  find: (args) => startsOfFind(args).flatMap((start) => joined([pathsOf(start), [`/${PLACEHOLDER.names}`]])),
   'sort uniq head tail tac shuf cat': (args, { stream }) =>
     args.every(({ text }) => /^-|^\d+$/.test(text)) ? stream : UNKNOWN,
-  go: (args, { callerHas }) =>
+  go: (args, { callerEnv: callerHas }) =>
     operandPaths(args).join(' ') === 'env GOPATH'
-      ? [(callerHas('GOPATH') ?? `${FILLED_IN.home}/go`) + FILLED_IN.ofCaller]
+      ? [(callerHas('GOPATH') ?? `${PLACEHOLDER.home}/go`) + PLACEHOLDER.ofCaller]
       : UNKNOWN,
   git: (args) => {
     const words = args.map(({ text }) => text).join(' ');
-    if (words === 'rev-parse --show-toplevel') return [FILLED_IN.start];
-    return GIT_PRINTS_NAMES.test(words) ? NAMES : UNKNOWN;
+    if (words === 'rev-parse --show-toplevel') return [PLACEHOLDER.start];
+    return GIT_PRINTS_NAMES.test(words) ? LOCAL_NAMES : UNKNOWN;
   },
 });
 
-const printedByProgram = (name: string, args: readonly CommandArg[], known: Known): Paths =>
-  few(PRINTERS.get(name)?.(args, known) ?? UNKNOWN);
+const printedByProgram = (name: string, args: readonly CommandArg[], known: ShellState): Paths =>
+  capPaths(PRINTERS.get(name)?.(args, known) ?? UNKNOWN);
 
 /** The paths that a part of a line prints, as `find src | sort` does. */
-export function printedBy(node: SyntaxNode, known: Known): Paths {
+export function printedBy(node: SyntaxNode, known: ShellState): Paths {
   if (node.type === 'Statement') return printedBy(node.command, known);
-  if (node.type === 'Script') return few(node.commands.flatMap((command) => printedBy(command, known)));
+  if (node.type === 'Script') return capPaths(node.commands.flatMap((command) => printedBy(command, known)));
   if (node.type === 'Pipeline')
     return node.commands.reduce((stream, command) => printedBy(command, { ...known, stream }), known.stream);
   const name = node.type === 'Command' ? baseName(node.name?.value ?? '') : '';
   if (node.type !== 'Command' || !PRINTERS.has(name)) return UNKNOWN;
   const args = node.args.map((word) => expandWord(word, known));
-  return printedByProgram(name, args, { ...known, stream: streamAfter(node.redirects, known) });
+  return printedByProgram(name, args, { ...known, stream: stdinAfter(node.redirects, known) });
 }
 
 /** What comes on the standard input of a command with these redirections. */
-export function streamAfter(redirects: readonly SyntaxNode[], known: Known): Paths {
+export function stdinAfter(redirects: readonly SyntaxNode[], known: ShellState): Paths {
   const input = redirects.findLast((one) => one.type !== 'Redirect' || one.operator === '<');
   if (input === undefined) return known.stream;
   if (input.type === 'HereString' && input.target !== undefined) return wordPaths(input.target, known);
@@ -222,14 +223,14 @@ export function streamAfter(redirects: readonly SyntaxNode[], known: Known): Pat
 }
 
 /** The paths that a program such as `xargs` or `find` hands to the command that it runs. */
-export interface Fed {
+export interface FedPaths {
   /** The text that the paths replace, such as `{}`; null if they are added as further words at the end. */
   readonly token: string | null;
   readonly paths: Paths;
 }
 
 /** The paths that a program hands to the command that it runs; null for a program that hands on no paths. */
-export function fedBy(name: string, args: readonly CommandArg[], known: Known): Fed | null {
+export function fedBy(name: string, args: readonly CommandArg[], known: ShellState): FedPaths | null {
   const token = args.some(({ text }) => /\{[\d./]*\}/.test(text)) ? '{}' : null;
   const before = (end: number): readonly CommandArg[] => args.slice(0, end < 0 ? undefined : end);
   if (name === 'find') return { token: '{}', paths: printedByProgram(name, args, known) };
@@ -240,20 +241,20 @@ export function fedBy(name: string, args: readonly CommandArg[], known: Known): 
   const own = /^(?:-\S+ (?:\d+ )?)*?-[IJ] ?(\S+)/.exec(words)?.[1] ?? token;
   if (/^(?:-\S+ (?:\d+ )?)*(?:-a |--arg-file)| :::: /.test(words)) return { token: own, paths: UNKNOWN };
   const at = args.findIndex(({ text }) => text === ':::');
-  return { token: own, paths: at < 0 ? known.stream : few(args.slice(at + 1).flatMap(pathsOf)) };
+  return { token: own, paths: at < 0 ? known.stream : capPaths(args.slice(at + 1).flatMap(pathsOf)) };
 }
 
 /** Adds the paths that `xargs` or `find` hands to a command to that command's arguments. */
-export function withFed(args: readonly CommandArg[], fed: Fed | null): readonly CommandArg[] {
+export function withFed(args: readonly CommandArg[], fed: FedPaths | null): readonly CommandArg[] {
   if (fed === null) return args;
   const { token, paths } = fed;
   if (token === null) return [...args, { text: 'its input', dynamic: true, paths }];
   // `{/}` and `{/.}` of parallel and fd are a file's name alone.
   const filled = (path: string): Paths => {
-    const parts = path.replaceAll(/\{\d*\/\.?\}/g, FILLED_IN.names).split(token === '{}' ? /\{[\d./]*\}/ : token);
+    const parts = path.replaceAll(/\{\d*\/\.?\}/g, PLACEHOLDER.names).split(token === '{}' ? /\{[\d./]*\}/ : token);
     return paths.map((one) => parts.join(one));
   };
   return args.map((arg) =>
-    arg.text.includes(token.charAt(0)) ? { ...arg, paths: few(pathsOf(arg).flatMap(filled)) } : arg,
+    arg.text.includes(token.charAt(0)) ? { ...arg, paths: capPaths(pathsOf(arg).flatMap(filled)) } : arg,
   );
 }

@@ -8,7 +8,7 @@ import { canonicalName, type CommandArg, operandsOf } from '../../settings/rules
 import { type Invocation, walkCommand } from '../rules/command-walk.ts';
 import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
 import { type Recipes, recipesOf } from '../rules/makefile.ts';
-import { FILLED_IN, pathsOf } from '../rules/word-paths.ts';
+import { PLACEHOLDER, pathsOf } from '../rules/word-paths.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { PIN_FILES, type PinFile } from '../rules/tools/compatible-versions.ts';
 import { withParents } from '../../platform/with-parents.ts';
@@ -52,8 +52,8 @@ const MANIFEST_OPTION = /^(?:-f|--file|--manifest-path)$/;
 /** Flags of make, then `-C` or `-f`, then maybe its value, all in one word: `-sC`, `-Csub`. */
 const JOINED_OPTIONS = /^-[BbdeikLmnpqRrSstw]*([Cf])(.*)$/;
 /** These programs take variables as words: `make CC=clang`, `cmake -DCMAKE_C_COMPILER:STRING=clang`. */
-const TAKES_VARIABLES = new Set(['make', 'cmake', 'configure']);
-const TAKES_FOLDER = new Set('make cargo go git npm pnpm yarn bun uv poetry mvn gradle'.split(' '));
+const ACCEPTS_VARIABLES = new Set(['make', 'cmake', 'configure']);
+const ACCEPTS_FOLDER = new Set('make cargo go git npm pnpm yarn bun uv poetry mvn gradle'.split(' '));
 
 /** Caches what each makefile or script runs, by its path and goals. */
 const walks = new RecentMap<string, { readonly of: string; readonly found: Followed }>(WALKS_KEPT_MAX);
@@ -67,8 +67,8 @@ export async function callsOf(
 ): Promise<ToolCall[]> {
   const calls: ToolCall[] = [];
   const followed = new Set<string>();
-  const waiting = invocations.slice(0, CALLS_MAX).map((invocation) => ({ invocation, from: cwd, inherited: {} }));
-  for (const { invocation, from, inherited } of waiting) {
+  const pending = invocations.slice(0, CALLS_MAX).map((invocation) => ({ invocation, from: cwd, inherited: {} }));
+  for (const { invocation, from, inherited } of pending) {
     const call = callOf(invocation, from, inherited, env['HOME'] ?? homedir());
     const { folder, variables, taken } = call;
     const source = followed.size < FILES_FOLLOWED_MAX ? await sourceOf(call, reader) : null;
@@ -78,8 +78,8 @@ export async function callsOf(
     if (source === null || inner === null) continue;
     followed.add(source.key);
     const within = { from: folder, inherited: { ...variables, ...inner.exported } };
-    for (const one of inner.invocations.slice(0, CALLS_MAX - waiting.length))
-      waiting.push({ invocation: one, ...within });
+    for (const one of inner.invocations.slice(0, CALLS_MAX - pending.length))
+      pending.push({ invocation: one, ...within });
   }
   return calls;
 }
@@ -87,15 +87,15 @@ export async function callsOf(
 function callOf(invocation: Invocation, from: string, inherited: Variables, home: string): ToolCall {
   const { name, directory, assigned, argv } = invocation;
   const program = canonicalName(name);
-  const args = program === 'make' ? invocation.args.flatMap(apart) : invocation.args;
+  const args = program === 'make' ? invocation.args.flatMap(splitMakeOption) : invocation.args;
   const words = args.map(({ text }) => text);
   const start = directory === null || directory.includes('\0') ? from : directoryFrom(from, directory);
-  const folder = TAKES_FOLDER.has(program) ? folderOf(program, words, start) : start;
-  const given = (TAKES_VARIABLES.has(program) ? args : []).flatMap((word) => {
+  const folder = ACCEPTS_FOLDER.has(program) ? folderOf(program, words, start) : start;
+  const given = (ACCEPTS_VARIABLES.has(program) ? args : []).flatMap((word) => {
     const [, variable, value = ''] = /^(?:-D)?([A-Za-z_]\w*)(?::\w*)?=([^]*)/.exec(pathsOf(word).at(-1) ?? '') ?? [];
     return variable === undefined ? [] : [[variable, value] as const];
   });
-  const marks: Variables = { [FILLED_IN.home]: home, [FILLED_IN.start]: from, [FILLED_IN.ofCaller]: '' };
+  const marks: Variables = { [PLACEHOLDER.home]: home, [PLACEHOLDER.start]: from, [PLACEHOLDER.ofCaller]: '' };
   const own = [...Object.entries(assigned), ...given].map(
     ([variable, value]) => [variable, value.replaceAll(/\0./g, (mark) => marks[mark] ?? '${UNKNOWN}')] as const,
   );
@@ -110,7 +110,7 @@ export function directoryFrom(cwd: string, named: string): string {
   return resolve(cwd, named);
 }
 
-function apart(arg: CommandArg): CommandArg[] {
+function splitMakeOption(arg: CommandArg): CommandArg[] {
   const [, letter, value = ''] = JOINED_OPTIONS.exec(arg.text) ?? [];
   if (letter === undefined) return [arg];
   return [`-${letter}`, value].filter((text) => text !== '').map((text) => ({ ...arg, text }));
@@ -147,7 +147,7 @@ async function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source
     return { key: `${folder} ${named} ${goals.join(' ')}`, text, goals };
   }
   // The wrapper scripts `mvnw` and `gradlew` count as Maven and Gradle themselves, so they are not read.
-  const isTool = TAKES_FOLDER.has(program) || SHELLS.has(program);
+  const isTool = ACCEPTS_FOLDER.has(program) || SHELLS.has(program);
   const isSourced = program === 'source' || program === '.';
   const path = invocation.argv[isSourced ? 1 : 0]?.text ?? '';
   if (!isSourced && (isTool || !path.includes('/') || !/^[^.]*(?:\.(?:ba)?sh)?$/.test(program))) return null;

@@ -7,17 +7,17 @@ import { pathsIn, readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
 import type { PlacementRequest, StaysHere } from '../rules/placement-request.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
-import { placesOf, readSettings, settingsIn } from './user-settings.ts';
-import { filesOutside, type Place, type ReasonToStay } from '../outside-files.ts';
+import { settingsPaths, readSettings, settingsIn } from './user-settings.ts';
+import { filesOutside, type JobFolders, type ReasonToStay } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
-import { STORES, type Surroundings } from './tool-stores.ts';
-import { CONTAINER_CLIENTS, NEED_ACCOUNTS } from '../rules/environment/server-tools.ts';
+import { STORES, type CallContext } from './tool-stores.ts';
+import { CONTAINER_CLIENTS, USER_SWITCHERS } from '../rules/environment/server-tools.ts';
 import type { Invocation } from '../rules/command-walk.ts';
 import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import type { ToolCaller } from '../../platform/machine/tool-versions.ts';
 import { pinSatisfied } from '../rules/tools/compatible-versions.ts';
-import { UNSEEN, whenThere } from '../../platform/if-there.ts';
+import { NO_ACCESS, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import { exportedFunctions } from '../../protocol/inherited-variables.ts';
 
@@ -27,12 +27,16 @@ const MANIFESTS_MAX = 256;
 const TEXTS_MAX = 3;
 const LEADS_OUT = /^\/|(?:^|\/)\.\.(?:\/|$)/;
 
-export interface Caller extends Pick<Surroundings, 'reader' | 'env' | 'machine'> {
+export interface Caller extends Pick<CallContext, 'reader' | 'env' | 'machine'> {
   readonly calls: readonly ToolCall[];
 }
 
 /** Why a command must stay here: its arguments name files outside the project, or its tools need such files. */
-export async function whatIsOutside(place: Place, files: readonly NamedFile[], by: Caller): Promise<StaysHere | null> {
+export async function whatIsOutside(
+  place: JobFolders,
+  files: readonly NamedFile[],
+  by: Caller,
+): Promise<StaysHere | null> {
   const named = await filesOutside(place, files);
   const texts = named.length > 0 ? [`it names ${namesOf(named)}, outside the project`] : [];
   texts.push(...(await toolNeeds(place, by)));
@@ -55,16 +59,16 @@ export function whatLocks({ calls }: Caller): ReasonToStay | null {
 }
 
 /** Finds folders outside the project in which a makefile's recipe or a script runs a tool. */
-async function foldersOutside(place: Place, { calls }: Caller): Promise<string[]> {
+async function foldersOutside(place: JobFolders, { calls }: Caller): Promise<string[]> {
   const tools = calls.filter(({ program, folder }) => folder !== place.cwd && readsOf(program).length > 0);
   const folders = tools.map(({ folder }): NamedFile => ({ path: relative(place.cwd, folder), access: 'search' }));
   const found = await filesOutside(place, folders);
   return found.length === 0 ? [] : [`it runs a tool in ${namesOf([...new Set(found)])}, outside the project`];
 }
 
-async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }: Caller): Promise<string[]> {
+async function toolNeeds({ roots, cwd }: JobFolders, { calls, reader, env, machine }: Caller): Promise<string[]> {
   const isInProject = (path: string): boolean => roots.some((root) => isAtOrBelow(root, path));
-  const around: Surroundings = {
+  const context: CallContext = {
     reader,
     env,
     machine,
@@ -72,21 +76,21 @@ async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }:
     readsText: ({ name }, path) => `${name} reads ${relative(cwd, path)}, outside the project`,
     agentText: (what) => (env['SSH_AUTH_SOCK'] ? `${what}, with a key in the ssh agent of this machine` : null),
   };
-  const followManifest = manifestWalk({ roots, cwd }, around);
+  const followManifest = manifestWalk({ roots, cwd }, context);
   const seen = new Set<string>();
   const checks: Promise<string | null>[] = [];
   for (const call of calls) {
     const address = call.program === 'git' ? call.operands.find((word) => SSH_ADDRESS.test(word)) : undefined;
-    if (address !== undefined) checks.push(Promise.resolve(around.agentText(`git reaches ${address} by ssh`)));
+    if (address !== undefined) checks.push(Promise.resolve(context.agentText(`git reaches ${address} by ssh`)));
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;
     if (seen.has(key) || !isInProject(call.folder)) continue;
     seen.add(key);
     for (const { above = [], manifests: named = {}, store } of readsOf(call.program, call.operands[0])) {
-      checks.push(...above.map((search) => foundAbove(search, call, around)));
+      checks.push(...above.map((search) => foundAbove(search, call, context)));
       for (const folder of withParents(call.folder).filter(isInProject)) {
         checks.push(...Object.entries(named).map(([name, one]) => followManifest(folder, name, one, named)));
       }
-      if (store !== undefined) checks.push(STORES[store](call, around));
+      if (store !== undefined) checks.push(STORES[store](call, context));
     }
   }
   const texts = (await Promise.all(checks)).filter((text) => text !== null);
@@ -100,9 +104,9 @@ async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }:
  * Finds a config file above the project, as the tool would. It is ignored if the project has an identical one, as a
  * linked git work tree does.
  */
-async function foundAbove(search: Search, call: ToolCall, around: Surroundings): Promise<string | null> {
+async function foundAbove(search: Search, call: ToolCall, context: CallContext): Promise<string | null> {
   const { finds, until = finds, like, unless } = search;
-  const { reader, env, isInProject, readsText } = around;
+  const { reader, env, isInProject, readsText } = context;
   if (unless !== undefined && env[unless]) return null;
   const filesIn = async (folder: string, files: Files): Promise<{ path: string; text: string }[]> => {
     const read = Object.entries(files).map(async ([name, mark]) => {
@@ -111,14 +115,14 @@ async function foundAbove(search: Search, call: ToolCall, around: Surroundings):
     });
     return (await Promise.all(read)).flat();
   };
-  const compared = like === undefined ? [] : placesOf(like, env);
+  const compared = like === undefined ? [] : settingsPaths(like, env);
   const own = new Set<string>();
   for (const folder of withParents(call.folder)) {
     for (const { path, text } of await filesIn(folder, finds)) {
       if (isInProject(path)) own.add(text);
       if (isInProject(path) || compared.includes(path)) continue;
-      const counts = like === undefined || settingsIn(like, text, { ...around, words: wordsOf([call]) }).size > 0;
-      if ((counts && !own.has(text)) || (await reader.isCut(path))) return readsText(call, path);
+      const counts = like === undefined || settingsIn(like, text, { ...context, words: wordsOf([call]) }).size > 0;
+      if ((counts && !own.has(text)) || (await reader.isTruncated(path))) return readsText(call, path);
     }
     if ((await filesIn(folder, until)).length > 0) break;
   }
@@ -126,7 +130,7 @@ async function foundAbove(search: Search, call: ToolCall, around: Surroundings):
 }
 
 /** Reads each manifest once, and those that it leads to in the project, such as the members of a workspace. */
-function manifestWalk(project: Place, { reader, isInProject, agentText }: Surroundings) {
+function manifestWalk(project: JobFolders, { reader, isInProject, agentText }: CallContext) {
   const seen = new Set<string>();
   /** @returns the first thing that these manifests need and that is not synced; null if there is none */
   return async function follow(
@@ -181,7 +185,7 @@ function wordsOf(calls: readonly ToolCall[]): string[] {
 export function toolSettings({ calls, reader, env, machine }: Caller, root: string | null): Promise<ToolSettings[]> {
   const settingsOf = (call: ToolCall) => readsOf(call.program).flatMap(({ settings = [] }) => settings);
   const all = [...new Set(calls.flatMap(settingsOf))].filter(
-    (settings) => root === null || !placesOf(settings, env).some((place) => isAtOrBelow(root, place)),
+    (settings) => root === null || !settingsPaths(settings, env).some((place) => isAtOrBelow(root, place)),
   );
   return Promise.all(
     all.map((settings) => {
@@ -192,8 +196,8 @@ export function toolSettings({ calls, reader, env, machine }: Caller, root: stri
 }
 
 /** Whether a call fails in a view: it needs other accounts, or may bypass the container wrappers on the PATH. */
-const isHindered = ({ name, onPath, privatePath }: Invocation): boolean =>
-  NEED_ACCOUNTS.includes(name) || (CONTAINER_CLIENTS.includes(name) && !onPath && !privatePath);
+const failsInView = ({ name, onPath, privatePath }: Invocation): boolean =>
+  USER_SWITCHERS.includes(name) || (CONTAINER_CLIENTS.includes(name) && !onPath && !privatePath);
 
 /**
  * Finds the programs of a command that don't work in a view.
@@ -205,8 +209,8 @@ export function viewNeedsOf(
   own: readonly Invocation[],
   all: readonly Invocation[],
 ): ViewNeeds {
-  const certain = required.find((tool) => NEED_ACCOUNTS.includes(tool)) ?? own.find(isHindered)?.name;
-  const program = certain ?? all.find(isHindered)?.name;
+  const certain = required.find((tool) => USER_SWITCHERS.includes(tool)) ?? own.find(failsInView)?.name;
+  const program = certain ?? all.find(failsInView)?.name;
   return {
     containers: all.some(({ name }) => CONTAINER_CLIENTS.includes(name)),
     ...(program === undefined ? {} : { without_view: { program, is_certain: certain !== undefined } }),
@@ -215,7 +219,7 @@ export function viewNeedsOf(
 
 const OF_A_MANAGER = /\/(?:shims|versions|installs|toolchains|fnm\w*|\.cargo)\//;
 
-interface Calling {
+interface ToolLookup {
   readonly probe: Pick<NodeProbe, 'toolsOf'>;
   readonly caller: ToolCaller;
   /** The root of the project whose files are synced; null if none are. */
@@ -230,7 +234,7 @@ interface Calling {
 export async function toolsAsCalled(
   tools: readonly string[],
   wanted: readonly string[],
-  { probe, caller, root }: Calling,
+  { probe, caller, root }: ToolLookup,
 ): Promise<Pick<PlacementRequest, 'tools' | 'toolsHere' | 'versionsHere' | 'pins'>> {
   const { env, cwd } = caller;
   // An empty entry of PATH means the current directory. For its hooks, git adds a folder with a copy of itself.
@@ -242,7 +246,7 @@ export async function toolsAsCalled(
   const functions = exportedFunctions(env);
   const needed = new Set(tools.filter((name) => found.has(name) || !Object.hasOwn(functions, name)));
   const isSent = async (file: string): Promise<boolean> =>
-    (await whenThere(userFiles.realpath(file), UNSEEN))?.startsWith(`${root}/`) === true;
+    (await whenThere(userFiles.realpath(file), NO_ACCESS))?.startsWith(`${root}/`) === true;
   for (const [name, { path: file, version }] of found) {
     if (root === null || file === null || !needed.has(name)) continue;
     if (await isSent(file)) needed.delete(name);

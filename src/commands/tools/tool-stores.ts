@@ -9,7 +9,7 @@ import type { Subject } from './user-settings.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 /** Where a call runs, with the helpers for reading files there. */
-export interface Surroundings {
+export interface CallContext {
   readonly reader: SmallFileReader;
   readonly env: Readonly<Record<string, string>>;
   readonly machine: Subject['machine'];
@@ -19,7 +19,7 @@ export interface Surroundings {
   readonly agentText: (what: string) => string | null;
 }
 
-type StoreCheck = (call: ToolCall, around: Surroundings) => Promise<string | null>;
+type StoreCheck = (call: ToolCall, context: CallContext) => Promise<string | null>;
 
 const MODULES_MAX = 128;
 const ARTEFACTS_MAX = 512;
@@ -44,7 +44,7 @@ export const STORES: Readonly<Record<NonNullable<ToolReads['store']>, StoreCheck
 const FETCHED_BY_SSH = /\[url "(?:ssh:|[\w.-]+@)[^[]*?\binsteadOf\s*=\s*"?https:\/\/([^\s"]+)/gi;
 
 /** Git may be told to fetch `https://host/…` by ssh. That counts only for modules that come from no proxy. */
-async function modulesBySsh({ folder }: ToolCall, { reader, env, isInProject, agentText }: Surroundings) {
+async function modulesBySsh({ folder }: ToolCall, { reader, env, isInProject, agentText }: CallContext) {
   const text = agentText('go.mod names a module that your git fetches by ssh');
   const ofGit = text === null ? '' : ((await reader.text(`${env['HOME']}/.gitconfig`)) ?? '');
   const hosts = [...ofGit.matchAll(FETCHED_BY_SSH)].map(([, host = '']) => host);
@@ -62,7 +62,7 @@ async function modulesBySsh({ folder }: ToolCall, { reader, env, isInProject, ag
 }
 
 /** A `node_modules` above the project counts if the project has none, or if it supplies a missing dependency. */
-async function packagesAbove(call: ToolCall, { reader, isInProject, readsText }: Surroundings): Promise<string | null> {
+async function packagesAbove(call: ToolCall, { reader, isInProject, readsText }: CallContext): Promise<string | null> {
   const folders = withParents(call.folder);
   const present = await Promise.all(folders.map((folder) => reader.exists(join(folder, 'node_modules'))));
   const stores = folders.filter((_, at) => present[at]).map((folder) => join(folder, 'node_modules'));
@@ -94,8 +94,8 @@ const PARENT = /<parent>[^]*?(?:<\/parent>|$)/;
 const ownName = (pom: string): string => tagIn(pom.replace(PARENT, ''), 'artifactId');
 
 /** Maven takes the parent POM from the folder above if present, and what it doesn't build from its repository. */
-async function mavenArtefacts(call: ToolCall, around: Surroundings): Promise<string | null> {
-  const { reader, isInProject, readsText } = around;
+async function mavenArtefacts(call: ToolCall, context: CallContext): Promise<string | null> {
+  const { reader, isInProject, readsText } = context;
   const read = async (file: string): Promise<string> => withoutComments((await reader.text(file)) ?? '');
   const pomAt = (from: string, path: string): string =>
     resolve(dirname(from), path, path.endsWith('.xml') ? '' : 'pom.xml');
@@ -136,11 +136,11 @@ async function mavenArtefacts(call: ToolCall, around: Surroundings): Promise<str
     });
   });
   const needed = artefacts.filter(({ name }) => !built.has(name));
-  return installedHere(call, around, needed);
+  return installedHere(call, context, needed);
 }
 
-async function gradleArtefacts(call: ToolCall, around: Surroundings): Promise<string | null> {
-  const { reader, isInProject } = around;
+async function gradleArtefacts(call: ToolCall, context: CallContext): Promise<string | null> {
+  const { reader, isInProject } = context;
   const textsIn = async (folders: readonly string[], names: readonly string[]): Promise<string> =>
     (await Promise.all(folders.flatMap((folder) => names.map((name) => reader.text(join(folder, name)))))).join('\n');
   const folders = withParents(call.folder).filter(isInProject);
@@ -153,12 +153,12 @@ async function gradleArtefacts(call: ToolCall, around: Surroundings): Promise<st
   const texts = builds + (await textsIn(folders, ['gradle/libs.versions.toml']));
   const found = texts.matchAll(/["']([\w.-]+)(?::|["'],\s*name\s*[:=]\s*["'])([\w.-]+)(?::([\w.-]+)(?=["']))?/g);
   const needed = [...found].map(([, group = '', name = '', version = '']) => ({ group, name, version }));
-  return installedHere(call, around, needed);
+  return installedHere(call, context, needed);
 }
 
 /** Names the first artefact that was installed locally or is a snapshot: another node may have an older one. */
-async function installedHere(call: ToolCall, around: Surroundings, artefacts: Artefact[]): Promise<string | null> {
-  const { reader, env, isInProject } = around;
+async function installedHere(call: ToolCall, context: CallContext, artefacts: Artefact[]): Promise<string | null> {
+  const { reader, env, isInProject } = context;
   const files = [`${env['HOME']}/.mavenrc`, `${call.folder}/.mvn/maven.config`, `${call.folder}/.mvn/jvm.config`];
   const variables = ['MAVEN_ARGS', 'MAVEN_OPTS', 'JAVA_TOOL_OPTIONS'].map((name) => env[name]);
   const texts = await Promise.all(files.map((file) => reader.text(file)));

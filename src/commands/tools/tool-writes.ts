@@ -4,12 +4,12 @@ import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
 import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
-import { type Choice, COMPILERS, OWN_FOLDER, readsOf, valuesIn } from '../rules/tools/tool-reads.ts';
+import { type ToolOption, COMPILERS, OWN_FOLDER, readsOf, valuesIn } from '../rules/tools/tool-reads.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { withParents } from '../../platform/with-parents.ts';
-import { realPlace, type SmallFileReader } from '../../platform/small-file-reader.ts';
-import { placesOf } from './user-settings.ts';
-import { changing, type Place, type ReasonToStay, whatItChanges } from '../outside-files.ts';
+import { realPathOf, type SmallFileReader } from '../../platform/small-file-reader.ts';
+import { settingsPaths } from './user-settings.ts';
+import { stayForChange, type JobFolders, type ReasonToStay, whatItChanges } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 const FILES_MAX = 64;
@@ -20,14 +20,14 @@ const TEMPORARY = /^(?:\/private)?\/(?:tmp|var\/tmp|var\/folders|dev\/shm)\//;
 /** Matches strings as well as comments, so that a URL or a glob within a string is not taken for a comment. */
 const STRING_OR_COMMENT = /"(?:[^"\\\n]|\\.){0,1024}"|'[^'\n]{0,1024}'|(?<![^\s,{])(\/\/.*|#.*|\/\*[^]*?(?:\*\/|$))/g;
 
-interface Asked {
+interface ReadContext {
   readonly reader: SmallFileReader;
   readonly env: Variables;
   /** The real paths of the synced folders. */
   readonly roots: readonly string[];
 }
 
-type Calls = Omit<Asked, 'roots'> & { readonly calls: readonly ToolCall[] };
+type Calls = Omit<ReadContext, 'roots'> & { readonly calls: readonly ToolCall[] };
 type IsSet = (variable: string) => boolean;
 
 interface Chosen {
@@ -41,9 +41,9 @@ interface Chosen {
 const isIn = (roots: readonly string[], path: string): boolean => roots.some((root) => isAtOrBelow(root, path));
 
 /** Finds what a command changes outside the project through its tools' settings, its makefiles and its scripts. */
-export async function whatToolsChange(place: Place, { calls, reader, env }: Calls): Promise<ReasonToStay | null> {
+export async function whatToolsChange(place: JobFolders, { calls, reader, env }: Calls): Promise<ReasonToStay | null> {
   const texts = await outputsOutside(calls, place.cwd, { reader, env, roots: place.roots });
-  if (texts.length > 0) return changing(texts.slice(0, TEXTS_MAX).join('; '));
+  if (texts.length > 0) return stayForChange(texts.slice(0, TEXTS_MAX).join('; '));
   const files = calls.flatMap(({ folder, changes = [] }) => {
     const removed = changes.filter(({ access }) => access === 'remove').map(({ path }) => path);
     const isScratch = (path: string): boolean =>
@@ -59,18 +59,18 @@ export async function whatToolsChange(place: Place, { calls, reader, env }: Call
 }
 
 /** Says for each output path outside the project which tool writes to it, and which setting chose it. */
-async function outputsOutside(calls: readonly ToolCall[], cwd: string, asked: Asked): Promise<string[]> {
+async function outputsOutside(calls: readonly ToolCall[], cwd: string, context: ReadContext): Promise<string[]> {
   const texts = new Map<string, string>();
   for (const call of calls) {
     for (const choice of readsOf(call.program, call.operands[0]).flatMap(({ outputs = [] }) => outputs)) {
-      const env = { ...asked.env, ...call.variables };
+      const env = { ...context.env, ...call.variables };
       const isSet = (name: string): boolean => (env[name] ?? '') !== '';
-      for (const { value, by, from } of await chosenFor(choice, call, { ...asked, env }, isSet)) {
-        const path = filled(value, call.folder, env);
+      for (const { value, by, from } of await chosenFor(choice, call, { ...context, env }, isSet)) {
+        const path = expandPath(value, call.folder, env);
         const place = path === null ? null : resolve(from, path);
         if (place === null || texts.has(place) || isAtOrBelow('/dev', place)) continue;
-        if (isIn(asked.roots, await realPlace(place))) continue;
-        const shown = isIn(asked.roots, by) ? relative(cwd, by) : by;
+        if (isIn(context.roots, await realPathOf(place))) continue;
+        const shown = isIn(context.roots, by) ? relative(cwd, by) : by;
         const why = by === '' ? '' : ` (set by ${namesOf([shown])})`;
         texts.set(place, `${call.name} writes to ${namesOf([place])}${why}, outside the project`);
       }
@@ -80,7 +80,7 @@ async function outputsOutside(calls: readonly ToolCall[], cwd: string, asked: As
 }
 
 /** Expands the beginning of a path as a shell or the tool would. @returns null if that beginning is unknown */
-function filled(value: string, folder: string, env: Variables): string | null {
+function expandPath(value: string, folder: string, env: Variables): string | null {
   const path = value
     .replace(OWN_FOLDER, './')
     .replace(/^\$\{sourceParentDir\}/, '..')
@@ -125,8 +125,8 @@ export async function programsChosen(
     for (const choice of choices) {
       for (const { value, by } of await chosenFor(choice, call, { ...asked, env, roots }, isSent)) {
         if (by.startsWith('/') && !isIn(roots, by)) continue;
-        const isKept = !by.startsWith('/') && !Object.hasOwn(given, by) && fitsOnePlatform(by, value);
-        for (const tool of programsIn(value)) (isKept ? ofPlatform : everywhere).add(tool);
+        const isPlatformOnly = !by.startsWith('/') && !Object.hasOwn(given, by) && fitsOnePlatform(by, value);
+        for (const tool of programsIn(value)) (isPlatformOnly ? ofPlatform : everywhere).add(tool);
       }
     }
   }
@@ -142,18 +142,18 @@ function programsIn(value: string): string[] {
   return [...toolsOf(invocations), ...paths];
 }
 
-async function chosenFor(choice: Choice, call: ToolCall, asked: Asked, isSet: IsSet): Promise<Chosen[]> {
+async function chosenFor(choice: ToolOption, call: ToolCall, context: ReadContext, isSet: IsSet): Promise<Chosen[]> {
   const { when, needs, option, variables, otherwise } = choice;
   const words = call.words.join(' ');
   if (when?.test(words) === false || option?.test(words) === true) return [];
   const by = variables?.split(' ').find(isSet);
   const found =
-    by === undefined ? await inFiles(choice, call, asked) : [{ value: asked.env[by] ?? '', by, from: call.folder }];
+    by === undefined ? await inFiles(choice, call, context) : [{ value: context.env[by] ?? '', by, from: call.folder }];
   if (found.length === 0) return otherwise === undefined ? [] : [{ value: otherwise, by: '', from: call.folder }];
   if (needs === undefined) return found;
-  for (const folder of withParents(call.folder).filter((one) => isIn(asked.roots, one))) {
+  for (const folder of withParents(call.folder).filter((one) => isIn(context.roots, one))) {
     for (const [name, mark] of Object.entries(needs)) {
-      const text = await asked.reader.text(join(folder, name));
+      const text = await context.reader.text(join(folder, name));
       if (text !== null && mark.test(text)) return found;
     }
   }
@@ -164,8 +164,8 @@ async function chosenFor(choice: Choice, call: ToolCall, asked: Asked, isSet: Is
  * Reads a choice from the nearest settings file. A tool that also has user settings reads on until it finds a value: in
  * all folders above, and then in the user's files.
  */
-async function inFiles(choice: Choice, { folder, words: all }: ToolCall, asked: Asked): Promise<Chosen[]> {
-  const { reader, env, roots } = asked;
+async function inFiles(choice: ToolOption, { folder, words: all }: ToolCall, context: ReadContext): Promise<Chosen[]> {
+  const { reader, env, roots } = context;
   const { files = '', fileOption, user, finds, inherits, members } = choice;
   if (finds === undefined) return [];
   const [names, words] = [files.match(/\S+/g) ?? [], all.join(' ')];
@@ -204,7 +204,7 @@ async function inFiles(choice: Choice, { folder, words: all }: ToolCall, asked: 
       if (found !== null && (found.length > 0 || user === undefined)) return found;
     }
   }
-  for (const path of user === undefined ? [] : placesOf(user, env)) {
+  for (const path of user === undefined ? [] : settingsPaths(user, env)) {
     const found = await read([path], files.includes('/') ? resolve(path, '../..') : folder);
     if (found !== null) return found;
   }

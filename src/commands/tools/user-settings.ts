@@ -32,7 +32,7 @@ const withTarget = ({ words, machine: { os, arch } }: Subject): string[] => [
 ];
 
 /** The paths at which a tool with these variables looks for the file. */
-export function placesOf({ places }: UserSettings, env: Variables): string[] {
+export function settingsPaths({ places }: UserSettings, env: Variables): string[] {
   const filled = (mark: string): string[] =>
     places.flatMap((place) => {
       const [start = '', name = 'HOME'] = /^(?:~|\$(\w+))/.exec(place) ?? [];
@@ -74,10 +74,10 @@ function tomlEntries(text: string): (readonly [string, string])[] {
 }
 
 export async function readSettings(of: UserSettings, whose: Subject, reader: SmallFileReader): Promise<ToolSettings> {
-  const places = placesOf(of, whose.env);
+  const places = settingsPaths(of, whose.env);
   const texts = await Promise.all(places.map((place) => reader.text(place)));
   const at = texts.findIndex((text) => text !== null);
-  const isCut = at >= 0 && (await reader.isCut(places[at] ?? ''));
+  const isCut = at >= 0 && (await reader.isTruncated(places[at] ?? ''));
   const hashes = isCut ? new Map([[UNREAD, '']]) : settingsIn(of, texts[at] ?? '', whose);
   const all = { file: of.places[0], words: [...whose.words], hashes: Object.fromEntries(hashes) };
   return whose.isForOlder === true ? settingsForOlder(all) : all;

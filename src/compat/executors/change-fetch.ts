@@ -5,9 +5,9 @@ import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 
-const LOOK_AGAIN_MS = 200;
+const RETRY_MS = 200;
 /** How often in a row the executor may end a read without any new byte. */
-const VAIN_READS_MAX = 8;
+const EMPTY_READS_MAX = 8;
 
 export interface FetchRequest extends AttemptKey {
   readonly node: NodeId;
@@ -50,8 +50,8 @@ export class ChangeFetch {
     if (sizeOf(path) === bytes) return null;
     const part = `${path}.part`;
     if (sizeOf(part) > bytes) rmSync(part);
-    let heardAtMs = performance.now();
-    let vain = 0;
+    let receivedAtMs = performance.now();
+    let emptyReads = 0;
     for (let before = sizeOf(part); before !== bytes; before = sizeOf(part)) {
       if (signal.aborted) return { code: 'away', message: 'it was given up' };
       const link = this.#link(node);
@@ -59,14 +59,14 @@ export class ChangeFetch {
       if (typeof end === 'object' && end.code !== 'busy')
         return { code: end.code === 'expired' ? 'gone' : 'bad', message: end.message };
       if (sizeOf(part) > before) {
-        [vain, heardAtMs] = [0, performance.now()];
+        [emptyReads, receivedAtMs] = [0, performance.now()];
         continue;
       }
       // Only empty reads that the executor itself ended count as its fault. A lost link says nothing about the pack.
-      if (end === 'ended') vain += 1;
-      if (performance.now() - heardAtMs > patienceMs) return { code: 'away', message: 'it cannot be reached' };
-      if (vain > VAIN_READS_MAX) return { code: 'bad', message: 'it sends less than it said' };
-      await pause(LOOK_AGAIN_MS, signal);
+      if (end === 'ended') emptyReads += 1;
+      if (performance.now() - receivedAtMs > patienceMs) return { code: 'away', message: 'it cannot be reached' };
+      if (emptyReads > EMPTY_READS_MAX) return { code: 'bad', message: 'it sends less than it said' };
+      await pause(RETRY_MS, signal);
     }
     renameSync(part, path);
     return null;

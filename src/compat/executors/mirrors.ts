@@ -29,8 +29,8 @@ export interface Mirrors {
 }
 
 /** Serialises work on a mirror, so that it can't change while it is sent, and packs apply in their jobs' order. */
-export const inTurn = <T>({ turns }: Mirrors, { scan, node }: TreeTerms, work: () => Promise<T>): Promise<T> =>
-  turns.take(`${scan.project.key}.${node}`, work);
+export const withMirrorLock = <T>({ turns }: Mirrors, { scan, node }: TreeTerms, work: () => Promise<T>): Promise<T> =>
+  turns.run(`${scan.project.key}.${node}`, work);
 
 /** Finds a job whose changes are still in a tree of that node, from before the node was downgraded. */
 export function strandedJob({ jobs }: Mirrors, { scan, node }: TreeTerms): JobId | null {

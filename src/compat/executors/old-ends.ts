@@ -1,31 +1,31 @@
 import { existsSync } from 'node:fs';
 import { OutputGlobs } from '../../sync/patterns/output-globs.ts';
 import { type AttemptKey, bytesOfText, type JobId, MeshError, messageOf, type NodeId } from '../../util/index.ts';
-import { CHANGES_PATIENCE_MS } from '../../protocol/timings.ts';
-import { bindsProject } from '../../sync/rules/newest-products.ts';
+import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
+import { pinsProject } from '../../sync/rules/newest-products.ts';
 import { pause } from '../../platform/pause.ts';
-import { goneBackText, isOldExecutor, settingsOf } from '../../sync/origin/project-parts.ts';
+import { downgradedText, isOldExecutor, settingsOf } from '../../sync/origin/project-parts.ts';
 import type { RoundOutcome, TreeTerms } from '../../sync/thread/origin-interface.ts';
-import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../protocol/sync/changes.ts';
+import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_OMITTED } from '../../protocol/sync/changes.ts';
 import { endedByItself } from '../../protocol/jobs.ts';
 import { SHARED_TREE, type TreeMessage } from '../../protocol/sync/tree-session.ts';
 import {
-  APPLY_PATIENCE_MS,
+  APPLY_TIMEOUT_MS,
   heldNotice,
   type JobEnd,
   JobEnds,
-  lackedNotices,
+  notSentNotices,
   lateNotice,
   lostNotice,
   RETRY_MS,
-  type Returned,
+  type ReturnResult,
   whyCut,
 } from '../../sync/origin/job-ends.ts';
 import { type RoundQueue, unmatchedNotices } from '../../sync/origin/round-queue.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { ChangeFetch, type FetchRequest } from './change-fetch.ts';
-import { inTurn, type Mirrors, requestOf } from './mirrors.ts';
+import { withMirrorLock, type Mirrors, requestOf } from './mirrors.ts';
 import type { OldStarts } from './old-starts.ts';
 import type { ShippedJob, ShippedJobs } from './shipped-jobs.ts';
 import type { FetchedPack } from '../thread-interface.ts';
@@ -42,11 +42,11 @@ export interface OldEndsOptions extends Mirrors {
 }
 
 /** The outcome of bringing a pack home, or a failure with a message (`why`). `gone`: the node deleted the pack. */
-type Brought = RoundOutcome | { readonly code: 'away' | 'gone' | 'bad'; readonly why: string };
+type PackOutcome = RoundOutcome | { readonly code: 'away' | 'gone' | 'bad'; readonly why: string };
 
 type Bringing = Pick<FetchRequest, 'patienceMs' | 'signal'> & Pick<FetchedPack, 'isInOrder'>;
 
-const notBrought = (why: string): Brought => ({ code: 'bad', why: `it could not be brought here (${why})` });
+const notBrought = (why: string): PackOutcome => ({ code: 'bad', why: `it could not be brought here (${why})` });
 
 /**
  * Extends `JobEnds` to jobs that were sent as a manifest, by this release or an earlier one. Such a job leaves a change
@@ -57,7 +57,7 @@ export class AllJobEnds extends JobEnds {
   readonly #shipped: ShippedJobs;
   readonly #fetch: ChangeFetch;
   /** The packs that are being fetched and applied, so that all callers who wait for one share the work. */
-  readonly #bringing = new Map<JobId, { readonly brought: Promise<Brought>; readonly control: AbortController }>();
+  readonly #bringing = new Map<JobId, { readonly brought: Promise<PackOutcome>; readonly control: AbortController }>();
   #sweptMs = nowMs();
 
   constructor(options: OldEndsOptions) {
@@ -76,7 +76,7 @@ export class AllJobEnds extends JobEnds {
     for (const shipped of this.#shipped.all) {
       const isInReach = existsSync(this.#shipped.packOf(shipped)) || this.#options.link(shipped.node) !== null;
       const isDue = shipped.held !== null && shipped.why_cut !== null && shipped.home === undefined;
-      if (isDue && isInReach && !this.#options.isOpen(shipped.job)) void this.#bringLate(shipped, CHANGES_PATIENCE_MS);
+      if (isDue && isInReach && !this.#options.isOpen(shipped.job)) void this.#bringLate(shipped, CHANGES_WAIT_MS);
     }
   }
 
@@ -94,7 +94,7 @@ export class AllJobEnds extends JobEnds {
     super.giveUp(job);
   }
 
-  override async bringBack(ended: JobEnd): Promise<Returned> {
+  override async bringBack(ended: JobEnd): Promise<ReturnResult> {
     const shipped = this.#shipped.of(ended);
     if (shipped === null) return super.bringBack(ended);
     try {
@@ -105,12 +105,12 @@ export class AllJobEnds extends JobEnds {
     }
   }
 
-  async #bringBack(shipped: ShippedJob, { changes: pack = null, outcome, isNodeDown }: JobEnd): Promise<Returned> {
+  async #bringBack(shipped: ShippedJob, { changes: pack = null, outcome, isNodeDown }: JobEnd): Promise<ReturnResult> {
     const { job, node_name: name, withheld, bound_here: boundHere, asked } = shipped;
     const terms = await this.#termsOf(shipped);
     const changes = withLeftThere(NO_CHANGES, pack);
     const told = [
-      ...lackedNotices({ withheld, boundHere, terms, namesBuild: false, changes }, outcome),
+      ...notSentNotices({ withheld, boundHere, terms, namesBuild: false, changes }, outcome),
       ...(pack === null ? [] : unmatchedNotices({ asked, terms }, pack)),
     ];
     const isWhole = endedByItself(outcome);
@@ -118,7 +118,7 @@ export class AllJobEnds extends JobEnds {
     if (pack !== null) this.#noteProducts(terms, shipped.outputs, pack);
     const why = isWhole ? null : whyCut(outcome, isNodeDown);
     const held = terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, why);
-    const brought = held === null ? null : await this.#bring(held, CHANGES_PATIENCE_MS, true);
+    const brought = held === null ? null : await this.#bring(held, CHANGES_WAIT_MS, true);
     if (brought !== null && 'why' in brought) {
       const lost = `what it changed on ${name} is lost: ${brought.why}`;
       return { changes, notices: told, missing: brought.code === 'gone' ? lost : heldNotice(job, name, brought.why) };
@@ -144,7 +144,7 @@ export class AllJobEnds extends JobEnds {
     const link = this.#options.link(node);
     const inTree = this.#options.jobs.attemptsOf(job).findLast(({ terms, returns }) => terms.node === node && returns);
     if (inTree === undefined || link === null || !isOldExecutor(link)) return super.lost(job, node, mayGoOn);
-    return [heldNotice(job, inTree.terms.nodeName, goneBackText(inTree.terms.nodeName))];
+    return [heldNotice(job, inTree.terms.nodeName, downgradedText(inTree.terms.nodeName))];
   }
 
   override hold(ended: Omit<JobEnd, 'outcome'>): string | null {
@@ -152,19 +152,19 @@ export class AllJobEnds extends JobEnds {
     if (shipped === null) return super.hold(ended);
     const held = this.#withPack(shipped, ended.changes ?? null, 'its end came late');
     if (held === null) this.#forget(shipped);
-    else void this.#bringLate(held, CHANGES_PATIENCE_MS);
+    else void this.#bringLate(held, CHANGES_WAIT_MS);
     return held === null ? null : lateNotice(held.job, held.node_name);
   }
 
-  override async catchUp(job: JobId): Promise<Returned | null> {
+  override async catchUp(job: JobId): Promise<ReturnResult | null> {
     // A node that has reconnected reports the job's end unasked, so wait for that.
-    for (const untilMs = nowMs() + APPLY_PATIENCE_MS; this.#isAwaited(job) && nowMs() < untilMs;) await pause(RETRY_MS);
+    for (const untilMs = nowMs() + APPLY_TIMEOUT_MS; this.#isAwaited(job) && nowMs() < untilMs;) await pause(RETRY_MS);
     const shipped = this.#shipped.get(job);
     if (shipped === null || shipped.home !== undefined || !shipped.returns) return super.catchUp(job);
     const name = shipped.node_name;
     const unknown = `what job ${job} changed on ${name} is not known here yet: ${name} tells it when it is back and the job has ended`;
     if (shipped.held === null) throw new MeshError('job_unreachable', `${unknown}; nothing was changed`);
-    const brought = await this.#bringLate(shipped, APPLY_PATIENCE_MS);
+    const brought = await this.#bringLate(shipped, APPLY_TIMEOUT_MS);
     if (!('why' in brought) && brought.missing === null) return brought;
     const away = `what job ${job} changed is on ${name}, which is unreachable; nothing was changed`;
     if ('why' in brought && brought.code === 'away') throw new MeshError('job_unreachable', away);
@@ -194,7 +194,7 @@ export class AllJobEnds extends JobEnds {
   }
 
   /** Fetches and applies the changes of a job whose result was reported without them. */
-  async #bringLate(shipped: ShippedJob, patienceMs: number): Promise<Brought> {
+  async #bringLate(shipped: ShippedJob, patienceMs: number): Promise<PackOutcome> {
     const brought = await this.#bring(shipped, patienceMs, false);
     if ('why' in brought)
       this.#options.log.warn('changes of a job are not here', { job: shipped.job, why: brought.why });
@@ -203,16 +203,16 @@ export class AllJobEnds extends JobEnds {
   }
 
   /** Fetches and applies a pack, or joins the call that is doing so. Never rejects. */
-  #bring(shipped: ShippedJob, patienceMs: number, isInOrder: boolean): Promise<Brought> {
+  #bring(shipped: ShippedJob, patienceMs: number, isInOrder: boolean): Promise<PackOutcome> {
     const { job } = shipped;
     const known = this.#bringing.get(job);
     if (known !== undefined) return known.brought;
     const control = new AbortController();
-    const work = async (): Promise<Brought> => {
+    const work = async (): Promise<PackOutcome> => {
       const terms = await this.#termsOf(shipped);
       const fetchAndUnpack = () =>
         this.#fetchAndUnpack(shipped, terms, { patienceMs, isInOrder, signal: control.signal });
-      return inTurn(this.#options, terms, fetchAndUnpack);
+      return withMirrorLock(this.#options, terms, fetchAndUnpack);
     };
     const brought = work()
       .catch((error: unknown) => notBrought(messageOf(error)))
@@ -221,7 +221,7 @@ export class AllJobEnds extends JobEnds {
     return brought;
   }
 
-  async #fetchAndUnpack(shipped: ShippedJob, terms: TreeTerms, how: Bringing): Promise<Brought> {
+  async #fetchAndUnpack(shipped: ShippedJob, terms: TreeTerms, how: Bringing): Promise<PackOutcome> {
     const { patienceMs, isInOrder, signal } = how;
     const { files, config } = this.#options;
     const { job, attempt, node, node_name: name, named, removed, cleared, outputs, base, manifest } = shipped;
@@ -294,7 +294,7 @@ export class AllJobEnds extends JobEnds {
     const globs = new OutputGlobs(outputs);
     // The made-up name ` / ` stands for any file below the folder, so this asks whether the globs cover all of it.
     const kept = earlier.filter((path) => !globs.matches(`${bytesOfText(path)}/ / `));
-    const paths = [...new Set([...kept, ...left.filter(bindsProject).map(({ path }) => path)])];
+    const paths = [...new Set([...kept, ...left.filter(pinsProject).map(({ path }) => path)])];
     registry.noteProducts(terms, paths);
   }
 }
@@ -304,6 +304,6 @@ const isAllHome = ({ hasPending, missing }: RoundOutcome): boolean => !hasPendin
 function withLeftThere(changes: Changes, pack: ChangePack | null): Changes {
   if (pack === null) return changes;
   const left = new Map([...changes.left_there, ...pack.left_there].map((one) => [one.path, one]));
-  const more = { ...NONE_MORE, ...changes.more, left_there: pack.left_more };
+  const more = { ...NONE_OMITTED, ...changes.more, left_there: pack.left_more };
   return cappedChanges({ ...changes, left_there: [...left.values()], more });
 }

@@ -1,17 +1,17 @@
 import { attemptKey, attemptName, MeshError, type NodeId } from '../../util/index.ts';
-import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
+import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
 import type { RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { encodeFrameHeader, type FrameKind } from '../packs/workspace-frame.ts';
 import type { TreeMessage, TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { consentedPaths } from '../../sync/origin/named-paths.ts';
 import type { OldStart, OldStarter } from '../../sync/origin/job-starts.ts';
-import { goneBackText, isOldExecutor } from '../../sync/origin/project-parts.ts';
-import { inTurn, type Mirrors, requestOf, strandedJob } from './mirrors.ts';
+import { downgradedText, isOldExecutor } from '../../sync/origin/project-parts.ts';
+import { withMirrorLock, type Mirrors, requestOf, strandedJob } from './mirrors.ts';
 import type { Offer } from '../thread-interface.ts';
 
 /** How long a transfer may stall. It is bounded because the project's other jobs on that node wait for it. */
-const STILL_MS_MAX = 10 * 60_000;
+const STALL_MS_MAX = 10 * 60_000;
 
 /** Starts jobs on old executors: a round fills the mirror, which is then sent as a manifest and packs. */
 export class OldStarts implements OldStarter {
@@ -31,25 +31,25 @@ export class OldStarts implements OldStarter {
     this.#sessions.set(name, session);
     void session.placed.then(() => this.#sessions.get(name) === session && this.#sessions.delete(name));
     // The scheduler abandons a start that reports no progress, and the executor sends none before `ws.open`.
-    const signs = setInterval(() => start.onProgress(null), SYNC_SIGN_MS).unref();
+    const keepAlive = setInterval(() => start.onProgress(null), SYNC_PROGRESS_MS).unref();
     const sending = async (): Promise<void> => {
       if (signal.aborted) return;
       const request = requestOf(this.#mirrors, terms, { jobs: [], starting: [wish.job] });
       const onProgress = async (progress: RoundProgress): Promise<void> => start.onProgress(progress);
       const { outcome, offer } = await files.fillMirror(request, link.protocol, onProgress);
-      clearInterval(signs);
+      clearInterval(keepAlive);
       if (signal.aborted) return;
       if (offer !== null) this.#remember(start, outcome, offer);
       signal.addEventListener('abort', () => shipped.forget(wish));
       const stranded = strandedJob(this.#mirrors, terms);
-      const lacks =
-        stranded === null ? [] : [`what job ${stranded} changed is missing, since ${goneBackText(terms.nodeName)}`];
-      start.onFilled({ ...outcome, startNotices: [...lacks, ...outcome.startNotices] });
+      const warnings =
+        stranded === null ? [] : [`what job ${stranded} changed is missing, since ${downgradedText(terms.nodeName)}`];
+      start.onFilled({ ...outcome, startNotices: [...warnings, ...outcome.startNotices] });
       // The node would overwrite the tree that holds the stranded job's changes. A reversed key gives it a new tree.
       const project = stranded === null ? wish.project : wish.project.split('').toReversed().join('');
       if (offer !== null) await this.#transfer(session, { ...start, wish: { ...wish, project } }, request, offer);
     };
-    await inTurn(this.#mirrors, terms, sending).finally(() => clearInterval(signs));
+    await withMirrorLock(this.#mirrors, terms, sending).finally(() => clearInterval(keepAlive));
   }
 
   receive(from: NodeId, message: TreeMessage): void {
@@ -169,12 +169,12 @@ class Session {
 
   /** Waits until `value` returns non-null. @throws MeshError if the start is aborted, or the transfer stalls */
   async until<T>(value: () => T | null): Promise<T> {
-    for (let isStill = false; ;) {
-      if (this.#start.signal.aborted || isStill) throw new MeshError('io', 'the transfer of its files stands still');
+    for (let isStalled = false; ;) {
+      if (this.#start.signal.aborted || isStalled) throw new MeshError('io', 'the transfer of its files stands still');
       const found = value();
       if (found !== null) return found;
-      isStill = await new Promise<boolean>((resolve) => {
-        const timer = setTimeout(resolve, STILL_MS_MAX, true).unref();
+      isStalled = await new Promise<boolean>((resolve) => {
+        const timer = setTimeout(resolve, STALL_MS_MAX, true).unref();
         this.#wake = () => {
           clearTimeout(timer);
           resolve(false);

@@ -10,7 +10,7 @@ import { manifestHashSchema } from '../../protocol/sync/manifest.ts';
 import { nodeIdSchema } from '../../protocol/trust.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import type { TreeTerms } from '../../sync/thread/origin-interface.ts';
-import type { Returned } from '../../sync/origin/job-ends.ts';
+import type { ReturnResult } from '../../sync/origin/job-ends.ts';
 
 const texts = z.array(z.string()).readonly().default([]);
 
@@ -43,7 +43,7 @@ const shippedJobSchema = z.object({
   /** Why the changes are to wait on the shelf; null if the command ended by itself. */
   why_cut: z.string().nullable().optional(),
   /** The result of bringing the changes back. It is kept here until the journal has recorded the job's end. */
-  home: z.custom<Returned>().optional(),
+  home: z.custom<ReturnResult>().optional(),
 });
 export type ShippedJob = z.infer<typeof shippedJobSchema>;
 

@@ -86,7 +86,7 @@ export class ChangePacks {
       this.#reads.delete(descriptor);
       closeSync(descriptor);
     };
-    const pump = (): void => {
+    const sendMore = (): void => {
       if (isClosed || outgoing.queuedBytes >= STREAM_WINDOW_BYTES) return;
       try {
         const piece = readAt(descriptor, at, READ_BYTES);
@@ -99,9 +99,9 @@ export class ChangePacks {
       }
       close();
     };
-    // `onSent` may be called from within `write`. The delay keeps `pump` from calling itself.
-    const outgoing = mux.openOutgoing(stream, creditBytes, { onSent: () => setImmediate(pump), onAbort: close });
-    pump();
+    // `onSent` may be called from within `write`. The delay keeps `sendMore` from calling itself.
+    const outgoing = mux.openOutgoing(stream, creditBytes, { onSent: () => setImmediate(sendMore), onAbort: close });
+    sendMore();
   }
 }
 

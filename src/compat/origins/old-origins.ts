@@ -4,14 +4,14 @@ import { MANIFEST_BYTES_MAX, type TreeMessageOf, type WsOpen } from '../../proto
 import type { Filler, Progress } from '../../sync/executor/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import { ChangePacks } from './change-packs.ts';
-import { CHANGE_PACKS_FOLDER, type OldTalk } from '../thread-interface.ts';
+import { CHANGE_PACKS_FOLDER, type ReportStep } from '../thread-interface.ts';
 import type { OldOriginFiles } from './thread/old-trees.ts';
 import type { TreeRefusal } from '../../sync/thread/executor-interface.ts';
 import { type IncomingStream, STREAM_CREDIT_BYTES_MAX, type StreamMux } from '../../protocol/stream-mux.ts';
 import { fileFrameReader, FRAME_HEAD_BYTES } from '../packs/workspace-frame.ts';
 
 /** An origin abandons a session without progress. So a waiting session reports a rising count at this interval. */
-const WAITING_SIGN_MS = 5000;
+const KEEPALIVE_MS = 5000;
 
 interface OldOriginsOptions {
   /** MESHWORK_HOME/workspaces. */
@@ -48,12 +48,12 @@ export class OldOrigins {
     const fill: Filler['fill'] = async (id, onProgress) => {
       let signs = 0;
       const wait = (): void => onProgress({ phase: 'receiving', files: 0, bytes: 0, line: String(++signs) });
-      const waiting = setInterval(wait, WAITING_SIGN_MS);
-      const talk = talkOf(open, link, inbox, onProgress);
+      const waiting = setInterval(wait, KEEPALIVE_MS);
+      const talk = reporterOf(open, link, inbox, onProgress);
       try {
-        const filled = await this.#options.files.fillOld(id, open, (said) => {
-          if (said.t === 'want') clearInterval(waiting);
-          return talk(said);
+        const filled = await this.#options.files.fillOld(id, open, (step) => {
+          if (step.t === 'want') clearInterval(waiting);
+          return talk(step);
         });
         if (filled.ok) inbox.finish();
         return filled;
@@ -66,27 +66,32 @@ export class OldOrigins {
   }
 }
 
-function talkOf(open: WsOpen, link: TreeLink, inbox: FrameInbox, onProgress: (progress: Progress) => void): OldTalk {
+function reporterOf(
+  open: WsOpen,
+  link: TreeLink,
+  inbox: FrameInbox,
+  onProgress: (progress: Progress) => void,
+): ReportStep {
   const { job, attempt } = open;
-  return async (said) => {
-    if (said.t === 'begin') {
+  return async (step) => {
+    if (step.t === 'begin') {
       if (inbox.failure !== null) return err(inbox.failure);
       // Without a base the origin sends its whole manifest, never a difference.
       link.send({ t: 'ws.base', job, attempt, base: null });
       inbox.begin();
       return inbox.next();
     }
-    if (said.t === 'placed') {
-      onProgress({ phase: 'placing', files: said.files, bytes: 0, line: '' });
+    if (step.t === 'placed') {
+      onProgress({ phase: 'placing', files: step.files, bytes: 0, line: '' });
       return ok(null);
     }
-    const { objects, bytes } = said;
-    if (said.t === 'received') {
+    const { objects, bytes } = step;
+    if (step.t === 'received') {
       onProgress({ phase: 'receiving', files: objects, bytes, line: '' });
       return inbox.next();
     }
     inbox.free();
-    link.send({ t: 'ws.want', job, attempt, want: Buffer.from(said.want).toString('base64'), objects, bytes });
+    link.send({ t: 'ws.want', job, attempt, want: Buffer.from(step.want).toString('base64'), objects, bytes });
     return objects === 0 ? ok(null) : inbox.next();
   };
 }
@@ -198,12 +203,12 @@ class FrameInbox {
     this.#waitedBytes += bytes.byteLength;
     // A manifest may be larger than the stream's window, so its credit returns as it arrives.
     if (!this.#hasManifest) this.#stream.consumed(bytes.byteLength);
-    const wrong = this.#reader.push(bytes, ({ kind }, payload) => {
+    const problem = this.#reader.push(bytes, ({ kind }, payload) => {
       this.#hasManifest = true;
       this.#frames.push(kind === 'end' ? null : payload);
       this.#wake();
     });
-    if (wrong !== null) this.close(wrong);
+    if (problem !== null) this.close(problem);
     else if (this.#frames.length > FRAMES_WAITING_MAX) this.close(`more than ${FRAMES_WAITING_MAX} packs at once`);
   }
 

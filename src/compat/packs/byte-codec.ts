@@ -6,11 +6,11 @@ import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 export const HASH_BYTES = 32;
 const FORMAT_VERSION = 1;
 
-/** Readers throw this for malformed bytes, and `refusing` turns it into a result. */
+/** Readers throw this for malformed bytes, and `tryDecode` turns it into a result. */
 export class Malformed extends Error {}
 
 /** Returns an error if `decode` throws Malformed. Any other exception is a bug, and is thrown again. */
-export function refusing<T>(what: string, decode: () => T): Result<T, string> {
+export function tryDecode<T>(what: string, decode: () => T): Result<T, string> {
   try {
     return ok(decode());
   } catch (error) {

@@ -1,5 +1,5 @@
 import type { Result } from '../../util/index.ts';
-import { ByteReader, magic, Malformed, refusing } from './byte-codec.ts';
+import { ByteReader, magic, Malformed, tryDecode } from './byte-codec.ts';
 import { encodeEntries, encodePaths, type ManifestEntry, readEntries, readPaths } from './manifest-codec.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
@@ -40,7 +40,7 @@ export function encodeChangeList(list: ChangeList): Uint8Array {
 
 /** Returns the length of the list. `head` is the first CHANGE_HEAD_BYTES of a pack. */
 export function decodeChangeHead(head: Uint8Array): Result<number, string> {
-  return refusing('a change pack', () => {
+  return tryDecode('a change pack', () => {
     const reader = new ByteReader(head);
     reader.magic(MAGIC);
     const bytes = reader.raw(4).readUInt32BE();
@@ -51,7 +51,7 @@ export function decodeChangeHead(head: Uint8Array): Result<number, string> {
 
 /** @param bytes the list alone */
 export function decodeChangeList(bytes: Uint8Array): Result<ChangeList, string> {
-  return refusing('a change pack', () => {
+  return tryDecode('a change pack', () => {
     const reader = new ByteReader(bytes);
     const changed = readEntries(reader, 'changes');
     const deleted = readPaths(reader);

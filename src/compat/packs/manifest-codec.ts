@@ -1,5 +1,5 @@
 import type { Result } from '../../util/index.ts';
-import { ByteReader, magic, Malformed, refusing, varint } from './byte-codec.ts';
+import { ByteReader, magic, Malformed, tryDecode, varint } from './byte-codec.ts';
 import {
   type Chunk,
   CHUNKS_PER_FILE_MAX,
@@ -15,7 +15,7 @@ import {
   parseChangedPath,
   parseTreePath,
   shownPath,
-  wrongWithKind,
+  kindProblem,
 } from '../../protocol/sync/tree-path.ts';
 
 /** A manifest in binary form: `MWMF`, version, entries (see below). Each manifest has exactly one encoding. */
@@ -27,7 +27,7 @@ export const encodeManifest = ({ entries }: Manifest): Uint8Array =>
 
 /** Checks another node's manifest. It is safe to place, except for names that differ only in case (`foldedPath`). */
 export function decodeManifest(bytes: Uint8Array): Result<Manifest, string> {
-  return refusing('a manifest', () => {
+  return tryDecode('a manifest', () => {
     const reader = new ByteReader(bytes);
     reader.magic(MAGIC);
     const entries = readEntries(reader, 'manifest');
@@ -157,8 +157,8 @@ export function readEntries(reader: ByteReader, rules: EntryRules): ManifestEntr
     if (prefixes.at(-1) === shared && path[shared] === '/')
       throw new Malformed(`${shownPath(path)} lies below an entry that is no folder of others`);
     prefixes.push(path.length);
-    const wrong = wrongWithKind(path, kind);
-    if (wrong !== null) throw new Malformed(`${shownPath(path)} ${wrong}`);
+    const problem = kindProblem(path, kind);
+    if (problem !== null) throw new Malformed(`${shownPath(path)} ${problem}`);
     if (kind === 'link') return { kind, path, target: readTarget(reader, path, rules) };
     return kind === 'file' ? readFile(reader, path) : { kind, path };
   });

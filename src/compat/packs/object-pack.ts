@@ -3,7 +3,7 @@ import { messageOf, type Result } from '../../util/index.ts';
 import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PACK_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 import { hashOf } from '../../sync/files/file-content.ts';
-import { ByteReader, HASH_BYTES, Malformed, refusing } from './byte-codec.ts';
+import { ByteReader, HASH_BYTES, Malformed, tryDecode } from './byte-codec.ts';
 
 /**
  * An object is the content of a small file, or a chunk of a large one. A pack holds objects as a series of blocks:
@@ -40,7 +40,7 @@ export const blockBytes = (head: Buffer): number | null =>
 
 /** Returns the objects of another node's pack, after checking their sizes and hashes. */
 export function decodePack(pack: Uint8Array): Result<PackedObject[], string> {
-  return refusing('a pack', () => {
+  return tryDecode('a pack', () => {
     const reader = new ByteReader(pack);
     const objects: PackedObject[] = [];
     for (let packBytes = 0; reader.left > 0;) {

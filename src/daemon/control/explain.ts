@@ -17,7 +17,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 
 /** How long a node may take to say whether it would run a job. */
 const ANSWER_MS_MAX = 2000;
-const ASKED_MAX = 1024;
+const PENDING_MAX = 1024;
 /** How often to decide again while links to more nodes are expected. */
 const RECHECK_MS = 100;
 
@@ -37,7 +37,7 @@ export class ExplainService {
   readonly #origin: Origin;
   readonly #basis: ExplainBasis;
   readonly #send: (to: NodeId, message: JobMessage) => boolean;
-  readonly #asked = new Pending<string, readonly Reason[]>();
+  readonly #pending = new Pending<string, readonly Reason[]>();
 
   constructor(origin: Origin, basis: ExplainBasis, send: (to: NodeId, message: JobMessage) => boolean) {
     this.#origin = origin;
@@ -49,8 +49,8 @@ export class ExplainService {
   receive(from: NodeId, message: JobMessage): boolean {
     if (message.t !== 'job.reserved' && message.t !== 'job.refused') return false;
     const key = `${message.job} ${from}`;
-    if (this.#asked.aboutOf(key) === undefined) return false;
-    this.#asked.settle(key, message.t === 'job.refused' && !message.full ? message.reasons : []);
+    if (this.#pending.contextOf(key) === undefined) return false;
+    this.#pending.settle(key, message.t === 'job.refused' && !message.full ? message.reasons : []);
     return true;
   }
 
@@ -69,7 +69,7 @@ export class ExplainService {
     const { rules, random, historyOf } = this.#basis;
     const basis = { rules, random, history: historyOf(submission) };
     const decide = (refusals: ReadonlyMap<NodeId, readonly Reason[]>): Placement =>
-      place(request, { ...basis, nodes: this.#origin.candidates(), unheard: this.#origin.unheard(), refusals });
+      place(request, { ...basis, nodes: this.#origin.candidates(), unseen: this.#origin.unseen(), refusals });
     const isFinal = (placement: Placement): boolean =>
       placement.kind === 'candidates' || !this.#origin.mayChangeWithLinks(placement, nowMs());
     const first = decide(new Map());
@@ -79,10 +79,10 @@ export class ExplainService {
       if (reasons.length > 0) refusals.set(id, reasons);
     };
     // A `bound` command takes its project along only to a named node, so a missing directory there is irrelevant.
-    const isNoMatter = ({ code }: Reason): boolean =>
+    const isIrrelevant = ({ code }: Reason): boolean =>
       request.jobClass === 'bound' && request.mustLeave === undefined && (code === 'files' || code === 'cwd_missing');
     const ordered = first.kind === 'candidates' ? first.ordered : [];
-    const outAlready = this.#rejectedInReach(submission, new Set(ordered.map(({ id }) => id)));
+    const outAlready = this.#reachableRejected(submission, new Set(ordered.map(({ id }) => id)));
     await Promise.all([
       ...ordered.map(async (node) => keep(node.id, await this.#ask(node.id, submission, node))),
       ...outAlready.map(async (id) => {
@@ -90,7 +90,7 @@ export class ExplainService {
         // A real job would not ask this node, so neither its silence nor an already known reason counts as a refusal.
         const known = first.rejected.find((node) => node.id === id)?.reasons ?? [];
         const counts = (reason: Reason): boolean =>
-          reason.code !== 'unreachable' && !isKnownReason(reason, known) && !isNoMatter(reason);
+          reason.code !== 'unreachable' && !isKnownReason(reason, known) && !isIrrelevant(reason);
         keep(id, reasons.filter(counts));
       }),
     ]);
@@ -100,7 +100,7 @@ export class ExplainService {
   }
 
   /** Reachable nodes that are not candidates. Empty if the user chose the node, which rules out all others. */
-  #rejectedInReach(submission: Submission, candidates: ReadonlySet<NodeId>): NodeId[] {
+  #reachableRejected(submission: Submission, candidates: ReadonlySet<NodeId>): NodeId[] {
     const { kind } = submission.placement.target;
     if (kind === 'node' || kind === 'local') return [];
     return this.#origin
@@ -112,13 +112,13 @@ export class ExplainService {
   /** Sends a node a dry run. @returns why it refuses the job, or `unreachable`; empty if it would run the job */
   async #ask(node: NodeId, submission: Submission, ranked: Partial<RankedCandidate> = {}): Promise<readonly Reason[]> {
     const { installed, spared } = ranked;
-    if (this.#asked.size >= ASKED_MAX) return [{ code: 'other', text: 'too many questions at once' }];
+    if (this.#pending.size >= PENDING_MAX) return [{ code: 'other', text: 'too many questions at once' }];
     const key = `${submission.job} ${node}`;
     const giveUp = (): Reason[] => [{ code: 'unreachable', text: 'did not answer in time' }];
-    const answer = this.#asked.wait(key, null, { waitMs: ANSWER_MS_MAX, giveUp });
+    const answer = this.#pending.wait(key, null, { waitMs: ANSWER_MS_MAX, giveUp });
     const isSelf = this.#origin.candidates().some(({ id, isSelf: own }) => own && id === node);
     if (!this.#send(node, reserveMessage(submission, { attempt: 1, dryRun: true, isSelf, installed, spared })))
-      this.#asked.settle(key, [{ code: 'unreachable', text: 'has no link to this node' }]);
+      this.#pending.settle(key, [{ code: 'unreachable', text: 'has no link to this node' }]);
     return answer;
   }
 }

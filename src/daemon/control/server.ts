@@ -142,7 +142,7 @@ class ControlSession {
   readonly #node: ServedNode;
   readonly #channel: FrameSocket;
   readonly #jobs = new Set<JobId>();
-  readonly #gone = new AbortController();
+  readonly #disconnected = new AbortController();
   readonly #helloTimer: NodeJS.Timeout;
   #requestsOpen = 0;
   #lastRequest = 0;
@@ -154,13 +154,13 @@ class ControlSession {
   constructor(socket: Socket, node: ServedNode, onGone: () => void) {
     this.#node = node;
     // Each open request may add a listener; REQUESTS_OPEN_MAX bounds them.
-    setMaxListeners(0, this.#gone.signal);
+    setMaxListeners(0, this.#disconnected.signal);
     this.#channel = new FrameSocket(socket, 'second', {
       onControl: (json) => this.#receiveText(json),
       onClose: () => {
         clearTimeout(this.#helloTimer);
         for (const job of this.#jobs) node.handlers.clientGone(job);
-        this.#gone.abort();
+        this.#disconnected.abort();
         onGone();
       },
     });
@@ -272,12 +272,12 @@ class ControlSession {
       case 'logs': {
         const { stream_id: id, window_bytes: creditBytes } = request.params;
         this.#requireFreeStreams([id]);
-        return handlers.logs(request.params, { mux: this.#channel.mux, id, creditBytes }, this.#gone.signal);
+        return handlers.logs(request.params, { mux: this.#channel.mux, id, creditBytes }, this.#disconnected.signal);
       }
       default: {
         // The cast is needed because TypeScript can't match each handler to the parameters of its own method here.
         const handler = handlers[request.method] as (...args: readonly unknown[]) => unknown;
-        return handler(request.params, this.#gone.signal, this.#environment, this.#parent);
+        return handler(request.params, this.#disconnected.signal, this.#environment, this.#parent);
       }
     }
   }
@@ -319,11 +319,11 @@ export interface NestedJobs {
   isWithin(name: string, parent: string): boolean;
 }
 
-const ONLY_ASKING = ['status', 'doctor', 'environment', 'explain', 'classify', 'split_offer', 'estimate'];
-const ABOUT_JOB = ['job', 'wait', 'logs', 'cancel', 'attach', 'detach', 'signal', 'resize', 'steer'] as const;
+const QUERY_METHODS = ['status', 'doctor', 'environment', 'explain', 'classify', 'split_offer', 'estimate'];
+const JOB_METHODS = ['job', 'wait', 'logs', 'cancel', 'attach', 'detach', 'signal', 'resize', 'steer'] as const;
 
-const isAboutJob = (request: ApiRequest): request is Extract<ApiRequest, { method: (typeof ABOUT_JOB)[number] }> =>
-  ABOUT_JOB.some((method) => method === request.method);
+const isAboutJob = (request: ApiRequest): request is Extract<ApiRequest, { method: (typeof JOB_METHODS)[number] }> =>
+  JOB_METHODS.some((method) => method === request.method);
 
 /**
  * Limits what a process inside a job may ask of the daemon; null if the request is allowed. This prevents mistakes and
@@ -332,7 +332,7 @@ const isAboutJob = (request: ApiRequest): request is Extract<ApiRequest, { metho
 function refusalInsideJob(request: ApiRequest, parent: string | null, nested: NestedJobs): ApiErrorBody | null {
   const depth = parent === null ? null : nested.depthOf(parent);
   if (parent === null || depth === null) return null;
-  if (ONLY_ASKING.includes(request.method)) return null;
+  if (QUERY_METHODS.includes(request.method)) return null;
   const refusal = (code: ApiErrorBody['code'], why: string) => ({
     code,
     message: `refused inside job ${parent}: ${why}`,

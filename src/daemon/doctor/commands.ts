@@ -4,18 +4,18 @@ import { join } from 'node:path';
 import { realpath } from 'node:fs/promises';
 import { captureLoginEnvironment, resolveExecUser } from '../../platform/machine/login-environment.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
-import { groupsTrouble } from '../../processes/control-groups.ts';
+import { cgroupsProblem } from '../../processes/control-groups.ts';
 import { PathViews } from '../../processes/views/path-views.ts';
-import { formatDuration, ownCommand, silentLogger } from '../../util/index.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { formatDuration, cliCommand, silentLogger } from '../../util/index.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { DoctorReport } from '../../protocol/doctor.ts';
 import type { Home } from '../../settings/home-paths.ts';
-import { advice, commandIn, fault, type Finding, well } from './check.ts';
+import { advice, commandIn, fault, type Finding, pass } from './check.ts';
 import { lookUpCommand } from '../../processes/program-search.ts';
-import { notShared, SlurmClient } from '../../jobs/cluster/slurm-client.ts';
+import { notSharedText, SlurmClient } from '../../jobs/cluster/slurm-client.ts';
 import type { Config } from '../../settings/config-schema.ts';
 
 /** A login shell that takes longer delays each start of the daemon. */
@@ -24,7 +24,7 @@ const PRINTED_CHARS_MAX = 60;
 const GIT_MS_MAX = 10_000;
 
 /** Kernel settings that forbid user namespaces to all but root, each with its forbidding and its allowing value. */
-const FORBIDDING: readonly (readonly [key: string, value: string, allowed: string, by: string])[] = [
+const USERNS_SETTINGS: readonly (readonly [key: string, value: string, allowed: string, by: string])[] = [
   ['kernel.apparmor_restrict_unprivileged_userns', '1', '0', 'AppArmor'],
   ['kernel.unprivileged_userns_clone', '0', '1', 'The kernel'],
   ['user.max_user_namespaces', '0', '10000', 'The kernel'],
@@ -32,10 +32,10 @@ const FORBIDDING: readonly (readonly [key: string, value: string, allowed: strin
 /** This file is read at each boot, after Ubuntu's own 10-apparmor.conf. */
 const SETTINGS_FILE = '/etc/sysctl.d/60-meshwork.conf';
 /** Matches errors that show that the util-linux programs are missing, or are BusyBox's, which need root for a view. */
-const LACKS_PROGRAMS = /BusyBox|unrecognized option|unknown capability|ENOENT|not (found|installed)/;
+const MISSING_PROGRAMS = /BusyBox|unrecognized option|unknown capability|ENOENT|not (found|installed)/;
 
 const kernelSetting = (key: string): string | undefined =>
-  ifThere(() => readFileSync(join('/proc/sys', ...key.split('.')), 'utf8'), UNSEEN)?.trim();
+  ifThere(() => readFileSync(join('/proc/sys', ...key.split('.')), 'utf8'), NO_ACCESS)?.trim();
 
 /** Whether commands that other nodes send here see their project at the path that it has on those nodes. */
 export async function ownPathFinding(home: Home, report: DoctorReport | null): Promise<Finding> {
@@ -43,36 +43,36 @@ export async function ownPathFinding(home: Home, report: DoctorReport | null): P
   // The report has `local_network` only if the daemon's facts say that it runs on a Mac.
   const isMac = typeof report?.local_network === 'string';
   if (!system.hasNamespaces || isMac)
-    return well(name, 'only Linux shows projects at their own paths: they are translated');
-  const trouble = report === null ? await whyNoOwnPaths(home) : report.own_paths;
-  if (trouble === null) return well(name, 'projects of other nodes are shown at their own paths');
-  return noViewsFinding(trouble, kernelSetting);
+    return pass(name, 'only Linux shows projects at their own paths: they are translated');
+  const problem = report === null ? await whyNoOwnPaths(home) : report.own_paths;
+  if (problem === null) return pass(name, 'projects of other nodes are shown at their own paths');
+  return noViewsFinding(problem, kernelSetting);
 }
 
-export async function noViewsFinding(trouble: string, settingOf: typeof kernelSetting): Promise<Finding> {
+export async function noViewsFinding(problem: string, settingOf: typeof kernelSetting): Promise<Finding> {
   const name = 'own paths';
-  const found = `projects of other nodes cannot be shown at their own paths (${trouble}): commands that need that go elsewhere`;
-  const forbidding = FORBIDDING.find(([key, value]) => settingOf(key) === value);
+  const found = `projects of other nodes cannot be shown at their own paths (${problem}): commands that need that go elsewhere`;
+  const forbidding = USERNS_SETTINGS.find(([key, value]) => settingOf(key) === value);
   if (forbidding === undefined)
-    return fault(name, found, LACKS_PROGRAMS.test(trouble) ? await installing('util-linux', '') : null);
+    return fault(name, found, MISSING_PROGRAMS.test(problem) ? await installCommand('util-linux', '') : null);
   const [key, , allowed, by] = forbidding;
   const why = `${by} forbids user namespaces to ordinary accounts. The remedy allows them to all accounts, also after a reboot`;
   const lasting = `echo ${key}=${allowed} | sudo tee -a ${SETTINGS_FILE} && sudo sysctl -p ${SETTINGS_FILE}`;
-  return fault(name, `${found}. ${why}`, `${lasting} && ${ownCommand('restart')}`);
+  return fault(name, `${found}. ${why}`, `${lasting} && ${cliCommand('restart')}`);
 }
 
 /** Why projects of other nodes can't be shown here at their own paths; null if they can. */
 async function whyNoOwnPaths(home: Home): Promise<string | null> {
   const views = new PathViews({ user: null, madeList: join(home.workspaces, 'folders-made'), log: silentLogger });
   await views.probe();
-  return views.trouble;
+  return views.problem;
 }
 
 /** Whether commands get cgroups. Having none is no fault: many systems give none without a login session. */
 export function controlGroupFinding(report: DoctorReport | null): Finding {
-  const trouble = report === null ? groupsTrouble() : report.control_groups;
-  const without = `none (${trouble}): a process that hides from its command may outlive it`;
-  return well('control groups', trouble === null ? 'each command gets one' : without);
+  const problem = report === null ? cgroupsProblem() : report.control_groups;
+  const without = `none (${problem}): a process that hides from its command may outlive it`;
+  return pass('control groups', problem === null ? 'each command gets one' : without);
 }
 
 type TimedLogin = LoginEnvironment & { readonly tookMs: number };
@@ -94,9 +94,9 @@ export async function loginFindings(execUser: string, report: DoctorReport | nul
 function loginFinding(login: TimedLogin, report: DoctorReport | null): Finding {
   const { warning, printed = '', user, tookMs } = login;
   const name = 'login environment';
-  if (warning !== null) return fault(name, warning, ownCommand('restart'));
+  if (warning !== null) return fault(name, warning, cliCommand('restart'));
   if (report !== null && report.login !== null) {
-    return fault(name, `is well now, and was not when the daemon started: ${report.login}`, ownCommand('restart'));
+    return fault(name, `is well now, and was not when the daemon started: ${report.login}`, cliCommand('restart'));
   }
   if (tookMs > LOGIN_MS_MAX) {
     const found = `the login shell of ${user} takes ${formatDuration(tookMs)}, and each start of the daemon waits for it: see what its start files run`;
@@ -106,13 +106,13 @@ function loginFinding(login: TimedLogin, report: DoctorReport | null): Finding {
     const found = `the login shell of ${user} prints ${JSON.stringify(printed.trim().slice(0, PRINTED_CHARS_MAX))} to stdout, which breaks scp and rsync to this machine: print it only where \`[ -t 1 ]\` holds`;
     return fault(name, found);
   }
-  return well(name, `is that of ${user}, read within ${formatDuration(tookMs)}`);
+  return pass(name, `is that of ${user}, read within ${formatDuration(tookMs)}`);
 }
 
 const INSTALLERS = ['apt-get install', 'dnf install', 'pacman -S', 'zypper install', 'apk add'];
 
 /** The command that installs a package on this machine; null if none is known. On a Mac, only git is ever asked for. */
-async function installing(name: string, path: string): Promise<string | null> {
+async function installCommand(name: string, path: string): Promise<string | null> {
   for (const command of ['xcode-select --install', ...INSTALLERS.map((words) => `sudo ${words} ${name}`)]) {
     const [program = ''] = command.replace('sudo ', '').split(' ');
     if ((await findExecutable(program, `${path}:/usr/sbin:/usr/bin:/sbin:/bin`)) !== null) return command;
@@ -125,9 +125,9 @@ async function gitFinding(env: LoginEnvironment['env']): Promise<Finding> {
   const file = await findExecutable('git', path);
   // macOS has a stub named git, which only offers to install the real one.
   const version = file === null ? null : await outputOf({ file, args: ['--version'], env, timeoutMs: GIT_MS_MAX });
-  if (version !== null) return well('git', version.trim());
+  if (version !== null) return pass('git', version.trim());
   const found = `is not on the PATH of a login shell (${path}): files that git ignores are sent like all others`;
-  return fault('git', found, await installing('git', path));
+  return fault('git', found, await installCommand('git', path));
 }
 
 const NAME = 'cluster';
@@ -143,7 +143,7 @@ export async function clusterFinding(home: Home, exec: Config['exec']): Promise<
   const { env } = await captureLoginEnvironment({ user, daemonEnv: process.env });
   if (launcher !== 'slurm') {
     const found = await lookUpCommand(launcher[0] ?? '', env['PATH'], '/');
-    return found.kind === 'found' ? well(NAME, `${found.file} starts commands`) : fault(NAME, found.message);
+    return found.kind === 'found' ? pass(NAME, `${found.file} starts commands`) : fault(NAME, found.message);
   }
   return slurmFinding(new SlurmClient(env, options), home.path);
 }
@@ -157,9 +157,9 @@ export async function slurmFinding(slurm: SlurmClient, home: string): Promise<Fi
     return advice(NAME, found, 'run this check again when the cluster has room');
   }
   if (!seen.ok) return fault(NAME, `a tiny job did not run: ${seen.error}`);
-  if (!seen.value.isSeen) return fault(NAME, notShared(home), commandIn(notShared(home)));
+  if (!seen.value.isSeen) return fault(NAME, notSharedText(home), commandIn(notSharedText(home)));
   const cpus = machines.value.reduce((sum, machine) => sum + machine.cpus, 0);
   const { whyNoViews } = seen.value;
   const paths = whyNoViews === null ? 'projects at their own paths' : `projects at other paths (${whyNoViews})`;
-  return well(NAME, `Slurm offers ${cpus} CPUs, and a job there sees ${home}, and ${paths}`);
+  return pass(NAME, `Slurm offers ${cpus} CPUs, and a job there sees ${home}, and ${paths}`);
 }

@@ -1,20 +1,20 @@
 import { existsSync, lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasCode, isTable, messageOf, NODE_VERSION_MIN, ownCommand, parseJson, VERSION } from '../../util/index.ts';
+import { hasCode, isTable, messageOf, NODE_VERSION_MIN, cliCommand, parseJson, VERSION } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
-import { sameNames } from '../../mesh/same-names.ts';
+import { sameNameNotices } from '../../mesh/same-names.ts';
 import { configSchema } from '../../settings/config-schema.ts';
 import { nodeName } from '../../settings/load-config.ts';
 import { firstHostName, givenName } from '../../settings/host-name.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { meansNoRoute } from '../../platform/local-network-advice.ts';
-import { advice, checkOf, commandIn, fault, type Finding, well } from './check.ts';
+import { advice, checkOf, commandIn, fault, type Finding, pass } from './check.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
 import { multicastFinding, peerChecks, portFinding } from './peers.ts';
 import { auditFinding, diskFindings, homeFindings, limitsFinding, settingsFindings } from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
 import { type ApiClient, connectDaemon } from '../../client/api-client.ts';
@@ -97,23 +97,23 @@ const unansweredFindings = ({ unanswered, local_network: permission = null }: Do
   });
 
 const runnerFinding = ({ runner }: DoctorReport): Finding =>
-  runner === null ? well('runner', 'answers') : fault('runner', runner, commandIn(runner));
+  runner === null ? pass('runner', 'answers') : fault('runner', runner, commandIn(runner));
 
 /** Reports nodes that share a name, since the user can't choose between them by name. */
 const nameFindings = ({ id, name, peers }: DoctorReport): readonly Finding[] =>
-  sameNames([{ id, name }, ...peers.filter(({ state }) => state !== 'left')]).map((text) =>
+  sameNameNotices([{ id, name }, ...peers.filter(({ state }) => state !== 'left')]).map((text) =>
     fault('names', text, commandIn(text)),
   );
 
 /** A mesh without an admin is a fault. A single admin is not, since every mesh begins with one. */
 export function adminFinding({ admins, peers, name }: Pick<DoctorReport, 'admins' | 'peers' | 'name'>): Finding {
-  if (peers.length === 0) return well('admins', 'this node is a mesh of its own');
+  if (peers.length === 0) return pass('admins', 'this node is a mesh of its own');
   const [only, ...others] = admins;
   if (only === undefined)
-    return fault('admins', 'nobody can invite or revoke: the mesh has no admin', ownCommand('leave'));
-  if (others.length > 0) return well('admins', admins.join(', '));
+    return fault('admins', 'nobody can invite or revoke: the mesh has no admin', cliCommand('leave'));
+  if (others.length > 0) return pass('admins', admins.join(', '));
   const found = `only ${only} can invite and revoke: if it is lost, nobody can. Make another machine an admin, too`;
-  return advice('admins', found, only === name ? ownCommand('promote NODE') : `on ${only}: meshwork promote NODE`);
+  return advice('admins', found, only === name ? cliCommand('promote NODE') : `on ${only}: meshwork promote NODE`);
 }
 
 const DAEMON = 'daemon';
@@ -139,15 +139,15 @@ async function checkDaemon(home: Home): Promise<DaemonReport> {
     const otherVersion = `has version ${version}, and this program has ${VERSION}: it was started before an upgrade`;
     const otherBuild = `runs another build than this program (pid ${pid}): it was started before an upgrade, or from elsewhere`;
     if (version === VERSION && report.program === programHash())
-      return { finding: well(DAEMON, `runs, version ${version}, pid ${pid}`), api, report };
+      return { finding: pass(DAEMON, `runs, version ${version}, pid ${pid}`), api, report };
     const found = version === VERSION ? otherBuild : otherVersion;
-    return { finding: fault(DAEMON, found, ownCommand('restart')), api, report };
+    return { finding: fault(DAEMON, found, cliCommand('restart')), api, report };
   } catch (error) {
     const isOld = hasCode(error, 'protocol_mismatch');
     const found = isOld
       ? `is older than this program (version ${version}, pid ${pid}): it was started before an upgrade`
       : `runs (pid ${pid}), and does not say how it is: ${messageOf(error)}`;
-    return { finding: fault(DAEMON, found, ownCommand('restart')), api, report: null };
+    return { finding: fault(DAEMON, found, cliCommand('restart')), api, report: null };
   }
 }
 
@@ -155,11 +155,11 @@ function connectFailure(home: Home, error: unknown): Finding {
   if (!hasCode(error, 'daemon_not_running')) {
     const pid = holderOf(home.lock);
     // Killing the daemon is safe: its jobs go on in the runner, as after a crash.
-    const remedy = pid === null ? null : `kill -KILL ${pid}; ${ownCommand('up')}`;
+    const remedy = pid === null ? null : `kill -KILL ${pid}; ${cliCommand('up')}`;
     return fault(DAEMON, `does not answer: ${messageOf(error)}`, remedy);
   }
   const why = lastStartFailure(home);
-  return fault(DAEMON, why === null ? 'does not run' : `does not run; its last start failed: ${why}`, ownCommand('up'));
+  return fault(DAEMON, why === null ? 'does not run' : `does not run; its last start failed: ${why}`, cliCommand('up'));
 }
 
 function lastStartFailure(home: Home): string | null {
@@ -174,7 +174,7 @@ export function nodeVersionFinding(version = process.versions.node): Finding {
   const isOld = version.localeCompare(NODE_VERSION_MIN, 'en', { numeric: true }) < 0;
   return isOld
     ? fault('Node.js', `is version ${version}; meshwork needs ${NODE_VERSION_MIN} or newer`)
-    : well('Node.js', `version ${version}`);
+    : pass('Node.js', `version ${version}`);
 }
 
 const NAME = 'Claude Code';
@@ -183,7 +183,7 @@ const ADD = 'claude mcp add meshwork -s user -- meshwork mcp';
 /** Whether Claude Code can start its MCP server `meshwork`. Null without Claude Code, or if only the plugin has it. */
 async function claudeFinding(userHome: string, searchPath: string): Promise<Finding | null> {
   const file = join(userHome, '.claude.json');
-  const text = ifThere(() => readFileSync(file, 'utf8'), UNSEEN);
+  const text = ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);
   if (text === null) return null;
   let settings: unknown;
   try {
@@ -196,14 +196,14 @@ async function claudeFinding(userHome: string, searchPath: string): Promise<Find
   // The plugin brings its own MCP server, and is checked separately.
   const hasPlugin = lstatSync(join(userHome, '.claude/skills/meshwork'), { throwIfNoEntry: false }) !== undefined;
   if (servers.length === 0) {
-    return hasPlugin ? null : well(NAME, `does not use meshwork; \`${ownCommand('setup claude')}\` sets that up`);
+    return hasPlugin ? null : pass(NAME, `does not use meshwork; \`${cliCommand('setup claude')}\` sets that up`);
   }
   for (const server of servers) {
-    const wrong = await missingToStart(tableOf(server), searchPath);
-    if (wrong !== null)
-      return fault(NAME, `cannot start its MCP server meshwork: ${wrong}`, `claude mcp remove meshwork; ${ADD}`);
+    const problem = await missingToStart(tableOf(server), searchPath);
+    if (problem !== null)
+      return fault(NAME, `cannot start its MCP server meshwork: ${problem}`, `claude mcp remove meshwork; ${ADD}`);
   }
-  return well(NAME, 'has the MCP server meshwork');
+  return pass(NAME, 'has the MCP server meshwork');
 }
 
 async function missingToStart(server: Record<string, unknown>, searchPath: string): Promise<string | null> {

@@ -1,17 +1,17 @@
 // `doctor`'s checks of the settings files, MESHWORK_HOME, the audit log, free disk space and limits.
 import { accessSync, constants, existsSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { countOf, formatSize, messageOf, MIB, ownCommand, quoteWord } from '../../util/index.ts';
+import { countOf, formatSize, messageOf, MIB, cliCommand, quoteWord } from '../../util/index.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
 import { fileFault } from '../../platform/file-fault.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { readProjectSettings } from '../../sync/origin/project-settings.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { loadConfig } from '../../settings/load-config.ts';
 import { type Home, homeRisk, riskNotice } from '../../settings/home-paths.ts';
 import type { DoctorReport } from '../../protocol/doctor.ts';
 import { verifyAudit } from '../../client/audit.ts';
-import { commandIn, fault, type Finding, well } from './check.ts';
+import { commandIn, fault, type Finding, pass } from './check.ts';
 
 /** Checks config.toml, the environment and .meshwork.toml. `config` is null if no daemon can start with them. */
 export async function settingsFindings(home: Home): Promise<{ config: Config | null; findings: Finding[] }> {
@@ -20,8 +20,8 @@ export async function settingsFindings(home: Home): Promise<{ config: Config | n
     // Access is checked first: an error about the settings would wrongly make the user correct their content.
     ifThere(() => accessSync(home.config, constants.R_OK), ['ENOENT', 'ENOTDIR']);
     const { config, warnings } = loadConfig(home.config, process.env);
-    const wrong = [...warnings.map((warning) => fault('settings', warning)), ...ofProject];
-    return { config, findings: wrong.length > 0 ? wrong : [well('settings', 'are valid')] };
+    const problems = [...warnings.map((warning) => fault('settings', warning)), ...ofProject];
+    return { config, findings: problems.length > 0 ? problems : [pass('settings', 'are valid')] };
   } catch (error) {
     const unread = fileFault(error, home.config)?.message ?? null;
     const found = `${unread ?? messageOf(error)}. A daemon that runs keeps its settings, and none can start with these`;
@@ -49,7 +49,7 @@ export function homeFindings({ path }: Home): Finding[] {
     ...(obstacle === null ? [] : [fault('home', `${obstacle}. No daemon can start with it`, commandIn(obstacle))]),
     ...(risk === null ? [] : [fault('home', riskNotice(path, risk), risk.remedy)]),
   ];
-  return faults.length > 0 ? faults : [well('home', `${path} is safe from other accounts`)];
+  return faults.length > 0 ? faults : [pass('home', `${path} is safe from other accounts`)];
 }
 
 /** Why this account cannot use the folder; null if it can, or if there is none yet. */
@@ -66,17 +66,17 @@ function homeObstacle(path: string): string | null {
 /** Checks that no line of the audit log is missing or changed. @param report null if no daemon gives one */
 export async function auditFinding(home: Home, report: DoctorReport | null): Promise<Finding> {
   if (ifThere(() => statSync(home.identity), ['ENOENT', 'ENOTDIR']) === null)
-    return well('audit log', 'begins with the first start of a daemon');
+    return pass('audit log', 'begins with the first start of a daemon');
   const { faults, lines, more } = await verifyAudit(home, async () => report?.audit_last ?? null);
   const [first, ...others] = faults;
   const loss = report?.audit_loss ?? null;
   if (first === undefined && loss !== null) return fault('audit log', loss, commandIn(loss));
-  if (first === undefined) return well('audit log', `is whole, ${countOf(lines, 'line')}`);
+  if (first === undefined) return pass('audit log', `is whole, ${countOf(lines, 'line')}`);
   const further = others.length + more.faults;
   const rest = further === 0 ? '' : `, and ${further} more`;
-  const found = `is not whole: ${first.found}${rest} (\`${ownCommand('audit verify')}\` tells more). Once you know why, begin a new one`;
+  const found = `is not whole: ${first.found}${rest} (\`${cliCommand('audit verify')}\` tells more). Once you know why, begin a new one`;
   const aside = quoteWord(join(home.path, 'audit.old'));
-  const remedy = `mkdir -p ${aside} && mv ${quoteWord(home.auditLog)}* ${aside} && ${ownCommand('restart')}`;
+  const remedy = `mkdir -p ${aside} && mv ${quoteWord(home.auditLog)}* ${aside} && ${cliCommand('restart')}`;
   return fault('audit log', found, remedy);
 }
 
@@ -91,21 +91,21 @@ const PROCESSES_MIN = 512;
 
 /** Checks the free space on the disks of MESHWORK_HOME and of other nodes' project trees, which may differ. */
 export function diskFindings({ path, trees }: Home): Finding[] {
-  const places = [path, trees].map(existing);
+  const places = [path, trees].map(nearestExisting);
   const isOther = statSync(places[0] ?? '/').dev !== statSync(places[1] ?? '/').dev;
   return places.slice(0, isOther ? 2 : 1).map(diskFinding);
 }
 
 /** The real path of the folder, or of the nearest one above it that exists. */
-function existing(path: string): string {
-  return existsSync(path) ? realpathSync(path) : existing(dirname(path));
+function nearestExisting(path: string): string {
+  return existsSync(path) ? realpathSync(path) : nearestExisting(dirname(path));
 }
 
 function diskFinding(place: string): Finding {
   const { bavail, blocks, bsize, ffree, files } = statfsSync(place);
   const free = bavail * bsize;
   const needed = Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
-  const remedy = ownCommand('workspaces rm');
+  const remedy = cliCommand('workspaces rm');
   if (free < needed) {
     const found = `is nearly full: ${formatSize(free)} free at ${place}, ${formatSize(needed)} should be. Commands go to other nodes, and output is lost`;
     return fault('disk', found, remedy);
@@ -115,19 +115,19 @@ function diskFinding(place: string): Finding {
     const found = `can take only ${ffree} more files at ${place} (inodes), ${FREE_FILES_MIN} should be free, though ${formatSize(free)} are`;
     return fault('disk', found, remedy);
   }
-  return well('disk', `${formatSize(free)} free at ${place}`);
+  return pass('disk', `${formatSize(free)} free at ${place}`);
 }
 
 /** Whether the process may have enough open files and processes. No fault if the system does not tell. */
 export function limitsFinding(pid: number): Finding {
-  const text = ifThere(() => readFileSync(`/proc/${pid}/limits`, 'utf8'), UNSEEN);
-  if (text === null) return well('limits', 'are not told by this system');
+  const text = ifThere(() => readFileSync(`/proc/${pid}/limits`, 'utf8'), NO_ACCESS);
+  if (text === null) return pass('limits', 'are not told by this system');
   const limitOf = (name: string): number => {
     const soft = new RegExp(`^${name} +(\\S+)`, 'm').exec(text)?.[1];
     return soft === undefined || soft === 'unlimited' ? Infinity : Number(soft);
   };
   const [files, processes] = [limitOf('Max open files'), limitOf('Max processes')];
-  const restart = ownCommand('restart');
+  const restart = cliCommand('restart');
   if (files < OPEN_FILES_MIN) {
     const found = `let the daemon open ${files} files, ${OPEN_FILES_MIN} are needed for links and commands`;
     return fault('limits', found, `ulimit -n ${OPEN_FILES_MIN * 4} && ${restart}`);
@@ -137,5 +137,5 @@ export function limitsFinding(pid: number): Finding {
     return fault('limits', found, `ulimit -u ${PROCESSES_MIN * 8} && ${restart}`);
   }
   const shown = (limit: number): string => (limit === Infinity ? 'any number of' : String(limit));
-  return well('limits', `${shown(files)} open files, ${shown(processes)} processes`);
+  return pass('limits', `${shown(files)} open files, ${shown(processes)} processes`);
 }

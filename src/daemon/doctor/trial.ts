@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { resolveExecUser } from '../../platform/machine/login-environment.ts';
 import { formatDuration, messageOf, type NodeId } from '../../util/index.ts';
-import { pause, within } from '../../platform/pause.ts';
+import { pause, waitUpTo } from '../../platform/pause.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
-import { TRIAL_START } from '../../protocol/groups.ts';
+import { TRIAL_PREFIX } from '../../protocol/groups.ts';
 import type { JobSpec, TerminalSize } from '../../protocol/job-spec.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import type { JobHandle } from '../../client/job-session.ts';
-import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
-import { NOTHING, whyTakesNone } from './peers.ts';
+import { checkOf, commandIn, fault, type Finding, pass } from './check.ts';
+import { NOOP_JOB, whyRefuses } from './peers.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { RunObject } from '../../protocol/control-socket.ts';
 
@@ -167,7 +167,7 @@ async function tryAll(trial: Trial): Promise<Finding[]> {
     if (trial.interrupted.aborted) break;
     const finding =
       step === FILES && trial.root === null
-        ? well(step.name, 'not tried: its release cannot be asked to remove the project afterwards')
+        ? pass(step.name, 'not tried: its release cannot be asked to remove the project afterwards')
         : await tryStep(trial, step);
     findings.push(finding);
     if (finding.name === TRIAL) break;
@@ -190,26 +190,26 @@ async function tryStep(trial: Trial, step: Step): Promise<Finding> {
         return fault(TRIAL, notTried(`the job for "${step.name}" took more than ${formatDuration(STEP_MS_MAX)}`));
       await pause(QUEUE_MS, over.signal);
       const why = over.signal.aborted || hasStarted() ? null : await whyBusy(trial, spec);
-      if (why !== null && !hasStarted()) return well(TRIAL, notTried(why));
+      if (why !== null && !hasStarted()) return pass(TRIAL, notTried(why));
     }
     if (trial.interrupted.aborted) return fault(TRIAL, notTried('it was interrupted'));
     const end = await ended;
-    if (step.hasWorked(end)) return well(step.name, step.worked);
+    if (step.hasWorked(end)) return pass(step.name, step.worked);
     const why = end.result.reason === 'refused' ? await whyBusy(trial, spec) : null;
-    if (why !== null) return well(TRIAL, notTried(why));
+    if (why !== null) return pass(TRIAL, notTried(why));
     const what = whatHappened(end);
     const isLost = end.result.reason === 'lost' || end.result.reason === 'unknown';
     return isLost ? fault(TRIAL, notTried(what)) : fault(step.name, `${step.failed}: ${what}`, commandIn(what));
   } finally {
     trial.interrupted.removeEventListener('abort', stop);
     if (!over.signal.aborted || trial.interrupted.aborted) job.cancel();
-    await within(settled, CANCEL_MS_MAX);
+    await waitUpTo(settled, CANCEL_MS_MAX);
   }
 }
 
 const specOf = ({ node, root }: Trial, { script, stdin, terminal }: Step): JobSpec => ({
-  ...NOTHING,
-  command: { kind: 'argv', argv: ['sh', '-c', `${TRIAL_START} ${script}`] },
+  ...NOOP_JOB,
+  command: { kind: 'argv', argv: ['sh', '-c', `${TRIAL_PREFIX} ${script}`] },
   cwd: root ?? '/',
   target: { kind: 'node', node },
   stdin: stdin !== undefined || terminal !== undefined,
@@ -242,11 +242,11 @@ function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec)
 
 /** Why the node takes no job now, if the reason is its owner's choice or is temporary; else null. */
 async function whyBusy({ api, node }: Trial, spec: JobSpec): Promise<string | null> {
-  const refusal = await whyTakesNone(api, node, spec);
+  const refusal = await whyRefuses(api, node, spec);
   if (refusal !== null) return refusal.isFault ? null : refusal.text;
-  const what = (await api.call('status', {})).nodes.find(({ id }) => id === node);
-  const taken = (what?.jobs_running ?? 0) - (what?.jobs_slotless ?? 0);
-  return taken >= (what?.slots ?? Number.POSITIVE_INFINITY) ? 'all its slots are taken' : null;
+  const member = (await api.call('status', {})).nodes.find(({ id }) => id === node);
+  const taken = (member?.jobs_running ?? 0) - (member?.jobs_slotless ?? 0);
+  return taken >= (member?.slots ?? Number.POSITIVE_INFINITY) ? 'all its slots are taken' : null;
 }
 
 function whatHappened({ result, stdout, stderr }: StepEnd): string {

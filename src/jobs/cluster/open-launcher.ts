@@ -1,11 +1,11 @@
 import { realpathSync } from 'node:fs';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { type Logger, MeshError } from '../../util/index.ts';
-import { AS_CHILD, type Launcher } from '../../processes/index.ts';
+import { LOCAL_LAUNCHER, type Launcher } from '../../processes/index.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { Home } from '../../settings/home-paths.ts';
-import { launcherOfWords, removeOldLaunches } from './launcher.ts';
+import { genericLauncher, removeOldLaunches } from './launcher.ts';
 import { Slurm, withoutOwnLoad } from './slurm.ts';
 
 const OPTIONS_ALONE =
@@ -21,13 +21,13 @@ export function openLauncher(
   const refusal = (fault: string): MeshError =>
     new MeshError('bad_config', `${home.config}: ${fault}; nothing was started`);
   if (named === '' && options.length > 0) throw refusal(OPTIONS_ALONE);
-  if (named === '') return { launcher: AS_CHILD, probe };
+  if (named === '') return { launcher: LOCAL_LAUNCHER, probe };
   if (user !== '') throw refusal(WITH_USER);
   // The home may be a link to the shared disk, and the other machines may not have that link.
   const real = { path: realpathSync(home.path) };
   removeOldLaunches(real);
   if (named !== 'slurm')
-    return { launcher: launcherOfWords([...named, ...options], real, login.env), probe: withoutOwnLoad(probe) };
+    return { launcher: genericLauncher([...named, ...options], real, login.env), probe: withoutOwnLoad(probe) };
   const slurm = new Slurm({ home: real, login: login.env, options, log });
-  return { launcher: slurm, probe: slurm.around(probe) };
+  return { launcher: slurm, probe: slurm.wrapProbe(probe) };
 }

@@ -1,5 +1,5 @@
 import { lookUpCommand, viewTrialWords } from '../../processes/index.ts';
-import { err, escapeControls, MIB, MS_PER_SECOND, ok, ownCommand, type Result } from '../../util/index.ts';
+import { err, escapeControls, MIB, MS_PER_SECOND, ok, cliCommand, type Result } from '../../util/index.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { withoutClusterVariables } from './launcher.ts';
 import { type Machine, machinesOf, reasonsOf, SINFO_WORDS, SQUEUE_WORDS } from './slurm-answers.ts';
@@ -9,7 +9,7 @@ const ANSWER_MS_MAX = 15_000;
 const ANSWER_BYTES_MAX = 16 * MIB;
 /** A probe job that may wait without limit is given up after a week, and then submitted again. */
 const QUEUED_MS_MAX = 7 * 24 * 3600 * MS_PER_SECOND;
-const SAID_CHARS_MAX = 160;
+const OUTPUT_CHARS_MAX = 160;
 const PROBE_SCRIPT = 'if [ -w "$0" ]; then echo seen; fi; "$@" 2>&1 && echo passed; exit 0';
 /** Options by which a job takes one task on one machine, whatever the cluster's defaults are. */
 export const ONE_TASK = ['--nodes=1', '--ntasks=1', '--chdir=/'];
@@ -71,8 +71,8 @@ export class SlurmClient {
     const answer = await this.#ask('srun', [...this.options, ...own, ...probe], waitMs);
     if (!answer.ok) return answer;
     const lines = answer.value.split('\n');
-    const said = escapeControls(lines.find((line) => line !== 'seen') ?? '').slice(0, SAID_CHARS_MAX);
-    return ok({ isSeen: lines.includes('seen'), whyNoViews: lines.includes('passed') ? null : said });
+    const output = escapeControls(lines.find((line) => line !== 'seen') ?? '').slice(0, OUTPUT_CHARS_MAX);
+    return ok({ isSeen: lines.includes('seen'), whyNoViews: lines.includes('passed') ? null : output });
   }
 
   async #ask(file: string, args: readonly string[], timeoutMs = ANSWER_MS_MAX): Promise<Result<string, string>> {
@@ -85,10 +85,10 @@ export class SlurmClient {
     if (end.kind === 'not_started') return err(notStarted(file));
     if (end.kind !== 'exited') return err(`Slurm does not answer: ${file} was given up (${end.kind})`);
     if (end.code === 0) return ok(end.stdout.toString());
-    const said = end.stderr.toString().trim().split('\n').slice(-2).join('; ');
-    return err(`Slurm does not serve ${file}: ${escapeControls(said).slice(0, SAID_CHARS_MAX)}`);
+    const output = end.stderr.toString().trim().split('\n').slice(-2).join('; ');
+    return err(`Slurm does not serve ${file}: ${escapeControls(output).slice(0, OUTPUT_CHARS_MAX)}`);
   }
 }
 
-export const notShared = (home: string): string =>
-  `the cluster's machines do not see ${home}: run \`${ownCommand('down')} && mv ${home} SHARED/meshwork && ln -s SHARED/meshwork ${home} && ${ownCommand('up')}\`, with a folder that all of them share for SHARED`;
+export const notSharedText = (home: string): string =>
+  `the cluster's machines do not see ${home}: run \`${cliCommand('down')} && mv ${home} SHARED/meshwork && ln -s SHARED/meshwork ${home} && ${cliCommand('up')}\`, with a folder that all of them share for SHARED`;

@@ -6,7 +6,7 @@ import { attemptKey, attemptName, formatSize, messageOf, RecentMap } from '../..
 import { LAUNCH_FILES } from '../../protocol/launch-files.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { whenThere } from '../../platform/if-there.ts';
-import { within } from '../../platform/pause.ts';
+import { waitUpTo } from '../../platform/pause.ts';
 import type { Launchable, Launcher, OtherMachines } from '../../processes/index.ts';
 import type { DetectedFacts } from '../../platform/machine/machine-interface.ts';
 import { CORES_MAX, GPUS_MAX, LABEL_KEY, LABELS_MAX, type Load, SLOTS_MAX } from '../../protocol/facts.ts';
@@ -14,22 +14,22 @@ import type { JobMessageOf, Outcome, Reason } from '../../protocol/jobs.ts';
 import { LOAD_TEXT_CHARS_MAX } from '../../protocol/load-fields.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { Home } from '../../settings/home-paths.ts';
-import { folderOf, launched, launcherOfWords, launchesIn, openLaunches } from './launcher.ts';
+import { folderOf, launchRequest, genericLauncher, launchesFolder, openLaunches } from './launcher.ts';
 import type { Machine } from './slurm-answers.ts';
-import { notShared, SlurmClient } from './slurm-client.ts';
+import { notSharedText, SlurmClient } from './slurm-client.ts';
 import { srunWords, type JobNeeds } from './srun-words.ts';
 
 /** How often Slurm is polled: often after a job has started or ended, and ever less often while nothing happens. */
-const ASK_MS_MIN = 2000;
-const ASK_MS_MAX = 30_000;
+const POLL_MS_MIN = 2000;
+const POLL_MS_MAX = 30_000;
 const TICK_MS = 500;
 const RECHECK_MS = 60_000;
 /** srun rejects a job immediately. If srun is still running after this time, Slurm has accepted the job. */
-const TAKEN_AFTER_MS = 10_000;
+const ACCEPTED_AFTER_MS = 10_000;
 const START_WAIT_MS = 3000;
-const WISHES_MAX = 4 * SLOTS_MAX;
+const NEEDS_KEPT_MAX = 4 * SLOTS_MAX;
 const NAME_CHARS_MAX = 128;
-const NO_WISHES: JobNeeds = { cpus: null, memoryBytes: null, needsGpu: false, features: [] };
+const NO_NEEDS: JobNeeds = { cpus: null, memoryBytes: null, needsGpu: false, features: [] };
 /** What srun prints while Slurm's queue is full. Slurm does not list such a job. */
 const QUEUE_FULL = /sleeping and retrying\.?\s*$/;
 /** Matches what srun prints for a job that Slurm accepted and somebody then cancelled. */
@@ -54,41 +54,41 @@ export class Slurm implements Launcher {
   readonly #client: SlurmClient;
   readonly #plain: Launcher;
   /** What each attempt has asked for in `job.reserve`, since `job.start` does not repeat it. */
-  readonly #wishes = new RecentMap<string, JobNeeds>(WISHES_MAX);
+  readonly #needs = new RecentMap<string, JobNeeds>(NEEDS_KEPT_MAX);
   /** Slurm's reason for each attempt that waits, by the attempt's name. */
   #waits = new Map<string, string>();
   #machines: readonly Machine[] = [];
-  #trouble: string | null = 'Slurm has not answered yet';
+  #pollError: string | null = 'Slurm has not answered yet';
   /** Why srun rejected the probe job. It would reject every command for the same reason. */
   #rejection: string | null = null;
   #isShared: boolean | null = null;
   #whyNoViews: string | null = 'Slurm has not yet run the job that tries them';
   #probing: Promise<void> | null = null;
   #onViews: () => void = () => undefined;
-  #askedMs = -Infinity;
-  #askAfterMs = ASK_MS_MIN;
+  #polledAtMs = -Infinity;
+  #pollAfterMs = POLL_MS_MIN;
   #probedMs = -Infinity;
-  #isAsking = false;
+  #isPolling = false;
   #onMachines: () => void = () => undefined;
 
   constructor(options: SlurmOptions) {
     this.#options = options;
     this.#client = new SlurmClient(options.login, options.options);
-    this.#plain = launcherOfWords([], options.home, options.login);
+    this.#plain = genericLauncher([], options.home, options.login);
   }
 
   /** Wraps this machine's probe so that it reports the cluster's size. Platform and tools remain this machine's. */
-  around(own: NodeProbe): NodeProbe {
+  wrapProbe(own: NodeProbe): NodeProbe {
     let timer: NodeJS.Timeout | undefined;
     const facts = (): DetectedFacts => this.#facts(own.facts());
     return {
       ...withoutOwnLoad(own),
       facts,
       start: async (onFacts) => {
-        const asked = this.#askIfDue().then(() => this.#probing);
-        await Promise.all([own.start(() => onFacts(facts())), within(asked, START_WAIT_MS)]);
+        const asked = this.#pollIfDue().then(() => this.#probing);
+        await Promise.all([own.start(() => onFacts(facts())), waitUpTo(asked, START_WAIT_MS)]);
         this.#onMachines = () => onFacts(facts());
-        timer = setInterval(() => void this.#askIfDue(), TICK_MS).unref();
+        timer = setInterval(() => void this.#pollIfDue(), TICK_MS).unref();
         return facts();
       },
       stop: () => {
@@ -102,28 +102,28 @@ export class Slurm implements Launcher {
 
   load(own: Load): Load {
     const [taken, idle] = [this.#sum('taken'), this.#sum('idle')];
-    const fault = this.#fault();
-    const note = fault ?? this.#waitsText() ?? (idle === 0 ? 'Slurm has no free CPU: commands wait there' : null);
+    const problem = this.#problem();
+    const note = problem ?? this.#waitsText() ?? (idle === 0 ? 'Slurm has no free CPU: commands wait there' : null);
     return {
       ...this.#plain.load(own),
       cpu_percent: taken + idle === 0 ? 100 : (100 * taken) / (taken + idle),
       load_1m: Math.min(CORES_MAX, taken),
       // Slurm lets a command wait for memory, so none is refused for that.
       memory_available_bytes: this.#sum('memoryBytes'),
-      overloaded: own.overloaded || fault !== null || idle === 0,
+      overloaded: own.overloaded || problem !== null || idle === 0,
       ...(note === null ? {} : { cluster: note.slice(0, LOAD_TEXT_CHARS_MAX) }),
     };
   }
 
-  asked(reserve: Reserve): Reserve {
-    if (!reserve.dry_run) this.#wishes.set(attemptName(reserve), this.#wishesOf(reserve));
-    return this.#plain.asked(reserve);
+  adaptReserve(reserve: Reserve): Reserve {
+    if (!reserve.dry_run) this.#needs.set(attemptName(reserve), this.#needsOf(reserve));
+    return this.#plain.adaptReserve(reserve);
   }
 
   refusals(reserve: Reserve): readonly Reason[] {
-    const fault = this.#fault();
-    if (fault !== null) return [reasonOf('other', `takes no commands now, since ${fault}`)];
-    const { cpus, memoryBytes, needsGpu, features } = this.#wishesOf(reserve);
+    const problem = this.#problem();
+    if (problem !== null) return [reasonOf('other', `takes no commands now, since ${problem}`)];
+    const { cpus, memoryBytes, needsGpu, features } = this.#needsOf(reserve);
     const fits = (machine: Machine): boolean =>
       machine.cpus >= (cpus ?? 0) &&
       machine.memoryBytes >= (memoryBytes ?? 0) &&
@@ -135,17 +135,17 @@ export class Slurm implements Launcher {
     return [reasonOf('capability', `has no single machine with ${wanted}`)];
   }
 
-  order<T extends Launchable>(request: T): T {
+  adaptRun<T extends Launchable>(request: T): T {
     const { home, login } = this.#options;
     const folder = folderOf(home, attemptKey(request));
     const limits = this.#machines.map(({ minutesMax }) => minutesMax);
     const site = { options: this.#client.options, minutesMax: Math.max(0, ...limits) || Infinity };
-    const words = srunWords(request, this.#wishes.get(attemptName(request)) ?? NO_WISHES, site, folder);
-    this.#askAfterMs = ASK_MS_MIN;
-    return launched(request, words, folder, login);
+    const words = srunWords(request, this.#needs.get(attemptName(request)) ?? NO_NEEDS, site, folder);
+    this.#pollAfterMs = POLL_MS_MIN;
+    return launchRequest(request, words, folder, login);
   }
 
-  waitOf(attempt: AttemptKey): string | undefined {
+  whyWaiting(attempt: AttemptKey): string | undefined {
     const reason = this.#waits.get(attemptName(attempt));
     return reason === undefined ? undefined : `waits in Slurm: ${reason}`.slice(0, NAME_CHARS_MAX);
   }
@@ -153,7 +153,7 @@ export class Slurm implements Launcher {
   /** Also cancels the job in Slurm, since an srun that is killed before its command begins leaves the job queued. */
   ended(attempt: AttemptKey, outcome: Outcome): void {
     this.#waits.delete(attemptName(attempt));
-    this.#askAfterMs = ASK_MS_MIN;
+    this.#pollAfterMs = POLL_MS_MIN;
     if (['cancelled', 'timeout', 'spawn_failed'].includes(outcome.kind)) void this.#cancel(attempt);
   }
 
@@ -162,8 +162,10 @@ export class Slurm implements Launcher {
     if (!answer.ok) this.#options.log.warn('a job may be left in Slurm', { job, error: answer.error });
   }
 
-  #fault(): string | null {
-    return this.#trouble ?? this.#rejection ?? (this.#isShared === false ? notShared(this.#options.home.path) : null);
+  #problem(): string | null {
+    return (
+      this.#pollError ?? this.#rejection ?? (this.#isShared === false ? notSharedText(this.#options.home.path) : null)
+    );
   }
 
   #sum(field: 'cpus' | 'taken' | 'idle' | 'memoryBytes'): number {
@@ -187,7 +189,7 @@ export class Slurm implements Launcher {
     };
   }
 
-  #wishesOf({ requires: { cpus, memory_bytes: memoryBytes, capabilities } }: Reserve): JobNeeds {
+  #needsOf({ requires: { cpus, memory_bytes: memoryBytes, capabilities } }: Reserve): JobNeeds {
     const labels = capabilities.map((capability) => /^label:([^=]+)/.exec(capability)?.[1]);
     const features = labels.length === 0 ? [] : this.#features().filter((name) => labels.includes(name));
     return { cpus, memoryBytes, needsGpu: capabilities.includes('gpu'), features };
@@ -200,25 +202,25 @@ export class Slurm implements Launcher {
   }
 
   /** Polls Slurm for its machines and waiting jobs, if a poll is due. Never rejects. */
-  async #askIfDue(): Promise<void> {
-    if (this.#isAsking || nowMs() - this.#askedMs < this.#askAfterMs) return;
-    this.#isAsking = true;
-    this.#askAfterMs = Math.min(ASK_MS_MAX, this.#askAfterMs * 2);
+  async #pollIfDue(): Promise<void> {
+    if (this.#isPolling || nowMs() - this.#polledAtMs < this.#pollAfterMs) return;
+    this.#isPolling = true;
+    this.#pollAfterMs = Math.min(POLL_MS_MAX, this.#pollAfterMs * 2);
     try {
-      await this.#askForMachines();
-      await this.#askForWaits();
+      await this.#pollMachines();
+      await this.#pollWaits();
     } catch (error) {
       this.#options.log.warn('the waits in Slurm cannot be found out', { error: messageOf(error) });
     }
-    this.#askedMs = nowMs();
-    this.#isAsking = false;
+    this.#polledAtMs = nowMs();
+    this.#isPolling = false;
   }
 
-  async #askForMachines(): Promise<void> {
+  async #pollMachines(): Promise<void> {
     const answer = await this.#client.machines();
     const trouble = answer.ok ? null : answer.error;
-    if (trouble !== null && trouble !== this.#trouble) this.#options.log.warn('no commands are taken', { trouble });
-    this.#trouble = trouble;
+    if (trouble !== null && trouble !== this.#pollError) this.#options.log.warn('no commands are taken', { trouble });
+    this.#pollError = trouble;
     if (!answer.ok) {
       // The probe job may have failed for the same reason, so it is repeated as soon as Slurm answers again.
       this.#probedMs = -Infinity;
@@ -237,10 +239,10 @@ export class Slurm implements Launcher {
    */
   async #probe(): Promise<void> {
     const startMs = nowMs();
-    const taken = setTimeout(() => (this.#rejection = null), TAKEN_AFTER_MS).unref();
-    const answer = await this.#client.probe(launchesIn(this.#options.home), null);
+    const taken = setTimeout(() => (this.#rejection = null), ACCEPTED_AFTER_MS).unref();
+    const answer = await this.#client.probe(launchesFolder(this.#options.home), null);
     clearTimeout(taken);
-    const isRejected = !answer.ok && nowMs() - startMs < TAKEN_AFTER_MS && !WITHDRAWN.test(answer.error);
+    const isRejected = !answer.ok && nowMs() - startMs < ACCEPTED_AFTER_MS && !WITHDRAWN.test(answer.error);
     this.#rejection = isRejected ? `${answer.error}: see exec.launcher_options` : null;
     [this.#probedMs, this.#probing] = [nowMs(), null];
     if (!answer.ok) return this.#options.log.info('the look at the cluster has not run yet', { why: answer.error });
@@ -250,15 +252,15 @@ export class Slurm implements Launcher {
     if (hadViews !== (this.#whyNoViews === null)) this.#onViews();
   }
 
-  async #askForWaits(): Promise<void> {
+  async #pollWaits(): Promise<void> {
     const { home } = this.#options;
     const open = await openLaunches(home);
-    const answer = open.length === 0 || this.#trouble !== null ? null : await this.#client.reasons();
+    const answer = open.length === 0 || this.#pollError !== null ? null : await this.#client.reasons();
     const reasons = answer?.ok === true ? answer.value : null;
     const waits = new Map<string, string>();
     for (const name of reasons === null ? [] : open) {
       const listed = reasons?.get(name.split('.')[0] ?? '');
-      const said = await whenThere(readFile(join(launchesIn(home), name, LAUNCH_FILES.said), 'utf8'));
+      const said = await whenThere(readFile(join(launchesFolder(home), name, LAUNCH_FILES.said), 'utf8'));
       const reason = listed ?? (QUEUE_FULL.test(said ?? '') ? 'its queue is full' : undefined);
       if (reason !== undefined) waits.set(name, reason);
     }

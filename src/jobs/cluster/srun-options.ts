@@ -1,6 +1,6 @@
 // Reads and edits lists of command-line options for Slurm's `srun`.
 /** Login variables that srun reads as options. They become real options, so one list has all that a job asks for. */
-const OF_VARIABLES = {
+const OPTION_BY_VARIABLE = {
   SLURM_PARTITION: '--partition',
   SLURM_CLUSTERS: '--clusters',
   SLURM_RESERVATION: '--reservation',
@@ -12,7 +12,7 @@ const OF_VARIABLES = {
 
 /** Puts the options from login variables before those of the settings, so that the settings override them. */
 export const withLoginOptions = (login: Readonly<Record<string, string>>, options: readonly string[]): string[] => [
-  ...Object.entries(OF_VARIABLES).flatMap(([name, option]) => (login[name] ? `${option}=${login[name]}` : [])),
+  ...Object.entries(OPTION_BY_VARIABLE).flatMap(([name, option]) => (login[name] ? `${option}=${login[name]}` : [])),
   ...options,
 ];
 

@@ -13,7 +13,7 @@ const GPU_OPTION = /^(-G|--gpus|--tres-per-task=.*gpu)/;
 /** Options that srun refuses together with `--mem`. */
 const OTHER_MEMORY = ['--mem-per-cpu', '--mem-per-gpu'];
 /** Keeps srun's own messages out of the output: they go to the file $0, and the real stderr becomes descriptor 3. */
-const KEEP_APART = 'exec "$@" 3>&2 2>"$0"';
+const SPLIT_STDERR = 'exec "$@" 3>&2 2>"$0"';
 
 /** What a job needs of a machine of the cluster. */
 export interface JobNeeds {
@@ -38,15 +38,15 @@ function gpuWords(options: readonly string[]): string[] {
 }
 
 /** The arguments before a job's script. The job's requirements follow the site's options, so they override them. */
-export function srunWords(request: Launchable, wishes: JobNeeds, site: Site, folder: string): string[] {
+export function srunWords(request: Launchable, needs: JobNeeds, site: Site, folder: string): string[] {
   const { options, minutesMax } = site;
-  const { cpus, memoryBytes, needsGpu, features } = wishes;
+  const { cpus, memoryBytes, needsGpu, features } = needs;
   const { job, timeout_ms: timeoutMs, terminal } = request;
   const constraint = [optionIn(options, '--constraint', '-C') ?? [], features].flat().join('&');
   const hasTime = optionIn(options, '--time', '-t') !== null;
   // With a longer limit than its partition allows, or than the settings name, the job would wait for ever.
   const minutesFor = (ms: number): number => Math.min(minutesMax, Math.ceil(ms / MS_PER_MINUTE) + SPARE_MINUTES);
-  const shell = ['/bin/sh', '-c', KEEP_APART, join(folder, LAUNCH_FILES.said)];
+  const shell = ['/bin/sh', '-c', SPLIT_STDERR, join(folder, LAUNCH_FILES.said)];
   return [
     ...shell,
     'srun',

@@ -1,13 +1,13 @@
 // A restarted daemon must know which attempts it gave to the runner, so that it never starts one twice. So the executor
-// writes each start and end to a journal. Ended attempts are "dropped" when they exceed `KeepBounds`; a short entry
+// writes each start and end to a journal. Ended attempts are "dropped" when they exceed `RetentionLimits`; a short entry
 // then keeps their ids. If the file was damaged, a `lacking` entry says that attempts of one runner may be missing.
 // The entry is valid until another runner process, with another id (`instance`), has replaced that runner.
 import { z } from 'zod';
 import { countOf, type Logger, type MeshId, MIB } from '../../util/index.ts';
-import { AttemptRecords, type KeepBounds } from '../rules/executor/attempt-records.ts';
-import type { AttemptEntry, LackingEntry } from '../../protocol/journal-entries.ts';
-import { attemptEntrySchema, lackingEntrySchema } from '../../protocol/journal-entries.ts';
-import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
+import { AttemptRecords, type RetentionLimits } from '../rules/executor/attempt-records.ts';
+import type { AttemptEntry, GapEntry } from '../../protocol/journal-entries.ts';
+import { attemptEntrySchema, gapEntrySchema } from '../../protocol/journal-entries.ts';
+import { tryOpenJournal, StateJournal } from '../../platform/storage/state-journal.ts';
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 
 /** Stores the records of the attempts that ran on this node in `MESHWORK_HOME/jobs/executor.journal`. */
@@ -15,30 +15,30 @@ export class AttemptJournal {
   readonly records: AttemptRecords;
   /** A notice for `status` if part of the journal could not be read; otherwise null. */
   readonly notice: string | null;
-  readonly #journal: StateJournal<AttemptEntry | LackingEntry>;
-  #lacking: LackingEntry | null = null;
+  readonly #journal: StateJournal<AttemptEntry | GapEntry>;
+  #missingMarker: GapEntry | null = null;
 
   /** Never throws: without its journal a node still runs jobs, and `status` says so. */
-  static open(path: string, bounds: KeepBounds, log: Logger): AttemptJournal {
-    return new AttemptJournal(openOrWhy(path), bounds, log, path);
+  static open(path: string, bounds: RetentionLimits, log: Logger): AttemptJournal {
+    return new AttemptJournal(tryOpenJournal(path), bounds, log, path);
   }
 
-  constructor(opened: OpenedJournal | string, bounds: KeepBounds, log: Logger, path: string) {
+  constructor(opened: OpenedJournal | string, bounds: RetentionLimits, log: Logger, path: string) {
     this.records = new AttemptRecords(bounds);
     this.#journal = new StateJournal(opened, {
       of: 'attempts',
       log,
-      schema: z.union([attemptEntrySchema, lackingEntrySchema]),
+      schema: z.union([attemptEntrySchema, gapEntrySchema]),
       apply: (entry) => {
-        if (entry.e === 'lacking') this.#lacking = entry;
+        if (entry.e === 'lacking') this.#missingMarker = entry;
         else this.records.apply(entry);
       },
-      entries: () => [...(this.#lacking === null ? [] : [this.#lacking]), ...this.records.entries()],
+      entries: () => [...(this.#missingMarker === null ? [] : [this.#missingMarker]), ...this.records.entries()],
       rewriteBytesMin: MIB,
     });
-    const { unread } = this.#journal;
-    this.notice = noticeOf(typeof opened === 'string' ? null : unread, path);
-    if (unread > 0) this.#journal.rewrite();
+    const { skippedCount } = this.#journal;
+    this.notice = noticeOf(typeof opened === 'string' ? null : skippedCount, path);
+    if (skippedCount > 0) this.#journal.rewrite();
   }
 
   /**
@@ -48,11 +48,11 @@ export class AttemptJournal {
    */
   updateCompleteness(runnerId: string | null): boolean {
     if (this.notice !== null && runnerId !== null) {
-      this.#lacking = { e: 'lacking', instance: runnerId };
-      this.#journal.append(this.#lacking);
+      this.#missingMarker = { e: 'lacking', instance: runnerId };
+      this.#journal.append(this.#missingMarker);
     }
-    if (this.#lacking !== null && this.#lacking.instance !== runnerId) this.#lacking = null;
-    return this.notice === null && this.#lacking === null;
+    if (this.#missingMarker !== null && this.#missingMarker.instance !== runnerId) this.#missingMarker = null;
+    return this.notice === null && this.#missingMarker === null;
   }
 
   /**

@@ -8,7 +8,7 @@ import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { type Applied, applyContext, checkContext, type ContextTarget, IdentityFiles } from '../../commands/index.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
-import { tellIfBlocked } from '../../platform/user-files.ts';
+import { reportIfBlocked } from '../../platform/user-files.ts';
 import type { Verdict } from '../rules/executor/executor-state.ts';
 import type { RunEffect } from './run-request.ts';
 
@@ -44,7 +44,13 @@ export class CallerContexts {
     if (context === undefined || !verdict.ok) return verdict;
     const { config, login } = this.#options;
     const { exec } = config;
-    const at = { command, exec, env: login.env, reader: new SmallFileReader(), leadBack: this.#leadBack(from, null) };
+    const at = {
+      command,
+      exec,
+      env: login.env,
+      reader: new SmallFileReader(),
+      openBackPorts: this.#openBackPorts(from, null),
+    };
     const { notices, refusals } = await checkContext(context, at, this.#isHere(from));
     if (refusals.length > 0) return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
     const differs = [...notices.map((text) => text.slice(0, REASON_CHARS_MAX)), ...(verdict.differs ?? [])];
@@ -58,7 +64,9 @@ export class CallerContexts {
     const { exec } = this.#options.config;
     const at = { job, command, env, exec, reader: new SmallFileReader(), identities: this.#identities };
     try {
-      return ok(await applyContext(context, { ...at, leadBack: this.#leadBack(from, job) }, this.#isHere(from)));
+      return ok(
+        await applyContext(context, { ...at, openBackPorts: this.#openBackPorts(from, job) }, this.#isHere(from)),
+      );
     } catch (error) {
       return err(`cannot give the command its caller's context: ${messageOf(error)}`.slice(0, REASON_CHARS_MAX));
     }
@@ -74,11 +82,11 @@ export class CallerContexts {
     return from === this.#options.self() && this.#options.user === null;
   }
 
-  #leadBack(from: NodeId, job: JobId | null): ContextTarget['leadBack'] {
+  #openBackPorts(from: NodeId, job: JobId | null): ContextTarget['openBackPorts'] {
     const { launcher, self } = this.#options;
     // A command that runs on a cluster's machine has a different localhost than this daemon.
     const ports = launcher.elsewhere === null ? this.#options.ports?.executor : undefined;
-    return from === self() ? undefined : async (back) => (await ports?.leadBack(from, job, back)) ?? back;
+    return from === self() ? undefined : async (back) => (await ports?.openBackPorts(from, job, back)) ?? back;
   }
 }
 
@@ -87,6 +95,6 @@ function unlessBlocked(check: () => Promise<Verdict>, reserve: JobMessageOf<'job
   return new Promise((resolve, reject) => {
     const refuse = (text: string): void => resolve({ ok: false, reasons: [reasonOf('full', text)] });
     const afterMs = reserve.dry_run ? RESERVE_TIMEOUT_MS / 2 : CHECK_BLOCKED_MS;
-    tellIfBlocked(check, reserve.cwd.path, refuse, afterMs).then(resolve, reject);
+    reportIfBlocked(check, reserve.cwd.path, refuse, afterMs).then(resolve, reject);
   });
 }

@@ -20,7 +20,7 @@ export interface ExecutorServiceOptions extends ThisNode {
   readonly originJobs: { environmentOf(job: JobId): ClientEnvironment | null; keepsLeftovers?(job: JobId): boolean };
   readonly projects: { placeOfParent(job: JobId): ProjectPlace | null };
   readonly workspaces?: AttemptTrees;
-  readonly ports?: { readonly executor: Pick<ExecutorPorts, 'leadBack' | 'ended'> };
+  readonly ports?: { readonly executor: Pick<ExecutorPorts, 'openBackPorts' | 'ended'> };
 }
 
 /** Jobs of which an attempt runs here, or ran here and is still kept. */

@@ -2,9 +2,9 @@
 // their streams, and writes the journal and the audit log. A `durable` job runs in the background and outlives its
 // client. `workspaces` manages the trees, and a job `isShipped` if it runs in one. A `launcher`, such as Slurm's
 // `srun`, starts commands on another machine. `instance` is the id of the runner's process.
-import { groupsLeft, type JobTree, killTrees, type RunHandlers, type Runner } from '../../processes/index.ts';
+import { leftoverGroups, type JobTree, killTrees, type RunHandlers, type Runner } from '../../processes/index.ts';
 import type { AttemptKey, JobId, MeshId, NodeId, Result } from '../../util/index.ts';
-import { attemptKey, attemptName, err, MS_PER_SECOND, ok, ownCommand, unreachable } from '../../util/index.ts';
+import { attemptKey, attemptName, err, MS_PER_SECOND, ok, cliCommand, unreachable } from '../../util/index.ts';
 import { type AttemptFacts, endedEntry, type KeptAttempt, startedEntry } from '../rules/executor/attempt-records.ts';
 import { RUNNER_SILENT } from '../rules/executor/admission.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
@@ -36,7 +36,7 @@ const RETENTION_MS = 600_000;
 const FORGET_MS_MAX = 15_000;
 const FORGET_CHECK_MS = 50;
 const runnerSilentNotice = (): string =>
-  `the process that runs commands here does not answer: it is stopped, or waits for a disk. Commands wait, or go to other nodes; \`${ownCommand('restart')}\` makes it go on, or ends it`;
+  `the process that runs commands here does not answer: it is stopped, or waits for a disk. Commands wait, or go to other nodes; \`${cliCommand('restart')}\` makes it go on, or ends it`;
 
 interface Deadline extends AttemptKey {
   readonly kind: 'timeout' | 'cancelled';
@@ -55,10 +55,10 @@ export class ExecutorService implements ExecutorJobs {
   readonly #heartbeat: RunnerHeartbeat;
   readonly #contexts: CallerContexts;
   /** Attempts that wait for the runner to answer, each with the effects that are postponed until then. */
-  readonly #held = new Map<string, ExecutorEffect[]>();
+  readonly #postponed = new Map<string, ExecutorEffect[]>();
   readonly #deadlines = new Map<string, Deadline>();
   /** Attempts that this daemon killed because the runner was silent. The runner will report their ends later. */
-  readonly #endedAlone = new Set<string>();
+  readonly #killedDirectly = new Set<string>();
   readonly #refusals: AuditedRefusals;
   #idle: (() => void)[] = [];
   /** Passes an input to the `Executor` state machine. */
@@ -92,7 +92,7 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   /** The process trees of the running attempts, each with the attempt's origin. */
-  get trees(): (JobTree & { readonly from: NodeId })[] {
+  get processTrees(): (JobTree & { readonly from: NodeId })[] {
     return this.#options.attempts.records.running.flatMap((attempt) => {
       const tree = this.memory.treeOf(attempt);
       return tree === undefined ? [] : [{ ...tree, from: attempt.from }];
@@ -106,7 +106,7 @@ export class ExecutorService implements ExecutorJobs {
 
   get notice(): string | null {
     const [blocked] = blockedPaths();
-    if (!this.#heartbeat.answers) return runnerSilentNotice();
+    if (!this.#heartbeat.isResponsive) return runnerSilentNotice();
     return this.#options.attempts.notice ?? (blocked === undefined ? null : `this node ${blockedText(blocked)}`);
   }
 
@@ -134,7 +134,7 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   /** Ends the commands, including background ones, of nodes that are no longer members. */
-  endForeign(isMember: (node: NodeId) => boolean): void {
+  cancelNonMembers(isMember: (node: NodeId) => boolean): void {
     for (const { job, from } of this.#options.attempts.records.running) {
       if (isMember(from)) continue;
       this.#options.log.warn('a job of a node that is no member any more is ended', { job, origin: from });
@@ -152,10 +152,10 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   receive(from: NodeId, message: JobMessage): void {
-    const asked = message.t === 'job.reserve' ? this.#options.launcher.asked(message) : message;
+    const asked = message.t === 'job.reserve' ? this.#options.launcher.adaptReserve(message) : message;
     const post = (): void => this.post({ kind: 'message', from, message: asked });
     const needsTree = message.t === 'job.start' || message.t === 'job.detach' || message.t === 'job.resize';
-    if (!needsTree || this.#options.workspaces?.holds(from, message, post) !== true) post();
+    if (!needsTree || this.#options.workspaces?.tryDefer(from, message, post) !== true) post();
   }
 
   linkDown(peer: NodeId, heardAtMs?: number): void {
@@ -169,7 +169,7 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   /** Waits until nothing runs and all reachable origins have fetched their changes and acknowledged their results. */
-  async whenEndsTaken(waitMsMax: number): Promise<void> {
+  async whenEndsAcked(waitMsMax: number): Promise<void> {
     const { attempts, jobLinks } = this.#options;
     const isOpen = ({ from, end }: AttemptFacts): boolean =>
       end === null || (!end.acked && jobLinks.origin(from) !== null);
@@ -212,7 +212,7 @@ export class ExecutorService implements ExecutorJobs {
         continue;
       }
       if (known?.end !== null) {
-        this.#endStranger(runner, key);
+        this.#endUnjournaled(runner, key);
         continue;
       }
       const by = { ...key, by: known.from };
@@ -222,7 +222,7 @@ export class ExecutorService implements ExecutorJobs {
     }
   }
 
-  #endStranger(runner: Runner, key: AttemptKey): void {
+  #endUnjournaled(runner: Runner, key: AttemptKey): void {
     const forget = (): void => {
       runner.acknowledge(key);
       runner.drop(key);
@@ -239,12 +239,12 @@ export class ExecutorService implements ExecutorJobs {
     await this.#options.attempts.close();
   }
 
-  /** Carries out an effect. If its attempt waits until the runner answers, the effect waits with it, in `#held`. */
+  /** Carries out an effect. If its attempt waits until the runner answers, the effect waits with it, in `#postponed`. */
   #carryOut(effect: ExecutorEffect): void {
     const key = 'attach' in effect ? effect.attach : 'job' in effect ? effect : null;
-    const held = key === null ? undefined : this.#held.get(attemptName(key));
-    if (held !== undefined) {
-      held.push(effect);
+    const postponed = key === null ? undefined : this.#postponed.get(attemptName(key));
+    if (postponed !== undefined) {
+      postponed.push(effect);
       return;
     }
     switch (effect.kind) {
@@ -254,7 +254,7 @@ export class ExecutorService implements ExecutorJobs {
       case 'send':
         return this.#send(effect.to, effect.message);
       case 'run':
-        return this.#askToRun(effect);
+        return this.#runWhenReady(effect);
       case 'attach':
         return this.#streams.attach(effect);
       case 'detach':
@@ -286,7 +286,7 @@ export class ExecutorService implements ExecutorJobs {
 
   /** Checks a request for a slot, maybe this node's own, and posts the verdict. Logs refusals, except of dry runs. */
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
-    if (!reserve.dry_run) this.#heartbeat.askAhead();
+    if (!reserve.dry_run) this.#heartbeat.pingAhead();
     const verdict = await this.#contexts.verdictOn(from, reserve);
     if (!verdict.ok && !reserve.dry_run)
       this.#auditRefusal(from, reserve, verdict.reasons.map(({ text }) => text).join('; '));
@@ -299,14 +299,14 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   /** Starts an attempt only once the runner answers: a silent runner might start the command much later. */
-  #askToRun(effect: RunEffect): void {
+  #runWhenReady(effect: RunEffect): void {
     const { from, start, isShipped } = effect;
     const link = this.#options.jobLinks.origin(from);
     const later: ExecutorEffect[] = [];
-    this.#held.set(attemptName(start), later);
+    this.#postponed.set(attemptName(start), later);
     const run = (applied: Result<Required<Applied>, string>, code: 'other' | 'denied' = 'other'): void =>
       this.#heartbeat.whenAnswered((answers) => {
-        this.#held.delete(attemptName(start));
+        this.#postponed.delete(attemptName(start));
         const obstacle = !applied.ok ? applied.error : answers ? this.#run(effect, link, applied.value) : RUNNER_SILENT;
         if (obstacle !== null) {
           this.#contexts.ended(start.job);
@@ -351,7 +351,7 @@ export class ExecutorService implements ExecutorJobs {
     this.#running.set(attemptName(by), job);
     const request = runRequestOf(this.#options, effect, applied);
     if (spec.group !== undefined) this.items.started(by, spec.group.commands, { cwd, user: login.user });
-    this.#streams.run(link, runner, this.#options.launcher.order(request), start, {
+    this.#streams.run(link, runner, this.#options.launcher.adaptRun(request), start, {
       onStarted: (pid) => {
         if (pid !== null && this.#startsChildren) this.memory.started(by, pid);
         if (request.timeout_ms !== null && this.#startsChildren)
@@ -380,24 +380,24 @@ export class ExecutorService implements ExecutorJobs {
     const key = attemptKey(due);
     const { log, home, config } = this.#options;
     log.warn('the runner does not answer: a command is ended without it', { ...key, kind });
-    await killTrees([key], groupsLeft(home.path, log), log, config.exec.stop_grace_s * MS_PER_SECOND);
+    await killTrees([key], leftoverGroups(home.path, log), log, config.exec.stop_grace_s * MS_PER_SECOND);
     const by = this.#options.attempts.records.get(key)?.from;
-    if (this.#heartbeat.answers || by === undefined || !this.#running.has(attemptName(key))) return;
-    this.#endedAlone.add(attemptName(key));
+    if (this.#heartbeat.isResponsive || by === undefined || !this.#running.has(attemptName(key))) return;
+    this.#killedDirectly.add(attemptName(key));
     this.#streams.close(key);
     this.#ended({ ...key, by }, { ...emptyResult({ kind, code: null, signal: null }), lost: true });
   }
 
   #handlersOf(by: EndedBy): Omit<RunHandlers, 'onStarted'> {
     return {
-      onLastRuns: (ended, pid) => {
+      onLastItemRuns: (ended, pid) => {
         if (pid !== undefined) this.memory.leaderChanged(by, pid);
-        this.items.lastRuns(by, ended);
+        this.items.lastItemRuns(by, ended);
         this.#send(by.by, { t: 'job.items', ...attemptKey(by), ended: [...ended] });
       },
       onEnded: (result) => {
         // If the attempt was ended without the runner, its end is known already.
-        if (this.#endedAlone.delete(attemptName(by))) this.#options.runner()?.acknowledge(attemptKey(by));
+        if (this.#killedDirectly.delete(attemptName(by))) this.#options.runner()?.acknowledge(attemptKey(by));
         else this.#ended(by, result);
       },
     };
@@ -443,7 +443,7 @@ export class ExecutorService implements ExecutorJobs {
   /** Drops the attempts that are too many, too old or too large to be kept, unless the runner is being restarted. */
   #dropExpired(): void {
     if (this.#options.runner() === null) return;
-    for (const due of this.#options.attempts.records.due(Date.now())) this.#drop(due);
+    for (const due of this.#options.attempts.records.expired(Date.now())) this.#drop(due);
   }
 
   #drop({ mesh, ...attempt }: AttemptFacts): void {
@@ -472,7 +472,7 @@ async function takeOverWorkspaces(
   kept: readonly KeptAttempt[],
   workspaces: AttemptTrees,
 ): Promise<readonly KeptAttempt[]> {
-  const inTrees = running.filter(({ cwd }) => workspaces.isWithin(cwd));
+  const inTrees = running.filter(({ cwd }) => workspaces.isInTrees(cwd));
   await workspaces.restore(inTrees);
   const all = new Map(kept.map((one) => [attemptName(one), one]));
   for (const key of inTrees.map(attemptKey)) {

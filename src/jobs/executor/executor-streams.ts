@@ -5,7 +5,7 @@ import { attemptKey, type AttemptKey, attemptName, type NodeId } from '../../uti
 import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { RunHandlers, Runner, RunRequest } from '../../processes/index.ts';
 import type { JobMessageOf, RunResult, JobMessage } from '../../protocol/jobs.ts';
-import type { IncomingStream, JointSink, JointSource, StreamMux } from '../../protocol/stream-mux.ts';
+import type { IncomingStream, JoinSink, JoinSource, StreamMux } from '../../protocol/stream-mux.ts';
 import { joinStreams, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
@@ -108,7 +108,7 @@ class JoinedStreams {
   }
 
   /** Connects a stream of the runner with one of the origin. If the link is lost, the runner keeps the output. */
-  #join(runnerStream: number, from: JointSource, to: JointSink, onClosed?: () => void): IncomingStream {
+  #join(runnerStream: number, from: JoinSource, to: JoinSink, onClosed?: () => void): IncomingStream {
     const closed = (): void => {
       this.#open.delete(runnerStream);
       onClosed?.();
@@ -141,7 +141,7 @@ export interface JobLink {
   send(message: JobMessage): boolean;
 }
 
-interface Joined {
+interface Attachment {
   readonly link: JobLink;
   streams: JoinedStreams | null;
   /** True while output is sent over a resumed link. `ended`, the `job.ended` message, waits until that is done. */
@@ -156,7 +156,7 @@ type Parts = ThisNode & { readonly jobLinks: { origin(node: NodeId): JobLink | n
 export class ExecutorStreams {
   readonly #node: Parts;
   readonly #post: (input: ExecutorInput) => void;
-  readonly #joined = new Map<string, Joined>();
+  readonly #attachments = new Map<string, Attachment>();
 
   constructor(node: Parts, post: (input: ExecutorInput) => void) {
     this.#node = node;
@@ -165,8 +165,8 @@ export class ExecutorStreams {
 
   /** Runs an attempt. `onEnded` waits until its origin has been handed all of the output, or their link is gone. */
   run(link: JobLink, runner: Runner, request: ResolvedRun, start: Start, handlers: RunHandlers): void {
-    const joined: Joined = { link, streams: null, isDraining: false, ended: null };
-    this.#joined.set(attemptName(request), joined);
+    const joined: Attachment = { link, streams: null, isDraining: false, ended: null };
+    this.#attachments.set(attemptName(request), joined);
     joined.streams = runAttempt(link.mux, runner, request, start, handlers);
   }
 
@@ -201,8 +201,8 @@ export class ExecutorStreams {
     const pipes = new JoinedStreams(link.mux, runner, key, () => {
       if (pipes.outputsOpen === 0) this.#earlierOutputSent(joined);
     });
-    const joined: Joined = { link, streams: pipes, isDraining: true, ended: null };
-    this.#joined.set(attemptName(key), joined);
+    const joined: Attachment = { link, streams: pipes, isDraining: true, ended: null };
+    this.#attachments.set(attemptName(key), joined);
     // `holds` makes the command wait whenever this reader falls behind. Only a running foreground job does so.
     const how = { ...key, holds: isRunning && !isDurable, follow: true, window_bytes: STREAM_WINDOW_BYTES };
     // Open both streams before reading either: if the first ended at once, all output would seem to be sent.
@@ -228,19 +228,19 @@ export class ExecutorStreams {
 
   /** Disconnects an attempt from its origin. Unread output stays in the log. */
   close(key: AttemptKey): void {
-    const joined = this.#joined.get(attemptName(key));
-    this.#joined.delete(attemptName(key));
+    const joined = this.#attachments.get(attemptName(key));
+    this.#attachments.delete(attemptName(key));
     joined?.streams?.close();
   }
 
   /** Sends `job.ended` after the last output that is on its way over the same link; not at all if that link is gone. */
   sendEnded(link: JobLink | null, message: JobMessageOf<'job.ended'>): void {
-    const joined = this.#joined.get(attemptName(message));
+    const joined = this.#attachments.get(attemptName(message));
     if (joined?.isDraining === true) {
       joined.ended = message;
       return;
     }
-    this.#joined.delete(attemptName(message));
+    this.#attachments.delete(attemptName(message));
     if (joined?.link.mux.isDead === true) return;
     const sent = link?.send(message) ?? false;
     if (!sent) this.#node.log.debug('not told: no link', { job: message.job });
@@ -248,10 +248,10 @@ export class ExecutorStreams {
 
   /** Forgets the streams of lost links, so that their attempts can be joined to other links. */
   sweep(): void {
-    for (const [name, { link }] of this.#joined) if (link.mux.isDead) this.#joined.delete(name);
+    for (const [name, { link }] of this.#attachments) if (link.mux.isDead) this.#attachments.delete(name);
   }
 
-  #earlierOutputSent(joined: Joined): void {
+  #earlierOutputSent(joined: Attachment): void {
     joined.isDraining = false;
     if (joined.ended === null || joined.link.mux.isDead) return;
     joined.link.send(joined.ended);

@@ -33,11 +33,11 @@ export function groupRefusals(exec: Pick<Config['exec'], 'output_max_bytes'>, la
 const ITEMS_BYTES_MAX = 256 * 1024;
 
 /** Builds a group's part of the runner's request. The client resubmits items that don't fit, as unstarted ones. */
-export function groupOrder(group: Group, entered: (item: Command) => Command): { command: Command; items: Group } {
+export function groupRequest(group: Group, wrap: (item: Command) => Command): { command: Command; items: Group } {
   const commands: Command[] = [];
   let bytes = 0;
   for (const item of group.commands) {
-    const command = entered(item);
+    const command = wrap(item);
     bytes += Buffer.byteLength(JSON.stringify(command));
     if (bytes > ITEMS_BYTES_MAX && commands.length > 0) break;
     commands.push(command);
@@ -74,7 +74,7 @@ export class GroupItems {
     this.#starts.set(attemptName(key), starts);
   }
 
-  lastRuns(key: AttemptKey, ended: readonly ItemEnd[]): void {
+  lastItemRuns(key: AttemptKey, ended: readonly ItemEnd[]): void {
     this.#ended.set(attemptName(key), ended);
   }
 

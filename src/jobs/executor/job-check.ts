@@ -33,8 +33,8 @@ export async function checkJob(
 ): Promise<Verdict> {
   const reasons: Reason[] = [];
   const { exec } = context.config;
-  const own = from === context.self();
-  if (!own) {
+  const isLocal = from === context.self();
+  if (!isLocal) {
     if (context.daemon.isGoingDown) {
       return { ok: false, reasons: [{ code: 'draining', text: 'is going down and takes no new jobs' }] };
     }
@@ -44,20 +44,20 @@ export async function checkJob(
     if (context.drain.isDrained) return { ok: false, reasons: [drainedReason(null)] };
     const verdicts = (reserve.group?.commands ?? [reserve.command]).map((one) => checkExecPolicy(one, exec));
     reasons.push(...verdicts.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
-    const left = (reserve.variables ?? []).filter((name) => !maySet(name, exec));
-    if (left.length > 0) {
-      reasons.push({ code: 'not_accepted', text: `lets nobody else set ${namesOf(left)} (exec.env_allow)` });
+    const forbidden = (reserve.variables ?? []).filter((name) => !maySet(name, exec));
+    if (forbidden.length > 0) {
+      reasons.push({ code: 'not_accepted', text: `lets nobody else set ${namesOf(forbidden)} (exec.env_allow)` });
     }
   }
   reasons.push(...context.launcher.refusals(reserve));
   if (reserve.group !== undefined) reasons.push(...groupRefusals(exec, context.launcher));
   const required = requiredTools(reserve.requires);
   const wanted = [...reserve.tools, ...required];
-  if (!own && !reserve.dry_run) await context.probe.refreshManagers();
+  if (!isLocal && !reserve.dry_run) await context.probe.refreshManagers();
   const toolsFound = await toolsHere(context.probe, wanted);
-  if (!reserve.dry_run) context.probe.managers.choose(reserve.job, own ? [] : wanted);
+  if (!reserve.dry_run) context.probe.managers.choose(reserve.job, isLocal ? [] : wanted);
   // For this node's own jobs, the shell reports a missing executable, as without meshwork.
-  for (const tool of own ? [] : new Set(wanted)) {
+  for (const tool of isLocal ? [] : new Set(wanted)) {
     if (toolsFound.includes(tool)) continue;
     const why = `has no ${tool}`;
     if (required.includes(tool)) reasons.push({ code: 'capability', text: `${why} (tool:${tool} is required)` });
@@ -71,10 +71,11 @@ export async function checkJob(
     differs: differs.map((text) => `${text}: ${SETTINGS_REMEDY}`.slice(0, REASON_CHARS_MAX)),
   };
   // `exec.cwd_root` does not apply to workspaces: they are made for jobs and contain nothing of this machine.
-  if (reserve.workspace && !own) return reasons.length > 0 ? { ok: false, reasons } : { ok: true, cwd: '', ...found };
-  const directory = await context.directories.resolve(reserve.cwd, !own && reserve.explicit);
+  if (reserve.workspace && !isLocal)
+    return reasons.length > 0 ? { ok: false, reasons } : { ok: true, cwd: '', ...found };
+  const directory = await context.directories.resolve(reserve.cwd, !isLocal && reserve.explicit);
   if (!directory.ok) reasons.push({ code: directory.code, text: directory.message });
-  else if (!own && !isBelow(exec.cwd_root, directory.cwd)) {
+  else if (!isLocal && !isBelow(exec.cwd_root, directory.cwd)) {
     const text = `runs commands only in or below ${exec.cwd_root}, not in ${directory.cwd}`;
     reasons.push({ code: 'cwd_not_allowed', text });
   }
@@ -86,7 +87,7 @@ export async function checkJob(
  * Why a node may not type into a job here, or stop it; null if it may. Keystrokes may reach a shell, so the node needs
  * the right to run any command here. The job's origin needs only the right to run that job.
  */
-export function whyNotSteered(context: ThisNode, from: NodeId, origin: NodeId): string | null {
+export function steeringRefusal(context: ThisNode, from: NodeId, origin: NodeId): string | null {
   if (from === context.self()) return null;
   const { mode } = context.config.exec;
   const isAllowed = mode === 'shell' || (mode === 'commands' && from === origin);

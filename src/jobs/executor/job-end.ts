@@ -60,7 +60,7 @@ export function recordsOfAttempts(attempts: readonly AttemptFacts[], node: ThisN
 function recordOf(newest: AttemptFacts, node: ThisNode): JobRecord {
   const result = newest.end?.result ?? null;
   const facts = node.facts();
-  const wait = result === null ? node.launcher.waitOf(newest) : undefined;
+  const wait = result === null ? node.launcher.whyWaiting(newest) : undefined;
   const end = result === null ? null : endOfOutcome(result.outcome, { name: facts.name });
   return {
     job: newest.job,

@@ -44,7 +44,7 @@ export class MemoryWatch {
   }
 
   /** The attempt's memory use at the last scan, in bytes; 0 if it is not known. */
-  now(attempt: AttemptKey): number {
+  currentBytes(attempt: AttemptKey): number {
     return this.#watched.get(attemptName(attempt))?.nowBytes ?? 0;
   }
 

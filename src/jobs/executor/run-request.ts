@@ -1,12 +1,12 @@
 // Builds the request by which the runner starts an attempt. If the job runs in a tree (`isShipped`), or is submitted by
 // one that does, its `place` wraps the command so that it enters the view and sees the project at the origin's path.
-import { droppedByShell, isOfMacLoader, MS_PER_SECOND, shellStart, type Variables } from '../../util/index.ts';
+import { droppedByShell, isDyldVariable, MS_PER_SECOND, wrapInShell, type Variables } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
 import { type Command, executionOf } from '../../protocol/job-spec.ts';
-import { groupOrder } from './group-items.ts';
+import { groupRequest } from './group-items.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import { type Applied, environmentHere, jobEnvironment } from '../../commands/index.ts';
-import { isUsualHome } from '../../settings/home-paths.ts';
+import { isDefaultHome } from '../../settings/home-paths.ts';
 import type { ResolvedRun } from './executor-streams.ts';
 
 export type RunEffect = Extract<ExecutorEffect, { kind: 'run' }>;
@@ -22,7 +22,7 @@ export function runRequestOf(node: ExecutorServiceOptions, effect: RunEffect, ap
   const place = (isShipped ? node.workspaces?.placeOf({ job, attempt }) : node.projects.placeOfParent(job)) ?? null;
   const shownCwd = isShipped ? (place?.cwd ?? cwd) : (place?.fromTree(cwd) ?? cwd);
   const env = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
-  const entered = (one: Command): Command => {
+  const wrap = (one: Command): Command => {
     const inner = withContext(one, applied.lines, env, place !== null);
     return place?.enter(inner, shownCwd, Object.keys(spec.env)) ?? inner;
   };
@@ -31,7 +31,7 @@ export function runRequestOf(node: ExecutorServiceOptions, effect: RunEffect, ap
     job,
     attempt,
     ...executionOf(spec),
-    ...(spec.group === undefined ? { command: entered(spec.command) } : groupOrder(spec.group, entered)),
+    ...(spec.group === undefined ? { command: wrap(spec.command) } : groupRequest(spec.group, wrap)),
     env,
     cwd,
     timeout_ms: timeoutMs === Infinity ? null : timeoutMs,
@@ -47,7 +47,7 @@ export function environmentOf(node: ExecutorServiceOptions, { from, start }: Run
   const { job, spec } = start;
   const { login, user, config, probe } = node;
   // Commands need MESHWORK_HOME to find this daemon, unless it uses the default home.
-  const home = user !== null || isUsualHome(node.home) ? null : node.home.path;
+  const home = user !== null || isDefaultHome(node.home) ? null : node.home.path;
   const submitter = from === node.self() && user === null ? node.originJobs.environmentOf(job) : null;
   if (submitter !== null) return environmentHere(submitter, spec, { job, cwd, home });
   return { ...jobEnvironment(probe.managers.loginFor(job, login), spec, { job, home }, config.exec), PWD: cwd };
@@ -58,9 +58,9 @@ export function environmentOf(node: ExecutorServiceOptions, { from, start }: Run
  * @param passesShell the command starts through a view's shell, which may drop exported functions: they are set again
  */
 function withContext(command: Command, lines: readonly string[], env: Variables, passesShell: boolean): Command {
-  const losesLoader = command.kind === 'line' && Object.keys(env).some(isOfMacLoader);
+  const losesLoader = command.kind === 'line' && Object.keys(env).some(isDyldVariable);
   const carried = passesShell || losesLoader || lines.length > 0 ? droppedByShell(env) : [];
   return lines.length + carried.length === 0
     ? command
-    : { kind: 'argv', argv: shellStart(command, { last: lines, carried }) };
+    : { kind: 'argv', argv: wrapInShell(command, { last: lines, carried }) };
 }

@@ -6,9 +6,9 @@ import { nowMs } from '../../platform/machine-loop.ts';
 const BEAT_MS = 1000;
 /** After so many beats without an answer, the runner counts as silent. A runner that is only busy answers sooner. */
 const SILENT_BEATS = 5;
-/** How long an answer to `askAhead` stays valid: the usual time from `job.reserve` to `job.start` without a sync. */
+/** How long an answer to `pingAhead` stays valid: the usual time from `job.reserve` to `job.start` without a sync. */
 const FRESH_MS = 50;
-const NOBODY: AttemptKey = { job: makeJobId(0, new Uint8Array(16)), attempt: 1 };
+const DUMMY_ATTEMPT: AttemptKey = { job: makeJobId(0, new Uint8Array(16)), attempt: 1 };
 
 /**
  * Pings the runner, since its connection stays open even if it is stopped or blocked on a hanging disk.
@@ -18,7 +18,7 @@ export class RunnerHeartbeat {
   readonly #runner: () => Runner | null;
   readonly #onBeat: (answers: boolean) => void;
   readonly stop: () => void;
-  #asked: Runner | null = null;
+  #pinged: Runner | null = null;
   #beats = 0;
   #isAhead = false;
   #freshUntilMs = 0;
@@ -31,48 +31,48 @@ export class RunnerHeartbeat {
     this.stop = every(BEAT_MS, () => this.#beat());
   }
 
-  get answers(): boolean {
+  get isResponsive(): boolean {
     return this.#beats < SILENT_BEATS;
   }
 
   /** Pings the runner in advance when a job is about to start, so that `whenAnswered` need not wait then. */
-  askAhead(): void {
-    const heardAtMs = this.#runner()?.heardAtMs ?? Number.NEGATIVE_INFINITY;
-    if (this.#asked === null && nowMs() - heardAtMs < FRESH_MS / 2) {
+  pingAhead(): void {
+    const heardAtMs = this.#runner()?.receivedAtMs ?? Number.NEGATIVE_INFINITY;
+    if (this.#pinged === null && nowMs() - heardAtMs < FRESH_MS / 2) {
       // Any recent message of the runner counts as an answer. In a batch, that saves two messages per job.
       this.#freshUntilMs = heardAtMs + FRESH_MS;
       return;
     }
     this.#isAhead = true;
-    this.#ask();
+    this.#ping();
   }
 
   /** Calls back with true once the runner answers (at once if it just has), or with false if it stays silent. */
   whenAnswered(callback: (answers: boolean) => void): void {
-    if (!this.answers) return callback(false);
-    if (this.#asked === null && nowMs() < this.#freshUntilMs) return callback(true);
+    if (!this.isResponsive) return callback(false);
+    if (this.#pinged === null && nowMs() < this.#freshUntilMs) return callback(true);
     this.#waiting.push(callback);
-    this.#ask();
+    this.#ping();
   }
 
   #beat(): void {
-    if (this.#asked === null) return this.#ask();
+    if (this.#pinged === null) return this.#ping();
     this.#beats += 1;
-    if (this.answers) return;
+    if (this.isResponsive) return;
     this.#settle();
     this.#onBeat(false);
   }
 
-  #ask(): void {
+  #ping(): void {
     const runner = this.#runner();
     // Another runner is being started. Callers find that out when they need it.
     if (runner === null) return this.#settle();
-    if (this.#asked === runner) return;
-    this.#asked = runner;
+    if (this.#pinged === runner) return;
+    this.#pinged = runner;
     // The ping is a request about an attempt that does not exist: runners of all versions answer it, and do nothing.
-    runner.resumeStdin(NOBODY, runner.mux.nextId(), () => {
-      const wasSilent = !this.answers;
-      this.#asked = null;
+    runner.resumeStdin(DUMMY_ATTEMPT, runner.mux.nextId(), () => {
+      const wasSilent = !this.isResponsive;
+      this.#pinged = null;
       this.#beats = 0;
       if (this.#isAhead) this.#freshUntilMs = nowMs() + FRESH_MS;
       this.#isAhead = false;
@@ -82,6 +82,6 @@ export class RunnerHeartbeat {
   }
 
   #settle(): void {
-    for (const callback of this.#waiting.splice(0)) callback(this.answers);
+    for (const callback of this.#waiting.splice(0)) callback(this.isResponsive);
   }
 }

@@ -5,7 +5,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 const RESTART_MIN_MS = 200;
 const RESTART_MAX_MS = 10_000;
 /** If a runner lived this long before it died, the backoff for restarts is reset. */
-const SOUND_MS = 60_000;
+const STABLE_MS = 60_000;
 
 export interface RunnerHostOptions extends ThisNode {
   readonly runnerPath: string;
@@ -52,7 +52,7 @@ export class RunnerHost {
     runner.onDied(() => {
       if (this.#stopped) return;
       this.#runner = null;
-      if (performance.now() - startedMs > SOUND_MS) this.#failures = 0;
+      if (performance.now() - startedMs > STABLE_MS) this.#failures = 0;
       log.error('the runner died', { pid: runner.pid });
       this.#options.onLost('the runner process died');
       this.#restartWithBackoff();

@@ -10,7 +10,7 @@ import type { StopSignal } from '../../protocol/jobs.ts';
 import type { OpenEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
 import type { StreamMux } from '../../protocol/stream-mux.ts';
 import type { UnresolvedEntry } from './job-store-state.ts';
-import type { EnvironmentPassing, PassedEnvironment } from './sent-environment.ts';
+import type { EnvironmentFilter, SentEnvironment } from './sent-environment.ts';
 import type { JobStore } from './job-store.ts';
 import type { StepTimes } from './job-trace.ts';
 import type { PreparedJob } from './job-preparation.ts';
@@ -24,7 +24,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 
 /** Sends projects' files to executors, and brings changes back. */
 export interface ProjectSync {
-  readonly sync: Pick<JobStarts, 'prepareFor' | 'begin' | 'abort'>;
+  readonly sync: Pick<JobStarts, 'openChannelTo' | 'begin' | 'abort'>;
   readonly returns: Pick<JobEnds, 'nodeOf' | 'notStarted' | 'bringBack' | 'bringBackPart' | 'hold' | 'lost' | 'giveUp'>;
   /** Called when the job has finished and its journal says so. @param ranOn the node that ran it; null if none did */
   finished(job: JobId, ranOn: NodeId | null): void;
@@ -40,8 +40,8 @@ export interface OriginServiceOptions extends ThisNode {
   readonly projects?: ProjectSync;
   readonly marks?: Pick<CommandMarks, 'onFailedThere' | 'onBeginsHere' | 'onEnded' | 'onLeftRunning'>;
   /** If missing, other nodes get only the variables that a job's spec names. */
-  readonly environments?: Pick<EnvironmentPassing, 'to'>;
-  readonly ports?: { readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'leadsTo'> };
+  readonly environments?: Pick<EnvironmentFilter, 'to'>;
+  readonly ports?: { readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'isForwardedTo'> };
 }
 
 /** What `OriginService` shares with its helper classes. */
@@ -67,7 +67,7 @@ export interface ParentJob {
 }
 
 /** The attempt that an executor was asked to run or to continue. */
-export interface Sent {
+export interface SentAttempt {
   readonly node: NodeId;
   readonly attempt: number;
   readonly mux: StreamMux;
@@ -87,10 +87,10 @@ export type JobStage =
       readonly staysHere: StaysHere | null;
       readonly context: JobContext | undefined;
       /** The attempt that the streams belong to; null if there is none, or if the link to its node is down. */
-      sent: Sent | null;
+      sent: SentAttempt | null;
       syncNotices: readonly string[];
       /** Which of the submitter's variables the command got; null if it got all, or has not been sent yet. */
-      passed: PassedEnvironment | null;
+      passed: SentEnvironment | null;
     }
   /** The command has ended, and its changes are being brought back. `reported` is the record shown until then. */
   | {
@@ -131,7 +131,7 @@ export interface ActiveJob {
   /** How long the executor was asked to wait if the link is lost; absent if its own `jobs.reconnect_s` applies. */
   longWaitMs?: number | undefined;
   notices: readonly string[];
-  /** The latest notices of `tellRunning`. They are shown while the job is unfinished, and are not in its result. */
+  /** The latest notices of `notifyFollowers`. They are shown while the job is unfinished, and are not in its result. */
   news: readonly string[];
   stage: JobStage;
   /** Null for a job of an earlier daemon, because the times of its first steps were not stored. */
@@ -164,7 +164,7 @@ export function markToEnd(active: ActiveJob, lostBecause: string | null): void {
   active.end ??= { lostBecause };
 }
 
-export const sentOf = ({ stage }: ActiveJob): Sent | null => (stage.at === 'scheduled' ? stage.sent : null);
+export const attemptOf = ({ stage }: ActiveJob): SentAttempt | null => (stage.at === 'scheduled' ? stage.sent : null);
 
 export function noticesOf({ notices, stage }: ActiveJob): readonly string[] {
   const ofAttempt = stage.at === 'scheduled' ? [...stage.syncNotices, ...(stage.passed?.notices(false) ?? [])] : [];
@@ -174,7 +174,7 @@ export function noticesOf({ notices, stage }: ActiveJob): readonly string[] {
 export const JOURNAL_DAMAGED =
   "this node's journal of jobs was damaged, so that it cannot know whether the command was started: it is not started again";
 
-export const VALUES_LOST =
+export const VARIABLES_LOST =
   "the variables that it was submitted with are gone from this node's disk: it was not started. Submit it again";
 
 export function placeEntryOf(place: AttemptPlace): PlaceEntry {

@@ -1,5 +1,5 @@
 // Builds the origin's answers for clients whose job is unfinished, or that reconnect after it has ended.
-import { type JobId, MeshError, ownCommand } from '../../util/index.ts';
+import { type JobId, MeshError, cliCommand } from '../../util/index.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
@@ -11,7 +11,7 @@ import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
 import { liveRecordOf } from './job-records.ts';
 import type { OutputBytes } from './origin-streams.ts';
-import { wayBackAhead } from '../../commands/index.ts';
+import { earlyTunnelNotice } from '../../commands/index.ts';
 
 /** How long a background submission waits until nodes have answered, or count as silent. */
 const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
@@ -42,7 +42,7 @@ function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: numb
  * `job_output` and the page through its record. Those readers tell notices apart by text, so a repeated one gets the
  * time of day. A notice that also belongs in the result must be added to `active.notices` as well.
  */
-export function tellRunning(node: OriginServiceOptions, active: ActiveJob, text: string): void {
+export function notifyFollowers(node: OriginServiceOptions, active: ActiveJob, text: string): void {
   const isRepeated = active.news.some((one) => one.startsWith(text));
   const notice = isRepeated ? `${text} (again at ${new Date().toTimeString().slice(0, 'hh:mm:ss'.length)})` : text;
   if (active.news.includes(notice)) return;
@@ -57,7 +57,7 @@ export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob):
   const { stage } = active;
   const back = stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
   const run = runObjectOf(recordOfActive(node, active));
-  active.client?.resolve(back.length === 0 ? run : { ...run, notices: [...run.notices, wayBackAhead(back)] });
+  active.client?.resolve(back.length === 0 ? run : { ...run, notices: [...run.notices, earlyTunnelNotice(back)] });
   active.client = null;
 }
 
@@ -87,6 +87,6 @@ export function lateAnswer(job: JobId, record: JobRecord | null, received: Outpu
   const object = runObjectOf(record);
   const missing = record.stdout_bytes - received.stdout + (record.stderr_bytes - received.stderr);
   if (record.state !== 'finished' || missing <= 0) return object;
-  const notice = `${missing} bytes of output came while nobody read: \`${ownCommand(`logs ${job}`)}\` has them`;
+  const notice = `${missing} bytes of output came while nobody read: \`${cliCommand(`logs ${job}`)}\` has them`;
   return { ...object, notices: [...object.notices, notice] };
 }

@@ -3,7 +3,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { type Logger, MeshError, ownCommand, RecentMap, tryOrWarn } from '../../util/index.ts';
+import { type Logger, MeshError, cliCommand, RecentMap, tryOrWarn } from '../../util/index.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
@@ -45,14 +45,14 @@ export class CommandMarks {
     const read = readJsonFile(this.#path, marksSchema);
     if (!read.ok) options.log.warn('the marks of commands begin anew', { path: this.#path, error: read.error.what });
     else for (const [id, why] of Object.entries(read.value ?? {})) this.#marks.set(id, why);
-    this.#tellShims();
+    this.#writeFailedList();
   }
 
   /** Why automatic routing keeps the command here; null if it has no mark. */
   whyHere(spec: JobSpec): StaysHere | null {
     const id = this.#options.history.idOf(spec);
     const why = this.#marks.get(id);
-    return why === undefined ? null : { code: 'files', text: `${why} (\`${ownCommand(`unmark ${id}`)}\` lets it go)` };
+    return why === undefined ? null : { code: 'files', text: `${why} (\`${cliCommand(`unmark ${id}`)}\` lets it go)` };
   }
 
   async onFailedThere(spec: JobSpec, node: string): Promise<void> {
@@ -60,7 +60,7 @@ export class CommandMarks {
     const line = `${cwd} ${command.kind === 'line' ? command.line : command.argv.join(' ')}`;
     const stamp = await this.#options.projects.stampOf(spec);
     this.#failures.set(this.#options.history.idOf(spec), { node, line, stamp, isTried: false });
-    this.#tellShims();
+    this.#writeFailedList();
   }
 
   /** Notes whether the sources are as at the failure. Call it before a local run, which may change them itself. */
@@ -75,7 +75,7 @@ export class CommandMarks {
     const failure = this.#failures.get(id);
     if (failure === undefined) return [];
     this.#failures.delete(id);
-    this.#tellShims();
+    this.#writeFailedList();
     if (!failure.isTried || !hasPassedHere) return [];
     return this.#mark(id, `it failed on ${failure.node} and passed here on the same files`);
   }
@@ -88,7 +88,7 @@ export class CommandMarks {
   /** @throws MeshError `bad_argument`, and the file system's error */
   unmark(id: string): void {
     if (!this.#marks.has(id)) {
-      const remedy = `\`${ownCommand('explain -- COMMAND')}\` names the mark of a command`;
+      const remedy = `\`${cliCommand('explain -- COMMAND')}\` names the mark of a command`;
       throw new MeshError('bad_argument', `there is no such mark: ${remedy}; nothing was changed`);
     }
     writeJsonFile(this.#path, Object.fromEntries([...this.#marks].filter(([other]) => other !== id)));
@@ -102,7 +102,7 @@ export class CommandMarks {
   }
 
   /** Lists the failed commands in a file. With MESHWORK=off, shims and hooks hand only those to meshwork. */
-  #tellShims(): void {
+  #writeFailedList(): void {
     const path = join(this.#options.home.shims, 'failed');
     this.#writeOrWarn(() => {
       if (this.#failures.size === 0) return rmSync(path, { force: true });

@@ -6,10 +6,10 @@ import type { JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { GroupEvent } from '../../protocol/control-socket.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { COMMAND_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
-import { emptyResult, type Ended, endedByItself, type ItemEnd, type Outcome } from '../../protocol/jobs.ts';
+import { emptyResult, type JobEnded, endedByItself, type ItemEnd, type Outcome } from '../../protocol/jobs.ts';
 import { runObjectOf } from '../rules/run-object.ts';
-import type { Returned } from '../../sync/index.ts';
-import { incomplete, withNotice } from './job-records.ts';
+import type { ReturnResult } from '../../sync/index.ts';
+import { incompleteError, withNotice } from './job-records.ts';
 import type { ActiveJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
@@ -52,7 +52,7 @@ export function itemResults(group: EndedResult, items: readonly ItemEnd[], hasLa
 export function resultSoFar(job: JobId, view: JobView | null): EndedResult | null {
   if (view?.place == null) return null;
   const { place, attempt, route, automatic, reruns, syncMs, submittedAtMs } = view;
-  const ended: Ended = { t: 'job.ended', job, attempt, changes: null, ...emptyResult({ kind: 'exited', code: 0 }) };
+  const ended: JobEnded = { t: 'job.ended', job, attempt, changes: null, ...emptyResult({ kind: 'exited', code: 0 }) };
   const times = { queueMs: Math.max(0, place.reservedAtMs - submittedAtMs), dispatchMs: 0, syncMs };
   return { kind: 'ended', place, ended, attempts: attempt, ...times, route, automatic, reruns };
 }
@@ -66,8 +66,8 @@ export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefine
   return whole.find((outcome) => outcome.kind !== 'exited' || outcome.code !== 0) ?? whole[0];
 }
 
-export function withReturned(record: JobRecord, { changes, notices, missing }: Returned): JobRecord {
-  const error = record.error ?? (missing === null ? null : incomplete(missing));
+export function withChanges(record: JobRecord, { changes, notices, missing }: ReturnResult): JobRecord {
+  const error = record.error ?? (missing === null ? null : incompleteError(missing));
   return { ...notices.reduce(withNotice, record), error, changes, finished_ms: Date.now() };
 }
 

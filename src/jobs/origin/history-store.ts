@@ -6,7 +6,7 @@ import { type Logger, messageOf, MS_PER_SECOND, type NodeId, RecentMap, systemCo
 import {
   commandKey,
   type CommandKey,
-  type ProjectPlace,
+  type ProjectLocation,
   DurationHistory,
   COMPARISONS_MAX,
   KEYS_MAX,
@@ -17,7 +17,7 @@ import {
 } from '../rules/history/duration-history.ts';
 import { MemoryHistory, PEAKS_MAX, type MemorySnapshot } from '../rules/history/memory-history.ts';
 import type { JobHistory } from '../../commands/rules/placement-request.ts';
-import { replaceFileMeanwhile } from '../../platform/replace-file.ts';
+import { replaceFileAsync } from '../../platform/replace-file.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { Command, JobSpec } from '../../protocol/job-spec.ts';
@@ -28,7 +28,7 @@ const WRITE_DELAY_MS = 20_000;
 const ESTIMATES_PER_TICK = 100;
 
 /** The parts of a job that its history depends on. Every `Submission` has them. */
-export interface Timed {
+export interface HistoryJob {
   readonly command: Command;
   readonly cwd: { readonly path: string };
 }
@@ -40,8 +40,8 @@ export class HistoryStore {
   readonly #log: Logger;
   readonly #history: DurationHistory;
   readonly #memory: MemoryHistory;
-  readonly #places = new ProjectPlaces();
-  readonly #keys = new WeakMap<Timed, CommandKey>();
+  readonly #places = new ProjectLocator();
+  readonly #keys = new WeakMap<HistoryJob, CommandKey>();
   #timer: NodeJS.Timeout | null = null;
   #writing: Promise<void> = Promise.resolve();
   #isFailing = false;
@@ -75,8 +75,8 @@ export class HistoryStore {
   }
 
   /** Finds and caches the project of a directory. The other methods use the cached answer. */
-  async learn(cwd: string): Promise<void> {
-    await this.#places.learn(cwd);
+  async loadProject(cwd: string): Promise<void> {
+    await this.#places.load(cwd);
   }
 
   /** The top of the work tree in which a directory lies; the directory itself outside of any project. */
@@ -100,7 +100,7 @@ export class HistoryStore {
   /** Estimates for many commands in one directory, in seconds; null for unknown ones. */
   async estimates(cwd: string, commands: readonly string[]): Promise<(number | null)[]> {
     const found: (number | null)[] = [];
-    await this.learn(cwd);
+    await this.loadProject(cwd);
     for (const line of commands) {
       found.push(this.estimate(cwd, { kind: 'line', line }));
       if (found.length % ESTIMATES_PER_TICK === 0) await nextTurn();
@@ -109,7 +109,7 @@ export class HistoryStore {
   }
 
   /** The history of a job for placement. The key is kept, so asking again for the same object is cheap. */
-  readonly of = (job: Timed): JobHistory => {
+  readonly of = (job: HistoryJob): JobHistory => {
     const key = this.#keys.get(job) ?? this.#keyOf(job.cwd.path, job.command);
     this.#keys.set(job, key);
     return { durationS: this.#secondsHere(key), slownessOf: this.#slownessOf };
@@ -221,31 +221,33 @@ async function writeHistory(path: string, { durations, memory }: KeptHistory): P
     samples.flatMap(({ node, seconds }) => [places.get(node) ?? 0, seconds]),
   ]);
   const peaks = memory.map(({ key, peaks: bytes }) => [key, bytes]);
-  await replaceFileMeanwhile(path, JSON.stringify({ version: 1, ids, nodes: durations.nodes, runs, memory: peaks }));
+  await replaceFileAsync(path, JSON.stringify({ version: 1, ids, nodes: durations.nodes, runs, memory: peaks }));
 }
 
 const LEVELS_UP_MAX = 32;
 const PLACES_MAX = 512;
 const GIT_FILE_BYTES_MAX = 8192;
-const MARKS = ['.meshwork.toml', '.meshworkignore'];
+const PROJECT_MARKERS = ['.meshwork.toml', '.meshworkignore'];
 
 /** Finds the project of a directory, so that a command has the same history in all work trees of a repository. */
-export class ProjectPlaces {
-  readonly #known = new RecentMap<string, { place: ProjectPlace; readonly learnt: Promise<ProjectPlace> }>(PLACES_MAX);
+export class ProjectLocator {
+  readonly #known = new RecentMap<string, { place: ProjectLocation; readonly learnt: Promise<ProjectLocation> }>(
+    PLACES_MAX,
+  );
 
   /** Returns a directory's project without waiting. Until that is found, the directory counts as its own project. */
-  at(cwd: string): ProjectPlace {
+  at(cwd: string): ProjectLocation {
     return this.#entryOf(cwd).place;
   }
 
   /** @param cwd absolute path. A directory outside of any project counts as a project of its own */
-  learn(cwd: string): Promise<ProjectPlace> {
+  load(cwd: string): Promise<ProjectLocation> {
     return this.#entryOf(cwd).learnt;
   }
 
   #entryOf(cwd: string) {
     const known = this.#known.get(cwd);
-    const entry = known ?? { place: { id: cwd, root: cwd, prefix: '' }, learnt: projectPlaceOf(cwd) };
+    const entry = known ?? { place: { id: cwd, root: cwd, prefix: '' }, learnt: locateProject(cwd) };
     this.#known.set(cwd, entry);
     if (known !== undefined) return known;
     // A failure is not cached, so the next call searches again.
@@ -257,7 +259,7 @@ export class ProjectPlaces {
   }
 }
 
-async function projectPlaceOf(cwd: string): Promise<ProjectPlace> {
+async function locateProject(cwd: string): Promise<ProjectLocation> {
   const home = homedir();
   let root = cwd;
   for (let level = 0; level < LEVELS_UP_MAX; level += 1) {
@@ -265,7 +267,7 @@ async function projectPlaceOf(cwd: string): Promise<ProjectPlace> {
     // Home directories and folders above them are no projects.
     if (root === above || root === home || home.startsWith(`${root}/`)) break;
     const repository = await repositoryOf(root);
-    if (repository !== null || (await userFiles.hasAny(root, MARKS))) {
+    if (repository !== null || (await userFiles.hasAny(root, PROJECT_MARKERS))) {
       return { id: repository ?? root, root, prefix: relative(root, cwd) };
     }
     root = above;

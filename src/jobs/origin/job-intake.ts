@@ -2,7 +2,7 @@
 // command and project are examined for placement. A failure or a cancellation on the way finishes the job.
 import { type ErrorCode, errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
+import { reportIfBlocked, userFiles } from '../../platform/user-files.ts';
 import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
 import type { RunObject } from '../../protocol/control-socket.ts';
 import type { PreparedJob } from './job-preparation.ts';
@@ -48,7 +48,7 @@ export async function schedule(parts: IntakeParts, active: ActiveJob): Promise<v
     if (active.spec.durable) answerUnfinished(parts, active);
   };
   try {
-    const { notices = [], ...submission } = await tellIfBlocked(() => examine(parts, active), spec.cwd, onBlocked);
+    const { notices = [], ...submission } = await reportIfBlocked(() => examine(parts, active), spec.cwd, onBlocked);
     if (parts.jobs.get(job) !== active) return;
     active.notices = [...active.notices, ...notices];
     const [staysHere, context] = [whatKeepsHere(submission.placement), submission.context];

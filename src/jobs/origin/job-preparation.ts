@@ -16,9 +16,9 @@ import { isSlotless } from '../../commands/rules/lasting-jobs.ts';
 import { projectPins } from '../../commands/rules/tools/compatible-versions.ts';
 import type { Submission } from '../rules/scheduling/origin-job.ts';
 import type { MustLeave, PlacementRequest, StaysHere } from '../../commands/rules/placement-request.ts';
-import { isChosen } from '../../commands/rules/placement-request.ts';
+import { isUserPlaced } from '../../commands/rules/placement-request.ts';
 import { requirementReasons } from '../rules/scheduling/requirements.ts';
-import { UNSEEN, whenThere } from '../../platform/if-there.ts';
+import { NO_ACCESS, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { ClientEnvironment, Command, JobContext, JobSpec } from '../../protocol/job-spec.ts';
@@ -28,30 +28,30 @@ import type { ThisNode } from '../../mesh/index.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
 import { PROJECT_SETTINGS_NAME, type ProjectService, readProjectSettings } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { realPlace, SmallFileReader } from '../../platform/small-file-reader.ts';
+import { realPathOf, SmallFileReader } from '../../platform/small-file-reader.ts';
 import {
   type Caller,
   callsOf,
   directoryFrom,
-  lacking,
-  NOT_SERVED,
+  stayForMissing,
+  NO_SERVERS,
   noticesThere,
   programsChosen,
   readPins,
   readScripts,
   type ReasonToStay,
   type ServerAccess,
-  takeContext,
+  captureContext,
   toolsAsCalled,
   toolSettings,
   viewNeedsOf,
-  whatGitHolds,
+  gitReasonToStay,
   whatIsOutside,
   whatItChanges,
   whatItSurelyChanges,
   whatLocks,
   whatToolsChange,
-  withServers,
+  findLocalServers,
 } from '../../commands/index.ts';
 import type { CommandMarks } from './command-marks.ts';
 import type { HistoryStore } from './history-store.ts';
@@ -85,8 +85,8 @@ export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>> {
   readonly lists: ClassLists;
   readonly probe: NodeProbe;
   /** Null: projects' files are not sent. */
-  readonly projects: Pick<ProjectService, 'terms' | 'mayLeave' | 'missedHere' | 'placeOf' | 'noteVersions'> | null;
-  readonly history?: Pick<HistoryStore, 'learn' | 'memoryOf'>;
+  readonly projects: Pick<ProjectService, 'terms' | 'mayLeave' | 'staleNotice' | 'placeOf' | 'noteVersions'> | null;
+  readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf'>;
   readonly marks?: Pick<CommandMarks, 'whyHere'>;
   /** Without this, the command gets no tunnels back to servers on this machine. */
   readonly servers?: ServerAccess;
@@ -116,10 +116,10 @@ export async function prepareJob(
     environment !== null && Object.keys(spec.env).length === 0 ? environment : { ...environment, ...spec.env };
   const [classified] = await Promise.all([
     classifyInProject(spec, context.lists, environment, reader),
-    context.history?.learn(spec.cwd),
+    context.history?.loadProject(spec.cwd),
   ]);
   const mustLeave = await whyItMustLeave(spec, classified, context.probe, environment === null ? null : variables);
-  const isNamed = isChosen({ target, mustLeave });
+  const isNamed = isUserPlaced({ target, mustLeave });
   const mayLeave = isAutomatic(spec) && (classified.class !== 'bound' || mustLeave !== undefined);
   const invocations = mayLeave || isNamed ? classified.invocations : [];
   const caller = await callerOf(spec, invocations, { env: variables, reader, machine: context.probe.facts() });
@@ -135,20 +135,20 @@ export async function prepareJob(
   const sent = context.projects?.placeOf(job) ?? null;
   const leaving = { job, spec, environment, variables, calls: caller.calls, classified, sent, terms, isNamed };
   const { workspace, served, ports } =
-    mayLeave || isNamed ? await withServers(leaving, context.servers) : { ...NOT_SERVED, workspace: terms };
+    mayLeave || isNamed ? await findLocalServers(leaving, context.servers) : { ...NO_SERVERS, workspace: terms };
   const isLeaving = context.projects?.mayLeave(spec, classification) ?? mayLeave;
   if (workspace === null && isLeaving) found.reasonToStay = await whyStayUnsent(classified, caller);
   await checkAlike(spec, { ...found, classified, caller }, workspace === null && isLeaving, context, environment);
-  if (workspace !== null) found.reasonToStay ??= lacking(served);
+  if (workspace !== null) found.reasonToStay ??= stayForMissing(served);
   // With `--no-sync` the command may still go to a node with the same checkout, so its variables are checked here.
   const isGuarded = workspace === null && mayLeave && !isNamed;
   const staysHere =
     (mayLeave && mustLeave === undefined ? context.marks?.whyHere(spec) : null) ??
-    (workspace === null && (mayLeave || isNamed) ? await whatGitHolds(caller, null, environment) : null) ??
+    (workspace === null && (mayLeave || isNamed) ? await gitReasonToStay(caller, null, environment) : null) ??
     (isGuarded ? found.reasonToStay?.reason : null) ??
     (isGuarded && (spec.sync === null || mustLeave !== undefined) ? served : null);
   const asked = { ...context, root: sent?.root ?? null, mustLeave, isOfCaller: environment !== null };
-  const called = await toolTerms(spec, classified, mayLeave || isNamed ? caller : null, asked);
+  const called = await toolNeedsOf(spec, classified, mayLeave || isNamed ? caller : null, asked);
   context.projects?.noteVersions(job, called.versionsHere);
   const memoryPeakBytes = requires.memory_bytes === null ? context.history?.memoryOf(spec.cwd, command) : null;
   const placement = {
@@ -162,14 +162,14 @@ export async function prepareJob(
     ...(classified.containers === null ? {} : { usesContainers: true as const }),
     ...(memoryPeakBytes == null ? {} : { memoryPeakBytes }),
     ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
-    ...newerNeeded({ ...spec, locks: await locksOf(spec, reader, classifierOf(spec, context, environment)) }, context),
+    ...releaseNeeds({ ...spec, locks: await locksOf(spec, reader, classifierOf(spec, context, environment)) }, context),
     ...(workspace === null ? {} : { workspace }),
     ...(staysHere === null ? {} : { staysHere }),
   };
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only if it can matter.
   const cwd = await directoryOf(spec, workspace !== null, context.directories, isGuarded);
   const missed = { ...classification, ...(found.reasonToStay === null ? {} : { class: 'bound' as const }) };
-  const here = isNamed && isLeaving ? null : (context.projects?.missedHere(spec, missed) ?? null);
+  const here = isNamed && isLeaving ? null : (context.projects?.staleNotice(spec, missed) ?? null);
   const notices =
     isNamed && isLeaving ? noticesThere(found.reasonToStay, classified, nameOf(target)) : [here ?? []].flat();
   const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
@@ -184,7 +184,7 @@ const classifierOf =
 const nameOf = (target: JobSpec['target']): string => (target.kind === 'node' ? target.node : 'another node');
 
 /** The feature that the job needs and older releases lack. One is enough: a node that knows locks has the others. */
-function newerNeeded(
+function releaseNeeds(
   { durable, terminal, group, unrecorded, locks = [] }: JobSpec,
   { servers, link }: PreparationContext,
 ): Pick<PlacementRequest, 'locks' | 'needsNewer'> {
@@ -269,7 +269,7 @@ async function sentContextOf(
   const named = Object.keys(spec.env).filter((name) => !isInheritedVariable(name) && name.length <= VARIABLE_CHARS_MAX);
   const source = { spec, env: caller.env, login: login?.env ?? {}, reader: caller.reader, ports };
   const isHere = user === null && !mayLeave;
-  const [settings, context] = await Promise.all([toolSettings(caller, root), takeContext(source, isHere)]);
+  const [settings, context] = await Promise.all([toolSettings(caller, root), captureContext(source, isHere)]);
   return {
     ...(settings.length === 0 ? {} : { settings }),
     ...(named.length === 0 ? {} : { variables: named.slice(0, VARIABLES_MAX) }),
@@ -287,11 +287,11 @@ async function whyStayInProject(
   const place = { roots, cwd: caller.cwd };
   const read = classified.files.filter((file) => !isChange(file));
   return (
-    lacking(await whatGitHolds(caller, roots, environment)) ??
+    stayForMissing(await gitReasonToStay(caller, roots, environment)) ??
     (await whatItChanges(place, classified)) ??
     (await whatToolsChange(place, caller)) ??
     whatLocks(caller) ??
-    lacking(await whatIsOutside(place, read, caller))
+    stayForMissing(await whatIsOutside(place, read, caller))
   );
 }
 
@@ -304,7 +304,7 @@ async function whyStayUnsent(
   return (await whatItSurelyChanges(place, files)) ?? (await whatToolsChange(place, caller)) ?? whatLocks(caller);
 }
 
-interface ToolsAsked extends Pick<PreparationContext, 'probe' | 'login'> {
+interface ToolsOptions extends Pick<PreparationContext, 'probe' | 'login'> {
   readonly root: string | null;
   readonly mustLeave: MustLeave | undefined;
   /** The submitter has sent its environment, so tools are searched in its PATH. */
@@ -312,11 +312,11 @@ interface ToolsAsked extends Pick<PreparationContext, 'probe' | 'login'> {
 }
 
 /** The tools that a job needs, with their local and pinned versions. @param caller null if the job stays here */
-async function toolTerms(
+async function toolNeedsOf(
   { cwd, requires, env: named }: JobSpec,
   classified: Classification,
   caller: Caller | null,
-  { probe, login, root, mustLeave, isOfCaller }: ToolsAsked,
+  { probe, login, root, mustLeave, isOfCaller }: ToolsOptions,
 ): Promise<Pick<PlacementRequest, 'tools' | 'toolsHere' | 'versionsHere' | 'innerTools' | 'platformTools' | 'pins'>> {
   // Container tools are added: package scripts may find their programs in node_modules, but never these.
   const containers = mustLeave === undefined ? [] : (classified.containers?.tools ?? []);
@@ -339,14 +339,14 @@ async function toolTerms(
 }
 
 /** For this long, the items of a batch share one cache of the files that were read. */
-const SCAN_SHARED_MS = 1000;
-let lastScan: { readonly batch: string; readonly atMs: number; readonly reader: SmallFileReader } | null = null;
+const READER_SHARED_MS = 1000;
+let lastReader: { readonly batch: string; readonly atMs: number; readonly reader: SmallFileReader } | null = null;
 
 function readerFor({ batch }: JobSpec): SmallFileReader {
   if (batch === undefined) return new SmallFileReader();
-  if (lastScan?.batch !== batch || nowMs() - lastScan.atMs > SCAN_SHARED_MS)
-    lastScan = { batch, atMs: nowMs(), reader: new SmallFileReader() };
-  return lastScan.reader;
+  if (lastReader?.batch !== batch || nowMs() - lastReader.atMs > READER_SHARED_MS)
+    lastReader = { batch, atMs: nowMs(), reader: new SmallFileReader() };
+  return lastReader.reader;
 }
 
 /** Describes the programs that a job runs, with the real path of its directory, from which they look for files. */
@@ -355,7 +355,7 @@ async function callerOf(
   invocations: Classification['invocations'],
   { env, reader, machine }: Omit<Caller, 'calls'>,
 ): Promise<Caller & { readonly cwd: string }> {
-  const cwd = (invocations.length === 0 ? null : await whenThere(userFiles.realpath(spec.cwd), UNSEEN)) ?? spec.cwd;
+  const cwd = (invocations.length === 0 ? null : await whenThere(userFiles.realpath(spec.cwd), NO_ACCESS)) ?? spec.cwd;
   const calls = await callsOf(invocations, cwd, reader, env);
   return { cwd, env: { HOME: homedir(), ...env }, reader, machine, calls };
 }
@@ -425,7 +425,7 @@ async function locksOf(
   classifyOne: (command: Command) => Promise<Classification>,
 ): Promise<string[]> {
   const names = new Set(locks);
-  const root = await rootWithLocks(await realPlace(cwd), reader);
+  const root = await rootWithLocks(await realPathOf(cwd), reader);
   if (root !== null) {
     const settings = await readProjectSettings(root);
     for (const one of group?.commands ?? [command])

@@ -19,13 +19,13 @@ import {
   type JobRecord,
 } from '../../protocol/job-record.ts';
 import { type ClientEnvironment, PATH_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
-import { ATTEMPTS_MAX, type Ended, type Outcome } from '../../protocol/jobs.ts';
+import { ATTEMPTS_MAX, type JobEnded, type Outcome } from '../../protocol/jobs.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
-import { executorDown, isAdviceOn, originAway, waitsLong } from '../rules/node-away-text.ts';
+import { executorDownText, isAdviceOn, originAwayText, waitsLong } from '../rules/node-away-text.ts';
 import { NO_RECORD, SHELL_COMMAND } from '../rules/run-object.ts';
 import { CANCELLED_CODE, endOfOutcome, type JobEnd, shownCommand } from '../executor/job-end.ts';
 import type { OutputBytes } from './origin-streams.ts';
-import { isAboutWayBack } from '../../commands/index.ts';
+import { isPortNotice } from '../../commands/index.ts';
 import { MEASURED_FIELDS, pickFields } from '../../protocol/result-fields.ts';
 
 /** What the daemon knows of a job apart from the scheduler's state. */
@@ -68,7 +68,7 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
     return_code: end.returnCode,
     signal: end.signal,
     reason: end.reason,
-    error: boundedError(end) ?? lossOf(result, context),
+    error: boundedError(end) ?? outputLossError(result, context),
     notices: boundedNotices(noticesOf(result, context)),
     ...placeFacts(place, context),
     attempt: Math.min(result.attempts, ATTEMPTS_MAX),
@@ -132,11 +132,11 @@ export function resumedRecordOf(record: JobRecord, wallMs: number): JobRecord {
 export function lateRecordOf(
   record: JobRecord,
   place: AttemptPlace,
-  ended: Ended,
+  ended: JobEnded,
   at: { readonly finishedMs: number; readonly cancelAsked: boolean },
 ): JobRecord {
   const isByNode = ended.outcome.kind === 'cancelled' && !at.cancelAsked;
-  const end = isByNode ? lost(executorDown(place.name)) : endOfOutcome(ended.outcome, place);
+  const end = isByNode ? lost(executorDownText(place.name)) : endOfOutcome(ended.outcome, place);
   return {
     ...record,
     finished_ms: at.finishedMs,
@@ -205,13 +205,13 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
     session: spec.submitter,
     batch: spec.batch,
     ...(spec.group === undefined ? {} : { group: job }),
-    again: text.length <= SHOWN_COMMAND_CHARS_MAX && spec.group === undefined ? againOf(facts) : undefined,
+    again: text.length <= SHOWN_COMMAND_CHARS_MAX && spec.group === undefined ? rerunInfoOf(facts) : undefined,
     project: cwd === undefined ? undefined : projectOf?.(cwd),
   };
 }
 
 /** What is needed besides the command to run a job again; undefined if the job had special variables or options. */
-function againOf({ spec, origin, environment }: JobFacts): JobRecord['again'] {
+function rerunInfoOf({ spec, origin, environment }: JobFacts): JobRecord['again'] {
   const { cwd, target, env = {}, named_env: named, requires, sync, timeout_ms: timeoutMs = null } = spec;
   if (cwd === undefined || target === undefined || requires === undefined || sync == null) return undefined;
   const lists = [requires.capabilities, sync.include, sync.exclude, sync.outputs, spec.locks ?? []];
@@ -277,7 +277,9 @@ function endOf(result: JobResult, { cancelAsked, lostBecause, origin, spec }: Re
   if (cancelAsked) return endOfOutcome(result.ended.outcome, result.place);
   // Exit code 130 would wrongly say that the user ended it.
   const [{ name }, awayMs] = [result.place, result.ended.origin_away_ms];
-  return lost(awayMs === undefined ? executorDown(name) : originAway(name, origin.name, awayMs, waitsLong(spec)));
+  return lost(
+    awayMs === undefined ? executorDownText(name) : originAwayText(name, origin.name, awayMs, waitsLong(spec)),
+  );
 }
 
 function failed(reason: JobEnd['reason'], code: ErrorCode, message: string): JobEnd {
@@ -304,7 +306,7 @@ const INSTALL_REMEDY =
 
 /** Drops the notices that apply to every command of the project and were shown recently. */
 function withoutRepeated(notices: readonly string[], place: AttemptPlace, { staysHere, due }: RecordContext): string[] {
-  const known = (place.differs ?? []).filter((text) => !isAboutWayBack(text)).map((text) => `${place.name} ${text}`);
+  const known = (place.differs ?? []).filter((text) => !isPortNotice(text)).map((text) => `${place.name} ${text}`);
   if (staysHere?.code === 'sync') known.push(staysNotice(staysHere));
   const recurring = notices.filter((one) => known.includes(one) || one.startsWith(DIFFERENCES_START));
   const reported = due?.(recurring) ?? recurring;
@@ -338,16 +340,16 @@ function noticesOf(result: JobResult, context: RecordContext): string[] {
 }
 
 /** The error of a command that ran, but whose output or changes did not all arrive. */
-export const incomplete = (message: string): NonNullable<JobRecord['error']> => ({
+export const incompleteError = (message: string): NonNullable<JobRecord['error']> => ({
   code: 'incomplete',
   message: bounded(message, ERROR_CHARS_MAX),
 });
 
-function lossOf(result: JobResult, context: RecordContext): JobRecord['error'] {
+function outputLossError(result: JobResult, context: RecordContext): JobRecord['error'] {
   if (result.kind === 'ended' && result.ended.lost === true) {
-    return incomplete(`part of the output was lost: the disk of ${result.place.name} could not keep it`);
+    return incompleteError(`part of the output was lost: the disk of ${result.place.name} could not keep it`);
   }
-  return lostOutput(result, context) ? incomplete('part of the output was lost') : null;
+  return lostOutput(result, context) ? incompleteError('part of the output was lost') : null;
 }
 
 /** Whether output was lost on its way here. Output that the client stopped reading does not count as lost. */

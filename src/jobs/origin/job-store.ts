@@ -6,8 +6,8 @@ import type { DroppedEntry, OpenEntry, OriginEntry } from '../../protocol/journa
 import { originEntrySchema } from '../../protocol/journal-entries.ts';
 import { JobStoreState, type UnresolvedEntry } from './job-store-state.ts';
 import type { JobVariables, SplitEntry, VariableStore } from './variable-files.ts';
-import { splitOffVariables, VariableFiles, withValues } from './variable-files.ts';
-import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
+import { splitOffVariables, VariableFiles, withVariables } from './variable-files.ts';
+import { tryOpenJournal, StateJournal } from '../../platform/storage/state-journal.ts';
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 
 const REWRITE_BYTES_MIN = 8 * MIB;
@@ -34,17 +34,17 @@ export class JobStore {
   readonly parents: ReadonlyMap<JobId, JobId> = this.#state.parents;
   readonly #journal: StateJournal<OriginEntry>;
   readonly #uncertain: ReadonlySet<JobId>;
-  readonly #values: VariableStore;
-  readonly #valueless = new Set<JobId>();
+  readonly #variables: VariableStore;
+  readonly #variablesLost = new Set<JobId>();
 
   /** Never throws: if the journal cannot be opened, the node still runs foreground jobs, and `status` says so. */
   static open(path: string, options: JobStoreOptions): JobStore {
-    return new JobStore(openOrWhy(path), new VariableFiles(join(dirname(path), 'values')), options);
+    return new JobStore(tryOpenJournal(path), new VariableFiles(join(dirname(path), 'values')), options);
   }
 
   constructor(opened: OpenedJournal | string, values: VariableStore, options: JobStoreOptions) {
     this.#options = options;
-    this.#values = values;
+    this.#variables = values;
     const lineOf = (entry: OriginEntry): OriginEntry =>
       entry.e === 'open' && entry.values_apart === true ? this.#splitOffVariables(entry).line : entry;
     this.#journal = new StateJournal(opened, {
@@ -58,14 +58,14 @@ export class JobStore {
     for (const [job, entry] of this.#state.open) {
       if (entry.values_apart !== true) continue;
       const loaded = values.load(job);
-      if (loaded === null) this.#valueless.add(job);
-      else this.#state.open.set(job, withValues(entry, loaded));
+      if (loaded === null) this.#variablesLost.add(job);
+      else this.#state.open.set(job, withVariables(entry, loaded));
     }
     // Jobs with retries left are never `#uncertain`, because their submitters allowed a second run.
     const onceOnly = [...this.#state.open.values()].filter(({ reruns, spec }) => reruns.length >= spec.retries);
-    this.#uncertain = new Set(this.#journal.lacksEntries ? onceOnly.map(({ job }) => job) : []);
+    this.#uncertain = new Set(this.#journal.hasLostEntries ? onceOnly.map(({ job }) => job) : []);
     this.dropOld();
-    if (this.#journal.unread > 0) this.#journal.rewrite();
+    if (this.#journal.skippedCount > 0) this.#journal.rewrite();
   }
 
   /** Whether the damaged journal may have lost the start of the job, which must not be started again then. */
@@ -74,10 +74,10 @@ export class JobStore {
   }
 
   get notices(): readonly string[] {
-    const { unread, failing } = this.#journal;
-    const damage = `${countOf(unread, 'entry', 'entries')} of the journal of jobs could not be read at the start (see daemon.log): what was submitted here before may be missing or be told wrong`;
-    const forgets = `jobs are not written to this node's disk, a restart forgets them: ${failing}`;
-    return [...(unread === 0 ? [] : [damage]), ...(failing === null ? [] : [forgets])];
+    const { skippedCount, writeError } = this.#journal;
+    const damage = `${countOf(skippedCount, 'entry', 'entries')} of the journal of jobs could not be read at the start (see daemon.log): what was submitted here before may be missing or be told wrong`;
+    const forgets = `jobs are not written to this node's disk, a restart forgets them: ${writeError}`;
+    return [...(skippedCount === 0 ? [] : [damage]), ...(writeError === null ? [] : [forgets])];
   }
 
   /**
@@ -93,9 +93,9 @@ export class JobStore {
     this.#state.assignMissingMesh(mesh);
     for (const entry of this.#state.open.values()) {
       const { noted, values } = this.#splitOffVariables(entry);
-      if (entry.values_apart !== true && values !== null && this.#saveValues(values)) this.#state.apply(noted);
+      if (entry.values_apart !== true && values !== null && this.#saveVariables(values)) this.#state.apply(noted);
     }
-    for (const job of this.#values.jobs()) if (!this.#state.open.has(job)) this.#removeValues(job);
+    for (const job of this.#variables.jobs()) if (!this.#state.open.has(job)) this.#removeVariables(job);
     for (const entry of this.#recordsToDrop()) this.#state.apply(entry);
     this.#journal.rewrite();
   }
@@ -105,18 +105,18 @@ export class JobStore {
   }
 
   /** Whether the job's environment variables are lost, so that it must not be started. */
-  lacksVariables(job: JobId): boolean {
-    return this.#valueless.has(job);
+  hasLostVariables(job: JobId): boolean {
+    return this.#variablesLost.has(job);
   }
 
   /** Applies an entry and writes it to the disk. @returns false if the disk refused it, see `StateJournal.append` */
   note(entry: OriginEntry): boolean {
     const ended = entry.e === 'finished' ? this.#state.open.get(entry.record.job) : undefined;
     const { noted, line, values } = this.#splitOffVariables(entry);
-    const isSaved = values === null || this.#saveValues(values);
+    const isSaved = values === null || this.#saveVariables(values);
     this.#state.apply(isSaved ? noted : entry);
     const written = this.#journal.append(isSaved ? line : entry);
-    if (written && ended?.values_apart === true) this.#removeValues(ended.job);
+    if (written && ended?.values_apart === true) this.#removeVariables(ended.job);
     if (entry.e === 'finished') this.dropOld();
     return written;
   }
@@ -127,7 +127,7 @@ export class JobStore {
     this.#state.apply(noted);
     // The entry is appended before the variables are saved, because later entries must find their job.
     this.#journal.append(line);
-    const saved = values === null ? null : this.#values.saveDurably(values);
+    const saved = values === null ? null : this.#variables.saveDurably(values);
     await Promise.all([this.sync(), saved]).catch((error: unknown) => {
       throw error instanceof MeshError ? error : new MeshError('io', messageOf(error), error);
     });
@@ -136,7 +136,7 @@ export class JobStore {
   /** Removes a job that is refused because it could not be written. */
   forget(job: JobId): void {
     this.#state.open.delete(job);
-    this.#removeValues(job);
+    this.#removeVariables(job);
   }
 
   #splitOffVariables(entry: OriginEntry): SplitEntry {
@@ -144,9 +144,9 @@ export class JobStore {
   }
 
   /** Saves variables, which may be secrets, apart from the journal. @returns false if the disk refuses them */
-  #saveValues(values: JobVariables): boolean {
+  #saveVariables(values: JobVariables): boolean {
     try {
-      this.#values.save(values);
+      this.#variables.save(values);
       return true;
     } catch (error) {
       this.#options.log.warn('the variables of a job are kept in the journal', { error: messageOf(error) });
@@ -154,9 +154,9 @@ export class JobStore {
     }
   }
 
-  #removeValues(job: JobId): void {
+  #removeVariables(job: JobId): void {
     const warning = 'the variables of a job that has ended stay on the disk';
-    tryOrWarn(this.#options.log, warning, { job }, () => this.#values.remove(job));
+    tryOrWarn(this.#options.log, warning, { job }, () => this.#variables.remove(job));
   }
 
   /** Resolves once all entries are on the disk. @throws MeshError `io` */

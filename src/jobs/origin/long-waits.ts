@@ -1,6 +1,6 @@
 // The executor of a shell, or of a command typed at a terminal, waits longer for a lost origin, such as a sleeping
 // laptop. A shell also survives the closing of its terminal.
-import { MS_PER_SECOND, ownCommand } from '../../util/index.ts';
+import { MS_PER_SECOND, cliCommand } from '../../util/index.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { Config } from '../../settings/config-schema.ts';
@@ -30,7 +30,7 @@ export function noticesAtStart(active: ActiveJob, place: AttemptPlace, { jobs, o
     .filter(({ spec, end }) => outlastsClient(spec) && spec.durable && end === null)
     .map(({ job }) => {
       const node = origin.nodeNameOf(job) ?? 'its node';
-      return `an earlier shell of yours still runs on ${node}: \`${ownCommand(`attach ${job}`)}\` comes back to it`;
+      return `an earlier shell of yours still runs on ${node}: \`${cliCommand(`attach ${job}`)}\` comes back to it`;
     });
   return active.longWaitMs === undefined ? [...notices, olderLimitNotice(place.name, name)] : notices;
 }

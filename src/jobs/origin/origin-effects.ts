@@ -11,9 +11,9 @@ import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { noticesAtStart, longWaitMsAt, olderLimitNotice } from './long-waits.ts';
 import { awayText, backText } from '../rules/node-away-text.ts';
 import { otherFolderNotices } from './job-records.ts';
-import { markToEnd, JOURNAL_DAMAGED, placeEntryOf, sentOf, type ActiveJob, type Sent } from './active-job.ts';
+import { markToEnd, JOURNAL_DAMAGED, placeEntryOf, attemptOf, type ActiveJob, type SentAttempt } from './active-job.ts';
 import { oddNamesLost } from './sent-environment.ts';
-import { isAboutWayBack, knowsContext, settingsForOlder, withoutContext } from '../../commands/index.ts';
+import { isPortNotice, knowsContext, settingsForOlder, withoutContext } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
 import type { JobLink } from '../executor/executor-streams.ts';
@@ -33,7 +33,7 @@ export class OriginEffects {
     const { jobs, store, projects, environments, ends } = this.#options;
     switch (effect.kind) {
       case 'send':
-        if (effect.message.t === 'job.reserve' && effect.message.workspace) projects?.sync.prepareFor(effect.to);
+        if (effect.message.t === 'job.reserve' && effect.message.workspace) projects?.sync.openChannelTo(effect.to);
         return void this.send(effect.to, effect.message);
       case 'sync': {
         const { job, attempt, place } = effect;
@@ -77,11 +77,11 @@ export class OriginEffects {
       case 'lost_again':
         return this.#onUnresolvedSettled(effect.unresolved.job);
       case 'state':
-        return this.#tellClient(effect);
+        return this.#reportState(effect);
       case 'probe':
         return this.#options.mesh().links.probe(effect.node);
       case 'reach':
-        return this.#tellReach(effect);
+        return this.#reportReach(effect);
       case 'finish':
         return ends.finish(effect.job, effect.result);
       default:
@@ -92,7 +92,7 @@ export class OriginEffects {
   /** Handles messages from executors. If the output is read here, the result waits until all of it has arrived. */
   receive(from: NodeId, message: JobMessage): void {
     const { post, store, jobs } = this.#options;
-    const active = 'job' in message ? this.#ownerOf(from, message) : undefined;
+    const active = 'job' in message ? this.#activeJobFor(from, message) : undefined;
     switch (message.t) {
       case 'job.ended': {
         const { job, attempt } = message;
@@ -100,7 +100,7 @@ export class OriginEffects {
         if (!jobs.has(job) && !store.isUnresolved(job, attempt) && store.finished.has(job))
           return this.#options.ends.ack(from, job, attempt);
         if (active === undefined || active.streams === null) return post({ kind: 'message', from, message });
-        const sent = sentOf(active);
+        const sent = attemptOf(active);
         // A node before protocol 4 does not say why it ended a command, so a notice names its limit on lost links.
         const mayBeLimit = sent?.by === 'attach' && message.outcome.kind === 'cancelled' && active.end === null;
         if (mayBeLimit && isBeforeProtocol4(this.#options.jobLinks.executor(from)))
@@ -112,10 +112,10 @@ export class OriginEffects {
         return;
       }
       case 'job.started':
-        if (active !== undefined && sentOf(active)?.by === 'start') active.streams?.started();
+        if (active !== undefined && attemptOf(active)?.by === 'start') active.streams?.startStdin();
         return post({ kind: 'message', from, message });
       case 'job.items':
-        if (active !== undefined) void this.#options.ends.onLastRuns(active, message.ended);
+        if (active !== undefined) void this.#options.ends.onLastItemRuns(active, message.ended);
         return;
       case 'job.attached':
         post({ kind: 'message', from, message });
@@ -168,10 +168,10 @@ export class OriginEffects {
     const view = origin.view(job, nowMs());
     const queueMs = view === null ? 0 : Math.max(0, place.reservedAtMs - view.submittedAtMs);
     store.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
-    const sent: Sent = { node: place.node, attempt, mux: executor.mux, by: 'start' };
+    const sent: SentAttempt = { node: place.node, attempt, mux: executor.mux, by: 'start' };
     active.stage.sent = sent;
     // The user must be told of a tunnel to a local server before the command starts. No notice means no tunnel.
-    const wayBack = place.differs?.find(isAboutWayBack);
+    const wayBack = place.differs?.find(isPortNotice);
     const ofShell = noticesAtStart(active, place, this.#options);
     for (const notice of wayBack === undefined ? ofShell : [...ofShell, `${place.name} ${wayBack}`])
       active.client?.onEvent({ kind: 'state', state: 'syncing', node: place.name, detail: notice, notice });
@@ -239,13 +239,14 @@ export class OriginEffects {
       comeHere: spec.ports === undefined,
       forward: spec.forward,
       back: mayLeadBack ? (this.#contextAt(node, stage.context)?.ports?.back ?? []) : [],
-      tell: (notice) => active.client?.onEvent({ kind: 'state', state: 'running', node: name, detail: notice, notice }),
+      notify: (notice) =>
+        active.client?.onEvent({ kind: 'state', state: 'running', node: name, detail: notice, notice }),
     });
   }
 
   /** Resends the stdin that the command has not received. If part of that is no longer buffered, ends the job. */
   #onAttached(active: ActiveJob, { running, stdin_offset: offset }: JobMessageOf<'job.attached'>): void {
-    if (running && active.streams?.started(offset) === false)
+    if (running && active.streams?.startStdin(offset) === false)
       this.#endAsLost(active, 'part of its stdin was lost with the link to its executor: it ran in part and was ended');
   }
 
@@ -257,7 +258,7 @@ export class OriginEffects {
     const { stdout, stderr } = active?.streams?.bytes ?? { stdout: 0, stderr: 0 };
     const before = { stdout_before: stdout, stderr_before: stderr };
     store.note({ e: 'rerun', job, attempt, over, text: text.slice(0, 4096), ...before });
-    if (over) this.#options.ends.ackWritten(place.node, job, attempt, true);
+    if (over) this.#options.ends.ackAfterWrite(place.node, job, attempt, true);
     if (active !== undefined && stdout + stderr > 0) {
       const notice = `the output begins with that of attempt ${attempt} (${stdout} bytes of stdout, ${stderr} of stderr)`;
       active.notices = [...active.notices, notice];
@@ -265,7 +266,7 @@ export class OriginEffects {
     this.#dropAttempt(job);
   }
 
-  #tellClient({ job, state, detail }: EffectOf<'state'>): void {
+  #reportState({ job, state, detail }: EffectOf<'state'>): void {
     const active = this.#options.jobs.get(job);
     if (active === undefined) return;
     active.steps?.onState(state, nowMs());
@@ -276,7 +277,7 @@ export class OriginEffects {
     active.client?.onEvent({ kind: 'state', state: shown, node, detail });
   }
 
-  #tellReach({ job, name, away }: EffectOf<'reach'>): void {
+  #reportReach({ job, name, away }: EffectOf<'reach'>): void {
     const active = this.#options.jobs.get(job);
     const view = this.#options.origin.view(job, nowMs());
     const state = view?.isSent === true ? 'running' : view?.state === 'preparing' ? 'preparing' : 'syncing';
@@ -296,14 +297,14 @@ export class OriginEffects {
   }
 
   /** Whether the attempt still belongs to the job and its link is up. */
-  #isCurrent(active: ActiveJob, sent: Sent | null): boolean {
-    return this.#options.jobs.get(active.job) === active && sentOf(active) === sent && sent?.mux.isDead === false;
+  #isCurrent(active: ActiveJob, sent: SentAttempt | null): boolean {
+    return this.#options.jobs.get(active.job) === active && attemptOf(active) === sent && sent?.mux.isDead === false;
   }
 
   /** Removes the tunnels back for local ports that are forwarded to `node`: their servers run on that node already. */
   #contextAt(node: NodeId, context: JobContext | undefined): JobContext | undefined {
     if (context?.ports === undefined) return context;
-    const back = context.ports.back.filter((port) => this.#options.ports?.origin.leadsTo(node, port) !== true);
+    const back = context.ports.back.filter((port) => this.#options.ports?.origin.isForwardedTo(node, port) !== true);
     return { ...context, ports: { ...context.ports, back } };
   }
 
@@ -313,7 +314,7 @@ export class OriginEffects {
     const link = this.#options.jobLinks.executor(to);
     const whole =
       message.t === 'job.reserve'
-        ? fittedReserve(message, link, this.#contextAt(to, message.context))
+        ? reserveForPeer(message, link, this.#contextAt(to, message.context))
         : { ...message, ...(signal && { signal }) };
     const sent = link?.send(whole) ?? false;
     if (!sent) this.#options.log.debug('not sent: no link', { to, message: message.t });
@@ -321,15 +322,15 @@ export class OriginEffects {
   }
 
   /** The job that a message is about. Undefined if it is from another node, or about an earlier attempt. */
-  #ownerOf(from: NodeId, { job, attempt }: AttemptKey): ActiveJob | undefined {
+  #activeJobFor(from: NodeId, { job, attempt }: AttemptKey): ActiveJob | undefined {
     const active = this.#options.jobs.get(job);
-    const sent = active === undefined ? null : sentOf(active);
+    const sent = active === undefined ? null : attemptOf(active);
     return sent?.node === from && sent.attempt === attempt ? active : undefined;
   }
 }
 
 /** Adapts a `job.reserve` request to the protocol version of the node at the other end of `link`. */
-function fittedReserve(
+function reserveForPeer(
   reserve: JobMessageOf<'job.reserve'>,
   link: JobLink | null,
   context: JobContext | undefined,

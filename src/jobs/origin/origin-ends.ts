@@ -1,22 +1,22 @@
 // An executor keeps an attempt's result until the origin acknowledges it. So a job ends in this order: its changes come
 // home, its record is written, and only then the end is acknowledged. If the outcome is unknown, the journal keeps the
 // attempt as `loose` (unresolved), since its end may still come late. A `durable` job runs in the background.
-import { type AttemptKey, type JobId, messageOf, type NodeId, ownCommand, RecentMap } from '../../util/index.ts';
+import { type AttemptKey, type JobId, messageOf, type NodeId, cliCommand, RecentMap } from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/groups.ts';
 import type { AttemptPlace, JobResult, OriginEffect } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { ItemEnd } from '../../protocol/jobs.ts';
-import { endedByDown, lateText } from '../rules/node-away-text.ts';
+import { endedByShutdown, lateText } from '../rules/node-away-text.ts';
 import { hasSucceeded, runObjectOf } from '../rules/run-object.ts';
 import type { EndedResult } from './groups.ts';
-import { begunEvent, begunItems, itemOf, itemResults, outcomeForChanges, resultSoFar, withReturned } from './groups.ts';
+import { begunEvent, begunItems, itemOf, itemResults, outcomeForChanges, resultSoFar, withChanges } from './groups.ts';
 import { lateRecordOf, outcomeText, recordOf, withNotice } from './job-records.ts';
 import { noticesOf, placeEntryOf, type ActiveJob, type OriginParts, factsOfJob } from './active-job.ts';
-import { RepeatedNotices, type Returned } from '../../sync/index.ts';
-import type { PassedEnvironment } from './sent-environment.ts';
-import { timeHereMs, type Work } from '../rules/history/same-work.ts';
+import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
+import type { SentEnvironment } from './sent-environment.ts';
+import { timeHereMs, type MeasuredRun } from '../rules/history/same-work.ts';
 import type { JobStore } from './job-store.ts';
 
 /** How many acknowledgements per node are kept for resending. A broken link loses fewer than this. */
@@ -27,7 +27,7 @@ const ACKED_NODES_MAX = 256;
 type JobRecords = readonly [JobRecord, ...JobRecord[]];
 
 /** Rewrites the notices about withheld variables, after searching the project for the names of those variables. */
-async function withVariablesNamed([job, ...items]: JobRecords, passed: PassedEnvironment | null): Promise<JobRecords> {
+async function withVariablesNamed([job, ...items]: JobRecords, passed: SentEnvironment | null): Promise<JobRecords> {
   if (passed?.searchProject === undefined) return [job, ...items];
   const hasFailed = ({ reason, return_code: code }: JobRecord): boolean => reason !== 'cancelled' && code !== 0;
   await passed.searchProject([job, ...items].some(hasFailed));
@@ -69,7 +69,7 @@ export class OriginEnds {
     const { name } = result.place;
     const detail = `brings changes back from ${name}`;
     const open = { finished_ms: null, return_code: null, signal: null, reason: null, error: null } as const;
-    const isNodeDown = endedByDown(record);
+    const isNodeDown = endedByShutdown(record);
     const passed = active.stage.at === 'scheduled' ? active.stage.passed : null;
     active.stage = { at: 'returning', reported: { ...record, ...open, state: 'syncing', detail }, isNodeDown };
     active.client?.onEvent({ kind: 'state', state: 'syncing', node: name, detail });
@@ -82,7 +82,7 @@ export class OriginEnds {
   }
 
   /** Finishes the items of a group that have ended, while its last item keeps running. */
-  async onLastRuns(active: ActiveJob, ended: readonly ItemEnd[]): Promise<void> {
+  async onLastItemRuns(active: ActiveJob, ended: readonly ItemEnd[]): Promise<void> {
     const { origin, projects, isReleased } = this.#options;
     const result = resultSoFar(active.job, origin.view(active.job, nowMs()));
     if (result === null || active.lastItem !== undefined || ended.length >= (active.spec.group?.commands.length ?? 0))
@@ -103,10 +103,10 @@ export class OriginEnds {
     return known.map((result, at) => ({ ...this.#recordOf(itemOf(group, at), result), group: group.job }));
   }
 
-  #closeItems(group: ActiveJob, items: readonly JobRecord[], returned?: Returned): void {
+  #closeItems(group: ActiveJob, items: readonly JobRecord[], returned?: ReturnResult): void {
     const { store } = this.#options;
     for (const [index, ended] of items.entries()) {
-      const item = returned === undefined ? ended : withReturned(ended, returned);
+      const item = returned === undefined ? ended : withChanges(ended, returned);
       const known = store.finished.get(item.job);
       if (known === undefined) store.note({ e: 'finished', record: item });
       group.client?.onEvent({ kind: 'item', index, run: runObjectOf(known ?? item) });
@@ -118,7 +118,7 @@ export class OriginEnds {
   #adviceOnLoss({ job, spec }: ActiveJob, { node, name }: AttemptPlace): readonly string[] {
     const ofChanges = this.#options.projects?.returns.lost(job, node, spec.durable) ?? [];
     if (ofChanges.length > 0 || this.#options.jobLinks.executor(node) !== null) return ofChanges;
-    return [`once ${name} is back, \`${ownCommand(`wait ${job}`)}\` says what that node knows of its end`];
+    return [`once ${name} is back, \`${cliCommand(`wait ${job}`)}\` says what that node knows of its end`];
   }
 
   /** Closes the job once its changes have arrived or can't be fetched, unless another daemon takes it over. */
@@ -126,7 +126,7 @@ export class OriginEnds {
     active: ActiveJob,
     records: Promise<JobRecords>,
     result: JobResult,
-    returning: Promise<Returned>,
+    returning: Promise<ReturnResult>,
   ): Promise<void> {
     const [[record, ...items], returned] = await Promise.all([records, returning]);
     if (active.spec.target.kind === 'bash' && record.reason === 'exited' && record.return_code !== 0)
@@ -134,9 +134,9 @@ export class OriginEnds {
     if (this.#options.isReleased()) return;
     this.#closeItems(active, items, returned);
     // If the node went down, the record's error does not say where the changes are, so a notice is added.
-    const isLeft = returned.missing !== null && endedByDown(record) && result.kind === 'ended';
+    const isLeft = returned.missing !== null && endedByShutdown(record) && result.kind === 'ended';
     const left = isLeft ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? []) : [];
-    this.#closeJob(active, left.reduce(withNotice, withReturned(record, returned)), result);
+    this.#closeJob(active, left.reduce(withNotice, withChanges(record, returned)), result);
   }
 
   #recordOf(active: ActiveJob, result: JobResult): JobRecord {
@@ -179,7 +179,7 @@ export class OriginEnds {
     }
     store.note({ e: 'finished', record });
     projects?.finished(job, result.kind === 'ended' ? result.place.node : null);
-    if (result.kind === 'ended') this.ackWritten(result.place.node, job, result.ended.attempt, spec.durable);
+    if (result.kind === 'ended') this.ackAfterWrite(result.place.node, job, result.ended.attempt, spec.durable);
     streams?.finish();
     const hereMs = client === null ? null : timeHereOf(record, spec.cwd, store);
     const object = { ...runObjectOf(record), ...(hereMs === null ? {} : { here_ms: hereMs }) };
@@ -218,13 +218,13 @@ export class OriginEnds {
       const at = { finishedMs: Date.now(), cancelAsked: unresolved.unwanted };
       // The late outcome does not replace the result of a later attempt, nor a cancellation between two attempts.
       const isSuperseded = record.attempts > attempt || record.reason !== 'unknown';
-      const reported = isSuperseded
+      const updated = isSuperseded
         ? withNotice(record, notice)
         : { ...lateRecordOf(record, place, ended, at), untold: true as const };
-      store.note({ e: 'late', record: held === null ? reported : withNotice(reported, held) });
+      store.note({ e: 'late', record: held === null ? updated : withNotice(updated, held) });
     }
     store.note({ e: 'settled', job, attempt });
-    this.ackWritten(place.node, job, attempt, true);
+    this.ackAfterWrite(place.node, job, attempt, true);
   }
 
   repeatAcks(node: NodeId): void {
@@ -234,7 +234,7 @@ export class OriginEnds {
   }
 
   /** Lets the executor forget the attempt. With `waitForDisk`, the journal must be on the disk first. */
-  ackWritten(node: NodeId, job: JobId, attempt: number, waitForDisk: boolean): void {
+  ackAfterWrite(node: NodeId, job: JobId, attempt: number, waitForDisk: boolean): void {
     const ack = (): void => this.ack(node, job, attempt);
     // Deferred, so that the waiting client gets its answer first.
     if (!waitForDisk) return void setImmediate(ack);
@@ -252,7 +252,7 @@ export class OriginEnds {
 
 const LATE_REPORTED_MAX = 3;
 
-const workOf = (record: JobRecord): Work => ({
+const workOf = (record: JobRecord): MeasuredRun => ({
   durationMs: record.duration_ms,
   outputBytes: record.stdout_bytes + record.stderr_bytes,
 });
@@ -271,8 +271,8 @@ function timeHereOf(record: JobRecord, cwd: string, { finished }: JobStore): num
 
 /** Notices about a project's results that came late and were never reported. Marks these results as reported. */
 function takeLateResultNotices(project: string | undefined, store: JobStore): string[] {
-  const untold = [...store.finished.values()].filter((one) => one.untold === true && one.project === project);
-  return untold.slice(0, LATE_REPORTED_MAX).map((record) => {
+  const unreported = [...store.finished.values()].filter((one) => one.untold === true && one.project === project);
+  return unreported.slice(0, LATE_REPORTED_MAX).map((record) => {
     store.note({ e: 'late', record: { ...record, untold: undefined } });
     return lateText(record);
   });

@@ -14,14 +14,14 @@ import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
 import { StepTimes } from './job-trace.ts';
 import type { ActiveJob, OnEvent, OriginServiceOptions, ParentJob } from './active-job.ts';
-import { activeJobOf, markToEnd, NOT_PLACED, openEntryOf, sentOf } from './active-job.ts';
+import { activeJobOf, markToEnd, NOT_PLACED, openEntryOf, attemptOf } from './active-job.ts';
 import { OriginRestore } from './restore-jobs.ts';
-import { type ClientStreams, OriginStreams, type OutputBytes, type PassedOn } from './origin-streams.ts';
+import { type ClientStreams, OriginStreams, type OutputBytes, type Progress } from './origin-streams.ts';
 import type { SentFiles } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import { OriginEnds } from './origin-ends.ts';
-import { recordOfActive, lateAnswer, answerUnfinished, tellRunning } from './client-answers.ts';
+import { recordOfActive, lateAnswer, answerUnfinished, notifyFollowers } from './client-answers.ts';
 import { outlastsClient } from './long-waits.ts';
 import { type IntakeParts, schedule, submitDurable } from './job-intake.ts';
 
@@ -89,7 +89,7 @@ export class OriginService {
     return this.#jobs.get(job)?.longWaitMs;
   }
 
-  get homeward(): WatchedJob[] {
+  get returningJobs(): WatchedJob[] {
     return [...this.#jobs.values()].flatMap(({ job, stage }) => {
       const { executed_on_id: node = null, executed_on: name = null } = stage.at === 'returning' ? stage.reported : {};
       return node === null || name === null ? [] : [{ job, node, name }];
@@ -99,7 +99,7 @@ export class OriginService {
   /** Why a job can't be run again: its variables or part of its stdin are gone. Null if it can. */
   rerunObstacle(job: JobId): string | null {
     const streams = this.#jobs.get(job)?.streams ?? null;
-    if (this.#parts.store.lacksVariables(job)) return 'the variables that it was submitted with are lost';
+    if (this.#parts.store.hasLostVariables(job)) return 'the variables that it was submitted with are lost';
     return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
   }
 
@@ -136,7 +136,7 @@ export class OriginService {
     this.#openStreams(active, client);
     if (spec.durable) {
       // Nobody reads the output of a background job here; the executor's log keeps it.
-      letReaderGo(active);
+      detachStreams(active);
       void submitDurable(this.#parts, active, result);
     } else {
       onEvent({ kind: 'accepted', job });
@@ -183,9 +183,9 @@ export class OriginService {
     await this.#parts.store.noteDurably({ e: 'detached', job, ...(environment === null ? {} : { environment }) });
     if (this.#jobs.get(job) !== active) return false;
     active.spec = { ...active.spec, durable: true };
-    const sent = sentOf(active);
+    const sent = attemptOf(active);
     if (sent !== null) this.send(sent.node, { t: 'job.detach', job, attempt: sent.attempt });
-    letReaderGo(active);
+    detachStreams(active);
     answerUnfinished(this.#parts, active);
     return true;
   }
@@ -206,7 +206,7 @@ export class OriginService {
     const active = this.#jobs.get(job);
     if (active === undefined || active.spec.terminal === null) return false;
     active.spec = { ...active.spec, terminal: size };
-    const sent = sentOf(active);
+    const sent = attemptOf(active);
     if (sent === null) return false;
     const link = this.#parts.jobLinks.executor(sent.node);
     return link?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false;
@@ -311,7 +311,7 @@ export class OriginService {
   }
 
   /** Whether `name`, an id or the beginning of one, means a job that the job `parent` itself submitted. */
-  isWithin(name: string, parent: string): boolean {
+  isChildOf(name: string, parent: string): boolean {
     const id = name.toUpperCase();
     for (const [job, within] of this.#parts.store.parents) if (within === parent && job.startsWith(id)) return true;
     return false;
@@ -361,18 +361,18 @@ export class OriginService {
     active.steps?.addSent(sent);
   }
 
-  /** Like `tell`, but only once for each text, and the job's result has the notice, too. */
+  /** Like `showNotice`, but only once for each text, and the job's result has the notice, too. */
   announce(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
     if (active === undefined || active.notices.includes(notice)) return;
     active.notices = [...active.notices, notice];
-    this.tell(job, notice);
+    this.showNotice(job, notice);
   }
 
-  /** Tells all who follow the job at once, see `tellRunning`. Does nothing if the job has finished. */
-  tell(job: JobId, notice: string): void {
+  /** Tells all who follow the job at once, see `notifyFollowers`. Does nothing if the job has finished. */
+  showNotice(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
-    if (active !== undefined) tellRunning(this.#parts, active, notice);
+    if (active !== undefined) notifyFollowers(this.#parts, active, notice);
   }
 
   /** Removes the advice to run `meshwork apply` from the job's record, since all held changes were applied. */
@@ -420,7 +420,7 @@ export class OriginService {
   }
 
   /** Opens the client's streams. The end of stdin is journalled, so that another daemon can take the job over. */
-  #openStreams(active: ActiveJob, client: ClientStreams, earlier?: PassedOn): void {
+  #openStreams(active: ActiveJob, client: ClientStreams, earlier?: Progress): void {
     const { job, spec } = active;
     const onStdinEnded = (bytes: number): void => {
       if (this.#jobs.get(job) === active) this.#parts.store.note({ e: 'stdin_ended', job, bytes });
@@ -434,7 +434,7 @@ export class OriginService {
   }
 }
 
-function letReaderGo(active: ActiveJob): void {
+function detachStreams(active: ActiveJob): void {
   active.streams?.finish(true);
   active.streams = null;
 }

@@ -22,7 +22,7 @@ export interface OutputBytes {
 }
 
 /** What had gone through the streams of an earlier daemon, for a job that this daemon takes over. */
-export interface PassedOn {
+export interface Progress {
   /** How much output the client has. */
   readonly received: OutputBytes;
   /** How much of the received output came from earlier attempts. */
@@ -31,7 +31,11 @@ export interface PassedOn {
   readonly stdinBytes: number | null;
 }
 
-const NOTHING: PassedOn = { received: { stdout: 0, stderr: 0 }, before: { stdout: 0, stderr: 0 }, stdinBytes: null };
+const NOTHING: Progress = {
+  received: { stdout: 0, stderr: 0 },
+  before: { stdout: 0, stderr: 0 },
+  stdinBytes: null,
+};
 
 interface Output {
   readonly client: OutgoingStream;
@@ -56,7 +60,7 @@ export class OriginStreams {
   constructor(
     client: ClientStreams,
     onStdinEnded: (bytes: number) => void = () => undefined,
-    { received, before, stdinBytes }: PassedOn = NOTHING,
+    { received, before, stdinBytes }: Progress = NOTHING,
   ) {
     const open = (name: keyof OutputBytes): Output => {
       const output: Output = {
@@ -148,8 +152,8 @@ export class OriginStreams {
   }
 
   /** Starts the flow of stdin at that offset. @returns false if bytes that the process lacks are no longer buffered */
-  started(stdinOffset = 0): boolean {
-    return this.#stdin?.flow(stdinOffset) ?? true;
+  startStdin(stdinOffset = 0): boolean {
+    return this.#stdin?.sendFrom(stdinOffset) ?? true;
   }
 
   /** Calls back once both outputs have ended or were lost, or at once if they have. */

@@ -14,7 +14,7 @@ import {
   NOT_PLACED,
   placeOf,
   termsOf,
-  VALUES_LOST,
+  VARIABLES_LOST,
   type ActiveJob,
   factsOfJob,
 } from './active-job.ts';
@@ -26,7 +26,7 @@ import { type IntakeParts, refusedResult } from './job-intake.ts';
 export class OriginRestore {
   readonly #options: IntakeParts;
   readonly #waiting = new Map<JobId, OpenEntry>();
-  #turn: Promise<void> = Promise.resolve();
+  #resumeQueue: Promise<void> = Promise.resolve();
 
   constructor(options: IntakeParts) {
     this.#options = options;
@@ -43,7 +43,7 @@ export class OriginRestore {
     for (const entry of open) {
       // An uncertain job is ended now, since the journal has been rewritten and the next daemon would see no damage.
       if (entry.place === null && store.isUncertain(entry.job)) this.#endJob(entry, JOURNAL_DAMAGED);
-      else if (entry.place === null && store.lacksVariables(entry.job)) this.#endJob(entry, VALUES_LOST);
+      else if (entry.place === null && store.hasLostVariables(entry.job)) this.#endJob(entry, VARIABLES_LOST);
       else if (entry.spec.durable) this.resume(activeJobOf(entry));
       else this.#waiting.set(entry.job, entry);
     }
@@ -92,7 +92,7 @@ export class OriginRestore {
   /** Gives the job to the scheduler in its earlier state. Jobs are resumed one at a time, which keeps their order. */
   resume(active: ActiveJob): void {
     this.#options.jobs.set(active.job, active);
-    this.#turn = this.#turn.then(() => this.#resume(active));
+    this.#resumeQueue = this.#resumeQueue.then(() => this.#resume(active));
   }
 
   async #resume(active: ActiveJob): Promise<void> {

@@ -2,7 +2,12 @@ import { readdirSync } from 'node:fs';
 import { type JobId, MeshError, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
 import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
 import type { PassedOn, Submitter } from '../../commands/rules/environment/sent-variables.ts';
-import { noticesOf, passOn, variablesThere, withheldNames } from '../../commands/rules/environment/sent-variables.ts';
+import {
+  noticesOf,
+  filterEnv,
+  variablesThere,
+  withheldNames,
+} from '../../commands/rules/environment/sent-variables.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
@@ -19,7 +24,7 @@ const SEARCH_SHARED_DURATIONS = 1000;
 const SEARCH_SHARED_MS_MAX = 30 * SEARCH_SHARED_MS;
 const SEARCHES_MAX = 64;
 
-export interface EnvironmentPassingOptions extends ThisNode {
+export interface EnvironmentFilterOptions extends ThisNode {
   readonly projects: Pick<ProjectService, 'placeOf'>;
   readonly secrets: Pick<SecretDecisions, 'variablesOf'>;
 }
@@ -32,7 +37,7 @@ interface SubmittedJob {
   readonly shownCwd?: string | null;
 }
 
-export interface PassedEnvironment {
+export interface SentEnvironment {
   /** Notices about withheld variables. They name those that the command, its output or its project mention so far. */
   readonly notices: (hasFailed: boolean) => readonly string[];
   readonly onOutput?: (bytes: Uint8Array) => void;
@@ -51,21 +56,21 @@ export function oddNamesLost(link: { readonly protocol?: number }, odd: AttemptS
 }
 
 /** Decides which variables go to another node: no secrets without consent, and none that are only valid here. */
-export class EnvironmentPassing {
-  readonly #options: EnvironmentPassingOptions;
+export class EnvironmentFilter {
+  readonly #options: EnvironmentFilterOptions;
   readonly #recurring = new RepeatedNotices();
   readonly #searches = new RecentMap<string, { untilMs: number; readonly found: Promise<string> }>(SEARCHES_MAX);
   #topNames: ReadonlySet<string> = new Set();
   #topNamesMs = Number.NEGATIVE_INFINITY;
   /** A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond. */
-  #last: { readonly of: Submitter; readonly reported: string; readonly passed: PassedOn } | null = null;
+  #last: { readonly of: Submitter; readonly key: string; readonly passed: PassedOn } | null = null;
 
-  constructor(options: EnvironmentPassingOptions) {
+  constructor(options: EnvironmentFilterOptions) {
     this.#options = options;
   }
 
   /** Picks the variables for a job on that node. @returns null if the node gets all, or if the submitter sent none */
-  to(node: NodeId, { job, spec, environment, shownCwd }: SubmittedJob): PassedEnvironment | null {
+  to(node: NodeId, { job, spec, environment, shownCwd }: SubmittedJob): SentEnvironment | null {
     const { projects, self, user } = this.#options;
     // If jobs run as another account, they get that account's environment, as on another node.
     if (environment === null || (node === self() && user === null)) return null;
@@ -144,10 +149,10 @@ export class EnvironmentPassing {
     const roots = [...new Set(places)].filter((path) => path !== '/' && path !== '');
     const of = { ...given, roots, login: this.#options.login.env, topNames: this.#topLevelNames() };
     const { variables, login, topNames, ...rest } = of;
-    const reported = JSON.stringify([rest, ...topNames]);
+    const key = JSON.stringify([rest, ...topNames]);
     const last = this.#last;
-    if (last?.of.variables === variables && last.of.login === login && last.reported === reported) return last.passed;
-    this.#last = { of, reported, passed: passOn(of) };
+    if (last?.of.variables === variables && last.of.login === login && last.key === key) return last.passed;
+    this.#last = { of, key, passed: filterEnv(of) };
     return this.#last.passed;
   }
 

@@ -24,7 +24,7 @@ export class StdinBuffer {
   #sent = 0;
   /** For how many bytes the client has been granted new flow-control credit. */
   #consumed = 0;
-  #asked = false;
+  #hasGrantedCredit = false;
   #ended = false;
   #aborted = false;
   #flowing = false;
@@ -64,7 +64,7 @@ export class StdinBuffer {
     return this.#keptFrom === 0 && !this.#aborted;
   }
 
-  /** Opens the stream to an attempt. No bytes are sent before `flow`. */
+  /** Opens the stream to an attempt. No bytes are sent before `sendFrom`. */
   open(peer: StreamMux): number {
     this.drop(false);
     const id = peer.nextId();
@@ -75,7 +75,7 @@ export class StdinBuffer {
       },
       onAbort: () => {
         // Neither a lost link nor an attempt lost before its start means that the command has closed its stdin.
-        if (this.#sink === sink && !peer.isDead && this.#flowing) this.#readNoMore();
+        if (this.#sink === sink && !peer.isDead && this.#flowing) this.#stopReading();
       },
     });
     this.#sink = sink;
@@ -86,14 +86,14 @@ export class StdinBuffer {
    * Sends stdin from an offset on, once the process exists. An earlier daemon may have sent the preceding bytes.
    * @returns false if the bytes at the offset are no longer kept, so that the command's input would have a gap
    */
-  flow(from: number): boolean {
+  sendFrom(from: number): boolean {
     const sink = this.#sink;
     if (sink === null || this.#flowing) return true;
     this.#flowing = true;
     if (this.#received === 0) this.#received = this.#keptFrom = this.#consumed = from;
     // The executor also reports offset 0 if the command has closed its stdin or has received all of it.
     if (sink.closed || (from === 0 && this.#keptFrom > 0)) {
-      this.#readNoMore();
+      this.#stopReading();
       return true;
     }
     if (from < this.#keptFrom || from > this.#received) return false;
@@ -102,8 +102,8 @@ export class StdinBuffer {
       this.#written = this.#sent = from;
       this.#writeKept(sink);
       if (this.#ended) sink.end();
-      else if (!this.#asked) this.#source?.grant(STREAM_WINDOW_BYTES);
-      this.#asked = true;
+      else if (!this.#hasGrantedCredit) this.#source?.grant(STREAM_WINDOW_BYTES);
+      this.#hasGrantedCredit = true;
     }
     return true;
   }
@@ -119,7 +119,7 @@ export class StdinBuffer {
   /** Closes both the stream to the attempt and the stream from the client, since stdin is no longer needed. */
   close(): void {
     this.drop(true);
-    this.#readNoMore();
+    this.#stopReading();
   }
 
   #receive(bytes: Uint8Array): void {
@@ -167,7 +167,7 @@ export class StdinBuffer {
   }
 
   /** The command reads no more, so the client stops sending and nothing is kept. */
-  #readNoMore(): void {
+  #stopReading(): void {
     this.#source?.abort();
     this.#chunks = [];
     this.#keptFrom = this.#received;

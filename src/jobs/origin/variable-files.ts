@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { isJobId, type JobId } from '../../util/index.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { replaceFileMeanwhile, temporaryOf } from '../../platform/replace-file.ts';
+import { replaceFileAsync, temporaryOf } from '../../platform/replace-file.ts';
 import { clientEnvironmentSchema } from '../../protocol/job-spec.ts';
 import { jobIdSchema } from '../../protocol/jobs.ts';
 import type { OpenEntry, OriginEntry } from '../../protocol/journal-entries.ts';
@@ -51,7 +51,7 @@ export function splitOffVariables(entry: OriginEntry, open: OpenEntry | undefine
   };
 }
 
-export function withValues(entry: OpenEntry, { env, environment }: JobVariables): OpenEntry {
+export function withVariables(entry: OpenEntry, { env, environment }: JobVariables): OpenEntry {
   const whole = { ...entry, spec: { ...entry.spec, env: { ...entry.spec.env, ...env } } };
   return environment === undefined ? whole : { ...whole, environment };
 }
@@ -73,7 +73,7 @@ export class VariableFiles {
 
   async saveDurably(values: JobVariables): Promise<void> {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    await replaceFileMeanwhile(this.#pathOf(values.job), JSON.stringify(values));
+    await replaceFileAsync(this.#pathOf(values.job), JSON.stringify(values));
     const folder = await openFile(this.#folder);
     try {
       await folder.sync();

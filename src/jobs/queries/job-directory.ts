@@ -1,15 +1,15 @@
 import { setMaxListeners } from 'node:events';
 import type { JobId, NodeId } from '../../util/index.ts';
-import { isJobId, MeshError, nullOn, ownCommand, RecentMap, shortened } from '../../util/index.ts';
+import { isJobId, MeshError, nullOn, cliCommand, RecentMap, shortened } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiResults, JobsReport } from '../../protocol/control-socket.ts';
 import type { JobAnswer, PlainQuestion } from '../../protocol/job-query.ts';
 import { isListed } from '../../protocol/groups.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {
-  contested,
-  endOf,
-  fittingRecords,
+  contestedJobs,
+  endText,
+  validRecords,
   listRecords,
   mergeReported,
   reportedBy,
@@ -18,7 +18,7 @@ import {
   withinBytes,
   withWaits,
 } from './merge-lists.ts';
-import type { OwnJobs } from './own-jobs.ts';
+import type { LocalJobs } from './own-jobs.ts';
 import { errorOf, type PeerQuestions } from './peer-questions.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
@@ -41,11 +41,11 @@ const COMMAND_SHOWN_CHARS = 60;
 const ORIGINS_KNOWN_MAX = 4096;
 
 export interface JobDirectoryOptions extends ThisNode {
-  readonly own: OwnJobs;
+  readonly own: LocalJobs;
   readonly questions: PeerQuestions;
 }
 
-interface Asking {
+interface MeshAnswers {
   readonly reported: readonly ReportedRecord[];
   readonly more: number;
   readonly dropped: { readonly name: string; readonly atMs: number } | null;
@@ -76,7 +76,7 @@ export class JobDirectory {
     const merged = mergeReported([...own, ...reported]).map(({ record }) => record);
     const listed = listRecords(merged.filter(isListed), all);
     const fitting = withinBytes(listed.records);
-    const claims = [...contested(reported, self)].map(([job, by]) => this.#contestedText(job, by));
+    const claims = [...contestedJobs(reported, self)].map(([job, by]) => this.#contestedText(job, by));
     const shown = [
       ...claims.slice(0, MATCHES_SHOWN_MAX),
       ...silent.map((line) => `${line}: jobs of that node may be missing here`),
@@ -94,7 +94,7 @@ export class JobDirectory {
     if (!PREFIX.test(prefix)) {
       throw new MeshError(
         'job_unknown',
-        `"${name.slice(0, 64)}" is no job id: give one, or at least ${PREFIX_CHARS_MIN} characters of its beginning, as \`${ownCommand('jobs')}\` shows it`,
+        `"${name.slice(0, 64)}" is no job id: give one, or at least ${PREFIX_CHARS_MIN} characters of its beginning, as \`${cliCommand('jobs')}\` shows it`,
       );
     }
     const question = { kind: 'find', prefix } as const;
@@ -102,13 +102,13 @@ export class JobDirectory {
       isJobId(prefix) && reported.some(({ record, by }) => record.origin_id === by);
     const known = isJobId(prefix) ? this.#origins.get(prefix) : undefined;
     const first = known === undefined ? [] : await this.#askOne(known, question, signal);
-    const asking = reportedByOrigin(first)
+    const answers = reportedByOrigin(first)
       ? { reported: first, more: 0, dropped: null, silent: [] }
       : await this.#askAll(question, signal, reportedByOrigin);
-    const [found, ...others] = mergeReported(asking.reported);
-    if (found === undefined) throw notFound(prefix, asking);
-    if (others.length > 0) throw ambiguous(prefix, [found, ...others], asking.more);
-    const claims = contested(asking.reported, this.#options.self()).get(found.record.job);
+    const [found, ...others] = mergeReported(answers.reported);
+    if (found === undefined) throw notFound(prefix, answers);
+    if (others.length > 0) throw ambiguous(prefix, [found, ...others], answers.more);
+    const claims = contestedJobs(answers.reported, this.#options.self()).get(found.record.job);
     if (claims !== undefined) throw new MeshError('job_ambiguous', this.#contestedText(found.record.job, claims));
     this.#origins.set(found.record.job, found.record.origin_id);
     return found;
@@ -126,7 +126,7 @@ export class JobDirectory {
         ({ record, by } = next);
         reportedMs = performance.now();
       } else if (performance.now() - reportedMs > UNREACHABLE_MS_MAX) {
-        throw new MeshError('job_unreachable', `${whereOf(record)}; ask again, it may be back later`);
+        throw new MeshError('job_unreachable', `${unreachableText(record)}; ask again, it may be back later`);
       }
     }
     return record;
@@ -137,7 +137,7 @@ export class JobDirectory {
     const { record, by } = await this.locate(name, signal);
     const { job } = record;
     if (record.state === 'finished') {
-      throw new MeshError('job_finished', `job ${job} ${endOf(record)}; nothing was done`);
+      throw new MeshError('job_finished', `job ${job} ${endText(record)}; nothing was done`);
     }
     // Ask the node that reported the job first: it is the origin (even if its id has changed) or the executor.
     const targets = new Set([by, record.origin_id, record.executed_on_id ?? by]);
@@ -148,7 +148,7 @@ export class JobDirectory {
       if (answer.kind !== 'error') break;
       if (answer.code !== 'job_unreachable') throw errorOf(answer);
     }
-    throw new MeshError('job_unreachable', `${whereOf(record)}, so it may run on; cancel it again later`);
+    throw new MeshError('job_unreachable', `${unreachableText(record)}, so it may run on; cancel it again later`);
   }
 
   /** Asks a node, possibly this one. The promise never rejects: failures are answers, too (see PeerQuestions). */
@@ -157,7 +157,7 @@ export class JobDirectory {
     if (node === self()) return own.answer(question, signal);
     const answer = await questions.ask(node, question, waitMs, signal);
     if (answer.kind !== 'records') return answer;
-    return { ...answer, records: fittingRecords(node, question, answer.records) };
+    return { ...answer, records: validRecords(node, question, answer.records) };
   }
 
   #contestedText(job: JobId, by: readonly NodeId[]): string {
@@ -196,14 +196,14 @@ export class JobDirectory {
     question: PlainQuestion,
     signal: AbortSignal,
     enough: (reported: readonly ReportedRecord[]) => boolean,
-  ): Promise<Asking> {
+  ): Promise<MeshAnswers> {
     const members = this.otherMembers.map((id) => ({ id, name: this.#options.mesh().nameOf(id) }));
     const self = this.#options.self();
     const waitMs = question.kind === 'find' ? SURE_ANSWER_MS_MAX : ANSWER_MS_MAX;
     const reported: ReportedRecord[] = [];
     const silent: string[] = [];
     let more = 0;
-    let dropped: Asking['dropped'] = null;
+    let dropped: MeshAnswers['dropped'] = null;
     const addAnswer = (id: NodeId, name: string, answer: JobAnswer): void => {
       if (answer.kind !== 'records') {
         const why = answer.kind === 'error' ? answer.message : 'it answered something else';
@@ -248,7 +248,7 @@ export class JobDirectory {
 }
 
 /** The error is `job_expired` if a node has dropped the job's record, else `job_unknown`. */
-function notFound(prefix: string, { dropped, silent }: Asking): MeshError {
+function notFound(prefix: string, { dropped, silent }: MeshAnswers): MeshError {
   if (dropped !== null) {
     const when = new Date(dropped.atMs).toISOString();
     const text = `job ${prefix} is not kept any more: ${dropped.name} dropped it at ${when} (settings jobs.keep_days, jobs.keep_max, jobs.keep_max_bytes)`;
@@ -269,7 +269,7 @@ function ambiguous(prefix: string, reported: readonly ReportedRecord[], unsent: 
   return new MeshError('job_ambiguous', `several jobs begin with ${prefix}: ${matches}; give more of the id`);
 }
 
-function whereOf({ job, origin, executed_on: executor }: JobRecord): string {
+function unreachableText({ job, origin, executed_on: executor }: JobRecord): string {
   const nodes = executor === null || executor === origin ? `${origin} is` : `${origin} and ${executor} are`;
   return `job ${job} was submitted at ${origin}${executor === null ? '' : ` and ran on ${executor}`}: ${nodes} unreachable`;
 }

@@ -93,32 +93,32 @@ export class JobOutput {
   }
 
   /** Reads from an offset on: from this node's runner, or from the job's node for as long as one link lasts. */
-  async #readAt(record: JobRecord, what: OutputRequest, sink: OutputSink, signal: AbortSignal): Promise<JobAnswer> {
+  async #readAt(record: JobRecord, request: OutputRequest, sink: OutputSink, signal: AbortSignal): Promise<JobAnswer> {
     const { self, own, questions, link } = this.#options;
     const { executed_on_id: node } = record;
-    const { attempt } = what;
+    const { attempt } = request;
     if (node === null || attempt !== record.attempt) {
       return errorAnswer('job_unknown', `there is no output of attempt ${attempt} of job ${record.job}`);
     }
     const mux = link(node)?.mux ?? null;
     // A job that ran here before this node left a mesh names the id that this node had then.
-    if (node === self() || (mux === null && own.ran(record.job))) return own.read(what, sink);
+    if (node === self() || (mux === null && own.ranHere(record.job))) return own.read(request, sink);
     if (mux === null) {
       const text = `${record.executed_on ?? 'the node'}, where job ${record.job} ran, is unreachable, and its output is there`;
       return errorAnswer('job_unreachable', text);
     }
     const streamId = mux.nextId();
-    const taking = sink.switchTo(mux, streamId);
-    const given = new AbortController();
-    const giveUp = (): void => given.abort();
+    const transfer = sink.switchTo(mux, streamId);
+    const aborter = new AbortController();
+    const giveUp = (): void => aborter.abort();
     signal.addEventListener('abort', giveUp);
-    void taking.done.then((how) => how === 'gone' && giveUp());
+    void transfer.done.then((how) => how === 'gone' && giveUp());
     try {
-      const question = { kind: 'read', ...what, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES } as const;
-      const answer = await questions.ask(node, question, null, given.signal);
+      const question = { kind: 'read', ...request, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES } as const;
+      const answer = await questions.ask(node, question, null, aborter.signal);
       // A refusal opens no stream. Output comes on another socket than the answer, so its end is awaited separately.
-      if (answer.kind === 'error') taking.stop();
-      const how = await taking.done;
+      if (answer.kind === 'error') transfer.stop();
+      const how = await transfer.done;
       if (answer.kind === 'read' && how === 'lost') return errorAnswer('job_unreachable', 'the link was lost');
       return answer;
     } finally {

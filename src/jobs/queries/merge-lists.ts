@@ -1,5 +1,5 @@
 // Merges, checks, sorts and limits the job records that the nodes of the mesh report.
-import { append, DAY_MS, type JobId, type NodeId, ownCommand } from '../../util/index.ts';
+import { append, DAY_MS, type JobId, type NodeId, cliCommand } from '../../util/index.ts';
 import { JOBS_LISTED_MAX, type PlainQuestion, type WatchQuestion } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ListedJob } from '../../protocol/control-socket.ts';
@@ -47,7 +47,7 @@ export function mergeReported(reported: readonly ReportedRecord[]): ReportedReco
 }
 
 /** Finds jobs for which several other nodes claim to be the origin. One of them lies, but it is unknown which. */
-export function contested(reported: readonly ReportedRecord[], self: NodeId): Map<JobId, NodeId[]> {
+export function contestedJobs(reported: readonly ReportedRecord[], self: NodeId): Map<JobId, NodeId[]> {
   const claims = new Map<JobId, NodeId[]>();
   for (const { record, by } of reported) if (record.origin_id === by) append(claims, record.job, by);
   for (const [job, by] of claims) if (new Set(by).size < 2 || by.includes(self)) claims.delete(job);
@@ -55,7 +55,7 @@ export function contested(reported: readonly ReportedRecord[], self: NodeId): Ma
 }
 
 /** Checks an answer of node `by`: keeps only requested records, of jobs that were submitted or run at that node. */
-export function fittingRecords(by: NodeId, question: PlainQuestion, records: readonly JobRecord[]): JobRecord[] {
+export function validRecords(by: NodeId, question: PlainQuestion, records: readonly JobRecord[]): JobRecord[] {
   const wanted = (job: JobId): boolean => {
     if (question.kind === 'list' || question.kind === 'watch') return true;
     return question.kind === 'find' ? job.startsWith(question.prefix) : job === question.job;
@@ -91,19 +91,19 @@ export function withinBytes(records: readonly JobRecord[], bytesMax = RECORDS_BY
 }
 
 /** One line for `status` about jobs submitted here whose outcome has become unknown lately; empty if there are none. */
-export function unknownEnds(records: readonly JobRecord[], wallMs: number): string[] {
+export function unknownEndNotices(records: readonly JobRecord[], wallMs: number): string[] {
   const isRecent = ({ finished_ms: atMs }: JobRecord): boolean => atMs !== null && wallMs - atMs < UNKNOWN_REPORTED_MS;
   const unknown = records.filter((record) => record.reason === 'unknown' && isRecent(record));
   const [newest] = sortRecords(unknown);
   if (newest === undefined) return [];
   const jobs = unknown.length === 1 ? 'a job' : `${unknown.length} jobs`;
   return [
-    `${jobs} submitted here ended with an unknown outcome within the last day: what they ran may be done wholly, in part or not at all. The latest is ${newest.job} (\`${ownCommand('jobs --all')}\`)`,
+    `${jobs} submitted here ended with an unknown outcome within the last day: what they ran may be done wholly, in part or not at all. The latest is ${newest.job} (\`${cliCommand('jobs --all')}\`)`,
   ];
 }
 
 /** Says how a job ended, to follow "job ID" in a sentence. */
-export function endOf(record: JobRecord): string {
+export function endText(record: JobRecord): string {
   const where = record.executed_on === null ? '' : ` on ${record.executed_on}`;
   switch (record.reason) {
     case 'exited':

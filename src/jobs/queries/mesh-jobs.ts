@@ -5,9 +5,9 @@ import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
 import { OutputSink, type LogsTarget } from './output-sink.ts';
 import { JobOutput, type LogsParams } from './job-output.ts';
-import { OwnJobs, RunnerOutput, type OwnJobsOptions } from './own-jobs.ts';
+import { LocalJobs, RunnerOutput, type LocalJobsOptions } from './own-jobs.ts';
 import { errorOf, PeerQuestions } from './peer-questions.ts';
-import { OwnSteering } from './own-steering.ts';
+import { LocalSteering } from './own-steering.ts';
 import { JobSteering } from './steering.ts';
 
 /** How long a member may take to answer `forget`, for which it ends this node's jobs and removes their files. */
@@ -16,7 +16,7 @@ const WATCH_MS_MAX = 10_000;
 /** The first protocol version that has the `watch` question. */
 const WATCH_PROTOCOL = 3;
 
-export type MeshJobsOptions = Omit<OwnJobsOptions & JobAnswersOptions, 'own' | 'ownSteering' | 'output' | 'only'>;
+export type MeshJobsOptions = Omit<LocalJobsOptions & JobAnswersOptions, 'own' | 'localSteering' | 'output' | 'only'>;
 
 /** Answers this node's clients about any job of the mesh, and other members about the jobs here. */
 export class MeshJobs {
@@ -26,15 +26,15 @@ export class MeshJobs {
   readonly #options: MeshJobsOptions;
   readonly #answers: PeerAnswers;
   readonly #output: JobOutput;
-  readonly #ownSteering: OwnSteering;
+  readonly #localSteering: LocalSteering;
 
   constructor(options: MeshJobsOptions) {
     this.#options = options;
-    this.#ownSteering = new OwnSteering(options);
-    const parts = { ...options, ownSteering: this.#ownSteering, output: new RunnerOutput(options.runner) };
-    this.#answers = new PeerAnswers({ ...parts, own: new OwnJobs({ ...parts, only: () => options.mesh().id }) });
+    this.#localSteering = new LocalSteering(options);
+    const parts = { ...options, localSteering: this.#localSteering, output: new RunnerOutput(options.runner) };
+    this.#answers = new PeerAnswers({ ...parts, own: new LocalJobs({ ...parts, only: () => options.mesh().id }) });
     this.questions = new PeerQuestions(options);
-    const asking = { ...parts, own: new OwnJobs({ ...parts, only: () => null }), questions: this.questions };
+    const asking = { ...parts, own: new LocalJobs({ ...parts, only: () => null }), questions: this.questions };
     this.directory = new JobDirectory(asking);
     this.steering = new JobSteering({ ...asking, directory: this.directory });
     this.#output = new JobOutput({ ...asking, directory: this.directory });
@@ -94,7 +94,7 @@ export class MeshJobs {
   begin(): void {
     const { link } = this.#options;
     for (const node of this.directory.otherMembers) if (link(node) === null) this.questions.linkExpected(node);
-    void this.#ownSteering.restore();
+    void this.#localSteering.restore();
   }
 
   /** Aborts the peer's open queries. This node's queries that can be repeated wait a second for the next link. */

@@ -5,7 +5,7 @@ import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 type SourceEnd = 'ended' | 'lost' | 'gone';
 
 /** The transfer from one source stream into the sink. `done` says how it ended, and `stop` aborts it. */
-export interface Taking {
+export interface SourceTransfer {
   readonly done: Promise<SourceEnd>;
   stop(): void;
 }
@@ -46,7 +46,7 @@ export class OutputSink {
   }
 
   /** Makes the stream `id` of `mux` the current source, and lets it send STREAM_WINDOW_BYTES ahead. */
-  switchTo(mux: StreamMux, id: number): Taking {
+  switchTo(mux: StreamMux, id: number): SourceTransfer {
     this.#staleBytes = this.#outgoing.queuedBytes;
     const done = new Promise<SourceEnd>((resolve) => {
       this.#settle = resolve;

@@ -1,32 +1,32 @@
 import { type AttemptKey, type JobId, type MeshId, type NodeId } from '../../util/index.ts';
 import type { Runner } from '../../processes/index.ts';
-import type { JobAnswer, LoadOfDay, LogStream, PlainQuestion } from '../../protocol/job-query.ts';
+import type { JobAnswer, LoadHistoryReport, LogStream, PlainQuestion } from '../../protocol/job-query.ts';
 import { sizeText } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ReadEnd } from '../../protocol/runner.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import { endOf, listRecords, mergeReported, reportedBy, watchedPage, withinBytes } from './merge-lists.ts';
+import { endText, listRecords, mergeReported, reportedBy, watchedPage, withinBytes } from './merge-lists.ts';
 import type { OutputSink } from './output-sink.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import type { OriginJobs } from '../origin/origin-service.ts';
 import { isListed } from '../../protocol/groups.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
-export interface OwnJobsOptions extends ThisNode {
+export interface LocalJobsOptions extends ThisNode {
   readonly originJobs: OriginJobs;
   readonly executorJobs: ExecutorJobs;
-  readonly output: OwnOutput;
-  readonly ownSteering?: { isStopped(attempt: AttemptKey): boolean };
-  readonly state?: { loadOfDay(seconds: number): Promise<LoadOfDay> };
+  readonly output: LocalOutput;
+  readonly localSteering?: { isStopped(attempt: AttemptKey): boolean };
+  readonly state?: { loadOfDay(seconds: number): Promise<LoadHistoryReport> };
   /** Only jobs of this mesh are reported, so that members learn nothing about earlier meshes. Null: all jobs. */
   readonly only: () => MeshId | null;
 }
 
 /** Answers questions about jobs that were submitted or run here, from this node's clients and from other members. */
-export class OwnJobs {
-  readonly #options: OwnJobsOptions;
+export class LocalJobs {
+  readonly #options: LocalJobsOptions;
 
-  constructor(options: OwnJobsOptions) {
+  constructor(options: LocalJobsOptions) {
     this.#options = options;
   }
 
@@ -50,7 +50,7 @@ export class OwnJobs {
         return { ...recordsAnswer(found), dropped_ms: found.records.length > 0 ? null : droppedMs };
       }
       case 'wait': {
-        if (!this.#mayTell(question.job)) return this.#unknown(question.job);
+        if (!this.#isVisible(question.job)) return this.#unknown(question.job);
         const record = await origin.wait(question.job, question.wait_ms, signal);
         return record === null ? this.#unknown(question.job) : recordsAnswer({ records: [record], more: 0 });
       }
@@ -62,7 +62,7 @@ export class OwnJobs {
   /** Sends output into `sink`, and leaves the sink open. */
   async read(question: OutputRequest, sink: OutputSink, reader: NodeId = this.#options.self()): Promise<JobAnswer> {
     const { job, attempt, stream, offset, follow } = question;
-    if (!this.#mayTell(job)) return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
+    if (!this.#isVisible(job)) return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
     const soleReader = this.#options.executorJobs.soleReaderOf?.({ job, attempt }) ?? null;
     // An unrecorded job can be read only as `attach` does it: the origin follows the output from its current end.
     if (soleReader !== null && (reader !== soleReader || !follow || offset === 0)) {
@@ -77,23 +77,23 @@ export class OwnJobs {
       return this.#readFailure({ ok: false, kind: 'past_end', end: until - from, message: '' }, question);
     const end = await this.#options.output.read({ ...part, attempt, stream, offset: from + offset, follow }, sink);
     if (!end.ok) return this.#readFailure({ ...end, end: Math.max(0, end.end - from) }, question);
-    const own = (inGroup: number): number => Math.min(inGroup, until) - from;
+    const inItem = (inGroup: number): number => Math.min(inGroup, until) - from;
     const ended = end.ended || end.next_offset >= until;
-    return { kind: 'read', read: { from: own(end.from), next_offset: own(end.next_offset), ended } };
+    return { kind: 'read', read: { from: inItem(end.from), next_offset: inItem(end.next_offset), ended } };
   }
 
-  ran(job: JobId): boolean {
+  ranHere(job: JobId): boolean {
     return this.#options.executorJobs.records(job).length > 0;
   }
 
   #cancel(job: JobId): JobAnswer {
     const { originJobs: origin, executorJobs: executor } = this.#options;
     const [record] = this.#merged(origin.find(job), job);
-    if (!this.#mayTell(job)) return this.#unknown(job);
+    if (!this.#isVisible(job)) return this.#unknown(job);
     const records = record === undefined ? [] : [record];
     if (origin.cancel(job) || executor.cancel(job)) return recordsAnswer({ records, more: 0 });
     if (record === undefined) return this.#unknown(job);
-    return errorAnswer('job_finished', `job ${job} ${endOf(record)}; nothing was done`);
+    return errorAnswer('job_finished', `job ${job} ${endText(record)}; nothing was done`);
   }
 
   #readFailure(end: Extract<ReadEnd, { ok: false }>, { job, attempt, stream, offset }: OutputRequest): JobAnswer {
@@ -112,16 +112,16 @@ export class OwnJobs {
 
   /** Merges `asOrigin` with the jobs run here whose ids begin with `prefix`. Leaves out meshes that `only` excludes. */
   #merged(asOrigin: readonly JobRecord[], prefix: string, sinceMs = 0): JobRecord[] {
-    const { executorJobs, ownSteering } = this.#options;
+    const { executorJobs, localSteering } = this.#options;
     const withStop = (one: JobRecord): JobRecord =>
-      one.state === 'running' && ownSteering?.isStopped(one) === true ? { ...one, stopped: true } : one;
+      one.state === 'running' && localSteering?.isStopped(one) === true ? { ...one, stopped: true } : one;
     const asExecutor = executorJobs.records(prefix, sinceMs).map(withStop);
     const only = this.#options.only();
     const reported = [...asOrigin, ...asExecutor].filter(({ mesh }) => only === null || mesh === only);
     return mergeReported(reportedBy(this.#options.self(), reported)).map(({ record }) => record);
   }
 
-  #mayTell(job: JobId): boolean {
+  #isVisible(job: JobId): boolean {
     return this.#options.only() === null || this.#merged(this.#options.originJobs.find(job), job).length > 0;
   }
 
@@ -146,7 +146,7 @@ export interface OutputRequest extends AttemptKey {
 
 const failed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
 
-export type OwnOutput = Pick<RunnerOutput, 'read'>;
+export type LocalOutput = Pick<RunnerOutput, 'read'>;
 
 /** Reads output logs through this node's runner, which writes them. */
 export class RunnerOutput {
@@ -163,18 +163,18 @@ export class RunnerOutput {
     if (runner === null) return Promise.resolve(failed('the runner is starting again'));
     const { mux } = runner;
     const streamId = mux.nextId();
-    const taking = sink.switchTo(mux, streamId);
+    const transfer = sink.switchTo(mux, streamId);
     return new Promise((resolve) => {
       const sourceClosed = async (): Promise<void> => {
-        const how = await taking.done;
+        const how = await transfer.done;
         if (how === 'gone') resolve(failed('its reader is gone'));
         if (how === 'lost' && mux.isDead) resolve(failed('the runner died while its log was read'));
       };
       void sourceClosed();
       runner.read({ ...request, holds: false, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES }, (end) => {
         // A refused read sends nothing, and may leave its stream open.
-        if (!end.ok) taking.stop();
-        resolve(taking.done.then(() => end));
+        if (!end.ok) transfer.stop();
+        resolve(transfer.done.then(() => end));
       });
     });
   }

@@ -1,6 +1,6 @@
 import { type AttemptKey, attemptName, type NodeId, RecentMap } from '../../util/index.ts';
 import type { JobAnswer, SteerQuestion } from '../../protocol/job-query.ts';
-import { whyNotSteered } from '../executor/job-check.ts';
+import { steeringRefusal } from '../executor/job-check.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import { errorAnswer } from './own-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
@@ -10,15 +10,15 @@ const AUDITED_MAX = 1024;
 /** Limit of remembered stopped attempts. One that ends while stopped stays until newer entries evict it. */
 const STOPPED_MAX = 1024;
 
-export type OwnSteeringOptions = ThisNode & { readonly executorJobs: ExecutorJobs };
+export type LocalSteeringOptions = ThisNode & { readonly executorJobs: ExecutorJobs };
 
 /** Applies keystrokes, stop and continue ("steering") to the commands that run here, if the asking node may do so. */
-export class OwnSteering {
-  readonly #options: OwnSteeringOptions;
+export class LocalSteering {
+  readonly #options: LocalSteeringOptions;
   readonly #audited = new RecentMap<string, true>(AUDITED_MAX);
   readonly #stopped = new RecentMap<string, true>(STOPPED_MAX);
 
-  constructor(options: OwnSteeringOptions) {
+  constructor(options: LocalSteeringOptions) {
     this.#options = options;
   }
 
@@ -43,7 +43,7 @@ export class OwnSteering {
     if (record === undefined || (from !== self() && record.mesh !== mesh().id)) {
       return errorAnswer('job_unknown', `${nodeName} knows no job ${job}`);
     }
-    const why = whyNotSteered(this.#options, from, record.origin_id);
+    const why = steeringRefusal(this.#options, from, record.origin_id);
     const barred = why === null ? null : `${nodeName} ${why}`;
     if (barred !== null && steering.act !== 'look') return errorAnswer('not_permitted', barred);
     const runner = this.#options.runner();

@@ -3,9 +3,9 @@ import type { DrainQuestion, JobAnswer, JobQuestion, QueryMessage, ReadQuestion 
 import type { UpgradeStep } from '../../protocol/upgrade.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { OutputSink } from './output-sink.ts';
-import { errorAnswer, type OwnJobs } from './own-jobs.ts';
+import { errorAnswer, type LocalJobs } from './own-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-import type { OwnSteering } from './own-steering.ts';
+import type { LocalSteering } from './own-steering.ts';
 
 /** How many queries of one member may be unanswered at once, including `wait` and reads that follow a log. */
 const OPEN_PER_PEER_MAX = 128;
@@ -18,8 +18,8 @@ const LISTS_BURST = 40;
 const MAY_ASK = ['submit', 'admin'] as const;
 
 export interface JobAnswersOptions extends ThisNode {
-  readonly own: OwnJobs;
-  readonly ownSteering: Pick<OwnSteering, 'answer'>;
+  readonly own: LocalJobs;
+  readonly localSteering: Pick<LocalSteering, 'answer'>;
   readonly executorJobs: { forget(node: NodeId): Promise<void> };
   /** `forget` removes a member's projects, and returns how many of them remain because they are in use. */
   readonly projects: { forget(node: NodeId): Promise<number> };
@@ -109,7 +109,7 @@ export class PeerAnswers {
         return errorAnswer('refused', `${what} still in use there. ${remedy}`);
       }
       case 'steer':
-        return this.#options.ownSteering.answer(from, question);
+        return this.#options.localSteering.answer(from, question);
       case 'upgrade':
         return this.#options.upgrades.answer(from, question.step);
       case 'drain':

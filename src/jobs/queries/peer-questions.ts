@@ -59,7 +59,7 @@ export class PeerQuestions {
 
   /** Ignores answers from a node that was not asked, and answers to questions that were given up. */
   receive(from: NodeId, id: number, answer: JobAnswer): void {
-    if (this.#open.aboutOf(id)?.node === from) this.#open.settle(id, answer);
+    if (this.#open.contextOf(id)?.node === from) this.#open.settle(id, answer);
   }
 
   /** Called after this node's start: questions to the member wait for its first link as they would after a lost one. */

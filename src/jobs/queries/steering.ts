@@ -3,15 +3,15 @@ import { pause } from '../../platform/pause.ts';
 import type { ApiParams } from '../../protocol/control-socket.ts';
 import { type Steered, type Steering, STEERING_PROTOCOL } from '../../protocol/steering.ts';
 import { errorOf } from './peer-questions.ts';
-import { endOf } from './merge-lists.ts';
-import type { OwnSteering } from './own-steering.ts';
+import { endText } from './merge-lists.ts';
+import type { LocalSteering } from './own-steering.ts';
 import type { JobOutputOptions } from './job-output.ts';
 
 const ANSWER_MS_MAX = 10_000;
 const TRY_AGAIN_MS = 200;
 const PLACES_MAX = 256;
 
-export type JobSteeringOptions = JobOutputOptions & { readonly ownSteering: OwnSteering };
+export type JobSteeringOptions = JobOutputOptions & { readonly localSteering: LocalSteering };
 
 /** Where a job's command runs. */
 interface Place {
@@ -27,7 +27,7 @@ export class JobSteering {
   /** Caches where jobs run, so that keystrokes neither wait for a search of the mesh nor need the origin. */
   readonly #places = new RecentMap<string, Place>(PLACES_MAX);
   /** For each job, the latest `stop` or `continue` request that has not reached its executor yet. */
-  readonly #wishes = new Map<string, Steering>();
+  readonly #pending = new Map<string, Steering>();
 
   constructor(options: JobSteeringOptions) {
     this.#options = options;
@@ -38,7 +38,7 @@ export class JobSteering {
    * `protocol_mismatch`
    */
   async steer({ job, steering }: ApiParams<'steer'>, signal: AbortSignal): Promise<Steered> {
-    if (steering.act === 'stop' || steering.act === 'continue') return this.#insist(job, steering, signal);
+    if (steering.act === 'stop' || steering.act === 'continue') return this.#sendWithRetry(job, steering, signal);
     const known = steering.act === 'look' ? undefined : this.#places.get(job);
     return this.#ask(known ?? (await this.#find(job, signal)), steering, signal);
   }
@@ -47,9 +47,9 @@ export class JobSteering {
    * Repeats `stop` or `continue` until it arrives, the client has gone, or the opposite is asked for. The daemon does
    * this because a client that is stopped itself can't repeat its request.
    */
-  async #insist(job: string, steering: Steering, signal: AbortSignal): Promise<Steered> {
-    this.#wishes.set(job, steering);
-    const isWanted = (): boolean => this.#wishes.get(job) === steering && !signal.aborted;
+  async #sendWithRetry(job: string, steering: Steering, signal: AbortSignal): Promise<Steered> {
+    this.#pending.set(job, steering);
+    const isWanted = (): boolean => this.#pending.get(job) === steering && !signal.aborted;
     try {
       while (isWanted()) {
         try {
@@ -62,14 +62,14 @@ export class JobSteering {
       }
       throw new MeshError('cancelled', `job ${job} was not told to ${steering.act}: that is not wanted any more`);
     } finally {
-      if (this.#wishes.get(job) === steering) this.#wishes.delete(job);
+      if (this.#pending.get(job) === steering) this.#pending.delete(job);
     }
   }
 
   async #find(name: string, signal: AbortSignal): Promise<Place> {
     const record = await this.#options.directory.find(name, signal);
     const { job, attempt, state, executed_on_id: node } = record;
-    if (state === 'finished') throw new MeshError('job_finished', `job ${job} ${endOf(record)}`);
+    if (state === 'finished') throw new MeshError('job_finished', `job ${job} ${endText(record)}`);
     if (state !== 'running' || node === null) throw new MeshError('job_unreachable', `job ${job} does not run yet`);
     const place = { job, attempt, node, name: record.executed_on ?? 'its node' };
     this.#places.set(job, place);
@@ -77,7 +77,7 @@ export class JobSteering {
   }
 
   async #ask({ job, attempt, node, name }: Place, steering: Steering, signal: AbortSignal): Promise<Steered> {
-    const { self, ownSteering, questions, link } = this.#options;
+    const { self, localSteering, questions, link } = this.#options;
     const question = { kind: 'steer', job, attempt, steering } as const;
     const isHere = node === self();
     const protocol = isHere ? STEERING_PROTOCOL : (link(node)?.protocol ?? null);
@@ -86,7 +86,7 @@ export class JobSteering {
       const text = `${name} has an earlier release of meshwork, whose jobs can't be attached to or stopped: update it`;
       throw new MeshError('protocol_mismatch', text);
     }
-    const asked = isHere ? ownSteering.answer(node, question) : questions.ask(node, question, ANSWER_MS_MAX, signal);
+    const asked = isHere ? localSteering.answer(node, question) : questions.ask(node, question, ANSWER_MS_MAX, signal);
     const answer = await asked;
     if (answer.kind === 'steer') return answer.steered;
     throw answer.kind === 'error' ? errorOf(answer) : new MeshError('refused', `${name} answered something else`);

@@ -1,11 +1,11 @@
 // The messages about jobs whose node is out of reach or was shut down, and about results that arrive late.
-import { formatDuration, MS_PER_SECOND, ownCommand, shortened } from '../../util/index.ts';
+import { formatDuration, MS_PER_SECOND, cliCommand, shortened } from '../../util/index.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
-import type { Away, JobRecord } from '../../protocol/job-record.ts';
+import type { NodeAway, JobRecord } from '../../protocol/job-record.ts';
 
 export const DAEMON_DOWN = 'the daemon of this node went down: what had been started of the command was ended';
 
-export const executorDown = (node: string): string =>
+export const executorDownText = (node: string): string =>
   `${node} ended the command before it was done, as it went down: it ran in part`;
 
 /** Whether the longer wait `jobs.terminal_reconnect_s` applies to a job. It does not if the job may be retried. */
@@ -20,17 +20,17 @@ const SECONDS_SHOWN_MS_MAX = 120 * MS_PER_SECOND;
 const waitText = (ms: number): string =>
   ms > SECONDS_SHOWN_MS_MAX ? formatDuration(ms) : `${Math.round(ms / MS_PER_SECOND)} s`;
 
-export const originAway = (node: string, origin: string, awayMs: number, isLong: boolean): string =>
+export const originAwayText = (node: string, origin: string, awayMs: number, isLong: boolean): string =>
   `${origin} was away for more than ${waitText(awayMs)}, so ${node} ended the command: it ran in part. ${limitAdvice(isLong)}`;
 
 /** Whether a job is `lost` because a node was shut down. A record shows that only by the text of its error. */
-export const endedByDown = ({ error, executed_on: node }: Pick<JobRecord, 'error' | 'executed_on'>): boolean =>
-  error !== null && [DAEMON_DOWN, executorDown(node ?? '')].includes(error.message);
+export const endedByShutdown = ({ error, executed_on: node }: Pick<JobRecord, 'error' | 'executed_on'>): boolean =>
+  error !== null && [DAEMON_DOWN, executorDownText(node ?? '')].includes(error.message);
 
 /** Says that a job's node is out of reach, what follows if it stays so, and when. */
-export function awayText({ node, fate, in_ms: inMs }: Away): string {
+export function awayText({ node, fate, in_ms: inMs }: NodeAway): string {
   const time = waitText(inMs);
-  const follows: Readonly<Record<Away['fate'], string>> = {
+  const follows: Readonly<Record<NodeAway['fate'], string>> = {
     ends: `if it stays so, its foreground commands end in ${time}`,
     given_up: `if it stays so, the command is given up in ${time}`,
     unknown: `its background jobs may go on, but if it stays so, they count as unknown in ${time}`,
@@ -40,7 +40,7 @@ export function awayText({ node, fate, in_ms: inMs }: Away): string {
   return `${node} is unreachable; ${follows[fate]}`;
 }
 
-export const awayAfter = (away: Away, passedMs: number): Away => ({
+export const awayAfter = (away: NodeAway, passedMs: number): NodeAway => ({
   ...away,
   in_ms: Math.max(0, away.in_ms - passedMs),
 });
@@ -58,7 +58,7 @@ export const adviceOf = (record: { readonly job: string; readonly notices: reado
 const LATE_COMMAND_CHARS_MAX = 40;
 
 /** Whether a job has ended by itself, and was closed although its changes had not come home. */
-export const hasLeftChanges = ({ job, error }: JobRecord): boolean =>
+export const hasPendingChanges = ({ job, error }: JobRecord): boolean =>
   error?.code === 'incomplete' && isAdviceOn(job, error.message);
 
 /** The message for a job whose outcome or changes were late: how it ended, and how to get changes that still wait. */
@@ -68,8 +68,8 @@ export function lateText(record: JobRecord): string {
   const ends = { exited: `exit ${code}`, signaled: signal, timeout: 'it timed out', unknown: 'how is not known' };
   const end = reason !== null && reason in ends ? ends[reason as keyof typeof ends] : 'it was ended before it was done';
   // A later command on that node may have brought the changes meanwhile.
-  const advice = hasLeftChanges(record)
-    ? `its changes did not come home then: \`${ownCommand(`apply ${job}`)}\` brings what is missing`
+  const advice = hasPendingChanges(record)
+    ? `its changes did not come home then: \`${cliCommand(`apply ${job}`)}\` brings what is missing`
     : adviceOf(record);
   return `job ${job} (${short.replaceAll('\n', ' ')}) has ended on ${node}: ${end}${advice === undefined ? '' : `; ${advice}`}`;
 }

@@ -1,4 +1,4 @@
-import { ownCommand } from '../../util/index.ts';
+import { cliCommand } from '../../util/index.ts';
 import type { RunObject } from '../../protocol/control-socket.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
@@ -54,7 +54,7 @@ export function runObjectOf(record: Omit<JobRecord, Submitted> & { readonly job:
 }
 
 const howToFollow = (job: string): string =>
-  `follow it with \`${ownCommand(`logs -f ${job}`)}\` or the tool job_output, wait for it with \`${ownCommand(`wait ${job}`)}\`; do not start it again`;
+  `follow it with \`${cliCommand(`logs -f ${job}`)}\` or the tool job_output, wait for it with \`${cliCommand(`wait ${job}`)}\`; do not start it again`;
 
 /** What a record shows as the command of `meshwork shell`. */
 export const SHELL_COMMAND = 'shell';

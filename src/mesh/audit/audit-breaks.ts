@@ -1,6 +1,6 @@
 // Explains where the hash chain of the audit log is broken: which lines are missing, inserted or moved.
 /** The position of a line in the audit log. A segment is one of the log's files. */
-export interface Place {
+export interface LinePosition {
   readonly segment: string;
   readonly line: number;
   /** Counts the lines of all segments, from 0. */
@@ -8,8 +8,8 @@ export interface Place {
 }
 
 /** A line whose `prev` is not the hash of the line that stands before it. */
-export interface Break {
-  readonly at: Place;
+export interface ChainBreak {
+  readonly at: LinePosition;
   /** Hash of the line that was written before it. */
   readonly prev: string;
   /** Whether the previous line has a valid `sum`, which proves that it was not changed. */
@@ -17,14 +17,17 @@ export interface Break {
 }
 
 export interface Fault {
-  readonly at: Place;
+  readonly at: LinePosition;
   readonly kind: 'changed' | 'missing' | 'inserted' | 'moved';
   /** What is wrong, as a phrase to follow the line's position: "audit.log, line 7 …". */
   readonly what: string;
 }
 
 /** Distinguishes missing lines from inserted or moved ones, which break the chain twice but are reported once. */
-export function explainBreaks(breaks: readonly Break[], lines: readonly { at: Place; hash: string }[]): Fault[] {
+export function explainBreaks(
+  breaks: readonly ChainBreak[],
+  lines: readonly { at: LinePosition; hash: string }[],
+): Fault[] {
   const indexes = new Map(lines.map(({ at, hash }) => [hash, at.index]));
   const explained: Fault[] = [];
   /** Indexes of lines that a fault names, and of their neighbours. A break at one of them needs no fault of its own. */
@@ -37,7 +40,7 @@ export function explainBreaks(breaks: readonly Break[], lines: readonly { at: Pl
     if (originOf.get(index + 1) === index - 1) {
       // The next line continues the one before this one, so this one does not belong here.
       known.add(index).add(index + 1);
-      explained.push(intruder(at, origin !== undefined));
+      explained.push(misplacedLine(at, origin !== undefined));
     } else if (origin === undefined) {
       const what = isBeforeSound
         ? 'does not follow the line before it: lines between them are missing'
@@ -45,16 +48,16 @@ export function explainBreaks(breaks: readonly Break[], lines: readonly { at: Pl
       explained.push({ at, kind: 'missing', what });
     } else if (origin > index) {
       known.add(origin);
-      explained.push(intruder(at, true));
+      explained.push(misplacedLine(at, true));
     } else if (!known.has(index - 1)) {
       // This line was written right after the line at `origin`, so whatever stands between them was inserted.
-      explained.push(intruder(lines[origin + 1]?.at ?? at, false));
+      explained.push(misplacedLine(lines[origin + 1]?.at ?? at, false));
     }
   }
   return explained;
 }
 
-const intruder = (at: Place, isMoved: boolean): Fault =>
+const misplacedLine = (at: LinePosition, isMoved: boolean): Fault =>
   isMoved
     ? { at, kind: 'moved', what: 'was written at another place: lines were put into another order' }
     : { at, kind: 'inserted', what: 'was not written there: it was inserted' };

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { fstatSync } from 'node:fs';
 import { closeSegments, LINE_BYTES_MAX, linesOf, openSegments, type Segment } from './audit-segments.ts';
-import { type Break, explainBreaks, type Fault, type Place } from './audit-breaks.ts';
+import { type ChainBreak, explainBreaks, type Fault, type LinePosition } from './audit-breaks.ts';
 
 /** The value of `prev` in the first line of the log. */
 export const NO_HASH = '0'.repeat(64);
@@ -12,10 +12,10 @@ const LINE_END = new RegExp(`("sum":"([0-9a-f]{${SUM_CHARS}})",)?"prev":"([0-9a-
 const LINE_END_BYTES = 128;
 const PREV = /"prev":"[0-9a-f]{64}"/;
 const GAP = /^\{"at":"([^"]+)","event":"gap","entries":([0-9]+),"since":"([^"]+)"/;
-const NAMED_MAX = 20;
+const LISTED_MAX = 20;
 const CHANGED = { kind: 'changed', what: 'was changed after it was written' } as const;
-const BEGINS_LATE = 'is the first one here, but others were written before it: they are missing';
-const ENDS_EARLY = 'is the last one here, but the running daemon wrote others after it: they are missing';
+const START_MISSING = 'is the first one here, but others were written before it: they are missing';
+const END_MISSING = 'is the last one here, but the running daemon wrote others after it: they are missing';
 
 export const hashOf = (line: string | Uint8Array): string => createHash('sha256').update(line).digest('hex');
 
@@ -55,7 +55,7 @@ export interface AuditGap extends Gap {
   readonly until: string;
 }
 
-/** The result of verifying the log. Each list has at most `NAMED_MAX` entries, and `more` counts the rest. */
+/** The result of verifying the log. Each list has at most `LISTED_MAX` entries, and `more` counts the rest. */
 export interface AuditCheck {
   readonly segments: number;
   readonly lines: number;
@@ -89,7 +89,7 @@ export function checkAudit(path: string, { newestOnly = false, written = null }:
 }
 
 interface Line {
-  readonly at: Place;
+  readonly at: LinePosition;
   readonly hash: string;
   readonly prev: string | null;
   readonly text: string;
@@ -109,20 +109,20 @@ function* parsedLines(segments: readonly Segment[]): Generator<Line> {
 
 /**
  * Goes through the lines from the oldest to the newest, and collects what does not fit.
- * `beginsHere`: no older segment was rotated away, so the first line must be the first that was ever written.
+ * `hasFirstLine`: no older segment was rotated away, so the first line must be the first that was ever written.
  */
-function checkChain(segments: readonly Segment[], beginsHere: boolean, written: string | null) {
+function checkChain(segments: readonly Segment[], hasFirstLine: boolean, written: string | null) {
   const faults: Fault[] = [];
-  const breaks: Break[] = [];
+  const breaks: ChainBreak[] = [];
   const cut: string[] = [];
   const gaps: AuditGap[] = [];
   let before: Line | undefined;
   let last: Line | undefined;
-  let hasWritten = written === null;
+  let hasLastWritten = written === null;
   for (const line of parsedLines(segments)) {
     [before, last] = [last, line];
     const { at, prev, state } = line;
-    hasWritten ||= line.hash === written;
+    hasLastWritten ||= line.hash === written;
     if (line.gap !== undefined) gaps.push(line.gap);
     if (before?.state === 'unread') {
       // A daemon that starts after a crash continues the chain behind half a line.
@@ -131,7 +131,8 @@ function checkChain(segments: readonly Segment[], beginsHere: boolean, written: 
     }
     if (state === 'changed') faults.push({ at, ...CHANGED });
     if (state === 'changed' || prev === null) continue;
-    if (before === undefined && beginsHere && prev !== NO_HASH) faults.push({ at, kind: 'missing', what: BEGINS_LATE });
+    if (before === undefined && hasFirstLine && prev !== NO_HASH)
+      faults.push({ at, kind: 'missing', what: START_MISSING });
     if ((before?.state === 'sound' || before?.state === 'unproven') && prev !== before.hash)
       breaks.push({ at, prev, isBeforeSound: before.state === 'sound' });
   }
@@ -143,15 +144,15 @@ function checkChain(segments: readonly Segment[], beginsHere: boolean, written: 
     else if (lostItsEnd) faults.push({ at: last.at, ...CHANGED });
     // Only a damaged log is read a second time.
     if (breaks.length > 0) for (const fault of explainBreaks(breaks, [...parsedLines(segments)])) faults.push(fault);
-    if (!hasWritten && faults.length === 0) faults.push({ at: last.at, kind: 'missing', what: ENDS_EARLY });
+    if (!hasLastWritten && faults.length === 0) faults.push({ at: last.at, kind: 'missing', what: END_MISSING });
   }
-  const named = faults.toSorted((a, b) => a.at.index - b.at.index).slice(0, NAMED_MAX);
-  const beyond = ({ length }: readonly unknown[]): number => Math.max(0, length - NAMED_MAX);
+  const named = faults.toSorted((a, b) => a.at.index - b.at.index).slice(0, LISTED_MAX);
+  const beyond = ({ length }: readonly unknown[]): number => Math.max(0, length - LISTED_MAX);
   return {
     lines: (last?.at.index ?? -1) + 1,
     faults: named.map(auditFaultOf),
-    cut: cut.slice(0, NAMED_MAX),
-    gaps: gaps.slice(0, NAMED_MAX),
+    cut: cut.slice(0, LISTED_MAX),
+    gaps: gaps.slice(0, LISTED_MAX),
     more: { faults: beyond(faults), cut: beyond(cut), gaps: beyond(gaps) },
     endsCut,
     last: last?.hash ?? NO_HASH,
@@ -162,7 +163,7 @@ function auditFaultOf({ at, kind, what }: Fault): AuditFault {
   return { segment: at.segment, line: at.line, kind, found: `${placeText(at)} ${what}` };
 }
 
-function parseLine(at: Place, bytes: Buffer): Line {
+function parseLine(at: LinePosition, bytes: Buffer): Line {
   const text = bytes.toString('latin1');
   // A line is hashed with its newline even if a crash cut that off, because the daemon's next start adds it.
   const whole = text.endsWith('\n') ? bytes : Buffer.concat([bytes, Buffer.from('\n')]);
@@ -183,4 +184,4 @@ function parseLine(at: Place, bytes: Buffer): Line {
 const isCutOff = (text: string): boolean =>
   text.length <= LINE_BYTES_MAX && !text.trimEnd().endsWith('}') && !PREV.test(text);
 
-const placeText = ({ segment, line }: Place): string => `${segment}, line ${line}`;
+const placeText = ({ segment, line }: LinePosition): string => `${segment}, line ${line}`;

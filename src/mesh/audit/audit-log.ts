@@ -1,4 +1,4 @@
-import { countOf, type Logger, messageOf, type NodeId, ownCommand, RecentMap, TokenBucket } from '../../util/index.ts';
+import { countOf, type Logger, messageOf, type NodeId, cliCommand, RecentMap, TokenBucket } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { chainedLine, checkAudit, type Gap, gapEntry, hashOf } from './audit-chain.ts';
 import { requireFile } from './audit-segments.ts';
@@ -42,7 +42,7 @@ export class ChainedLog {
   readonly #path: string;
   readonly #log: Logger;
   readonly #file: RotatingFile;
-  #previous: string;
+  #lastHash: string;
   /** The lost entries that no line reports yet. */
   #gap: Gap | null = null;
   /** All entries that could not be written since the log was opened. */
@@ -56,8 +56,8 @@ export class ChainedLog {
     const found = checkAudit(path, { newestOnly: true });
     const [fault] = found.faults;
     if (fault !== undefined) log.error('the audit log is not whole', { path, found: fault.found });
-    this.notice = fault === undefined ? null : `${fault.found}. \`${ownCommand('audit verify')}\` looks at all of it`;
-    this.#previous = found.last;
+    this.notice = fault === undefined ? null : `${fault.found}. \`${cliCommand('audit verify')}\` looks at all of it`;
+    this.#lastHash = found.last;
   }
 
   append(entry: AuditEntry): void {
@@ -72,17 +72,17 @@ export class ChainedLog {
    * Which entries could not be written, as a phrase to follow the log's name; null if none are missing. Tries first to
    * write the line about the gap.
    */
-  loss(): string | null {
+  lossNotice(): string | null {
     this.#writeGap();
     if (this.#lost === null) return null;
     const { entries, since } = this.#lost;
-    const lacks = `lacks ${countOf(entries, 'entry', 'entries')} since ${since}`;
-    if (this.#gap !== null) return `cannot be written, and ${lacks}: ${this.#cause}. Commands run on`;
-    return `${lacks}: it could not be written then, and can be again. \`${ownCommand('restart')}\` ends this notice, and \`${ownCommand('audit verify')}\` names the gap`;
+    const missing = `lacks ${countOf(entries, 'entry', 'entries')} since ${since}`;
+    if (this.#gap !== null) return `cannot be written, and ${missing}: ${this.#cause}. Commands run on`;
+    return `${missing}: it could not be written then, and can be again. \`${cliCommand('restart')}\` ends this notice, and \`${cliCommand('audit verify')}\` names the gap`;
   }
 
   lastHash(): string {
-    return this.#previous;
+    return this.#lastHash;
   }
 
   close(): void {
@@ -96,7 +96,7 @@ export class ChainedLog {
 
   /** Writes entries, after a line about the gap if earlier ones are missing. @returns false if nothing was written */
   #write(at: string, entries: readonly { readonly at: string }[]): boolean {
-    let last = this.#previous;
+    let last = this.#lastHash;
     const lines = [...(this.#gap === null ? [] : [gapEntry(at, this.#gap)]), ...entries].map((entry) => {
       const line = chainedLine(entry, last);
       last = hashOf(line);
@@ -111,7 +111,7 @@ export class ChainedLog {
         this.#log.error('the audit log cannot be written', { path: this.#path, error: this.#cause });
       return false;
     }
-    this.#previous = last;
+    this.#lastHash = last;
     this.#gap = null;
     return true;
   }
@@ -141,7 +141,7 @@ export class AuditedRefusals {
 
   append(from: NodeId, entry: AuditEntry): void {
     const nowMs = this.#nowMs();
-    const origin = this.#origins.use(from, () => ({
+    const origin = this.#origins.getOrCreate(from, () => ({
       lines: new TokenBucket(REFUSALS_PER_S, REFUSALS_BURST_MAX, nowMs),
       unsaid: 0,
     }));

@@ -1,7 +1,7 @@
 // Opens and reads the files ("segments") of the audit log, which the daemon may rotate meanwhile.
 import { closeSync, fstatSync, openSync, readdirSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { KIB, MeshError, MIB, NEWLINE, ownCommand } from '../../util/index.ts';
+import { KIB, MeshError, MIB, NEWLINE, cliCommand } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { explainingFaults } from '../../platform/file-fault.ts';
 import { readAt } from '../../platform/descriptors.ts';
@@ -32,7 +32,7 @@ export function openSegments(path: string): readonly Segment[] {
     closeSegments(opened);
   }
   const why = 'no node was started there, or somebody removed its audit log';
-  const remedy = `Name the node's folder with --home or MESHWORK_HOME, or start a node there with \`${ownCommand('up')}\``;
+  const remedy = `Name the node's folder with --home or MESHWORK_HOME, or start a node there with \`${cliCommand('up')}\``;
   throw new MeshError('io', `there is no ${path}: ${why}. ${remedy}`);
 }
 
@@ -68,7 +68,7 @@ function segmentNames(path: string): string[] {
 export function* linesOf({ fd }: Segment): Generator<Buffer> {
   let rest: Buffer = Buffer.alloc(0);
   /** True while skipping the rest of a line that was too long, whose beginning was already returned. */
-  let isPassing = false;
+  let isSkipping = false;
   for (let at = 0; ;) {
     const chunk = readAt(fd, at, READ_BYTES);
     if (chunk.length === 0) break;
@@ -76,15 +76,15 @@ export function* linesOf({ fd }: Segment): Generator<Buffer> {
     rest = Buffer.concat([rest, chunk]);
     let start = 0;
     for (let end = rest.indexOf(NEWLINE); end >= 0; end = rest.indexOf(NEWLINE, start)) {
-      if (!isPassing) yield rest.subarray(start, end + 1);
-      isPassing = false;
+      if (!isSkipping) yield rest.subarray(start, end + 1);
+      isSkipping = false;
       start = end + 1;
     }
-    rest = isPassing ? Buffer.alloc(0) : rest.subarray(start);
+    rest = isSkipping ? Buffer.alloc(0) : rest.subarray(start);
     if (rest.length > LINE_BYTES_MAX) {
       yield rest;
       rest = Buffer.alloc(0);
-      isPassing = true;
+      isSkipping = true;
     }
   }
   if (rest.length > 0) yield rest;

@@ -42,7 +42,10 @@ export class DatagramGate {
     if (!isRelevant) return { kind: 'irrelevant' };
     const records = COUNTS_AT.reduce((sum, offset) => sum + datagram.readUInt16BE(offset), 0);
     if (datagram.byteLength > DATAGRAM_BYTES_MAX || records > RECORDS_MAX) return { kind: 'excess' };
-    const ofSource = this.#sources.use(source, () => new TokenBucket(SOURCE_PER_SECOND_MAX, SOURCE_BURST_MAX, nowMs));
+    const ofSource = this.#sources.getOrCreate(
+      source,
+      () => new TokenBucket(SOURCE_PER_SECOND_MAX, SOURCE_BURST_MAX, nowMs),
+    );
     if (!ofSource.take(nowMs) || !this.#all.take(nowMs)) return { kind: 'excess' };
     return { kind: isResponse ? 'response' : 'query' };
   }

@@ -2,7 +2,7 @@ import { Worker } from 'node:worker_threads';
 import { assert, HOUR_MS, type Logger, messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { Announcement, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
 import { fromThreadSchema, MESSAGE_CHARS_MAX, type ToThread } from './worker-messages.ts';
-import { within } from '../../platform/pause.ts';
+import { waitUpTo } from '../../platform/pause.ts';
 import { isAnyHost } from '../known-addresses.ts';
 
 const TIMING = {
@@ -66,7 +66,7 @@ export class Discovery {
     const thread = this.#thread;
     if (thread !== null) {
       this.#post({ t: 'stop' });
-      await within(new Promise((resolve) => thread.once('exit', resolve)), this.#timing.stopMsMax);
+      await waitUpTo(new Promise((resolve) => thread.once('exit', resolve)), this.#timing.stopMsMax);
       this.#thread = null;
       await thread.terminate();
     }
@@ -97,7 +97,7 @@ export class Discovery {
     }
     this.#thread = thread;
     this.#unanswered = 0;
-    thread.once('online', () => thread === this.#thread && this.#watch(thread));
+    thread.once('online', () => thread === this.#thread && this.#keepPinging(thread));
     thread.on('message', (message: unknown) => this.#onMessage(thread, message));
     thread.on('messageerror', (error) => this.#onThreadLost(thread, messageOf(error)));
     thread.on('error', (error) => this.#onThreadLost(thread, messageOf(error)));
@@ -111,12 +111,12 @@ export class Discovery {
   }
 
   /** Restarts a thread that does not answer pings. Missed pings are counted, not timed: the machine may have slept. */
-  #watch(thread: Worker): void {
+  #keepPinging(thread: Worker): void {
     this.#setTimer(this.#timing.pingMs, () => {
       if (this.#unanswered >= UNANSWERED_PINGS_MAX) return this.#onThreadLost(thread, 'its thread did not answer');
       this.#unanswered += 1;
       this.#post({ t: 'ping' });
-      this.#watch(thread);
+      this.#keepPinging(thread);
     });
   }
 

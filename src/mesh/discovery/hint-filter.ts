@@ -61,8 +61,8 @@ export class HintFilter {
     const before = this.#known.get(key);
     const ofSource = [...this.#known.values()].filter((known) => known.source === source);
     if (before === undefined && ofSource.length >= KNOWN_PER_SOURCE_MAX) return [];
-    const isNews = before?.claims !== claims || nowMs - before.forwardedMs >= REPEAT_MS;
-    const forwards = isNews && this.#rate.take(nowMs);
+    const isDue = before?.claims !== claims || nowMs - before.forwardedMs >= REPEAT_MS;
+    const forwards = isDue && this.#rate.take(nowMs);
     if (before === undefined && !forwards) return [];
     this.#known.set(key, forwards || before === undefined ? { source, claims, forwardedMs: nowMs } : before);
     return forwards ? hosts.map((host) => ({ host, port, claimedId: id, claimedName })) : [];

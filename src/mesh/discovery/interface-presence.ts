@@ -5,7 +5,7 @@ import { Bonjour, type Browser, type Service } from 'bonjour-service';
 import { assert, messageOf, MS_PER_SECOND, systemCodeOf } from '../../util/index.ts';
 import type { DatagramGate } from './datagram-gate.ts';
 import type { Sighting } from './hint-filter.ts';
-import type { LinkInterface } from './interfaces.ts';
+import type { LanInterface } from './interfaces.ts';
 import type { Announcement } from './discovery-interface.ts';
 
 const SERVICE = { type: 'meshwork', protocol: 'tcp' } as const;
@@ -17,14 +17,14 @@ const QUESTION_FRESH_MS = 10 * MS_PER_SECOND;
 /** Offset of the answer count in a DNS header. A query lists the answers its sender knows; nobody repeats those. */
 const KNOWN_ANSWERS_AT = 6;
 /** Multicast echoes our own queries. If no packet arrives after more than this many, multicast seems blocked. */
-const UNHEARD_QUERIES_MAX = 3;
+const UNECHOED_QUERIES_MAX = 3;
 const SETTLE_MS = 5 * MS_PER_SECOND;
 const GOODBYE_MS_MAX = 500;
 
 type PresenceState = { readonly kind: 'opening' | 'up' } | { readonly kind: 'failed'; readonly message: string };
 
 interface PresenceOptions {
-  readonly link: LinkInterface;
+  readonly link: LanInterface;
   readonly settings: Announcement;
   /** Addresses to announce on this interface. If empty, this node only searches. */
   readonly advertised: readonly string[];
@@ -32,7 +32,7 @@ interface PresenceOptions {
   /** The schedule outlives a failed socket, so that its replacement does not begin the queries anew. */
   readonly schedule: QuerySchedule;
   /** True if packets from this source belong to another interface, whose own socket receives them, too. */
-  readonly isElsewhere: (source: string) => boolean;
+  readonly isForeignSource: (source: string) => boolean;
   readonly onSighting: (sighting: Sighting) => void;
   /** Gets the names of nodes that said goodbye, unchecked. */
   readonly onGoodbye: (names: readonly string[]) => void;
@@ -52,11 +52,11 @@ interface DnsPacket {
   readonly additionals?: readonly DnsRecord[];
 }
 
-type Sent = (error?: Error | null) => void;
+type SendCallback = (error?: Error | null) => void;
 
 /** An inner object of bonjour-service. It emits the library's errors, and all packets leave through its `send`. */
 interface InnerMdns extends EventEmitter {
-  send(packet: DnsPacket, to: unknown, sent?: Sent): void;
+  send(packet: DnsPacket, to: unknown, sent?: SendCallback): void;
 }
 
 /**
@@ -74,10 +74,10 @@ export class InterfacePresence {
   #fatal: string | null = null;
   #warning: string | null = null;
   #sendError: string | null = null;
-  #hasHeard = false;
-  #unheardQueries = 0;
+  #hasReceived = false;
+  #unechoedQueries = 0;
   #foreignQueryMs = Number.NEGATIVE_INFINITY;
-  #hasLeftOut = false;
+  #skippedLastQuery = false;
   readonly #timers: NodeJS.Timeout[] = [];
 
   constructor(options: PresenceOptions) {
@@ -96,7 +96,7 @@ export class InterfacePresence {
     });
     const send = inner.send;
     inner.send = (packet, to, sent) => {
-      const then = typeof to === 'function' ? (to as Sent) : sent;
+      const then = typeof to === 'function' ? (to as SendCallback) : sent;
       send(this.#withoutForeignRecords(packet), typeof to === 'function' ? null : to, (error) => {
         this.#onSent(error);
         then?.(error);
@@ -109,9 +109,9 @@ export class InterfacePresence {
     const failed = (why: string): PresenceState => ({ kind: 'failed', message: `${this.#options.link.name}: ${why}` });
     if (this.#fatal !== null) return failed(this.#fatal);
     if (this.#sendError !== null) return failed(`cannot send multicast (${this.#sendError})`);
-    if (this.#isSettled && (!this.#hasHeard || this.#unheardQueries > UNHEARD_QUERIES_MAX))
+    if (this.#isSettled && (!this.#hasReceived || this.#unechoedQueries > UNECHOED_QUERIES_MAX))
       return failed(`multicast seems to be blocked${this.#warning === null ? '' : ` (${this.#warning})`}`);
-    return { kind: this.#hasHeard ? 'up' : 'opening' };
+    return { kind: this.#hasReceived ? 'up' : 'opening' };
   }
 
   /** True if a new socket might help: right after an error, but after mere silence only when the next query is due. */
@@ -124,9 +124,9 @@ export class InterfacePresence {
   queryIfDue(): void {
     const nowMs = performance.now();
     if (this.#isClosed || !this.#isReady || !this.#options.schedule.isDue(nowMs)) return;
-    const isAsked = !this.#hasLeftOut && nowMs - this.#foreignQueryMs < QUESTION_FRESH_MS;
-    this.#hasLeftOut = isAsked;
-    if (isAsked) this.#scheduleNextQuery();
+    const shouldSkip = !this.#skippedLastQuery && nowMs - this.#foreignQueryMs < QUESTION_FRESH_MS;
+    this.#skippedLastQuery = shouldSkip;
+    if (shouldSkip) this.#scheduleNextQuery();
     else this.#query();
   }
 
@@ -174,11 +174,11 @@ export class InterfacePresence {
 
   /** Whether the library may get a packet. Also notes that multicast works, and which queries others have sent. */
   #admits(datagram: Buffer, source: string): boolean {
-    const { gate, isElsewhere, link } = this.#options;
-    if (this.#isClosed || isElsewhere(source)) return false;
-    this.#unheardQueries = 0;
-    if (!this.#hasHeard) {
-      this.#hasHeard = true;
+    const { gate, isForeignSource, link } = this.#options;
+    if (this.#isClosed || isForeignSource(source)) return false;
+    this.#unechoedQueries = 0;
+    if (!this.#hasReceived) {
+      this.#hasReceived = true;
       this.#options.onChange();
     }
     const { kind } = gate.check(datagram, source, performance.now());
@@ -216,7 +216,7 @@ export class InterfacePresence {
   /** Begins the wait for the next query, after one was sent or left out. Sets a timer if the wait is short. */
   #scheduleNextQuery(): void {
     const { schedule } = this.#options;
-    schedule.asked(performance.now());
+    schedule.noteQuery(performance.now());
     if (schedule.waitMs < EARLY_WAIT_MS_MAX) {
       this.#timers.push(setTimeout(() => this.queryIfDue(), schedule.waitMs + 1));
     }
@@ -224,7 +224,7 @@ export class InterfacePresence {
 
   #query(): void {
     this.#scheduleNextQuery();
-    this.#unheardQueries += 1;
+    this.#unechoedQueries += 1;
     // The library sends the first query when the browser is made.
     if (this.#browser !== null) return this.#browser.update();
     const report = (service: Service): void => this.#reportSighting(service);
@@ -288,16 +288,16 @@ export const WAIT_MS_MAX = 3600 * MS_PER_SECOND;
 
 /** When to query an interface again (RFC 6762 §5.2): each wait is at least twice the last, up to an hour. */
 export class QuerySchedule {
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #lastQueryMs = Number.NEGATIVE_INFINITY;
   waitMs = 0;
 
   isDue(nowMs: number): boolean {
-    return nowMs - this.#askedMs >= this.waitMs;
+    return nowMs - this.#lastQueryMs >= this.waitMs;
   }
 
-  asked(nowMs: number): void {
-    const waitedMs = this.waitMs === 0 ? FIRST_WAIT_MS / 2 : Math.max(this.waitMs, nowMs - this.#askedMs);
+  noteQuery(nowMs: number): void {
+    const waitedMs = this.waitMs === 0 ? FIRST_WAIT_MS / 2 : Math.max(this.waitMs, nowMs - this.#lastQueryMs);
     this.waitMs = Math.min(2 * waitedMs, WAIT_MS_MAX);
-    this.#askedMs = nowMs;
+    this.#lastQueryMs = nowMs;
   }
 }

@@ -5,7 +5,7 @@ import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 export const INTERFACES_MAX = 16;
 const VIRTUAL = /^(docker|br-|veth|virbr|cni|flannel|cali|vmnet|vboxnet|utun|tun|tap|wg|tailscale|zt)/;
 
-export interface LinkInterface {
+export interface LanInterface {
   readonly name: string;
   /** The first IPv4 address, from which multicast is sent. */
   readonly address: string;
@@ -19,13 +19,13 @@ export interface LinkInterface {
 type Interfaces = Readonly<Record<string, NetworkInterfaceInfo[] | undefined>>;
 
 /** Interfaces with an IPv4 address that may reach other machines. Those of containers and VPNs come last. */
-export function listInterfaces(all: Interfaces = networkInterfaces()): LinkInterface[] {
-  const found = Object.entries(all).flatMap(([name, infos = []]) => toLink(name, infos) ?? []);
-  const rank = (link: LinkInterface): number => (VIRTUAL.test(link.name) ? 1 : 0);
+export function listInterfaces(all: Interfaces = networkInterfaces()): LanInterface[] {
+  const found = Object.entries(all).flatMap(([name, infos = []]) => toLanInterface(name, infos) ?? []);
+  const rank = (link: LanInterface): number => (VIRTUAL.test(link.name) ? 1 : 0);
   return found.sort((a, b) => rank(a) - rank(b)).slice(0, INTERFACES_MAX);
 }
 
-function toLink(name: string, infos: readonly NetworkInterfaceInfo[]): LinkInterface | null {
+function toLanInterface(name: string, infos: readonly NetworkInterfaceInfo[]): LanInterface | null {
   const usable = infos.filter((info) => !info.internal);
   const ipv4 = usable.filter((info) => info.family === 'IPv4');
   if (ipv4[0] === undefined) return null;

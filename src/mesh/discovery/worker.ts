@@ -4,13 +4,13 @@ import { assert, MS_PER_SECOND } from '../../util/index.ts';
 import { DatagramGate } from './datagram-gate.ts';
 import { HintFilter, type Sighting } from './hint-filter.ts';
 import { InterfacePresence, QuerySchedule } from './interface-presence.ts';
-import { isLoopback, listInterfaces, type LinkInterface } from './interfaces.ts';
+import { isLoopback, listInterfaces, type LanInterface } from './interfaces.ts';
 import { MESSAGE_CHARS_MAX, type FromThread, type ToThread } from './worker-messages.ts';
 import type { Announcement } from './discovery-interface.ts';
 
 /** Time between two checks of the interfaces and due queries. It is random, so that nodes don't ask all at once. */
-const ROUND_MS_MIN = 10 * MS_PER_SECOND;
-const ROUND_MS_MAX = 30 * MS_PER_SECOND;
+const CHECK_MS_MIN = 10 * MS_PER_SECOND;
+const CHECK_MS_MAX = 30 * MS_PER_SECOND;
 const REFRESH_MS = 500;
 const NOTICE_EVERY_MS = 60 * MS_PER_SECOND;
 
@@ -22,10 +22,10 @@ const settings = workerData as Announcement;
 const { nodeId, onlyHost } = settings;
 const filter = new HintFilter(nodeId, performance.now());
 const gate = new DatagramGate(nodeId, performance.now());
-/** This map and the next are keyed by `LinkInterface.key`. */
+/** This map and the next are keyed by `LanInterface.key`. */
 const presences = new Map<string, InterfacePresence>();
 const schedules = new Map<string, QuerySchedule>();
-let links: readonly LinkInterface[] = [];
+let links: readonly LanInterface[] = [];
 let checkTimer: NodeJS.Timeout | undefined;
 let refreshTimer: NodeJS.Timeout | undefined;
 let reported = '';
@@ -37,7 +37,7 @@ function refresh(): void {
   refreshTimer ??= setTimeout(() => {
     refreshTimer = undefined;
     schedules.clear();
-    followInterfaces(() => true);
+    updateInterfaces(() => true);
   }, REFRESH_MS);
 }
 
@@ -49,14 +49,14 @@ function stop(): void {
 
 /** Checks for changed interfaces and sends the queries that are due, then schedules its own next run. */
 function checkRegularly(): void {
-  followInterfaces((presence) => presence.isStale());
+  updateInterfaces((presence) => presence.isStale());
   for (const presence of presences.values()) presence.queryIfDue();
-  noticeExcess();
-  checkTimer = setTimeout(checkRegularly, ROUND_MS_MIN + Math.random() * (ROUND_MS_MAX - ROUND_MS_MIN));
+  reportDropped();
+  checkTimer = setTimeout(checkRegularly, CHECK_MS_MIN + Math.random() * (CHECK_MS_MAX - CHECK_MS_MIN));
 }
 
 /** Announces this node on new interfaces, and no longer on those that are gone. */
-function followInterfaces(needsNewSocket: (presence: InterfacePresence) => boolean): void {
+function updateInterfaces(needsNewSocket: (presence: InterfacePresence) => boolean): void {
   links = listInterfaces();
   const wanted = new Set(links.map(({ key }) => key));
   for (const [key, presence] of presences) {
@@ -69,7 +69,7 @@ function followInterfaces(needsNewSocket: (presence: InterfacePresence) => boole
   reportState();
 }
 
-function openPresence(link: LinkInterface): InterfacePresence {
+function openPresence(link: LanInterface): InterfacePresence {
   const schedule = schedules.get(link.key) ?? new QuerySchedule();
   schedules.set(link.key, schedule);
   return new InterfacePresence({
@@ -78,14 +78,14 @@ function openPresence(link: LinkInterface): InterfacePresence {
     settings,
     advertised: link.addresses.filter((address) => onlyHost === null || address === onlyHost),
     gate,
-    isElsewhere: (source) => !link.contains(source) && links.some((other) => other.contains(source)),
+    isForeignSource: (source) => !link.contains(source) && links.some((other) => other.contains(source)),
     onSighting: postHints,
     onGoodbye: (names) => {
       for (const id of names) if (filter.forget(id)) post({ t: 'gone', claimed_id: id });
     },
     onExcess: () => {
       excess += 1;
-      noticeExcess();
+      reportDropped();
     },
     onChange: reportState,
   });
@@ -111,7 +111,7 @@ function reportState(): void {
 }
 
 /** Reports dropped packets, at most once in NOTICE_EVERY_MS. */
-function noticeExcess(): void {
+function reportDropped(): void {
   if (excess === 0 || performance.now() - noticeMs < NOTICE_EVERY_MS) return;
   noticeMs = performance.now();
   post({ t: 'notice', text: `too many or too large mDNS packets: ${excess} dropped` });

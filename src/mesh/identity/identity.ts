@@ -141,24 +141,24 @@ function readPem(path: string): string {
     return readFileSync(path, 'utf8');
   } catch (error) {
     if (error instanceof MeshError) throw error;
-    const what = systemCodeOf(error) === 'ENOENT' ? 'is missing' : `cannot be read (${messageOf(error)})`;
-    throw fileFault(error, path) ?? corrupt(path, what, error);
+    const problem = systemCodeOf(error) === 'ENOENT' ? 'is missing' : `cannot be read (${messageOf(error)})`;
+    throw fileFault(error, path) ?? corrupt(path, problem, error);
   }
 }
 
-function readOrCorrupt<T>(path: string, what: string, read: () => T): T {
+function readOrCorrupt<T>(path: string, problem: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw corrupt(path, what, error);
+    throw corrupt(path, problem, error);
   }
 }
 
-const RESTORE =
+const RESTORE_ADVICE =
   'restore it from a backup, or, to start as a new node that must be invited again, move the identity folder away';
 
-function corrupt(path: string, what: string, cause?: unknown, remedy = RESTORE): MeshError {
-  return new MeshError('identity_corrupt', `${path} ${what}. Nothing was changed. To go on, ${remedy}`, cause);
+function corrupt(path: string, problem: string, cause?: unknown, remedy = RESTORE_ADVICE): MeshError {
+  return new MeshError('identity_corrupt', `${path} ${problem}. Nothing was changed. To go on, ${remedy}`, cause);
 }
 
 function notWritable(path: string, cause: unknown): MeshError {

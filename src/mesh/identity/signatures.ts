@@ -25,7 +25,7 @@ const sha256 = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(by
 export const nodeIdOf = (spki: Uint8Array): NodeId => base32(sha256(spki)) as NodeId;
 
 /** @returns false also for a key that is malformed or not Ed25519 */
-export function isSigned(spki: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
+export function isValidSignature(spki: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
   if (signature.byteLength !== SIGNATURE_BYTES || spki.byteLength !== ED25519_SPKI_BYTES) return false;
   if (ED25519_SPKI_PREFIX.compare(spki, 0, ED25519_SPKI_PREFIX.length) !== 0) return false;
   return verify(null, bytes, createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' }), signature);
@@ -70,20 +70,20 @@ export function verifyItems(items: readonly VerifyItem[]): VerifiedStatement[] {
   for (const { statement, signerSpki } of items) {
     const spki = Buffer.from(signerSpki, 'base64');
     if (nodeIdOf(spki) !== statement.by) continue;
-    if (statement.kind === 'grant' && !namesItsKey(statement)) continue;
-    if (!isSigned(spki, ascii(signedText(statement)), Buffer.from(statement.sig, 'base64'))) continue;
+    if (statement.kind === 'grant' && !keyMatchesNode(statement)) continue;
+    if (!isValidSignature(spki, ascii(signedText(statement)), Buffer.from(statement.sig, 'base64'))) continue;
     genuine.push({ statement, hash: hashOf(statement) });
   }
   return genuine;
 }
 
-const namesItsKey = (grant: Grant): boolean => nodeIdOf(Buffer.from(grant.spki, 'base64')) === grant.node;
+const keyMatchesNode = (grant: Grant): boolean => nodeIdOf(Buffer.from(grant.spki, 'base64')) === grant.node;
 
 /** Checks a complete set of statements, in which grants name the keys of all signers. @returns the genuine ones */
 export function verifySet(statements: readonly Statement[]): VerifiedStatement[] {
   const keys = new Map<string, string>();
   for (const statement of statements) {
-    if (statement.kind === 'grant' && namesItsKey(statement)) keys.set(statement.node, statement.spki);
+    if (statement.kind === 'grant' && keyMatchesNode(statement)) keys.set(statement.node, statement.spki);
   }
   const items = statements.flatMap((statement) => {
     const signerSpki = keys.get(statement.by);

@@ -142,7 +142,7 @@ interface PeerEntry {
 }
 
 /** Limits the sockets and links of each trusted peer separately, so that no stranger or other peer can use them up. */
-export class PeerBounds {
+export class PeerLimits {
   readonly #peers = new Map<NodeId, PeerEntry>();
 
   /** Counts a socket as pending; null if over the limit. Call the result once the socket is in a link or closed. */

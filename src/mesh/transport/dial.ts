@@ -48,7 +48,7 @@ import {
   REMOTE_LINK,
   SSH_FAILED,
   sshFaultOf,
-  UNATTENDED,
+  UNATTENDED_OPTIONS,
 } from '../../platform/ssh.ts';
 
 /** One attempt to reach a node, for a link or a pairing. */
@@ -60,9 +60,9 @@ export interface Dial extends Address {
   readonly due: AbortSignal;
 }
 
-/** Calls `tell` with the reason when the dial times out or is cancelled. @returns a function that unsubscribes */
-export function onDue({ due }: Dial, tell: (failure: DialFailure) => void): () => void {
-  const report = (): void => queueMicrotask(() => tell(due.reason as DialFailure));
+/** Calls `onFailure` with the reason when the dial times out or is cancelled. @returns a function that unsubscribes */
+export function onGiveUp({ due }: Dial, onFailure: (failure: DialFailure) => void): () => void {
+  const report = (): void => queueMicrotask(() => onFailure(due.reason as DialFailure));
   if (due.aborted) report();
   due.addEventListener('abort', report, { once: true });
   return () => due.removeEventListener('abort', report);
@@ -129,7 +129,7 @@ function tryConnect(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dial
     const socket = connect({ ...tlsOptionsOf(local), ...way, servername: knock });
     const settle = (outcome: Dialled<SecureConnection> | 'cut'): void => {
       clearTimeout(timer);
-      forget();
+      unsubscribe();
       if (outcome === 'cut' || !outcome.ok) socket.destroy();
       resolve(outcome);
     };
@@ -140,7 +140,7 @@ function tryConnect(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dial
     socket.on('error', (error) => {
       // If ssh has exited, its own error message is reported instead of this socket error.
       if (pipe !== null && !isTlsFault(error)) return;
-      settle(isCut(error) ? 'cut' : err(failureOfError(error, at)));
+      settle(isReset(error) ? 'cut' : err(failureOfError(error, at)));
     });
     socket.once('close', () => (pipe === null ? settle('cut') : pipe.end()));
     socket.once('secureConnect', () => {
@@ -149,12 +149,12 @@ function tryConnect(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dial
       const failure = checkKey(key);
       settle(failure === null ? ok({ socket, key }) : err(failure));
     });
-    const forget = onDue(dial, fail);
+    const unsubscribe = onGiveUp(dial, fail);
   });
 }
 
 /** Whether the other side closed the TCP connection during TLS, as opposed to rejecting something that we sent. */
-const isCut = (error: unknown): boolean => ['ECONNRESET', 'EPIPE'].includes(systemCodeOf(error));
+const isReset = (error: unknown): boolean => ['ECONNRESET', 'EPIPE'].includes(systemCodeOf(error));
 
 const isTlsFault = (error: unknown): boolean => /^(?:EPROTO|ERR_SSL)/.test(systemCodeOf(error));
 
@@ -215,8 +215,8 @@ export async function dialLink(dial: Dial, expected: NodeId | null, linkState: L
   };
   if (!first.ok) return end(first);
   if (!second.ok) return end(second);
-  const wrong = keyCheckForKey(dial, first.value.key.peer)(second.value.key);
-  if (wrong !== null) return end(err(wrong));
+  const mismatch = keyCheckForKey(dial, first.value.key.peer)(second.value.key);
+  if (mismatch !== null) return end(err(mismatch));
   const link = await linkOver(dial, linkState, first.value, () => Promise.resolve(second));
   return link.ok ? link : end(link);
 }
@@ -273,7 +273,7 @@ export async function openSocket(
     const settle = (outcome: Dialled<OpenedSocket>): void => {
       if (settled) return;
       settled = true;
-      forget();
+      unsubscribe();
       if (!outcome.ok) {
         socket.terminate();
         connection.socket.destroy();
@@ -294,7 +294,7 @@ export async function openSocket(
       bulk?.onOpen(socket);
       settle(ok({ socket, protocol }));
     });
-    const forget = onDue(dial, (failure) => settle(err(failure)));
+    const unsubscribe = onGiveUp(dial, (failure) => settle(err(failure)));
   });
 }
 
@@ -312,7 +312,7 @@ async function exchangeHello(
   const remoteAddress = remoteOf(dial, connection.socket);
   return new Promise((resolve) => {
     const settle = (outcome: Dialled<PeerSocketLink>, code: number): void => {
-      forget();
+      unsubscribe();
       control.off('close', onClose);
       if (!outcome.ok) closeSocket(control, code, outcome.error.message);
       resolve(outcome);
@@ -332,12 +332,12 @@ async function exchangeHello(
       const facts = { key: connection.key, hello: hello.value, dialledByUs: true, remoteAddress, linkState };
       settle(ok(new PeerSocketLink(control, facts)), 0);
     });
-    const forget = onDue(dial, (failure) => settle(err(failure), CLOSE_TOO_LATE));
+    const unsubscribe = onGiveUp(dial, (failure) => settle(err(failure), CLOSE_TOO_LATE));
     control.send(JSON.stringify(helloOf(local, linkId, protocol)));
   });
 }
 
-const SAID_CHARS_MAX = 1000;
+const STDERR_CHARS_MAX = 1000;
 
 /**
  * Opens a tunnel to another node's port by running `meshwork link` there through the user's ssh, without prompts. It
@@ -348,13 +348,15 @@ const SAID_CHARS_MAX = 1000;
 function openSshPipe(to: Address, key: string | undefined, onEnd: (failure: DialFailure) => void) {
   const at = formatSshUrl(to);
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_')));
-  const words = [...UNATTENDED, ...keyWords(key), ...destinationWords(to), REMOTE_LINK];
+  const words = [...UNATTENDED_OPTIONS, ...keyWords(key), ...destinationWords(to), REMOTE_LINK];
   const child = spawn('ssh', words, { env, cwd: '/', stdio: ['pipe', 'pipe', 'pipe'] });
-  let said = '';
-  child.stderr.setEncoding('utf8').on('data', (text: string) => (said = `${said}${text}`.slice(-SAID_CHARS_MAX)));
+  let stderrText = '';
+  child.stderr
+    .setEncoding('utf8')
+    .on('data', (text: string) => (stderrText = `${stderrText}${text}`.slice(-STDERR_CHARS_MAX)));
   const stream = Duplex.from({ readable: child.stdout, writable: child.stdin });
   child.once('error', (error) => onEnd(notStarted(error, at)));
-  child.once('close', (code) => onEnd(failureOf(code, said, at)));
+  child.once('close', (code) => onEnd(failureOfSsh(code, stderrText, at)));
   const end = (): void => {
     const timer = setTimeout(() => child.kill(), LINGER_MS);
     child.once('close', () => clearTimeout(timer));
@@ -367,9 +369,9 @@ function notStarted(error: Error, at: string): DialFailure {
   return { kind: 'other', message: `${at} cannot be reached: ${why}` };
 }
 
-function failureOf(code: number | null, said: string, at: string): DialFailure {
-  const why = escapeControls(said.trim().replaceAll(/\s+/g, ' '));
-  const fault = code === SSH_FAILED ? sshFaultOf(said) : 'other';
+function failureOfSsh(code: number | null, stderrText: string, at: string): DialFailure {
+  const why = escapeControls(stderrText.trim().replaceAll(/\s+/g, ' '));
+  const fault = code === SSH_FAILED ? sshFaultOf(stderrText) : 'other';
   const message = `${at} cannot be reached: ${why === '' ? `ssh ended with ${code ?? 'a signal'}` : why}`;
   if (fault === 'refused_login' || fault === 'host_unknown') return { kind: 'refused_login', message };
   return { kind: fault === 'unreachable' ? 'unreachable' : 'other', message };

@@ -4,7 +4,7 @@ import type { ListenOptions, PeerRefusal } from './link-interface.ts';
 import { type Hello, type HelloFault, type HelloRefusal, readHello } from '../../protocol/hello.ts';
 import { commonProtocol, PROTOCOLS, protocolsText, type ProtocolRange } from '../../protocol/version.ts';
 import type { InboundConnection } from './inbound-connection.ts';
-import type { PeerBounds, RefusalLog } from './admission-gate.ts';
+import type { PeerLimits, RefusalLog } from './admission-gate.ts';
 import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
 import { helloOf, type LocalPeer, type PeerKey } from './tls-peer.ts';
 import {
@@ -22,7 +22,7 @@ const LINK_UP_MS = 5_000;
 export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefused'> {
   readonly local: LocalPeer;
   readonly linkState: LinkState;
-  readonly bounds: PeerBounds;
+  readonly bounds: PeerLimits;
   readonly refusals: RefusalLog;
 }
 
@@ -30,7 +30,7 @@ export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefu
 export class HalfLinks {
   readonly #options: HalfLinksOptions;
   readonly #half = new Map<string, { readonly link: PeerSocketLink; readonly settle: () => void }>();
-  readonly #greeting = new Set<WebSocket>();
+  readonly #awaitingHello = new Set<WebSocket>();
 
   constructor(options: HalfLinksOptions) {
     this.#options = options;
@@ -40,8 +40,8 @@ export class HalfLinks {
     return this.#half.has(halfLinkKey(peer, linkId));
   }
 
-  /** Exchanges hellos on the first socket of a link, which then waits for `takeBulk`. A wrong hello closes it. */
-  takeControl(socket: WebSocket, key: PeerKey, inbound: InboundConnection, theirs: ProtocolRange): void {
+  /** Exchanges hellos on the first socket of a link, which then waits for `acceptBulk`. A wrong hello closes it. */
+  acceptControl(socket: WebSocket, key: PeerKey, inbound: InboundConnection, theirs: ProtocolRange): void {
     const protocol = commonProtocol(theirs);
     const noteBadHello = (detail: string): void =>
       this.#options.refusals.note('bad_hello', { peer: key.peer, address: inbound.remoteAddress, detail });
@@ -52,18 +52,18 @@ export class HalfLinks {
     }, LINK_UP_MS);
     socket.once('close', () => {
       clearTimeout(timer);
-      this.#greeting.delete(socket);
+      this.#awaitingHello.delete(socket);
     });
     socket.on('error', (error) => {
-      if (!this.#greeting.has(socket)) return;
+      if (!this.#awaitingHello.has(socket)) return;
       noteBadHello(error.message);
       socket.terminate();
     });
     if (protocol === null) return refuse({ code: 'protocol_mismatch', theirs });
-    this.#greeting.add(socket);
+    this.#awaitingHello.add(socket);
     // The link is made within the message event, so that no message that follows the hello is lost.
     socket.once('message', (data, isBinary) => {
-      this.#greeting.delete(socket);
+      this.#awaitingHello.delete(socket);
       if (socket.readyState !== socket.OPEN) return;
       if (isBinary) return refuse({ code: 'bad_hello', detail: 'binary' });
       const hello = readHello(bytesOf(data).toString('utf8'), this.#options.local.hello().mesh, protocol);
@@ -73,19 +73,19 @@ export class HalfLinks {
   }
 
   /** Completes a link with its second (bulk) socket. Closes that socket if no link waits for it. */
-  takeBulk(socket: WebSocket, key: PeerKey, inbound: InboundConnection, linkId: string): void {
+  acceptBulk(socket: WebSocket, key: PeerKey, inbound: InboundConnection, linkId: string): void {
     const half = this.#half.get(halfLinkKey(key.peer, linkId));
     if (half === undefined) return closeSocket(socket, CLOSE_VIOLATION, 'no control socket waits for this one');
     half.settle();
     half.link.joinBulk(socket);
-    inbound.join();
+    inbound.markLinked();
     this.#options.bounds.linkUp(key.peer, performance.now());
     this.#options.onLink(half.link);
   }
 
   /** Closes the links that are still being built. Complete ones stay. */
   close(reason: string): void {
-    for (const socket of this.#greeting) closeSocket(socket, CLOSE_TOO_LATE, reason);
+    for (const socket of this.#awaitingHello) closeSocket(socket, CLOSE_TOO_LATE, reason);
     for (const { link } of this.#half.values()) link.close(reason);
   }
 
@@ -104,7 +104,7 @@ export class HalfLinks {
       isUp = true;
       stopTimer();
       this.#half.delete(id);
-      inbound.join();
+      inbound.markLinked();
     };
     this.#half.set(id, { link, settle });
     socket.send(JSON.stringify(helloOf(local, hello.link_id, hello.protocol)));

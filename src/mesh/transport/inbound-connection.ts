@@ -43,7 +43,7 @@ export class InboundConnection {
   }
 
   /** Call this when the connection is part of a link. From then on only the link closes it, and `drop` does nothing. */
-  join(): void {
+  markLinked(): void {
     this.#isLinked = true;
     this.#release?.();
   }

@@ -170,8 +170,8 @@ export class LinkListener {
     inbound.upgraded();
     const protocols = protocolsOf(request.headers[PROTOCOLS_HEADER]);
     const { key } = upgrade;
-    if (upgrade.kind === 'control') return this.#half.takeControl(socket, key, inbound, protocols);
-    if (upgrade.kind === 'bulk') return this.#half.takeBulk(socket, key, inbound, upgrade.linkId);
+    if (upgrade.kind === 'control') return this.#half.acceptControl(socket, key, inbound, protocols);
+    if (upgrade.kind === 'bulk') return this.#half.acceptBulk(socket, key, inbound, upgrade.linkId);
     const from = { peer: key.peer, peerSpki: key.spki, remoteAddress: inbound.remoteAddress };
     const context = { ...from, exporter: exporterOf(request.socket as TLSSocket), protocol: commonProtocol(protocols) };
     const onFault = (detail: string): void => this.#logRefusal('bad_pairing', inbound, { detail });

@@ -2,7 +2,7 @@ import type { WebSocket } from 'ws';
 import { assert, err, messageOf, ok, parseJson } from '../../util/index.ts';
 import type { PairContext, PairOptions } from './link-interface.ts';
 import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../protocol/hello.ts';
-import { connectSecure, type Dial, type Dialled, keyCheckForKey, onDue, openSocket, remoteOf } from './dial.ts';
+import { connectSecure, type Dial, type Dialled, keyCheckForKey, onGiveUp, openSocket, remoteOf } from './dial.ts';
 import { exporterOf, HANDSHAKE_MS } from './tls-peer.ts';
 import {
   bytesOf,
@@ -36,7 +36,7 @@ export async function pairWith(dial: Dial, options: PairOptions): Promise<Dialle
 async function requestOnce(dial: Dial, socket: WebSocket, request: string): Promise<Dialled<unknown>> {
   return new Promise((resolve) => {
     const settle = (outcome: Dialled<unknown>): void => {
-      forget();
+      unsubscribe();
       closeSocket(socket, 1000, '');
       resolve(outcome);
     };
@@ -47,12 +47,12 @@ async function requestOnce(dial: Dial, socket: WebSocket, request: string): Prom
       else settle(ok(reply));
     });
     socket.once('close', (code, reason) => fail(`closed the connection: ${closeText(code, reason)}`));
-    const forget = onDue(dial, (failure) => settle(err(failure)));
+    const unsubscribe = onGiveUp(dial, (failure) => settle(err(failure)));
     socket.send(request);
   });
 }
 
-export interface PairServing {
+export interface PairServeOptions {
   readonly onPair: (request: unknown, context: PairContext) => Promise<unknown>;
   readonly context: PairContext;
   /** Gets the details of a fault, for the log. The other side is told less. */
@@ -60,7 +60,7 @@ export interface PairServing {
 }
 
 /** The inviting side of a pairing: takes one request in time, sends one reply, and closes the socket. */
-export function servePairing(socket: WebSocket, serving: PairServing): void {
+export function servePairing(socket: WebSocket, serving: PairServeOptions): void {
   const close = (code: number, reason: string, detail = reason): void => {
     clearTimeout(timer);
     if (code !== 1000) serving.onFault(detail);

@@ -71,7 +71,7 @@ export class PeerSocketLink implements PeerLink {
   #unsentBytes = 0;
   readonly #sendBuffer = Buffer.allocUnsafe(SEND_BUFFER_BYTES);
   /** How many bytes of the send buffer the socket is still using. It is reset once the last frame is written. */
-  #lentBytes = 0;
+  #inUseBytes = 0;
   readonly #meter = new LinkMeter();
   #sentBytes = 0;
   #meteredBytes = 0;
@@ -96,7 +96,7 @@ export class PeerSocketLink implements PeerLink {
     this.remoteAddress = facts.remoteAddress;
     this.#control = control;
     this.#stopChecking = every(facts.linkState.keepalive.pingMs, () => this.#checkSilence());
-    this.#watch(control, 'control');
+    this.#listenTo(control, 'control');
     facts.linkState.links.add(this);
   }
 
@@ -124,7 +124,7 @@ export class PeerSocketLink implements PeerLink {
   joinBulk(bulk: WebSocket): void {
     assert(this.#bulk === null, 'a link has one bulk socket');
     this.#bulk = bulk;
-    this.#watch(bulk, 'bulk');
+    this.#listenTo(bulk, 'bulk');
     if (this.endReason !== null) closeSocket(bulk, CLOSE_ASKED, this.endReason);
     this.ping();
   }
@@ -153,18 +153,18 @@ export class PeerSocketLink implements PeerLink {
   #writeBulk(): void {
     for (let [parts] = this.#unsent; parts !== undefined && this.#bulk !== null; [parts] = this.#unsent) {
       const [header, payload] = parts;
-      const end = this.#lentBytes + header.byteLength + payload.byteLength;
+      const end = this.#inUseBytes + header.byteLength + payload.byteLength;
       const fits = end <= SEND_BUFFER_BYTES;
-      if (!fits && this.#lentBytes > 0 && this.endReason === null) return;
-      const frame = fits ? this.#sendBuffer.subarray(this.#lentBytes, end) : Buffer.alloc(end - this.#lentBytes);
+      if (!fits && this.#inUseBytes > 0 && this.endReason === null) return;
+      const frame = fits ? this.#sendBuffer.subarray(this.#inUseBytes, end) : Buffer.alloc(end - this.#inUseBytes);
       frame.set(header);
       frame.set(payload, header.byteLength);
       this.#unsent.shift();
       this.#unsentBytes -= frame.byteLength;
-      this.#lentBytes = end;
+      this.#inUseBytes = end;
       // Also called if the frame could not be sent. The socket's own events report its end.
       this.#bulk.send(frame, () => {
-        if (this.#lentBytes === end) this.#lentBytes = 0;
+        if (this.#inUseBytes === end) this.#inUseBytes = 0;
         this.#writeBulk();
       });
       this.#sentBytes += frame.byteLength;
@@ -191,19 +191,19 @@ export class PeerSocketLink implements PeerLink {
     this.#end(CLOSE_ASKED, reason);
   }
 
-  #watch(socket: WebSocket, kind: 'control' | 'bulk'): void {
+  #listenTo(socket: WebSocket, kind: 'control' | 'bulk'): void {
     this.#heardAtMs.set(socket, performance.now());
-    const heard = (): void => {
+    const noteReceived = (): void => {
       this.#lastHeardAtMs = performance.now();
       this.#heardAtMs.set(socket, this.#lastHeardAtMs);
     };
     socket.on('message', (data, isBinary) => {
-      heard();
+      noteReceived();
       if (this.endReason === null) this.#receive(kind, bytesOf(data), isBinary);
     });
-    socket.on('ping', heard);
+    socket.on('ping', noteReceived);
     socket.on('pong', (stamp) => {
-      heard();
+      noteReceived();
       this.#onPong(socket, stamp);
     });
     socket.on('error', (error) => this.#end(CLOSE_VIOLATION, error.message));

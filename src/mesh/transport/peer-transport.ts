@@ -1,7 +1,7 @@
 import { err, type Logger, type NodeId, RecentMap, type Result } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
 import type { DialFailure, DialOptions, Listening, ListenOptions, PairOptions, PeerLink } from './link-interface.ts';
-import { AdmissionGate, PeerBounds, RefusalLog } from './admission-gate.ts';
+import { AdmissionGate, PeerLimits, RefusalLog } from './admission-gate.ts';
 import { LINK_PING_MS, LINK_SILENCE_MS } from '../../protocol/timings.ts';
 import { type Dial, dialLink } from './dial.ts';
 import { LinkListener } from './link-listener.ts';
@@ -28,7 +28,7 @@ export class WebSocketTransport {
   readonly #linkState: LinkState;
   readonly #refusals: RefusalLog;
   readonly #gate = new AdmissionGate();
-  readonly #bounds = new PeerBounds();
+  readonly #bounds = new PeerLimits();
   readonly #listenings = new Set<Listening>();
   readonly #closing = new AbortController();
   readonly #refusedLogins = new RecentMap<string, { readonly failure: DialFailure; readonly untilMs: number }>(
@@ -92,19 +92,19 @@ export class WebSocketTransport {
     const at = formatHostPort(options);
     const due = new AbortController();
     const end = (failure: DialFailure): void => due.abort(failure);
-    const callOff = (): void => end({ kind: 'other', message: 'the dial was called off' });
+    const cancel = (): void => end({ kind: 'other', message: 'the dial was called off' });
     const ms = ssh === true ? SSH_DIAL_MS : (timeoutMs ?? usualMs);
     const timer = deadline(() => end({ kind: 'timeout', message: `${at} did not answer within ${ms / 1000} s` }), ms);
     const sources = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
     for (const source of sources) {
-      if (source.aborted) callOff();
-      source.addEventListener('abort', callOff, { once: true });
+      if (source.aborted) cancel();
+      source.addEventListener('abort', cancel, { once: true });
     }
     try {
       return await run({ ...options, local: this.#local, at, due: due.signal });
     } finally {
       clearTimeout(timer);
-      for (const source of sources) source.removeEventListener('abort', callOff);
+      for (const source of sources) source.removeEventListener('abort', cancel);
     }
   }
 }

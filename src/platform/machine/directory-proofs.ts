@@ -2,7 +2,7 @@
 // that directory must provably have the same files as the one at the origin.
 import { isAbsolute, join, relative } from 'node:path';
 import { isAtOrBelow, MeshError, sharedRuns, systemCodeOf } from '../../util/index.ts';
-import { UNREADABLE, UNSEEN, whenThere } from '../if-there.ts';
+import { UNREADABLE, NO_ACCESS, whenThere } from '../if-there.ts';
 import type { CwdEvidence } from '../../protocol/job-spec.ts';
 import { userFiles } from '../user-files.ts';
 import { system } from '../system/this-system.ts';
@@ -66,7 +66,7 @@ export class LocalDirectories {
     const found = await findDirectory(cwd);
     if (typeof found !== 'string') return { ok: true, cwd, isOtherDirectory: !this.#isSameDirectory(evidence, found) };
     const from = cwd === evidence.path ? '' : ` (for "${evidence.path}" at the origin)`;
-    return refuse('cwd_missing', `the directory "${cwd}"${from} ${found} on that node. ${GO_ALONG}`);
+    return refuse('cwd_missing', `the directory "${cwd}"${from} ${found} on that node. ${SYNC_HINT}`);
   }
 
   /** For automatic routing: the same directory, or a clean checkout of its commit at this path or below the home. */
@@ -77,7 +77,7 @@ export class LocalDirectories {
     if (evidence.clean_commit === null) {
       const state = typeof here === 'string' ? here : 'is another directory';
       const why = `"${evidence.path}" ${state} on that node, and at the origin it is no clean git checkout`;
-      return refuse('files', `${why}. ${GO_ALONG}`);
+      return refuse('files', `${why}. ${SYNC_HINT}`);
     }
     const mapped = evidence.home_relative === null ? null : this.#underHome(evidence.home_relative);
     const reasons: string[] = [];
@@ -93,7 +93,7 @@ export class LocalDirectories {
     return refuse('files', reasons.join('; '));
   }
 
-  #isSameDirectory(evidence: CwdEvidence, here: Place | string): boolean {
+  #isSameDirectory(evidence: CwdEvidence, here: DirectoryId | string): boolean {
     // Device numbers can be compared only within one boot of one kernel. This includes containers.
     const sameKernel = evidence.boot_id !== null && evidence.boot_id === this.#bootId;
     return sameKernel && typeof here !== 'string' && here.device === evidence.device && here.inode === evidence.inode;
@@ -127,12 +127,12 @@ export class LocalDirectories {
   }
 }
 
-const GO_ALONG = 'Files go along with a project alone: run `git init` in that folder, or add `--sync .`';
+const SYNC_HINT = 'Files go along with a project alone: run `git init` in that folder, or add `--sync .`';
 
-type Place = Pick<CwdEvidence, 'device' | 'inode'>;
+type DirectoryId = Pick<CwdEvidence, 'device' | 'inode'>;
 
 /** The directory's device and inode; else the end of a sentence that says what is wrong with the path. */
-async function findDirectory(path: string): Promise<Place | string> {
+async function findDirectory(path: string): Promise<DirectoryId | string> {
   try {
     const stats = await userFiles.stat(path, { bigint: true });
     return stats.isDirectory() ? { device: String(stats.dev), inode: String(stats.ino) } : 'is not a directory';
@@ -192,7 +192,7 @@ export function createGitCheckouts(options: GitOptions) {
     /** Null if the directory is in no git work tree, or in one that is no project (see `GitOptions.home`). */
     async inspect(directory: string): Promise<GitCheckout | null> {
       const real = await userFiles.realpath(directory);
-      const top = await findTop(real, (await whenThere(userFiles.realpath(options.home), UNSEEN)) ?? options.home);
+      const top = await findTop(real, (await whenThere(userFiles.realpath(options.home), NO_ACCESS)) ?? options.home);
       if (top === null) return null;
       const prefix = relative(top, real);
       if (prefix === '.git' || prefix.startsWith('.git/')) return null;
@@ -252,8 +252,8 @@ function statusPathOf(entry: string): string {
 function whyGitFailed(end: ProgramEnd): string {
   if (end.kind === 'not_started') return `could not be started (${end.message})`;
   if (end.kind !== 'exited') return end.kind === 'timeout' ? 'took too long' : 'lists too many files';
-  const [said = ''] = end.stderr.toString('utf8').trim().split('\n');
-  return `failed (${said.slice(0, SHOWN_CHARS_MAX)})`;
+  const [firstLine = ''] = end.stderr.toString('utf8').trim().split('\n');
+  return `failed (${firstLine.slice(0, SHOWN_CHARS_MAX)})`;
 }
 
 /** Finds the folder with the nearest `.git` upwards, which may be a file. Null if that is `home` or above it. */

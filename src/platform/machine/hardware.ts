@@ -50,12 +50,12 @@ async function mayHaveGraphics(options: HardwareOptions): Promise<boolean> {
   return (await namesIn(join(options.root, 'dev/dri'))).some((name) => name.startsWith('renderD'));
 }
 
-const ASKS_FOR_CARDS =
+const LIST_CARDS_SCRIPT =
   'require(process.argv[1]).graphics().then((found) => console.log(JSON.stringify(found.controllers)))';
 
 /** `systeminformation` runs programs synchronously here, so it gets its own process instead of blocking the daemon. */
 async function graphicsCards({ env, timeoutMs = PROBE_TIMEOUT_MS }: HardwareOptions): Promise<readonly string[]> {
-  const args = ['-e', ASKS_FOR_CARDS, libraryPath('systeminformation')];
+  const args = ['-e', LIST_CARDS_SCRIPT, libraryPath('systeminformation')];
   const text = await outputOf({ file: process.execPath, args, env, timeoutMs });
   const cards = JSON.parse(text ?? '[]') as readonly { readonly vendor: string; readonly model: string }[];
   return cards

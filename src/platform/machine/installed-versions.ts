@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path';
-import { installedName, type JobId, MANAGED_TOOLS, RecentMap, toolOfPlugin } from '../../util/index.ts';
+import { installedName, type JobId, MANAGED_TOOLS, RecentMap, familyOfPlugin } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../if-there.ts';
 import { userFiles } from '../user-files.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
@@ -110,7 +110,7 @@ export class InstalledVersions {
     const top = join(this.#env[variable] || (data.startsWith('/') ? data : join(this.#home, data)), versions);
     const parents =
       tool === undefined
-        ? (await namesIn(top)).map((plugin) => ({ tool: toolOfPlugin(plugin), folder: join(top, plugin) }))
+        ? (await namesIn(top)).map((plugin) => ({ tool: familyOfPlugin(plugin), folder: join(top, plugin) }))
         : [{ tool, folder: top }];
     const lists = parents
       .filter((parent) => KNOWN_TOOLS.has(parent.tool))

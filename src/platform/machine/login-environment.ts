@@ -3,7 +3,7 @@ import { constants } from 'node:fs';
 import { access, readFile, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { userInfo } from 'node:os';
-import { UNSEEN, whenThere } from '../if-there.ts';
+import { NO_ACCESS, whenThere } from '../if-there.ts';
 import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
 import type { LoginEnvironment } from './machine-interface.ts';
@@ -65,7 +65,7 @@ async function runLoginShell(shell: string, env: Record<string, string>, options
     argv0: `-${basename(shell)}`,
     args: [...(/^(?:t?csh|elvish)$/.test(basename(shell)) ? [] : ['-l']), '-c', printCommand(mark)],
     env,
-    cwd: (await whenThere(stat(user.home), UNSEEN))?.isDirectory() === true ? user.home : '/',
+    cwd: (await whenThere(stat(user.home), NO_ACCESS))?.isDirectory() === true ? user.home : '/',
     timeoutMs,
     outputBytesMax: LOGIN_OUTPUT_BYTES_MAX,
     isUrgent: true,
@@ -122,7 +122,7 @@ export function joinPaths(first: string, second: string): string {
 /** /bin/sh if the user's shell is missing or made to refuse logins. */
 async function usableShell(shell: string): Promise<string> {
   if (NO_LOGIN_SHELLS.has(basename(shell))) return '/bin/sh';
-  return (await whenThere(access(shell, constants.X_OK), UNSEEN)) === null ? '/bin/sh' : shell;
+  return (await whenThere(access(shell, constants.X_OK), NO_ACCESS)) === null ? '/bin/sh' : shell;
 }
 
 export interface ExecUser {

@@ -13,7 +13,7 @@ import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable, pathStamp, scanTools } from './path-scan.ts';
 import { isShim, type ToolCaller, ToolVersions } from './tool-versions.ts';
 import { InstalledVersions } from './installed-versions.ts';
-import { within } from '../pause.ts';
+import { waitUpTo } from '../pause.ts';
 import { nowMs } from '../machine-loop.ts';
 
 const START_WAIT_MS = 2000;
@@ -75,7 +75,7 @@ export class MachineProbe {
     this.#versions = new ToolVersions({ ...options, cwd });
     const caller = { env: options.env, cwd, pins: {} };
     this.managers = new InstalledVersions(options.env, options.home, (name, path) =>
-      this.#versions.asCalled(name, path, caller),
+      this.#versions.versionFor(name, path, caller),
     );
   }
 
@@ -84,9 +84,9 @@ export class MachineProbe {
    * change: tools were scanned again, or MESHWORK_FACTS_FILE was edited.
    */
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
-    if (system.askMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
+    if (system.readMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
     this.#firstProbe = this.#detect();
-    await within(this.#firstProbe, START_WAIT_MS);
+    await waitUpTo(this.#firstProbe, START_WAIT_MS);
     this.#onFacts = onFacts;
     const facts = this.facts();
     this.#reported = JSON.stringify(facts);
@@ -133,7 +133,7 @@ export class MachineProbe {
       if ((await isSameFile(path, usual)) && (path === null || overridden || !isShim(path))) {
         if (await this.hasTool(name)) found.set(name, { path, version: tools[name] ?? '' });
       } else if (path !== null) {
-        found.set(name, { path, version: await this.#versions.asCalled(name, path, caller) });
+        found.set(name, { path, version: await this.#versions.versionFor(name, path, caller) });
       }
     }
     return found;
@@ -167,7 +167,7 @@ export class MachineProbe {
   }
 
   async #readMemory(): Promise<void> {
-    this.#memory = (await system.askMemory?.()) ?? null;
+    this.#memory = (await system.readMemory?.()) ?? null;
   }
 
   /** Detects the facts and reports changes; once an hour also GPUs and all versions. Calls never overlap. */
@@ -205,7 +205,7 @@ export class MachineProbe {
     // Tools are usable at once, even before their versions are known.
     this.#tools = tools;
     this.#pathStamp = stamp;
-    const complete = await this.#versions.ask(found, (name, version) => (tools[name] = version));
+    const complete = await this.#versions.detectAll(found, (name, version) => (tools[name] = version));
     this.#retries = complete ? 0 : this.#retries + 1;
     // Tries again in a minute, but not endlessly, since the tool may always hang.
     if (!complete && this.#retries <= RETRIES_MAX) this.#pathStamp = '';

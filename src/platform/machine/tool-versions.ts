@@ -1,13 +1,13 @@
 import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
 import { type Logger, messageOf, parseJson, RecentMap } from '../../util/index.ts';
-import { UNSEEN, whenThere } from '../if-there.ts';
+import { NO_ACCESS, whenThere } from '../if-there.ts';
 import { runProgram } from '../run-program.ts';
 import { throughShell, userFiles } from '../user-files.ts';
-import { QUIET_ENVIRONMENT, VERSION_QUESTIONS, type VersionQuestion } from './version-questions.ts';
+import { QUIET_ENVIRONMENT, VERSION_PROBES, type VersionProbe } from './version-questions.ts';
 
 const VERSION_TIMEOUT_MS = 3000;
-const QUESTIONS_AT_ONCE = 2;
+const CONCURRENCY = 2;
 const VERSION_CHARS_MAX = 64;
 
 /** The context in which a tool would be run. `pins` has the versions that the project asks for, as in `.nvmrc`. */
@@ -48,20 +48,23 @@ export class ToolVersions {
   }
 
   /** The version that the caller would get; '' if unknown. A version manager's shim picks it by cwd, env and pins. */
-  async asCalled(name: string, path: string, { env, cwd, pins }: ToolCaller): Promise<string> {
+  async versionFor(name: string, path: string, { env, cwd, pins }: ToolCaller): Promise<string> {
     const own = this.#options;
     // Only settings of version managers are taken from the caller's environment, since others may be secrets.
     const settings = Object.entries(env).filter(([variable]) => isShim(path) && MANAGER_VARIABLE.test(variable));
     const asked = { ...own.env, ...Object.fromEntries(settings), PATH: env['PATH'] ?? own.env['PATH'] ?? '' };
     const where = { ...own, env: asked, cwd: isShim(path) ? cwd : own.cwd };
     const dependsOn = isShim(path) ? [cwd, pins, settings] : [];
-    return (await whenThere(this.#versionOf(name, path, where, dependsOn), UNSEEN)) ?? '';
+    return (await whenThere(this.#versionOf(name, path, where, dependsOn), NO_ACCESS)) ?? '';
   }
 
   /** Gives `onVersion` each tool's version, '' if it prints none. @returns false if a tool timed out: retry later */
-  async ask(tools: ReadonlyMap<string, string>, onVersion: (name: string, version: string) => void): Promise<boolean> {
+  async detectAll(
+    tools: ReadonlyMap<string, string>,
+    onVersion: (name: string, version: string) => void,
+  ): Promise<boolean> {
     let complete = true;
-    const waiting = [...VERSION_QUESTIONS.keys()].filter((name) => tools.has(name));
+    const waiting = [...VERSION_PROBES.keys()].filter((name) => tools.has(name));
     const askNext = async (): Promise<void> => {
       for (let name = waiting.shift(); name !== undefined; name = waiting.shift()) {
         try {
@@ -74,13 +77,13 @@ export class ToolVersions {
         }
       }
     };
-    await Promise.all(Array.from({ length: QUESTIONS_AT_ONCE }, askNext));
+    await Promise.all(Array.from({ length: CONCURRENCY }, askNext));
     return complete;
   }
 
   /** Like `versionByRunning`, but cached. @param dependsOn what the version depends on besides the tool's file */
   async #versionOf(name: string, path: string, where: ToolVersionsOptions, dependsOn: unknown): Promise<string | null> {
-    const question = VERSION_QUESTIONS.get(name);
+    const question = VERSION_PROBES.get(name);
     if (question === undefined) return '';
     const { mtimeNs, size, ino } = await userFiles.stat(path, { bigint: true });
     const key = JSON.stringify([path, `${mtimeNs} ${size} ${ino}`, dependsOn]);
@@ -92,7 +95,7 @@ export class ToolVersions {
 }
 
 /** Runs the tool to get its version. Returns '' if it prints none, and null if it timed out. */
-async function versionByRunning(path: string, question: VersionQuestion, options: ToolVersionsOptions) {
+async function versionByRunning(path: string, question: VersionProbe, options: ToolVersionsOptions) {
   const end = await runProgram({
     ...throughShell(options.cwd, path, question.args),
     env: { ...options.env, ...QUIET_ENVIRONMENT },
@@ -108,7 +111,7 @@ async function versionByRunning(path: string, question: VersionQuestion, options
 }
 
 /** Null if the output contains no version. Java's old form `1.8.0_392` becomes 8.0.392, as everybody calls it. */
-export function parseVersion(output: string, question: VersionQuestion): string | null {
+export function parseVersion(output: string, question: VersionProbe): string | null {
   const version = question.pattern.exec(output)?.[1];
   return version === undefined ? null : modernJava(version).slice(0, VERSION_CHARS_MAX);
 }
@@ -140,10 +143,10 @@ async function javaVersion(root: string): Promise<string | null> {
   return version === undefined ? null : modernJava(version);
 }
 
-const BESIDE_BYTES_MAX = 1024 * 1024;
+const FILE_BYTES_MAX = 1024 * 1024;
 
 /** '' if the file is missing or too large. Then the tool itself is asked. */
 async function smallFile(path: string): Promise<string> {
-  const file = await whenThere(userFiles.readStart(path, BESIDE_BYTES_MAX), UNSEEN);
+  const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), NO_ACCESS);
   return file?.isWhole === true ? file.bytes.toString() : '';
 }

@@ -17,7 +17,7 @@ export const KNOWN_TOOLS: ReadonlySet<string> = new Set(
   [COMPILERS, RUNTIMES, PACKAGES, BUILDERS, CHECKERS, SYSTEM].flatMap((group) => group.split(/\s+/)),
 );
 
-export interface VersionQuestion {
+export interface VersionProbe {
   readonly args: readonly string[];
   /** The first group is the version. Searched in stdout, then in stderr, where java prints it. */
   readonly pattern: RegExp;
@@ -26,12 +26,12 @@ export interface VersionQuestion {
 }
 
 const ANY_VERSION = /(\d+(?:\.\d+)+)/;
-const DASHED: VersionQuestion = { args: ['--version'], pattern: ANY_VERSION };
+const DASHED: VersionProbe = { args: ['--version'], pattern: ANY_VERSION };
 /** In `gcc (Debian 12.2.0-14) 12.2.0`, the packager's text comes first. On macOS, gcc is clang and says so. */
-const GNU: VersionQuestion = { args: ['--version'], pattern: /(?:\) |version )(\d+(?:\.\d+)+)/ };
+const GNU: VersionProbe = { args: ['--version'], pattern: /(?:\) |version )(\d+(?:\.\d+)+)/ };
 
 /** Only these programs are run for their versions, in this order. yarn, for example, might download something. */
-export const VERSION_QUESTIONS: ReadonlyMap<string, VersionQuestion> = new Map([
+export const VERSION_PROBES: ReadonlyMap<string, VersionProbe> = new Map([
   ['node', { args: ['--version'], pattern: /v(\d+(?:\.\d+)+)/ }],
   ['git', DASHED],
   ['python3', DASHED],

@@ -46,7 +46,7 @@ export class WakeLock {
     const [program, ...args] = [...words, 'cat'];
     const child = spawn(program, args, { cwd: '/', env: { PATH: path }, stdio: ['pipe', 'ignore', 'pipe'] });
     this.#child = child;
-    let said = '';
+    let errorText = '';
     const ended = (why: string): void => {
       if (this.#child !== child) return;
       this.#child = null;
@@ -54,10 +54,10 @@ export class WakeLock {
         this.#options.log.warn('this machine may fall asleep while it runs jobs of other nodes', { program, why });
       this.#notBeforeMs = this.#nowMs() + RETRY_MS;
     };
-    child.stderr.on('data', (chunk: Buffer) => (said = `${said}${chunk}`.slice(0, REASON_CHARS_MAX)));
+    child.stderr.on('data', (chunk: Buffer) => (errorText = `${errorText}${chunk}`.slice(0, REASON_CHARS_MAX)));
     child.stdin.on('error', (error) => ended(messageOf(error)));
     child.once('error', (error) => ended(messageOf(error)));
-    child.once('close', (code, signal) => ended(said.trim() || `it ended with ${code ?? signal}`));
+    child.once('close', (code, signal) => ended(errorText.trim() || `it ended with ${code ?? signal}`));
     child.unref();
   }
 }

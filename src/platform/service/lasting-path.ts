@@ -1,5 +1,5 @@
 import { realpathSync } from 'node:fs';
-import { ifThere, UNSEEN } from '../if-there.ts';
+import { ifThere, NO_ACCESS } from '../if-there.ts';
 
 /** Package managers that remove the folder of a version at an upgrade, and keep a link to the one in use. */
 const LINKS: readonly (readonly [folder: RegExp, link: string])[] = [
@@ -14,10 +14,13 @@ const LINKS: readonly (readonly [folder: RegExp, link: string])[] = [
 ];
 
 /** Another path of the same file that survives upgrades; the path itself if there is none. */
-export function lastingPath(path: string, realPath = (of: string) => ifThere(() => realpathSync(of), UNSEEN)): string {
+export function stablePath(
+  path: string,
+  realPath = (of: string) => ifThere(() => realpathSync(of), NO_ACCESS),
+): string {
   const links = LINKS.filter(([folder]) => folder.test(path)).map(([folder, link]) => path.replace(folder, link));
   return links.find((link) => realPath(link) === path) ?? path;
 }
 
 /** True for paths such as nvm's and fnm's, which name a version of Node.js and vanish when that version is removed. */
-export const isOfOneVersion = (path: string): boolean => /\/v?\d+\.\d+\.\d+\//.test(path);
+export const isVersionedPath = (path: string): boolean => /\/v?\d+\.\d+\.\d+\//.test(path);

@@ -4,10 +4,10 @@ import { basename, join } from 'node:path';
 import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import { pause } from '../pause.ts';
 import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from './service-host.ts';
-import { askManager, mustSucceed, reasonOf } from './service-host.ts';
+import { runManager, mustSucceed, reasonOf } from './service-host.ts';
 
 /** `bootout` returns before the service has ended. A daemon takes up to 12 s for that. */
-const GONE_MS_MAX = 30_000;
+const UNLOAD_MS_MAX = 30_000;
 const RECHECK_MS = 100;
 
 /** A node's service at launchd. The caller writes `file`, `remove` deletes it. `ServiceHost` explains the methods. */
@@ -55,7 +55,7 @@ export class Launchd implements ServiceHost {
   /** Has launchd forget the service until the next login or boot. Else it would restart a failing daemon for ever. */
   async stop(): Promise<void> {
     await launchctl('bootout', this.#target);
-    const deadlineMs = performance.now() + GONE_MS_MAX;
+    const deadlineMs = performance.now() + UNLOAD_MS_MAX;
     while ((await this.#isLoaded()) && performance.now() < deadlineMs) await pause(RECHECK_MS);
   }
 
@@ -65,8 +65,8 @@ export class Launchd implements ServiceHost {
   }
 
   async state(): Promise<ServiceState> {
-    const said = outputOnSuccess(await launchctl('print', this.#target)) ?? '';
-    const pid = /^\s*pid = (\d+)$/m.exec(said)?.[1];
+    const output = outputOnSuccess(await launchctl('print', this.#target)) ?? '';
+    const pid = /^\s*pid = (\d+)$/m.exec(output)?.[1];
     return { enabled: existsSync(this.file), pid: pid === undefined ? null : Number(pid) };
   }
 
@@ -84,7 +84,7 @@ export class Launchd implements ServiceHost {
   }
 }
 
-const launchctl = (...args: readonly string[]): Promise<ProgramEnd> => askManager('launchctl', args);
+const launchctl = (...args: readonly string[]): Promise<ProgramEnd> => runManager('launchctl', args);
 
 type Value = string | number | boolean | readonly string[] | { readonly [key: string]: Value };
 

@@ -47,7 +47,7 @@ const MANAGER_MS_MAX = 60_000;
 const MANAGER_OUTPUT_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Runs a program of the service manager, found through PATH, with this process's environment. */
-export function askManager(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<ProgramEnd> {
+export function runManager(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<ProgramEnd> {
   const limits = { timeoutMs: MANAGER_MS_MAX, outputBytesMax: MANAGER_OUTPUT_BYTES_MAX, isUrgent: true };
   return runProgram({ file, args, env: { ...process.env, LC_ALL: 'C', ...env }, ...limits });
 }
@@ -56,8 +56,8 @@ export function askManager(file: string, args: readonly string[], env: NodeJS.Pr
 export function reasonOf(file: string, end: ProgramEnd): string {
   if (end.kind === 'not_started') return `${file} cannot be started: ${end.message}`;
   if (end.kind !== 'exited') return `${file} did not answer`;
-  const said = end.stderr.toString('utf8').trim();
-  return said === '' ? `${file} ended with ${end.code ?? 'a signal'}` : said.replaceAll('\n', ' ');
+  const output = end.stderr.toString('utf8').trim();
+  return output === '' ? `${file} ended with ${end.code ?? 'a signal'}` : output.replaceAll('\n', ' ');
 }
 
 export function mustSucceed(file: string, end: ProgramEnd, code: 'refused' | 'daemon_start_failed'): void {

@@ -3,7 +3,7 @@ import { homedir, userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from './service-host.ts';
-import { askManager, mustSucceed, reasonOf } from './service-host.ts';
+import { runManager, mustSucceed, reasonOf } from './service-host.ts';
 
 /** The place for units of administrators, or of the user (systemd.unit(5)). */
 function unitFile(name: string, scope: ServiceScope): string {
@@ -72,27 +72,27 @@ export class Systemd implements ServiceHost {
 
   async state(): Promise<ServiceState> {
     const end = await this.#systemctl('show', this.#unit, '--property=MainPID', '--property=UnitFileState');
-    const said = outputOnSuccess(end) ?? '';
-    const pid = Number(/^MainPID=(\d+)$/m.exec(said)?.[1] ?? 0);
-    return { enabled: /^UnitFileState=enabled/m.test(said), pid: pid === 0 ? null : pid };
+    const output = outputOnSuccess(end) ?? '';
+    const pid = Number(/^MainPID=(\d+)$/m.exec(output)?.[1] ?? 0);
+    return { enabled: /^UnitFileState=enabled/m.test(output), pid: pid === 0 ? null : pid };
   }
 
   async startsAtBoot(): Promise<boolean> {
     if (this.#scope === 'system') return true;
-    const end = await askManager('loginctl', ['show-user', userInfo().username, '--property=Linger']);
+    const end = await runManager('loginctl', ['show-user', userInfo().username, '--property=Linger']);
     return outputOnSuccess(end)?.includes('Linger=yes') === true;
   }
 
   async requestStartAtBoot(): Promise<string | null> {
     if (await this.startsAtBoot()) return null;
     // Without a name, loginctl means the owner of the login session, who is somebody else after `su`.
-    const end = await askManager('loginctl', ['--no-ask-password', 'enable-linger', userInfo().username]);
+    const end = await runManager('loginctl', ['--no-ask-password', 'enable-linger', userInfo().username]);
     return outputOnSuccess(end) === null ? reasonOf('loginctl', end) : null;
   }
 
   #systemctl(...args: readonly string[]): Promise<ProgramEnd> {
     const scope = this.#scope === 'user' ? ['--user'] : [];
-    return askManager('systemctl', [...scope, '--no-ask-password', ...args], managerEnvironment(this.#scope));
+    return runManager('systemctl', [...scope, '--no-ask-password', ...args], managerEnvironment(this.#scope));
   }
 }
 

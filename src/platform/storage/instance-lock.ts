@@ -42,7 +42,7 @@ function livingHolder(content: string): number | null {
   const [pidText = '', ...tag] = content.trim().split(' ');
   const pid = Number(pidText);
   if (!Number.isSafeInteger(pid) || pid < 1) return null;
-  return system.runsSince(pid, tag.join(' ')) ? pid : null;
+  return system.isStillRunning(pid, tag.join(' ')) ? pid : null;
 }
 
 /** Removes the lock file of a dead process. If another process has just taken the lock, puts its file back. */

@@ -77,7 +77,7 @@ class FileJournal {
   #syncing: Promise<void> | null = null;
   #rewriting: Promise<void> | null = null;
   /** Lines appended since a rewrite began. They are written after the rewritten ones. */
-  #behindRewrite: Uint8Array[] = [];
+  #rewriteBacklog: Uint8Array[] = [];
 
   constructor(path: string, fd: number, bytes: number, bytesMax: number) {
     this.#path = path;
@@ -111,7 +111,7 @@ class FileJournal {
     }
     this.bytes += line.byteLength;
     this.#appended += 1;
-    if (this.#rewriting !== null) this.#behindRewrite.push(line);
+    if (this.#rewriting !== null) this.#rewriteBacklog.push(line);
   }
 
   /** Resolves when all that was appended before is on the disk. Calls share a flush. @throws MeshError `io` */
@@ -134,7 +134,7 @@ class FileJournal {
     assert(this.#rewriting === null, 'the journal is being rewritten already');
     this.#rewriting = this.#rewrite([...entries]).finally(() => {
       this.#rewriting = null;
-      this.#behindRewrite = [];
+      this.#rewriteBacklog = [];
     });
     return this.#rewriting;
   }
@@ -167,8 +167,8 @@ class FileJournal {
     try {
       fd = openSync(temporary, 'wx', FILE_MODE);
       let bytes = await writeEntries(fd, entries);
-      for (let round = 1; this.#behindRewrite.length > 0 || round === 1; round += 1) {
-        bytes += writeWhole(fd, Buffer.concat(this.#behindRewrite.splice(0)));
+      for (let round = 1; this.#rewriteBacklog.length > 0 || round === 1; round += 1) {
+        bytes += writeWhole(fd, Buffer.concat(this.#rewriteBacklog.splice(0)));
         if (round < REWRITE_ROUNDS_MAX) await forceToDisk(fd);
         else fsyncSync(fd);
       }

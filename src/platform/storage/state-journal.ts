@@ -8,7 +8,7 @@ const DAMAGE_LOGGED_MAX = 20;
 export const COMPACTION_MS = DAY_MS;
 
 /** Opens a journal, or returns the error message. Without its journal, a node still runs foreground jobs. */
-export function openOrWhy(path: string): OpenedJournal | string {
+export function tryOpenJournal(path: string): OpenedJournal | string {
   try {
     return openJournal(path);
   } catch (error) {
@@ -33,15 +33,15 @@ export interface StateJournalOptions<E> {
  */
 export class StateJournal<E extends object> {
   /** How many damaged lines and unrecognised entries were skipped when the journal was opened. */
-  readonly unread: number;
+  readonly skippedCount: number;
   /** True if an entry was lost that had taken effect. A torn last line never took effect, so it does not count. */
-  readonly lacksEntries: boolean;
+  readonly hasLostEntries: boolean;
   readonly #options: StateJournalOptions<E>;
   #journal: Journal | null;
   /** The error that kept entries out of the journal; null if the journal is complete. */
-  #failing: string | null;
+  #writeError: string | null;
   /** How many appends have failed so far. A rewrite compares the number before and after. */
-  #refusals = 0;
+  #failedWrites = 0;
   #rewriteAtBytes: number;
   /** True if, during a rewrite, the state changed in a way that no entry records. */
   #rewriteAgain = false;
@@ -49,28 +49,28 @@ export class StateJournal<E extends object> {
   constructor(opened: OpenedJournal | string, options: StateJournalOptions<E>) {
     this.#options = options;
     const { of, log, schema, apply, rewriteBytesMin } = options;
-    this.#failing = typeof opened === 'string' ? opened : null;
-    if (this.#failing !== null) log.error(`the journal of ${of} cannot be opened`, { error: this.#failing });
+    this.#writeError = typeof opened === 'string' ? opened : null;
+    if (this.#writeError !== null) log.error(`the journal of ${of} cannot be opened`, { error: this.#writeError });
     const { journal, entries, damage } =
       typeof opened === 'string' ? { journal: null, entries: [], damage: [] } : opened;
     this.#journal = journal;
-    let strange = 0;
+    let unknownCount = 0;
     for (const raw of entries) {
       const entry = schema.safeParse(raw);
       if (entry.success) apply(entry.data);
-      else strange += 1;
+      else unknownCount += 1;
     }
     for (const { line, offset, bytes, what } of damage.slice(0, DAMAGE_LOGGED_MAX)) {
       log.error(`the journal of ${of} is damaged`, { line, offset, bytes, what });
     }
-    if (strange > 0) log.error(`entries of the journal of ${of} are not understood`, { entries: strange });
-    this.unread = damage.length + strange;
-    this.lacksEntries = strange > 0 || damage.some(({ offset }) => offset !== journal?.bytes);
+    if (unknownCount > 0) log.error(`entries of the journal of ${of} are not understood`, { entries: unknownCount });
+    this.skippedCount = damage.length + unknownCount;
+    this.hasLostEntries = unknownCount > 0 || damage.some(({ offset }) => offset !== journal?.bytes);
     this.#rewriteAtBytes = Math.max(rewriteBytesMin, (journal?.bytes ?? 0) * REWRITE_GROWTH);
   }
 
-  get failing(): string | null {
-    return this.#failing;
+  get writeError(): string | null {
+    return this.#writeError;
   }
 
   /** @returns false if the entry could not be written. It is then only in memory until a rewrite succeeds */
@@ -81,19 +81,19 @@ export class StateJournal<E extends object> {
       journal.append(entry);
     } catch (error) {
       const { log, of } = this.#options;
-      if (this.#failing === null) log.warn(`the journal of ${of} cannot be written`, { error: messageOf(error) });
-      this.#failing = messageOf(error);
-      this.#refusals += 1;
+      if (this.#writeError === null) log.warn(`the journal of ${of} cannot be written`, { error: messageOf(error) });
+      this.#writeError = messageOf(error);
+      this.#failedWrites += 1;
       return false;
     }
-    const isDue = this.#failing !== null || journal.bytes > this.#rewriteAtBytes;
+    const isDue = this.#writeError !== null || journal.bytes > this.#rewriteAtBytes;
     if (isDue && !journal.isRewriting) this.rewrite();
     return true;
   }
 
   sync(): Promise<void> {
-    if (this.#failing === null && this.#journal !== null) return this.#journal.sync();
-    return Promise.reject(new MeshError('io', this.#failing ?? `the journal of ${this.#options.of} is closed`));
+    if (this.#writeError === null && this.#journal !== null) return this.#journal.sync();
+    return Promise.reject(new MeshError('io', this.#writeError ?? `the journal of ${this.#options.of} is closed`));
   }
 
   /** Begins to replace the journal by the present state. That drops damaged lines, so they are reported only once. */
@@ -111,12 +111,12 @@ export class StateJournal<E extends object> {
 
   async #rewrite(journal: Journal): Promise<void> {
     const { of, log, entries, rewriteBytesMin } = this.#options;
-    const refusals = this.#refusals;
+    const refusals = this.#failedWrites;
     try {
       await journal.rewrite(entries());
       this.#rewriteAtBytes = Math.max(rewriteBytesMin, journal.bytes * REWRITE_GROWTH);
       // The rewritten journal is complete, unless another append failed meanwhile.
-      if (this.#refusals === refusals) this.#failing = null;
+      if (this.#failedWrites === refusals) this.#writeError = null;
     } catch (error) {
       this.#rewriteAtBytes = journal.bytes + rewriteBytesMin;
       log.warn(`the journal of ${of} cannot be rewritten`, { error: messageOf(error) });

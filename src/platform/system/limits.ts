@@ -1,18 +1,18 @@
 // Reads the resource limits (`ulimit`) of processes, so that a command can get the limits that its submitter has set.
 import { readFileSync } from 'node:fs';
-import { type Limits, LIMITS, limitsToCarry, UNLIMITED } from '../../util/index.ts';
-import { ifThere, UNSEEN } from '../if-there.ts';
+import { type Limits, ULIMITS, limitsToCarry, UNLIMITED } from '../../util/index.ts';
+import { ifThere, NO_ACCESS } from '../if-there.ts';
 import { system } from './this-system.ts';
 
 const amountOf = (text: unknown): number => (Number.isSafeInteger(Number(text)) ? Number(text) : UNLIMITED);
 
 /** The limits of a process by /proc; null if the system does not tell them. */
 export function limitsOf(pid: number | 'self'): Limits | null {
-  const text = ifThere(() => readFileSync(`/proc/${pid}/limits`, 'utf8'), UNSEEN) ?? '';
+  const text = ifThere(() => readFileSync(`/proc/${pid}/limits`, 'utf8'), NO_ACCESS) ?? '';
   if (text === '') return null;
   const rows = new Map(text.split('\n').map((row) => [/^Max (.*?) {2}/.exec(row)?.[1], row.split(/ {2,}/)]));
   return Object.fromEntries(
-    Object.entries(LIMITS).map(([option, { name }]) => {
+    Object.entries(ULIMITS).map(([option, { name }]) => {
       const [, soft, hard] = rows.get(name) ?? [];
       return [option, { soft: amountOf(soft), hard: amountOf(hard) }];
     }),
@@ -25,7 +25,7 @@ function reportedLimits(): Limits {
   Object.assign(process.report, { excludeNetwork: true });
   const { userLimits = {} } = process.report.getReport() as { userLimits?: Record<string, Limits[string]> };
   return Object.fromEntries(
-    Object.entries(LIMITS).map(([option, { reported }]) => {
+    Object.entries(ULIMITS).map(([option, { reported }]) => {
       const text = Object.entries(userLimits).find(([key]) => key.startsWith(reported))?.[1];
       return [option, { soft: amountOf(text?.soft), hard: amountOf(text?.hard) }];
     }),

@@ -1,8 +1,8 @@
 import { promises, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { KIB } from '../../util/index.ts';
-import { ifThere, UNREADABLE, UNSEEN, whenThere } from '../if-there.ts';
-import type { FileToAsk, Listener, ProcessRow, ProcessTable, System } from './system-interface.ts';
+import { ifThere, UNREADABLE, NO_ACCESS, whenThere } from '../if-there.ts';
+import type { FileIdentity, Listener, ProcessRow, ProcessTable, System } from './system-interface.ts';
 
 const DIGITS = /^[0-9]+$/;
 /** Every Linux has at least this many pids, unless somebody has lowered pid_max. */
@@ -23,10 +23,10 @@ const LOCAL_ADDRESSES: ReadonlyMap<string, Listener['on']> = new Map([
   ['00000000000000000000000000000000', 'both'],
 ]);
 /** The statfs(2) types of ext2 to ext4, XFS, Btrfs, tmpfs, F2FS, ZFS and overlayfs. */
-const OWN_DISKS = [0xef53, 0x58465342, 0x9123683e, 0x01021994, 0xf2f52010, 0x2fc12fc1, 0x794c7630];
+const LOCAL_DISKS = [0xef53, 0x58465342, 0x9123683e, 0x01021994, 0xf2f52010, 0x2fc12fc1, 0x794c7630];
 
 /** A file of /proc, or '' if it can't be read. Invalid UTF-8 becomes U+FFFD; other encodings are slow. */
-const readProc = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '';
+const readProc = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
 const allPids = (): number[] => readdirSync('/proc').flatMap((name) => (DIGITS.test(name) ? [Number(name)] : []));
 
 /** The fields of `/proc/PID/stat` from the state on, see proc(5). The name before it may hold any byte. */
@@ -53,7 +53,7 @@ export class Linux implements System {
     '--who=meshwork',
     '--why=runs jobs of other nodes',
   ] as const;
-  readonly askMemory = null;
+  readonly readMemory = null;
 
   /** The start tag is in clock ticks since the boot. */
   process(pid: number): ProcessRow | null {
@@ -62,12 +62,12 @@ export class Linux implements System {
     return { pid, ppid: Number(ppid), pgid: Number(pgid), sid: Number(sid), startTag };
   }
 
-  runsSince(pid: number, startTag: string): boolean {
+  isStillRunning(pid: number, startTag: string): boolean {
     return this.process(pid)?.startTag === startTag;
   }
 
-  mayLive({ pid, startTag }: ProcessRow): boolean {
-    return this.runsSince(pid, startTag);
+  mayBeAlive({ pid, startTag }: ProcessRow): boolean {
+    return this.isStillRunning(pid, startTag);
   }
 
   /** A short range is probed pid by pid. The result then ends at `toPid`, and also contains the ids of threads. */
@@ -96,7 +96,9 @@ export class Linux implements System {
   }
 
   ownCommandLines(): { readonly pid: number; readonly line: string }[] {
-    const own = allPids().filter((pid) => ifThere(() => statSync(`/proc/${pid}`).uid, UNSEEN) === process.getuid?.());
+    const own = allPids().filter(
+      (pid) => ifThere(() => statSync(`/proc/${pid}`).uid, NO_ACCESS) === process.getuid?.(),
+    );
     return own.map((pid) => ({ pid, line: this.commandLineOf(pid) }));
   }
 
@@ -110,13 +112,13 @@ export class Linux implements System {
     return readProc('/proc/sys/kernel/random/boot_id').trim() || null;
   }
 
-  openForWriting<T extends FileToAsk>(files: readonly T[]): T[] {
+  filesBeingWritten<T extends FileIdentity>(files: readonly T[]): T[] {
     const inodes = files.length === 0 ? null : writtenInodes(files);
     return files.filter(({ stat }) => inodes?.has(stat.ino));
   }
 
   isOwnDisk(type: number): boolean {
-    return OWN_DISKS.includes(type);
+    return LOCAL_DISKS.includes(type);
   }
 
   async listeningPorts(): Promise<ReadonlySet<number>> {
@@ -142,7 +144,7 @@ export class Linux implements System {
   /** A socket that no process holds any more has the inode 0, and may seem to be root's. */
   async ownConnections(): Promise<ReadonlySet<string>> {
     const own = tcpRows(await tcpTables()).filter(({ uid, inode }) => uid === process.getuid?.() && inode !== '0');
-    return new Set(own.map(({ local, remote }) => `${endText(local)}->${endText(remote)}`));
+    return new Set(own.map(({ local, remote }) => `${formatSocketEnd(local)}->${formatSocketEnd(remote)}`));
   }
 
   async isOnBattery(folder = '/sys/class/power_supply'): Promise<boolean> {
@@ -168,12 +170,12 @@ const textOf = async (path: string): Promise<string> =>
 
 const tcpTables = async (): Promise<string> => `${await textOf('/proc/net/tcp')}\n${await textOf('/proc/net/tcp6')}`;
 
-function endIn(text: string): { address: string; port: number } {
+function parseSocketEnd(text: string): { address: string; port: number } {
   const [address = '', port = ''] = text.split(':');
   return { address, port: Number.parseInt(port, 16) };
 }
 
-function endText({ address, port }: ReturnType<typeof endIn>): string {
+function formatSocketEnd({ address, port }: ReturnType<typeof parseSocketEnd>): string {
   const on = LOCAL_ADDRESSES.get(address);
   return `${on === 'ipv4' ? '127.0.0.1' : on === 'ipv6' ? '[::1]' : address}:${port}`;
 }
@@ -181,7 +183,7 @@ function endText({ address, port }: ReturnType<typeof endIn>): string {
 const tcpRows = (table: string) =>
   table.split('\n').map((line) => {
     const { 1: local = '', 2: remote = '', 3: state, 7: uid, 9: inode = '' } = line.trim().split(/\s+/);
-    return { local: endIn(local), remote: endIn(remote), state, uid: Number(uid), inode };
+    return { local: parseSocketEnd(local), remote: parseSocketEnd(remote), state, uid: Number(uid), inode };
   });
 
 const listeningRows = (table: string): { address: string; port: number; inode: string }[] =>
@@ -191,15 +193,15 @@ export const openPortsInProc = (table: string): number[] => listeningRows(table)
 
 /** The inodes of the sockets that a process has open. */
 const socketsOf = (pid: number): string[] =>
-  (ifThere(() => readdirSync(`/proc/${pid}/fd`), UNSEEN) ?? []).flatMap(
-    (fd) => /(?<=^socket:\[)\d+/.exec(ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`), UNSEEN) ?? '') ?? [],
+  (ifThere(() => readdirSync(`/proc/${pid}/fd`), NO_ACCESS) ?? []).flatMap(
+    (fd) => /(?<=^socket:\[)\d+/.exec(ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`), NO_ACCESS) ?? '') ?? [],
   );
 
 /**
  * Finds which of the files another process has open for writing. Compares inodes, since processes may see a tree at
  * other paths. Names are checked first, because reading them never waits for a mount, as `stat` may.
  */
-function writtenInodes(files: readonly FileToAsk[]): ReadonlySet<number> {
+function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
   const names = new Set(files.map(({ path }) => basename(path)));
   const hasOtherNames = files.some(({ stat }) => stat.nlink > 1);
   const wanted = new Set(files.map(({ stat }) => `${stat.dev} ${stat.ino}`));
@@ -224,7 +226,7 @@ function writtenInodes(files: readonly FileToAsk[]): ReadonlySet<number> {
 
 /** CPU ticks and state of a process whose stdin is a pipe; else null. Shells give other background jobs /dev/null. */
 export function pipeReaderAt(pid: number): { readonly ticks: number; readonly isBusy: boolean } | null {
-  const stdin = ifThere(() => readlinkSync(`/proc/${pid}/fd/0`), UNSEEN);
+  const stdin = ifThere(() => readlinkSync(`/proc/${pid}/fd/0`), NO_ACCESS);
   if (stdin?.startsWith('pipe:') !== true) return null;
   const fields = statOf(pid);
   // `R` runs or waits for a core, `D` waits for a disk.
@@ -259,4 +261,4 @@ export function lastPid(): number | null {
 export const pidCount = (): number => Number(readProc('/proc/sys/kernel/pid_max')) || PIDS_MIN;
 
 /** The pid namespace of this process, or ''. Pids from another namespace mean nothing here. */
-export const readPidNamespace = (): string => ifThere(() => readlinkSync('/proc/self/ns/pid'), UNSEEN) ?? '';
+export const readPidNamespace = (): string => ifThere(() => readlinkSync('/proc/self/ns/pid'), NO_ACCESS) ?? '';

@@ -4,7 +4,7 @@ import { totalmem } from 'node:os';
 import { KIB, MeshError, MIB } from '../../util/index.ts';
 import { pause } from '../pause.ts';
 import { isIdInUse } from '../signals.ts';
-import type { FileToAsk, Listener, MemoryReading, ProcessRow, ProcessTable, System } from './system-interface.ts';
+import type { FileIdentity, Listener, MemoryReading, ProcessRow, ProcessTable, System } from './system-interface.ts';
 
 const PS = '/bin/ps';
 const LSOF = '/usr/sbin/lsof';
@@ -44,7 +44,7 @@ export class Macos implements System {
   readonly keepsAwake = ['caffeinate', '-i', '-s'] as const;
   readonly #pathOf: (program: string) => string;
   #nextTable: Promise<ProcessTable> | null = null;
-  #rested: Promise<void> = Promise.resolve();
+  #cooldown: Promise<void> = Promise.resolve();
 
   /** @param pathOf says where a program is, given its usual path */
   constructor(pathOf = (program: string): string => program) {
@@ -53,13 +53,13 @@ export class Macos implements System {
 
   process(pid: number): ProcessRow | null {
     if (!isIdInUse(pid)) return null;
-    const said = this.#askNow(PS, '-p', String(pid), ...PS_COLUMNS);
+    const output = this.#runSync(PS, '-p', String(pid), ...PS_COLUMNS);
     // A process must not be taken for dead because `ps` has failed: another one would take over its lock.
-    if (said === '' && isIdInUse(pid)) throw new Error(`${PS} says nothing about the process ${pid}`);
-    return tableIn(said).rows[0] ?? null;
+    if (output === '' && isIdInUse(pid)) throw new Error(`${PS} says nothing about the process ${pid}`);
+    return tableIn(output).rows[0] ?? null;
   }
 
-  runsSince(pid: number, startTag: string): boolean {
+  isStillRunning(pid: number, startTag: string): boolean {
     const found = this.process(pid)?.startTag;
     if (found === undefined || startTag.endsWith(' UTC')) return found === startTag;
     // Earlier releases wrote the local time, and did not name its zone.
@@ -67,17 +67,17 @@ export class Macos implements System {
     return apartMs <= ZONE_MS_MAX && apartMs % ZONE_STEP_MS === 0;
   }
 
-  mayLive({ pid }: ProcessRow): boolean {
+  mayBeAlive({ pid }: ProcessRow): boolean {
     return isIdInUse(pid);
   }
 
   processes(): Promise<ProcessTable> {
-    this.#nextTable ??= this.#rested.then(async () => {
+    this.#nextTable ??= this.#cooldown.then(async () => {
       this.#nextTable = null;
-      this.#rested = pause(LIST_EVERY_MS_MIN);
-      const said = await this.#ask(PS, '-ax', ...PS_COLUMNS);
-      if (said === null) throw new Error(`${PS} has failed`);
-      return tableIn(said);
+      this.#cooldown = pause(LIST_EVERY_MS_MIN);
+      const output = await this.#run(PS, '-ax', ...PS_COLUMNS);
+      if (output === null) throw new Error(`${PS} has failed`);
+      return tableIn(output);
     });
     return this.#nextTable;
   }
@@ -85,7 +85,7 @@ export class Macos implements System {
   /** `ps -E` prints the variables after the arguments, with nothing but blanks between them all. */
   async environments(): Promise<(pid: number) => string> {
     const list = async (flags: string): Promise<Map<number, string>> =>
-      new Map(linesIn((await this.#ask(PS, flags, '-o', 'pid=,command=')) ?? '').map(({ pid, line }) => [pid, line]));
+      new Map(linesIn((await this.#run(PS, flags, '-o', 'pid=,command=')) ?? '').map(({ pid, line }) => [pid, line]));
     const [words, all] = await Promise.all([list('-axww'), list('-axwwE')]);
     return (pid) => {
       const [start, line = ''] = [words.get(pid), all.get(pid)];
@@ -95,28 +95,28 @@ export class Macos implements System {
   }
 
   async filesAt(descriptor: number): Promise<ReadonlyMap<number, string>> {
-    const said = (await this.#ask(LSOF, '-w', '-n', '-P', '-d', String(descriptor), '-F', 'fn')) ?? '';
-    return new Map([...said.matchAll(/^p(\d+)\nf.*\nn(.*)$/gm)].map(([, pid, path = '']) => [Number(pid), path]));
+    const output = (await this.#run(LSOF, '-w', '-n', '-P', '-d', String(descriptor), '-F', 'fn')) ?? '';
+    return new Map([...output.matchAll(/^p(\d+)\nf.*\nn(.*)$/gm)].map(([, pid, path = '']) => [Number(pid), path]));
   }
 
   commandLineOf(pid: number): string {
-    return this.#askNow(PS, '-ww', '-p', String(pid), '-o', 'command=');
+    return this.#runSync(PS, '-ww', '-p', String(pid), '-o', 'command=');
   }
 
   ownCommandLines(): { readonly pid: number; readonly line: string }[] {
-    return linesIn(this.#askNow(PS, '-ww', '-U', String(process.getuid?.()), '-o', 'pid=,command='));
+    return linesIn(this.#runSync(PS, '-ww', '-U', String(process.getuid?.()), '-o', 'pid=,command='));
   }
 
   isInForeground(): boolean {
     // `+` marks the foreground. Without a controlling terminal (`??`), nothing stops the process.
-    return /\+|\?\?|^$/.test(this.#askNow(PS, '-p', String(process.pid), '-o', 'stat=,tty='));
+    return /\+|\?\?|^$/.test(this.#runSync(PS, '-p', String(process.pid), '-o', 'stat=,tty='));
   }
 
   bootId(): string | null {
-    return this.#askNow(SYSCTL, '-n', 'kern.bootsessionuuid').trim() || null;
+    return this.#runSync(SYSCTL, '-n', 'kern.bootsessionuuid').trim() || null;
   }
 
-  openForWriting<T extends FileToAsk>(files: readonly T[]): T[] {
+  filesBeingWritten<T extends FileIdentity>(files: readonly T[]): T[] {
     if (files.length === 0) return [];
     const paths = files.map(({ path }) => Buffer.from(path, 'latin1').toString());
     // For more paths, one list of all open files is quicker than lsof's search for each of them.
@@ -124,7 +124,7 @@ export class Macos implements System {
     const inodes = new Set<number>();
     // lsof(8), "Output for other programs": `f` begins a file, `a` is its access and `i` its inode.
     let isWritten = false;
-    for (const line of this.#askLsof(named).split('\n')) {
+    for (const line of this.#runLsof(named).split('\n')) {
       if (line.startsWith('f')) isWritten = false;
       else if (line.startsWith('a')) isWritten = line === 'aw' || line === 'au';
       else if (line.startsWith('i') && isWritten) inodes.add(Number(line.slice(1)));
@@ -138,7 +138,7 @@ export class Macos implements System {
   }
 
   async listeningPorts(): Promise<ReadonlySet<number>> {
-    return new Set(openPortsInNetstat((await this.#ask('/usr/sbin/netstat', '-anp', 'tcp')) ?? ''));
+    return new Set(openPortsInNetstat((await this.#run('/usr/sbin/netstat', '-anp', 'tcp')) ?? ''));
   }
 
   async listenersMark(): Promise<string> {
@@ -147,35 +147,35 @@ export class Macos implements System {
 
   /** lsof is asked about all processes, since a pid that has ended makes it fail. It also fails if it finds nothing. */
   async listenersOf(pids: readonly number[]): Promise<Listener[]> {
-    const said = await this.#ask(LSOF, '-w', '-n', '-P', '-iTCP', '-sTCP:LISTEN', '-F', 'tn');
-    return listenersInLsof(said ?? '').filter(({ pid }) => pids.includes(pid));
+    const output = await this.#run(LSOF, '-w', '-n', '-P', '-iTCP', '-sTCP:LISTEN', '-F', 'tn');
+    return listenersInLsof(output ?? '').filter(({ pid }) => pids.includes(pid));
   }
 
   async ownConnections(): Promise<ReadonlySet<string>> {
-    const said = await this.#ask(LSOF, '-w', '-n', '-P', '-a', '-u', String(process.getuid?.()), '-iTCP', '-F', 'n');
-    return new Set(said?.replaceAll(/\[::(?:ffff:)?127\.0\.0\.1\]/g, '127.0.0.1').match(/(?<=^n).*->.*/gm));
+    const output = await this.#run(LSOF, '-w', '-n', '-P', '-a', '-u', String(process.getuid?.()), '-iTCP', '-F', 'n');
+    return new Set(output?.replaceAll(/\[::(?:ffff:)?127\.0\.0\.1\]/g, '127.0.0.1').match(/(?<=^n).*->.*/gm));
   }
 
   /** A healthy Mac keeps its memory full and compresses idle pages, so only the pressure says whether it is short. */
-  readonly askMemory = async (): Promise<MemoryReading> => {
-    const level = await this.#ask(SYSCTL, '-n', 'kern.memorystatus_vm_pressure_level');
-    const availableBytes = availableIn((await this.#ask('/usr/bin/vm_stat')) ?? '', totalmem());
+  readonly readMemory = async (): Promise<MemoryReading> => {
+    const level = await this.#run(SYSCTL, '-n', 'kern.memorystatus_vm_pressure_level');
+    const availableBytes = availableIn((await this.#run('/usr/bin/vm_stat')) ?? '', totalmem());
     return { availableBytes, isShort: level === null ? null : Number(level) > PRESSURE_NORMAL };
   };
 
   async isOnBattery(): Promise<boolean> {
-    return (await this.#ask('/usr/bin/pmset', '-g', 'batt'))?.includes("'Battery Power'") === true;
+    return (await this.#run('/usr/bin/pmset', '-g', 'batt'))?.includes("'Battery Power'") === true;
   }
 
   /** If Xcode's tools or Java are not installed, /usr/bin has stubs for them, which open a dialog when run. */
   async stubs(): Promise<ReadonlySet<string>> {
-    const xcode = (await this.#ask('/usr/bin/xcode-select', '-p')) === null ? XCODE_STUBS.split(' ') : [];
-    const java = (await this.#ask('/usr/libexec/java_home')) === null ? ['java', 'javac'] : [];
+    const xcode = (await this.#run('/usr/bin/xcode-select', '-p')) === null ? XCODE_STUBS.split(' ') : [];
+    const java = (await this.#run('/usr/libexec/java_home')) === null ? ['java', 'javac'] : [];
     return new Set([...xcode, ...java].map((name) => `/usr/bin/${name}`));
   }
 
   /** What a program prints; null if it fails. */
-  #ask(program: string, ...args: readonly string[]): Promise<string | null> {
+  #run(program: string, ...args: readonly string[]): Promise<string | null> {
     return new Promise((resolve) => {
       execFile(this.#pathOf(program), args, PROGRAM_OPTIONS, (error, stdout) =>
         resolve(error === null ? stdout : null),
@@ -184,7 +184,7 @@ export class Macos implements System {
   }
 
   /** lsof ends with 1 whenever a file is not open, and complains of one that is gone. Anything else is a failure. */
-  #askLsof(named: readonly string[]): string {
+  #runLsof(named: readonly string[]): string {
     const args = ['-w', '-n', '-P', '-F', 'fai', ...named];
     const { status, signal, error, stdout, stderr } = spawnSync(this.#pathOf(LSOF), args, PROGRAM_OPTIONS);
     if (status === 0 || (status === 1 && (stderr === '' || stderr.includes('status error on')))) return stdout;
@@ -194,9 +194,9 @@ export class Macos implements System {
   }
 
   /** Blocks this thread. The exit code does not count, since `ps` fails whenever it misses something. */
-  #askNow(program: string, ...args: readonly string[]): string {
-    const said: string | null = spawnSync(this.#pathOf(program), args, PROGRAM_OPTIONS).stdout;
-    return said ?? '';
+  #runSync(program: string, ...args: readonly string[]): string {
+    const output: string | null = spawnSync(this.#pathOf(program), args, PROGRAM_OPTIONS).stdout;
+    return output ?? '';
   }
 }
 

@@ -24,7 +24,7 @@ export interface MemoryReading {
   readonly isShort: boolean | null;
 }
 
-export interface FileToAsk {
+export interface FileIdentity {
   /** An absolute path as a byte string: one latin1 character for each byte. */
   readonly path: string;
   readonly stat: Pick<Stats, 'dev' | 'ino' | 'nlink'>;
@@ -64,9 +64,9 @@ export interface System {
   /** Looks up one process; null if it is gone. On macOS this blocks while `ps` runs, so it is for locks and the CLI. */
   process(pid: number): ProcessRow | null;
   /** Whether the process that a lock file names still runs. An earlier release may have written the tag. May block. */
-  runsSince(pid: number, startTag: string): boolean;
+  isStillRunning(pid: number, startTag: string): boolean;
   /** Whether the process may still run; cheap enough to poll. On macOS also true for a zombie or a reused pid. */
-  mayLive(row: ProcessRow): boolean;
+  mayBeAlive(row: ProcessRow): boolean;
   /** Lists the living processes, at least those from `fromPid` to `toPid`. It never blocks for a program. */
   processes(fromPid?: number, toPid?: number): Promise<ProcessTable>;
   /** Returns a function that gives a process's initial environment, with a NUL around each entry; '' if unknown. */
@@ -84,7 +84,7 @@ export interface System {
    * Those of the files that a process has open for writing, as far as this account may see other processes.
    * @throws MeshError `io` if the system does not answer
    */
-  openForWriting<T extends FileToAsk>(files: readonly T[]): T[];
+  filesBeingWritten<T extends FileIdentity>(files: readonly T[]): T[];
   /** Whether a type of statfs(2) is that of a usual disk in this machine, and not one of a network or of FUSE. */
   isOwnDisk(type: number): boolean;
   /** The TCP ports on which programs listen here, found without connecting to them. */
@@ -98,7 +98,7 @@ export interface System {
   /** The TCP connections within localhost that this account has open, each as `127.0.0.1:OWN->127.0.0.1:OTHER`. */
   ownConnections(): Promise<ReadonlySet<string>>;
   /** Measures the memory in the background. Null on Linux, where each load sample reads it from /proc instead. */
-  readonly askMemory: (() => Promise<MemoryReading>) | null;
+  readonly readMemory: (() => Promise<MemoryReading>) | null;
   /** False if that is unknown. */
   isOnBattery(): Promise<boolean>;
   /** Paths of programs that only offer to install the real ones. */

@@ -19,13 +19,13 @@ type OutputOrder = Pick<RunnerRun, 'log_bytes_max' | 'durable' | 'terminal'>;
  * The position of a "holding" reader, which must miss no byte, so that the command waits for it. The position outlives
  * a lost link, so that the next reader can resume there.
  */
-interface Holder {
+interface BlockingReader {
   reader: LogReader | null;
   offset: number;
 }
 
 /** Aborts a holder's reader but keeps its position. The reader is detached first, so `#onHolderEnd` ignores its end. */
-function cutOff(holder: Holder): void {
+function cutOff(holder: BlockingReader): void {
   const { reader } = holder;
   holder.reader = null;
   reader?.abort();
@@ -41,7 +41,7 @@ export interface OutputHandlers {
 /** An attempt's output log and its readers. Slow readers pause the command, unless it runs in the background. */
 export class AttemptOutput {
   readonly log: OutputLog;
-  readonly #holders = new Map<LogStream, Holder>();
+  readonly #holders = new Map<LogStream, BlockingReader>();
   readonly #handlers: OutputHandlers;
   readonly #aheadBytesMax: number;
   readonly #isRecorded: boolean;
@@ -118,7 +118,7 @@ export class AttemptOutput {
   }
 
   /** If the reader itself closed the stream, drops its position. After a lost link, the position is kept. */
-  #onHolderEnd(stream: LogStream, holder: Holder, reader: LogReader, cutBy: CutBy): void {
+  #onHolderEnd(stream: LogStream, holder: BlockingReader, reader: LogReader, cutBy: CutBy): void {
     if (holder.reader !== reader) return;
     holder.reader = null;
     if (cutBy === 'link') this.#handlers.onCapacity();

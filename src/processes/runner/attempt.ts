@@ -7,14 +7,14 @@ import {
   LEFTOVER_COMPUTE_MS_MAX,
   LEFTOVER_GRACE_MS,
   LEFTOVER_SETTLE_MS,
-  leftBehind,
+  findLeftovers,
   ProcessTree,
 } from '../process-tree.ts';
 import { spawnTerminal } from '../terminal.ts';
 import { pause } from '../../platform/pause.ts';
 import { pipeReaderAt } from '../../platform/system/linux.ts';
 import type { ProcessRow } from '../../platform/system/system-interface.ts';
-import { tellIfBlocked, throughShell } from '../../platform/user-files.ts';
+import { reportIfBlocked, throughShell } from '../../platform/user-files.ts';
 import type { LogStream } from '../../protocol/job-query.ts';
 import type { TerminalSize } from '../../protocol/job-spec.ts';
 import type { ItemEnd, Outcome, RunResult, StopSignal } from '../../protocol/jobs.ts';
@@ -27,7 +27,7 @@ import { GroupRun } from './group-run.ts';
 import { offsetIn } from './output-log.ts';
 import { OutputPump, StdinPump } from './pumps.ts';
 import { CommandSteering } from './steering.ts';
-import type { ForkPlace, ProcessOrder } from '../launch-description.ts';
+import type { ForkWrapper, ProcessOrder } from '../launch-description.ts';
 
 const CANCELLED_DRAIN_MS = 1000;
 /** How long a launcher such as `srun` may take to exit, once the command's own grace time has passed. */
@@ -47,7 +47,7 @@ export interface AttemptHost {
   readonly stopGraceMs: number;
   readonly onStarted: (pid: number) => void;
   readonly onWaiting: () => void;
-  readonly onLastRuns: (ended: readonly ItemEnd[], pid: number | undefined) => void;
+  readonly onLastItemRuns: (ended: readonly ItemEnd[], pid: number | undefined) => void;
 }
 
 interface RunningCommand {
@@ -83,7 +83,7 @@ export class Attempt {
   #hasStarted = false;
   #command: RunningCommand | null = null;
   #stopSignal: StopSignal = 'SIGTERM';
-  #group: ControlGroup | null = null;
+  #cgroup: ControlGroup | null = null;
   #ending: Promise<unknown> | null = null;
   #size: TerminalSize | null;
   #giveUpSearch: (() => void) | null = null;
@@ -94,8 +94,8 @@ export class Attempt {
     this.#size = order.terminal;
     const { log } = host;
     this.#launch = order.launch === undefined ? null : new Launch(order, order.launch, log);
-    const onLastRuns = (ended: readonly ItemEnd[]): void => host.onLastRuns(ended, this.#command?.pid);
-    this.#items = order.items === undefined ? null : new GroupRun(order.job, order.items, onLastRuns);
+    const onLastItemRuns = (ended: readonly ItemEnd[]): void => host.onLastItemRuns(ended, this.#command?.pid);
+    this.#items = order.items === undefined ? null : new GroupRun(order.job, order.items, onLastItemRuns);
     const { window_bytes: windowBytes } = order;
     const handlers = {
       onCapacity: () => this.#pumps.forEach((pump) => pump.onCapacity()),
@@ -121,7 +121,7 @@ export class Attempt {
     const result = await (this.#items === null ? this.#runCommand() : this.#runItems(this.#items));
     this.output.log.end(JSON.stringify(result));
     // The control group is removed after the result was sent, so that nobody waits for the removal.
-    setImmediate(() => void this.#group?.remove());
+    setImmediate(() => void this.#cgroup?.remove());
     if (result.outcome.kind === 'cancelled') setTimeout(() => this.output.abandon(), CANCELLED_DRAIN_MS).unref();
     return result;
   }
@@ -152,14 +152,14 @@ export class Attempt {
         const message = spawned.message.slice(0, MESSAGE_CHARS_MAX);
         return await this.#finish({ kind: 'spawn_failed', message }, 0, 0);
       }
-      this.#tell(spawned.message);
+      this.#writeNotice(spawned.message);
       return await this.#finish({ kind: 'exited', code: spawned.code }, 0, 0);
     } catch (error) {
       // The process table cannot be read, or this is a bug. The fate of the command is unknown.
       const message = messageOf(error).slice(0, MESSAGE_CHARS_MAX);
       this.#host.log.error('an attempt went wrong', { job: this.#order.job, error: message });
       this.#stdin?.close();
-      await this.#endBlindly();
+      await this.#endAfterError();
       return this.#finish({ kind: 'unknown', message }, 0, 0);
     }
   }
@@ -238,11 +238,11 @@ export class Attempt {
   }
 
   /** After an internal error, ends all processes of the command, although it may never have started. */
-  async #endBlindly(): Promise<void> {
+  async #endAfterError(): Promise<void> {
     const { job, attempt } = this.#order;
     const { log, stopGraceMs } = this.#host;
     const processTree =
-      this.#command?.processTree ?? new ProcessTree({ job, attempt, leaderPid: null }, this.#group, log);
+      this.#command?.processTree ?? new ProcessTree({ job, attempt, leaderPid: null }, this.#cgroup, log);
     try {
       await processTree.end(await processTree.scan(), stopGraceMs);
     } catch (error) {
@@ -257,7 +257,7 @@ export class Attempt {
   }
 
   /** Writes a line to the command's stderr. This bypasses the pseudo-terminal, so the CR is added here. */
-  #tell(text: string): void {
+  #writeNotice(text: string): void {
     this.#pumps.at(-1)?.write(TEXT.encode(`meshwork: ${text}${this.#order.terminal === null ? '' : '\r'}\n`));
   }
 
@@ -269,10 +269,10 @@ export class Attempt {
     const givenUp = new Promise<null>((resolve) => (this.#giveUpSearch = () => resolve(null)));
     const search = (): Promise<Program | NotStarted | null> =>
       Promise.race([findProgram(this.#order, this.#programs), givenUp]);
-    const found = await tellIfBlocked(search, cwd, (text) => {
+    const found = await reportIfBlocked(search, cwd, (text) => {
       hasWaited = true;
       this.#host.onWaiting();
-      this.#tell(`the command ${text}`);
+      this.#writeNotice(`the command ${text}`);
       timer = this.#startTimeLimit();
     }).finally(() => clearTimeout(timer));
     if (hasWaited) this.#items?.close();
@@ -295,9 +295,9 @@ export class Attempt {
     const { contain } = this.#order;
     const { pool, groups, log } = this.#host;
     const group = contain ? groups.groupOf(attemptName(this.#order)) : null;
-    this.#group = group;
-    const inPlace: ForkPlace = (fork) =>
-      group === null ? fork() : groups.around(group, fork, () => (this.#group = null));
+    this.#cgroup = group;
+    const inPlace: ForkWrapper = (fork) =>
+      group === null ? fork() : groups.forkInside(group, fork, () => (this.#cgroup = null));
     const start = { order: this.#order, program, inPlace };
     if (this.#size !== null) return spawnTerminal(start, this.#size, log);
     const pipes = await pool.take(pipesNeeded(this.#order));
@@ -316,7 +316,7 @@ export class Attempt {
   async #followCommand(spawned: Extract<Spawned, { kind: 'spawned' }>): Promise<RunResult> {
     const { job, attempt, timeout_ms: timeoutMs } = this.#order;
     const { pid, exited } = spawned;
-    const processTree = new ProcessTree({ job, attempt, leaderPid: pid }, this.#group, this.#host.log);
+    const processTree = new ProcessTree({ job, attempt, leaderPid: pid }, this.#cgroup, this.#host.log);
     const steering = new CommandSteering(spawned, processTree, this.#host.log);
     this.#command = { pid, processTree, exited, steering };
     // The terminal's size may have changed since the start.
@@ -334,7 +334,7 @@ export class Attempt {
     if (this.#cause !== null) this.#endTree(this.#command);
 
     // The wait in a cluster's queue is no part of the execution.
-    if (this.#launch !== null) await this.#launch.begun(exited);
+    if (this.#launch !== null) await this.#launch.waitUntilBegun(exited);
     const startMs = performance.now();
     const timeLimit = this.#startTimeLimit();
     const exit = await exited.finally(() => clearTimeout(timeLimit));
@@ -344,17 +344,17 @@ export class Attempt {
     const mayWait = (): boolean =>
       this.#cause === null && performance.now() - startMs < (timeoutMs ?? Number.POSITIVE_INFINITY);
     // An empty control group spares the scan for leftover processes, which is slow compared with a short item.
-    const isGone = this.#items !== null && this.#group?.isEmpty() === true;
+    const isGone = this.#items !== null && this.#cgroup?.isEmpty() === true;
     const leftRunning =
       this.#cause === null && !isGone
-        ? await this.#endLeftovers(processTree, await leftBehind(processTree, pid, durationMs), mayWait)
+        ? await this.#endLeftovers(processTree, await findLeftovers(processTree, pid, durationMs), mayWait)
         : 0;
     const cause = (this.#cause ??= 'exited');
     await this.#ending;
     if (this.#launch === null || cause !== 'exited')
       return this.#finish(outcomeOf(cause, exit), leftRunning, durationMs);
     const { outcome, note } = await this.#launch.end(exit);
-    if (note !== undefined) this.#tell(note);
+    if (note !== undefined) this.#writeNotice(note);
     return this.#finish(outcome, 0, durationMs);
   }
 
@@ -385,7 +385,7 @@ export class Attempt {
     }
     if (left.length === 0 || this.#cause !== null) return left.length;
     if (!areKept) return processTree.end(left, LEFTOVER_GRACE_MS).then(() => left.length);
-    for (const pid of this.#group?.pids() ?? []) this.#group?.letGo(pid);
+    for (const pid of this.#cgroup?.pids() ?? []) this.#cgroup?.moveOut(pid);
     for (const pump of this.#pumps) pump.keepOpen();
     return 0;
   }
@@ -397,7 +397,7 @@ export class Attempt {
   async #finish(outcome: Outcome, leftRunning: number, durationMs: number): Promise<RunResult> {
     for (const pump of this.#pumps) {
       if (this.#command === null) pump.end();
-      else pump.treeGone();
+      else pump.drain();
     }
     await Promise.all(this.#pumps.map((pump) => pump.done));
     if (this.#launch !== null) await this.#launch.remove();

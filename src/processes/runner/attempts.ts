@@ -18,7 +18,7 @@ const ENDED_MAX = 16_384;
 const LOADED_BYTES_MAX = Number.MAX_SAFE_INTEGER;
 const KILLED = 'the runner was killed while it ran this';
 
-export interface AttemptsOptions extends Omit<AttemptHost, 'folder' | 'onStarted' | 'onWaiting' | 'onLastRuns'> {
+export interface AttemptsOptions extends Omit<AttemptHost, 'folder' | 'onStarted' | 'onWaiting' | 'onLastItemRuns'> {
   /** MESHWORK_HOME. Its folder `jobs` holds a folder for each attempt with its output log. */
   readonly home: string;
   /** Sends a message to the daemon; does nothing while there is none. */
@@ -63,9 +63,9 @@ export class Attempts {
 
   /**
    * Loads the unacknowledged results of earlier runners, and ends their processes.
-   * @param left the control groups that those runners left, by attempt name. Their processes are ended, too
+   * @param leftovers the control groups that those runners left, by attempt name. Their processes are ended, too
    */
-  restore(left: ReadonlyMap<string, ControlGroup>): void {
+  restore(leftovers: ReadonlyMap<string, ControlGroup>): void {
     for (const name of readdirSync(this.#journal)) {
       const key = parseAttemptName(name);
       if (key === null) continue;
@@ -74,11 +74,11 @@ export class Attempts {
       if (parsed === null) this.#lost.set(name, key);
       else this.#ended.set(name, { key, result: parsed, log: output });
     }
-    const strays = [...left.keys()]
+    const strays = [...leftovers.keys()]
       .filter((name) => !this.#lost.has(name))
       .flatMap((name) => parseAttemptName(name) ?? []);
-    if (strays.length > 0) void this.#endTrees(strays, left);
-    if (this.#lost.size > 0) void this.#endLost([...this.#lost.values()], left);
+    if (strays.length > 0) void this.#endTrees(strays, leftovers);
+    if (this.#lost.size > 0) void this.#endLost([...this.#lost.values()], leftovers);
   }
 
   /** Starts an attempt. @returns null, or what is wrong with the request; "it" in that text is the daemon */
@@ -94,7 +94,7 @@ export class Attempts {
       ...this.#options,
       folder: this.#folderOf(name),
       onStarted: (pid) => this.#options.tell({ t: 'runner.started', ...key, pid }),
-      onLastRuns: (ended, pid) => this.#options.tell({ t: 'runner.items', ...key, pid, ended: [...ended] }),
+      onLastItemRuns: (ended, pid) => this.#options.tell({ t: 'runner.items', ...key, pid, ended: [...ended] }),
       onWaiting: () => this.#options.tell({ t: 'runner.waits', ...key }),
     });
     this.#running.set(name, { key, attempt });
@@ -167,19 +167,19 @@ export class Attempts {
     if (this.isIdle) this.#options.onIdle();
   }
 
-  async #endTrees(keys: readonly AttemptKey[], left: ReadonlyMap<string, ControlGroup>): Promise<void> {
+  async #endTrees(keys: readonly AttemptKey[], leftovers: ReadonlyMap<string, ControlGroup>): Promise<void> {
     const { log } = this.#options;
     log.warn('ending what an earlier runner left', { attempts: keys.length });
     try {
-      await killTrees(keys, left, log, this.#options.stopGraceMs);
+      await killTrees(keys, leftovers, log, this.#options.stopGraceMs);
     } catch (error) {
       log.error('cannot look for what an earlier runner left', { error: messageOf(error) });
     }
   }
 
   /** Ends the process trees of attempts whose runner was killed, and then reports their outcome as unknown. */
-  async #endLost(keys: readonly AttemptKey[], left: ReadonlyMap<string, ControlGroup>): Promise<void> {
-    await this.#endTrees(keys, left);
+  async #endLost(keys: readonly AttemptKey[], leftovers: ReadonlyMap<string, ControlGroup>): Promise<void> {
+    await this.#endTrees(keys, leftovers);
     for (const key of keys) {
       const { output } = this.#loadOrCreate(attemptName(key));
       this.#onEnded(key, endUnknown(output, KILLED), output);

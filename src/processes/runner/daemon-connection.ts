@@ -12,7 +12,7 @@ import { deadline } from '../../platform/pause.ts';
 /** A runner ends if no daemon connects within this time after its start. */
 const CONNECT_DEADLINE_MS = 10_000;
 const KEY_DEADLINE_MS = 5000;
-const STRANGERS_MAX = 8;
+const UNVERIFIED_MAX = 8;
 const FLUSH_DEADLINE_MS = 2000;
 
 export interface ServiceOptions extends Omit<AttemptsOptions, 'tell' | 'onIdle'> {
@@ -33,8 +33,8 @@ export class DaemonConnection {
   #server: Server | null = null;
   #daemon: FrameSocket | null = null;
   /** Connections that have not yet authenticated with the content of `runner.key`, each with its deadline. */
-  readonly #strangers = new Map<FrameSocket, NodeJS.Timeout>();
-  #withoutDaemon: NodeJS.Timeout | undefined;
+  readonly #unverified = new Map<FrameSocket, NodeJS.Timeout>();
+  #noDaemonTimer: NodeJS.Timeout | undefined;
   #isStopping = false;
   #finish: () => void = () => undefined;
   #fail: (error: Error) => void = () => undefined;
@@ -96,22 +96,22 @@ export class DaemonConnection {
   #stopListening(): void {
     this.#server?.close();
     this.#server = null;
-    for (const stranger of this.#strangers.keys()) stranger.close('another is served');
+    for (const stranger of this.#unverified.keys()) stranger.close('another is served');
   }
 
   #onConnection(socket: Socket): void {
-    if (this.#strangers.size >= STRANGERS_MAX) return void socket.destroy();
+    if (this.#unverified.size >= UNVERIFIED_MAX) return void socket.destroy();
     const frames = new FrameSocket(socket, 'second', {
       onControl: (json) => this.#onControl(frames, json),
       onClose: (reason) => this.#onClose(frames, reason),
     });
     const late = deadline(() => frames.close('it did not show the key'), KEY_DEADLINE_MS);
-    this.#strangers.set(frames, late);
+    this.#unverified.set(frames, late);
   }
 
-  #removeFromStrangers(connection: FrameSocket): void {
-    clearTimeout(this.#strangers.get(connection));
-    this.#strangers.delete(connection);
+  #removeUnverified(connection: FrameSocket): void {
+    clearTimeout(this.#unverified.get(connection));
+    this.#unverified.delete(connection);
   }
 
   /** Handles a request. The first one must carry the key. @returns null, or why the connection must be closed */
@@ -132,23 +132,23 @@ export class DaemonConnection {
       return null;
     }
     if ('stream_id' in order && !from.mux.canOpen([order.stream_id])) return 'it named a stream that cannot be opened';
-    this.#carryOut(order, from);
+    this.#dispatch(order, from);
     return null;
   }
 
   /** Makes this connection the daemon's, and tells the daemon about all attempts. */
   #serve(daemon: FrameSocket): void {
-    this.#removeFromStrangers(daemon);
+    this.#removeUnverified(daemon);
     this.#daemon = daemon;
     this.#stopListening();
-    clearTimeout(this.#withoutDaemon);
+    clearTimeout(this.#noDaemonTimer);
     const { instance } = this.#options;
     daemon.sendControl({ t: 'runner.hello', protocol: PROTOCOL_VERSION, instance, pid: process.pid });
     for (const kept of this.#attempts.kept()) daemon.sendControl(kept);
     daemon.sendControl({ t: 'runner.ready' });
   }
 
-  #carryOut(order: Exclude<ToRunner, { t: 'runner.connect' | 'runner.run' }>, daemon: FrameSocket): void {
+  #dispatch(order: Exclude<ToRunner, { t: 'runner.connect' | 'runner.run' }>, daemon: FrameSocket): void {
     const attempt = 'job' in order ? this.#attempts.running(order) : undefined;
     switch (order.t) {
       case 'runner.expect':
@@ -187,7 +187,7 @@ export class DaemonConnection {
 
   /** If the closed connection was the daemon's, listens for another daemon. */
   #onClose(from: FrameSocket, reason: string | null): void {
-    this.#removeFromStrangers(from);
+    this.#removeUnverified(from);
     if (reason !== null) this.#options.log.warn('a connection was lost', { reason });
     if (from !== this.#daemon) return;
     this.#daemon = null;
@@ -204,8 +204,8 @@ export class DaemonConnection {
 
   /** If no daemon connects within this time, ends foreground attempts, or the runner if no attempt runs. */
   #limitTimeWithoutDaemon(forMs: number): void {
-    clearTimeout(this.#withoutDaemon);
-    this.#withoutDaemon = deadline(() => {
+    clearTimeout(this.#noDaemonTimer);
+    this.#noDaemonTimer = deadline(() => {
       if (this.#attempts.isIdle) this.stop();
       else this.#attempts.cancelAll('foreground');
     }, forMs);

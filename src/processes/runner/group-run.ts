@@ -6,7 +6,7 @@ import type { ItemEnd, RunResult } from '../../protocol/jobs.ts';
 /** Beyond this much output no further item begins, since a client buffers output until it knows whose it is. */
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 /** While the last item runs, the daemon is notified this often: a link or a daemon may have lost the message. */
-const TELL_AGAIN_MS = 1000;
+const REPORT_AGAIN_MS = 1000;
 
 /**
  * Decides which items of a group begin, and adds up their results. An item is the last one if it is slow, writes much,
@@ -15,7 +15,7 @@ const TELL_AGAIN_MS = 1000;
 export class GroupRun {
   readonly #job: JobId;
   readonly #group: Group;
-  readonly #onLastRuns: (ended: readonly ItemEnd[]) => void;
+  readonly #onLastItemRuns: (ended: readonly ItemEnd[]) => void;
   readonly #ended: ItemEnd[] = [];
   #firstMs = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -24,11 +24,11 @@ export class GroupRun {
   #hasReported = false;
   #last: RunResult | null = null;
 
-  /** @param onLastRuns is called with the ended items, once the running item is known to be the group's last */
-  constructor(job: JobId, group: Group, onLastRuns: (ended: readonly ItemEnd[]) => void) {
+  /** @param onLastItemRuns is called with the ended items, once the running item is known to be the group's last */
+  constructor(job: JobId, group: Group, onLastItemRuns: (ended: readonly ItemEnd[]) => void) {
     this.#job = job;
     this.#group = group;
-    this.#onLastRuns = onLastRuns;
+    this.#onLastItemRuns = onLastItemRuns;
   }
 
   /** The item that begins now; null if the group is over. */
@@ -39,13 +39,13 @@ export class GroupRun {
     if (index === 0) this.#firstMs = performance.now();
     else if (this.#isClosed || performance.now() - this.#firstMs > groupMs) return null;
     if (command === undefined) return null;
-    this.#timer = setTimeout(() => this.#tellOfLast(), slowMs);
+    this.#timer = setTimeout(() => this.#reportLastItem(), slowMs);
     return { item: itemIdOf(this.#job, index), command };
   }
 
   onOutput(bytes: number): void {
     this.#bytes += bytes;
-    if (!this.#hasReported && this.#bytes > OUTPUT_BYTES_MAX) this.#tellOfLast();
+    if (!this.#hasReported && this.#bytes > OUTPUT_BYTES_MAX) this.#reportLastItem();
   }
 
   /** Call this when an item's processes are gone, and all its output has been read. */
@@ -73,11 +73,11 @@ export class GroupRun {
     return { ...this.#last, ...sums, duration_ms: sum('duration_ms'), items: this.#ended };
   }
 
-  #tellOfLast(): void {
+  #reportLastItem(): void {
     this.#hasReported = true;
     this.close();
-    this.#onLastRuns(this.#ended);
+    this.#onLastItemRuns(this.#ended);
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#tellOfLast(), TELL_AGAIN_MS);
+    this.#timer = setTimeout(() => this.#reportLastItem(), REPORT_AGAIN_MS);
   }
 }

@@ -47,7 +47,7 @@ export class LogReader implements LogFollower {
   /** The offset to read on from; set once the stream has been ended. */
   #nextOffset: number | null = null;
   #atTail = false;
-  #isPumping = false;
+  #isSending = false;
   #isDone = false;
 
   constructor(log: OutputLog, mux: StreamMux, order: ReadOrder, handlers: ReaderHandlers) {
@@ -88,7 +88,7 @@ export class LogReader implements LogFollower {
       if (isBulk) setTimeout(() => this.#sendFromDisk(), BULK_PAUSE_MS);
       return;
     }
-    this.#cursor.passed(before + chunk.byteLength);
+    this.#cursor.advanceTo(before + chunk.byteLength);
     this.#outgoing.write(chunk);
   }
 
@@ -123,8 +123,8 @@ export class LogReader implements LogFollower {
   }
 
   #sendFromDisk(): void {
-    if (this.#isPumping || this.#atTail) return;
-    this.#isPumping = true;
+    if (this.#isSending || this.#atTail) return;
+    this.#isSending = true;
     try {
       while (this.#isReading && this.#outgoing.queuedBytes === 0) this.#sendNext();
     } catch (error) {
@@ -132,7 +132,7 @@ export class LogReader implements LogFollower {
       const end = offsetIn(this.#log.ends, this.stream);
       this.#reportEnd({ ok: false, kind: 'io', end, message: `the output cannot be read: ${messageOf(error)}` });
     } finally {
-      this.#isPumping = false;
+      this.#isSending = false;
     }
   }
 
@@ -223,7 +223,7 @@ export class LogCursor {
   }
 
   /** Notes that the reader got everything up to `offset` from memory. The cursor must be at the end of the log. */
-  passed(offset: number): void {
+  advanceTo(offset: number): void {
     this.#offset = offset;
   }
 
@@ -290,9 +290,9 @@ export class LogCursor {
         at += this.#left;
         this.#left = 0;
       } else {
-        const there = Math.min(this.#left, got - at);
-        const skip = Math.min(there, Math.max(0, this.#target - this.#offset));
-        const take = Math.min(there - skip, bytesMax - taken);
+        const available = Math.min(this.#left, got - at);
+        const skip = Math.min(available, Math.max(0, this.#target - this.#offset));
+        const take = Math.min(available - skip, bytesMax - taken);
         // Moves the payloads together, over the headers between them.
         if (take > 0 && taken !== at + skip) block.copyWithin(taken, at + skip, at + skip + take);
         taken += take;

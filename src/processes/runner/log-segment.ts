@@ -64,7 +64,7 @@ export function readSegmentHeader(path: string): { readonly base: Offsets; reado
 }
 
 /** Scans a segment's records. If the last one is incomplete, keeps its partial output and truncates the file. */
-export function mendSegment(fd: number, base: Offsets): { end: Offsets; bytes: number; result: string | null } {
+export function repairSegment(fd: number, base: Offsets): { end: Offsets; bytes: number; result: string | null } {
   const { size } = fstatSync(fd);
   const end = { ...base };
   let at = SEGMENT_HEADER_BYTES;
@@ -76,15 +76,15 @@ export function mendSegment(fd: number, base: Offsets): { end: Offsets; bytes: n
     if (ahead.length < RECORD_HEADER_BYTES) break;
     const [kind, length] = [ahead.readUInt8(0), ahead.readUInt32BE(1)];
     if (!isRecordHeader(kind, length)) break;
-    const there = Math.min(length, size - at - RECORD_HEADER_BYTES);
-    if (there < length) {
-      if (kind === RECORD_RESULT || there === 0) break;
-      writeWhole(fd, encodeRecordHeader(kind, there), at);
+    const available = Math.min(length, size - at - RECORD_HEADER_BYTES);
+    if (available < length) {
+      if (kind === RECORD_RESULT || available === 0) break;
+      writeWhole(fd, encodeRecordHeader(kind, available), at);
     }
     if (kind === RECORD_RESULT) result = readAt(fd, at + RECORD_HEADER_BYTES, length).toString('utf8');
-    else end[kind === RECORD_STDOUT ? 'stdout' : 'stderr'] += there;
-    at += RECORD_HEADER_BYTES + there;
-    ahead = ahead.subarray(RECORD_HEADER_BYTES + there);
+    else end[kind === RECORD_STDOUT ? 'stdout' : 'stderr'] += available;
+    at += RECORD_HEADER_BYTES + available;
+    ahead = ahead.subarray(RECORD_HEADER_BYTES + available);
   }
   if (at < size) ftruncateSync(fd, at);
   return { end, bytes: at, result };

@@ -2,12 +2,12 @@
 import { randomBytes } from 'node:crypto';
 import { closeSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import path from 'node:path';
-import { ControlGroups, groupsLeft } from '../control-groups.ts';
+import { ControlGroups, leftoverGroups } from '../control-groups.ts';
 import { type LockResult, takeLock } from '../../platform/storage/instance-lock.ts';
 import { PipePool } from '../pipe-pool.ts';
 import { type LogFields, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { DEFAULT_PATIENCE } from '../../protocol/timings.ts';
+import { DEFAULT_TIMEOUTS } from '../../protocol/timings.ts';
 import { dieIfBlocked } from '../../platform/user-files.ts';
 import { pause } from '../../platform/pause.ts';
 import { DaemonConnection } from './daemon-connection.ts';
@@ -87,16 +87,16 @@ async function main(log: Logger): Promise<void> {
     socketPath,
     key: makeKey(keyFile),
     instance: randomBytes(16).toString('hex'),
-    daemonGraceMs: Number(reconnectMs ?? DEFAULT_PATIENCE.reconnectMs),
+    daemonGraceMs: Number(reconnectMs ?? DEFAULT_TIMEOUTS.reconnectMs),
     pool,
     groups,
     home,
-    stopGraceMs: Number(stopGraceMs ?? DEFAULT_PATIENCE.stopGraceMs),
+    stopGraceMs: Number(stopGraceMs ?? DEFAULT_TIMEOUTS.stopGraceMs),
     log,
   });
   process.on('SIGTERM', () => service.stop());
   process.on('SIGINT', () => service.stop());
-  await service.run(groupsLeft(home, log));
+  await service.run(leftoverGroups(home, log));
   groups.close();
   rmSync(keyFile, { force: true });
   lock.release();

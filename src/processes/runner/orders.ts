@@ -24,8 +24,8 @@ const isNonEmptyText = check<string>((value) => isText(value) && value !== '');
 const isFlag = check<boolean>((value) => typeof value === 'boolean');
 const isJob = check<JobId>((value) => typeof value === 'string' && isJobId(value));
 const isTexts = check<Record<string, string>>((value) => isFields(value) && Object.values(value).every(isText));
-const wholeFrom = (least: number) => check<number>((value) => Number.isSafeInteger(value) && Number(value) >= least);
-const isCode = check<number>((value) => wholeFrom(0)(value) && value <= 255);
+const intAtLeast = (least: number) => check<number>((value) => Number.isSafeInteger(value) && Number(value) >= least);
+const isCode = check<number>((value) => intAtLeast(0)(value) && value <= 255);
 const oneOf = <T extends string>(...words: readonly T[]) => check<T>((value) => words.some((word) => word === value));
 const orNull = <T>(some: Check<T>) => check<T | null>((value) => value === null || some(value));
 const orAbsent = <T>(some: Check<T>) => check<T | undefined>((value) => value === undefined || some(value));
@@ -44,18 +44,18 @@ const isCommand = tagged<RunnerRun['command'], 'kind'>('kind', {
   line: { line: isNonEmptyText },
   argv: { argv: listOf(isText, 1) },
 });
-const isSize = objectWith({ columns: wholeFrom(1), rows: wholeFrom(1) });
-const isUser = objectWith({ uid: wholeFrom(0), gid: wholeFrom(0), groups: listOf(wholeFrom(0), 0) });
+const isSize = objectWith({ columns: intAtLeast(1), rows: intAtLeast(1) });
+const isUser = objectWith({ uid: intAtLeast(0), gid: intAtLeast(0), groups: listOf(intAtLeast(0), 0) });
 const isSteering = tagged<Steering, 'act'>('act', {
   look: { asks_reading: orAbsent(isFlag) },
-  type: { typist: isText, count: wholeFrom(1), keys: isText },
+  type: { typist: isText, count: intAtLeast(1), keys: isText },
   resize: { size: isSize, redraw: isFlag },
   leave: {},
   suspend: {},
   stop: {},
   continue: {},
 });
-const keyFields = { job: isJob, attempt: wholeFrom(1) };
+const keyFields = { job: isJob, attempt: intAtLeast(1) };
 
 const isOrder = tagged<ToRunner, 't'>('t', {
   'runner.connect': { key: isText },
@@ -63,18 +63,18 @@ const isOrder = tagged<ToRunner, 't'>('t', {
     ...keyFields,
     command: isCommand,
     env: isTexts,
-    umask: wholeFrom(0),
-    timeout_ms: orNull(wholeFrom(1)),
+    umask: intAtLeast(0),
+    timeout_ms: orNull(intAtLeast(1)),
     merge: isFlag,
     terminal: orNull(isSize),
     durable: isFlag,
     cwd: isNonEmptyText,
-    stdin_stream: orNull(wholeFrom(1)),
-    stdout_stream: orNull(wholeFrom(1)),
-    stderr_stream: orNull(wholeFrom(1)),
-    window_bytes: wholeFrom(1),
-    output_bytes_max: orNull(wholeFrom(0)),
-    log_bytes_max: wholeFrom(0),
+    stdin_stream: orNull(intAtLeast(1)),
+    stdout_stream: orNull(intAtLeast(1)),
+    stderr_stream: orNull(intAtLeast(1)),
+    window_bytes: intAtLeast(1),
+    output_bytes_max: orNull(intAtLeast(0)),
+    log_bytes_max: intAtLeast(0),
     contain: isFlag,
     keeps_leftovers: orAbsent(isFlag),
     user: orNull(isUser),
@@ -86,20 +86,20 @@ const isOrder = tagged<ToRunner, 't'>('t', {
   'runner.read': {
     ...keyFields,
     stream: oneOf('stdout', 'stderr', 'merged'),
-    offset: wholeFrom(0),
+    offset: intAtLeast(0),
     follow: isFlag,
-    until: orAbsent(wholeFrom(0)),
+    until: orAbsent(intAtLeast(0)),
     holds: isFlag,
-    stream_id: wholeFrom(1),
-    window_bytes: wholeFrom(1),
+    stream_id: intAtLeast(1),
+    window_bytes: intAtLeast(1),
   },
   'runner.park': keyFields,
   'runner.detach': keyFields,
   'runner.acknowledge': keyFields,
   'runner.drop': keyFields,
-  'runner.resume_stdin': { ...keyFields, stream_id: wholeFrom(1) },
+  'runner.resume_stdin': { ...keyFields, stream_id: intAtLeast(1) },
   'runner.resize': { ...keyFields, size: isSize },
-  'runner.steer': { ...keyFields, id: wholeFrom(1), steering: isSteering },
+  'runner.steer': { ...keyFields, id: intAtLeast(1), steering: isSteering },
   'runner.stop': {},
 });
 
@@ -116,7 +116,7 @@ export function parseOrder(json: string): ToRunner | RunnerRefused | string {
     order: t.slice(0, ORDER_CHARS_MAX),
     job: isJob(job) ? job : null,
     attempt: keyFields.attempt(attempt) ? attempt : null,
-    stream_id: wholeFrom(1)(stream_id) ? stream_id : null,
+    stream_id: intAtLeast(1)(stream_id) ? stream_id : null,
   };
 }
 
@@ -130,15 +130,15 @@ const itemFields = {
     spawn_failed: { message: isText },
     unknown: { message: isText },
   }),
-  stdout_bytes: wholeFrom(0),
-  stderr_bytes: wholeFrom(0),
+  stdout_bytes: intAtLeast(0),
+  stderr_bytes: intAtLeast(0),
   duration_ms: check<number>((value) => typeof value === 'number' && value >= 0),
 };
 const isResult = objectWith<RunResult>({
   ...itemFields,
   truncated: isFlag,
   lost: orAbsent(isFlag),
-  left_running: wholeFrom(0),
+  left_running: intAtLeast(0),
   items: orAbsent(listOf(objectWith<ItemEnd>(itemFields), 0)),
 });
 

@@ -7,7 +7,7 @@ import type { LogStream } from '../../protocol/job-query.ts';
 import {
   encodeRecordHeader,
   encodeSegmentHeader,
-  mendSegment,
+  repairSegment,
   type Offsets,
   readSegmentHeader,
   RECORD_HEADER_BYTES,
@@ -188,7 +188,7 @@ export class OutputLog {
       this.#bytes += size;
       return { segment, at: sizeBefore };
     } catch (error) {
-      this.#leaveDisk(error, sizeBefore);
+      this.#fallBackToMemory(error, sizeBefore);
       return null;
     }
   }
@@ -228,7 +228,7 @@ export class OutputLog {
   }
 
   /** Called when the disk refused a record: cuts it off, and keeps later output in memory. */
-  #leaveDisk(error: unknown, sizeBefore: number | null): void {
+  #fallBackToMemory(error: unknown, sizeBefore: number | null): void {
     this.isInMemory = true;
     const [fd, folder] = [this.#fd, this.folder];
     this.#log.warn('output is not kept: the disk does not take it', { folder, error: messageOf(error) });
@@ -257,7 +257,7 @@ export class OutputLog {
     }
     const last = this.segments.at(-1);
     if (last === undefined) return null;
-    const tail = closing(openSync(last.path, 'r+'), (fd) => mendSegment(fd, last.base));
+    const tail = closing(openSync(last.path, 'r+'), (fd) => repairSegment(fd, last.base));
     last.bytes = tail.bytes;
     this.ends = tail.end;
     // `end` may add a result in a new segment: the log's writer is dead, so nobody else appends.

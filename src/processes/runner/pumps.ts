@@ -59,7 +59,7 @@ export class OutputPump {
   }
 
   /** Called when the process tree is gone. Reads what is left in the pipe, even if another process holds it open. */
-  treeGone(): void {
+  drain(): void {
     if (this.#sourceEnded) return;
     this.#drainedBytes = 0;
     this.#source?.resume();

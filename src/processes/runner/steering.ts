@@ -41,7 +41,7 @@ export class CommandSteering {
     if (modes === null) return;
     command.stdout.on('data', (chunk: Buffer) => modes.read(chunk.toString('latin1')));
     command.stdin?.on('typed', (keys: Uint8Array) => {
-      if (keys.includes(CTRL_Z)) this.#screensLeftAtKey = modes.screensLeft;
+      if (keys.includes(CTRL_Z)) this.#screensLeftAtKey = modes.altScreenExits;
     });
     command.stdin?.on('error', (error) => log.warn('cannot type at a terminal', { error: messageOf(error) }));
   }
@@ -61,8 +61,8 @@ export class CommandSteering {
     this.#command.resize?.(size);
   }
 
-  /** Never rejects. @param submitters the size of the submitter's terminal; null for a job in the background */
-  async steer(steering: Steering, submitters: TerminalSize | null): Promise<void> {
+  /** Never rejects. @param submitterSize the size of the submitter's terminal; null for a job in the background */
+  async steer(steering: Steering, submitterSize: TerminalSize | null): Promise<void> {
     switch (steering.act) {
       case 'look':
         return;
@@ -71,7 +71,7 @@ export class CommandSteering {
       case 'resize':
         return steering.redraw ? this.#redraw(steering.size) : this.resize(steering.size);
       case 'leave':
-        if (submitters !== null) this.resize(submitters);
+        if (submitterSize !== null) this.resize(submitterSize);
         return;
       case 'suspend':
         if (await this.#isSuspended()) this.#setStopped(true);
@@ -131,7 +131,7 @@ export class CommandSteering {
         const key = await suspendKeyOf(pid, device);
         if (key !== 'is_read') return key === 'stops';
         // An editor leaves the alternate screen before it suspends itself.
-        if (this.#modes?.screensLeft !== this.#screensLeftAtKey) return true;
+        if (this.#modes?.altScreenExits !== this.#screensLeftAtKey) return true;
       }
     } catch (error) {
       this.#log.warn('cannot tell what Ctrl-Z means to a command', { pid, error: messageOf(error) });

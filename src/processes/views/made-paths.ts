@@ -1,31 +1,31 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { KeyedQueue, systemCodeOf } from '../../util/index.ts';
-import { ifThere, UNSEEN, whenThere } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { userFiles } from '../../platform/user-files.ts';
 
 /** Tracks and removes the folders and symlinks made outside MESHWORK_HOME to show trees at their projects' paths. */
 export class MadePaths {
-  readonly #list: string;
+  readonly #listFile: string;
   /** Serializes the work on each path, since two commands may ask for the same symlink at once. */
   readonly #queue = new KeyedQueue();
   #isWanted = false;
 
   /** @param list a file with one line for each path: the topmost folder or link made for it, a tab, the path */
   constructor(list: string) {
-    this.#list = list;
+    this.#listFile = list;
   }
 
-  note(top: string, path: string): void {
+  record(top: string, path: string): void {
     const line = `${top}\t${path}`;
-    if (!this.#read().includes(line)) appendFileSync(this.#list, `${line}\n`);
+    if (!this.#read().includes(line)) appendFileSync(this.#listFile, `${line}\n`);
   }
 
   /** Makes a link from `path` to a tree if nothing is there. @returns true if the path leads to the tree now */
   link(tree: string, path: string): Promise<boolean> {
     this.#isWanted = true;
-    return this.#queue.take(path, () => this.#link(tree, path));
+    return this.#queue.run(path, () => this.#link(tree, path));
   }
 
   async #link(tree: string, path: string): Promise<boolean> {
@@ -35,12 +35,12 @@ export class MadePaths {
       if (isOwn && (await whenThere(userFiles.realpath(path))) === null) await userFiles.unlink(path);
       if ((await whenThere(userFiles.lstat(path))) === null) {
         const top = await userFiles.mkdir(dirname(path), { recursive: true });
-        this.note(top ?? path, path);
+        this.record(top ?? path, path);
         await userFiles.symlink(tree, path);
       }
       return (await userFiles.realpath(path)) === (await userFiles.realpath(tree));
     } catch (error) {
-      if ([...UNSEEN, 'EEXIST', 'EROFS', 'EOPNOTSUPP'].includes(systemCodeOf(error))) return false;
+      if ([...NO_ACCESS, 'EEXIST', 'EROFS', 'EOPNOTSUPP'].includes(systemCodeOf(error))) return false;
       throw error;
     }
   }
@@ -55,23 +55,23 @@ export class MadePaths {
     for (const line of this.#read()) {
       if (this.#isWanted) return;
       const [top = '', path = ''] = line.split('\t');
-      await this.#queue.take(path, async () => {
+      await this.#queue.run(path, async () => {
         if (!(await tryRemove(top, path))) return;
         const kept = this.#read().filter((other) => other !== line);
-        replaceFile(this.#list, kept.map((other) => `${other}\n`).join(''));
+        replaceFile(this.#listFile, kept.map((other) => `${other}\n`).join(''));
       });
     }
   }
 
   #read(): string[] {
-    const lines = ifThere(() => readFileSync(this.#list, 'utf8')) ?? '';
+    const lines = ifThere(() => readFileSync(this.#listFile, 'utf8')) ?? '';
     return lines.split('\n').filter((line) => line !== '');
   }
 }
 
 /** The topmost folder that has to be made for `path`; null if something is there already. */
 export async function topmostMissing(path: string): Promise<string | null> {
-  if ((await whenThere(userFiles.lstat(path), UNSEEN)) !== null) return null;
+  if ((await whenThere(userFiles.lstat(path), NO_ACCESS)) !== null) return null;
   return (await topmostMissing(dirname(path))) ?? path;
 }
 

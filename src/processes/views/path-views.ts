@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { isAtOrBelow, type Logger, messageOf } from '../../util/index.ts';
 import type { ServerPlaces } from '../../commands/rules/environment/server-tools.ts';
-import { keptFolderOf, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { serverFolderOf, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { OtherMachines } from '../launcher-interface.ts';
@@ -75,7 +75,7 @@ export interface PathViewsOptions {
   readonly log: Logger;
 }
 
-interface Known {
+interface CachedView {
   readonly view: PathView;
   readonly tree: string;
   readonly inode: number;
@@ -87,9 +87,9 @@ interface Known {
 export class PathViews {
   readonly #options: PathViewsOptions;
   readonly #made: MadePaths;
-  readonly #known = new Map<string, Promise<Known>>();
+  readonly #views = new Map<string, Promise<CachedView>>();
   #idleCheck: NodeJS.Timeout | undefined;
-  #trouble: string | null = 'nobody has looked yet';
+  #problem: string | null = 'nobody has looked yet';
   #usedAtMs = -Infinity;
 
   constructor(options: PathViewsOptions) {
@@ -102,23 +102,23 @@ export class PathViews {
   }
 
   /** Why no views can be made; null if they can. */
-  get trouble(): string | null {
-    return this.#trouble ?? this.#options.elsewhere?.whyNoViews() ?? null;
+  get problem(): string | null {
+    return this.#problem ?? this.#options.elsewhere?.whyNoViews() ?? null;
   }
 
-  /** Finds out whether this machine allows views, and sets `trouble`. Until then `open` makes none. Never rejects. */
+  /** Finds out whether this machine allows views, and sets `problem`. Until then `open` makes none. Never rejects. */
   async probe(): Promise<void> {
     if (!system.hasNamespaces) {
-      this.#trouble = 'only Linux has them';
+      this.#problem = 'only Linux has them';
       return;
     }
     try {
-      const view = await this.#hold(trialPlan(this.#isRoot));
+      const view = await this.#startHolder(trialPlan(this.#isRoot));
       await this.#tryCommand(view).finally(() => view.close());
-      this.#trouble = null;
+      this.#problem = null;
     } catch (error) {
-      this.#trouble = messageOf(error);
-      this.#options.log.info('projects of other nodes are not shown at their own paths', { why: this.#trouble });
+      this.#problem = messageOf(error);
+      this.#options.log.info('projects of other nodes are not shown at their own paths', { why: this.#problem });
     }
   }
 
@@ -130,43 +130,48 @@ export class PathViews {
     const { user } = this.#options;
     const end = await runProgram({ file, args, env, user, timeoutMs: READY_MS_MAX, isUrgent: true });
     if (end.kind === 'exited' && end.code === 0) return;
-    const said = end.kind === 'exited' ? end.stderr.toString().trim().slice(0, ERROR_CHARS_MAX) : end.kind;
-    throw new Error(`no command can enter one: ${said}`);
+    const stderrText = end.kind === 'exited' ? end.stderr.toString().trim().slice(0, ERROR_CHARS_MAX) : end.kind;
+    throw new Error(`no command can enter one: ${stderrText}`);
   }
 
   /** Gives the view of a tree, made if need be; null if none can be made. Call `release` for each view returned. */
   async open(tree: string, shown: readonly ShownFolder[]): Promise<PathView | null> {
-    if (this.trouble !== null) return null;
+    if (this.problem !== null) return null;
     if (this.#options.elsewhere) return this.#viewOfEachCommand(this.#planOf(tree, shown));
     const name = JSON.stringify([tree, shown]);
-    const wanted = this.#viewOf(tree, shown, lstatSync(tree).ino, this.#known.get(name));
+    const wanted = this.#viewOf(tree, shown, lstatSync(tree).ino, this.#views.get(name));
     // Noted before anything is awaited, so that commands that begin at once share a view.
-    this.#known.delete(name);
-    this.#known.set(name, wanted);
+    this.#views.delete(name);
+    this.#views.set(name, wanted);
     try {
       const known = await wanted;
       known.users += 1;
       return known.view;
     } catch (error) {
-      if (this.#known.get(name) === wanted) this.#known.delete(name);
+      if (this.#views.get(name) === wanted) this.#views.delete(name);
       this.#options.log.warn('a project cannot be shown at its own path', { tree, why: messageOf(error) });
       return null;
     }
   }
 
   /** Makes a view, unless the earlier one still shows this tree. @param inode of the tree now */
-  async #viewOf(tree: string, shown: readonly ShownFolder[], inode: number, earlier?: Promise<Known>): Promise<Known> {
-    const found = await madeOf(earlier);
+  async #viewOf(
+    tree: string,
+    shown: readonly ShownFolder[],
+    inode: number,
+    earlier?: Promise<CachedView>,
+  ): Promise<CachedView> {
+    const found = await viewOrNull(earlier);
     if (found !== null && found.inode === inode && found.view.isAlive) return found;
     if (found?.users === 0) found.view.close();
-    const view = await this.#hold(this.#planOf(tree, shown));
+    const view = await this.#startHolder(this.#planOf(tree, shown));
     return { view, tree, inode, users: 0, usedAtMs: performance.now() };
   }
 
   #planOf(tree: string, shown: readonly ShownFolder[]): ViewPlan {
     const real = realpathSync(tree);
     // The path may lead through a link that other machines do not have.
-    const kept = keptFolderOf(this.#options.elsewhere ? real : tree);
+    const kept = serverFolderOf(this.#options.elsewhere ? real : tree);
     mkdirSync(join(kept, 'own'), { recursive: true });
     const { user } = this.#options;
     if (user !== null) chownSync(kept, user.uid, user.gid);
@@ -180,7 +185,7 @@ export class PathViews {
       isAlive: true,
       enter: (command, cwd, named = []) => {
         // Missing paths are noted now, since the command may outlive this daemon. Existing paths are never removed.
-        for (const { path, top } of paths) if (top !== null) this.#made.note(top, path);
+        for (const { path, top } of paths) if (top !== null) this.#made.record(top, path);
         return { kind: 'argv', argv: wordsWithOwnView(plan, port, command, cwd, named) };
       },
       close: () => undefined,
@@ -190,7 +195,7 @@ export class PathViews {
   #noteMade(line: string, shown: readonly ShownFolder[]): void {
     if (!line.startsWith(MADE)) return;
     const top = line.slice(MADE.length);
-    for (const { path } of shown) if (isAtOrBelow(top, path)) this.#made.note(top, path);
+    for (const { path } of shown) if (isAtOrBelow(top, path)) this.#made.record(top, path);
   }
 
   /** For systems without views: symlinks the project's paths to the tree. @returns true if all of them lead there */
@@ -214,7 +219,7 @@ export class PathViews {
   }
 
   /** Whether views and symlinks have been unused for so long that `tidy` would end no build server too early. */
-  get isRested(): boolean {
+  get isLongUnused(): boolean {
     return performance.now() - this.#usedAtMs >= IDLE_MS_MAX;
   }
 
@@ -222,21 +227,21 @@ export class PathViews {
   async tidy(): Promise<void> {
     if (this.#made.isEmpty) return;
     await this.#each(({ view }) => view.close());
-    this.#known.clear();
+    this.#views.clear();
     await this.#made.tidy();
   }
 
   /** Closes all views. A view in which commands still run lasts until they have ended. */
   close({ jobsGoOn = false } = {}): void {
     void this.#each(({ view, users }) => view.close(jobsGoOn && users > 0));
-    this.#known.clear();
+    this.#views.clear();
   }
 
-  async #each(act: (known: Known, name: string, pending: Promise<Known>) => void): Promise<void> {
+  async #each(act: (known: CachedView, name: string, pending: Promise<CachedView>) => void): Promise<void> {
     // The entries are taken before anything is awaited, because callers clear the map without waiting.
     await Promise.all(
-      Array.from(this.#known, async ([name, pending]) => {
-        const known = await madeOf(pending);
+      Array.from(this.#views, async ([name, pending]) => {
+        const known = await viewOrNull(pending);
         if (known !== null) act(known, name, pending);
       }),
     );
@@ -244,21 +249,21 @@ export class PathViews {
 
   /** Closes unused views, except for the IDLE_MAX last used ones that are recent and whose trees still exist. */
   async #closeIdle(): Promise<void> {
-    const idle: [string, Known, Promise<Known>][] = [];
+    const idle: [string, CachedView, Promise<CachedView>][] = [];
     await this.#each((known, name, pending) => idle.push([name, known, pending]));
     let keptCount = 0;
     for (const [name, known, pending] of idle.sort(([, a], [, b]) => b.usedAtMs - a.usedAtMs)) {
       // A command may have asked for the view meanwhile.
-      if (known.users > 0 || this.#known.get(name) !== pending) continue;
-      const hasTree = ifThere(() => lstatSync(known.tree).ino, UNSEEN) === known.inode;
+      if (known.users > 0 || this.#views.get(name) !== pending) continue;
+      const hasTree = ifThere(() => lstatSync(known.tree).ino, NO_ACCESS) === known.inode;
       if (hasTree && performance.now() - known.usedAtMs < IDLE_MS_MAX && keptCount < IDLE_MAX) keptCount += 1;
-      else if (this.#known.delete(name)) known.view.close();
+      else if (this.#views.delete(name)) known.view.close();
     }
-    this.#idleCheck = this.#known.size === 0 ? undefined : this.#idleCheck?.refresh();
+    this.#idleCheck = this.#views.size === 0 ? undefined : this.#idleCheck?.refresh();
   }
 
   /** Starts the process that makes a view and keeps it alive. */
-  async #hold(plan: ViewPlan): Promise<PathView> {
+  async #startHolder(plan: ViewPlan): Promise<PathView> {
     const { user } = this.#options;
     const port = String(await freePort());
     const nsenter = await lookUpCommand('nsenter', systemPath(), '/');
@@ -285,7 +290,7 @@ async function freePort(): Promise<number> {
 }
 
 /** Awaits a view. Null if it could not be made, which the `open` that asked for it has logged. */
-async function madeOf(pending: Promise<Known> | undefined): Promise<Known | null> {
+async function viewOrNull(pending: Promise<CachedView> | undefined): Promise<CachedView | null> {
   const [settled] = await Promise.allSettled([pending]);
   return settled.status === 'fulfilled' ? (settled.value ?? null) : null;
 }
@@ -294,18 +299,18 @@ async function madeOf(pending: Promise<Known> | undefined): Promise<Known | null
 function whenReady(holder: ChildProcess, onLine: (line: string) => void): Promise<void> {
   const { stdin, stdout, stderr } = holder;
   return new Promise((resolve, reject) => {
-    let said = '';
+    let stderrText = '';
     const late = deadline(() => fail(`it was not made within ${READY_MS_MAX / 1000} s`), READY_MS_MAX);
     const fail = (why: string): void => {
       clearTimeout(late);
       stdin?.destroy();
       reject(new Error(why));
     };
-    stderr?.on('data', (bytes: Buffer) => (said = `${said}${bytes.toString()}`.slice(0, ERROR_CHARS_MAX)));
+    stderr?.on('data', (bytes: Buffer) => (stderrText = `${stderrText}${bytes.toString()}`.slice(0, ERROR_CHARS_MAX)));
     // The pipe breaks when the holder ends. The next command that needs the view will notice.
     stdin?.on('error', () => undefined);
     holder.once('error', (error) => fail(messageOf(error)));
-    holder.once('close', (code) => fail(said.trim() || `unshare ended with ${code}`));
+    holder.once('close', (code) => fail(stderrText.trim() || `unshare ended with ${code}`));
     if (stdout === null) return;
     createInterface(stdout).on('line', (line) => {
       if (line !== 'ready') return onLine(line);

@@ -1,10 +1,10 @@
 /** The command lines that make a view: one that a sleeping process keeps, or one that a command makes for itself. */
 import { join, relative } from 'node:path';
-import { filled, isAtOrBelow, isShimFolder, quoted, shellStart } from '../../util/index.ts';
+import { fillScript, isAtOrBelow, isShimFolder, quoted, wrapInShell } from '../../util/index.ts';
 import { SERVER_VARIABLES, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
 import type { ShownFolder } from '../rules/shown-folder.ts';
 import type { Command } from '../../protocol/job-spec.ts';
-import { IGNORE_SIGNALS, ownFolderScript } from './view-scripts.ts';
+import { IGNORE_SIGNALS, privateFolderScript } from './view-scripts.ts';
 import MAKE_VIEW from './make.sh' with { type: 'text' };
 import OWN_VIEW from './own-view.sh' with { type: 'text' };
 
@@ -49,19 +49,19 @@ function unshareOptions({ isRoot }: ViewPlan): string[] {
   return [...user, '--mount', '--propagation', 'private'];
 }
 
-const ownFolderOf = ({ kept }: ViewPlan): string => (kept === null ? '/sys' : `${kept}/own`);
+const privateFolderOf = ({ kept }: ViewPlan): string => (kept === null ? '/sys' : `${kept}/own`);
 
 function argumentsOf(plan: ViewPlan): string[] {
   const { tree, shown, kept, isRoot } = plan;
   const paths = shown.flatMap(({ folder, path, isInHome }) => [folder, path, isInHome ? '' : ownPathOf(path, shown)]);
   const outside = shown.map(({ folder, path }) => [path, join(tree, folder)] as const);
-  const own = ownFolderOf(plan);
-  return [tree, own, ownFolderScript({ kept: kept ?? own, own, paths: outside, hasOneAccount: !isRoot }), ...paths];
+  const own = privateFolderOf(plan);
+  return [tree, own, privateFolderScript({ kept: kept ?? own, own, paths: outside, hasOneAccount: !isRoot }), ...paths];
 }
 
 /** The arguments of an `unshare` that makes a view, and sleeps until its stdin closes, as when the daemon ends. */
 export function holderArguments(plan: ViewPlan): string[] {
-  const script = `${filled(MAKE_VIEW)}\nexec ${dropRights(plan)} sh end`;
+  const script = `${fillScript(MAKE_VIEW)}\nexec ${dropRights(plan)} sh end`;
   return [...unshareOptions(plan), '/bin/sh', '-c', script, 'sh', ...argumentsOf(plan)];
 }
 
@@ -77,7 +77,7 @@ export function wordsInView(
   variables: readonly string[],
 ): string[] {
   const directory = `mw_cwd=${quoted(ownPathOf(cwd, shown))} mw_typed=${quoted(cwd)}`;
-  const shell = shellStart(command, { first: [directory, `. "$${VIEW_VARIABLE}/enter"`] });
+  const shell = wrapInShell(command, { first: [directory, `. "$${VIEW_VARIABLE}/enter"`] });
   return variables.length === 0 ? shell : ['/usr/bin/env', ...variables, ...shell];
 }
 
@@ -93,15 +93,15 @@ export function wordsWithOwnView(
   cwd: string,
   named: readonly string[],
 ): string[] {
-  const make = ['/bin/sh', '-c', filled(MAKE_VIEW), 'sh', ...argumentsOf(plan)];
+  const make = ['/bin/sh', '-c', fillScript(MAKE_VIEW), 'sh', ...argumentsOf(plan)];
   const places = { own: `'"$${VIEW_VARIABLE}"'`, kept: `'${quoted(plan.kept ?? '')}'`, port };
-  const script = filled(OWN_VIEW, {
+  const script = fillScript(OWN_VIEW, {
     path: quoted(systemPath()),
     options: unshareOptions(plan).join(' '),
     make: make.map((_, at) => `"\${${at + 1}}"`).join(' '),
     makeCount: make.length,
     dropRights: dropRights(plan),
-    own: quoted(ownFolderOf(plan)),
+    own: quoted(privateFolderOf(plan)),
     ignoreSignals: IGNORE_SIGNALS,
     variables: serverVariables(named)
       .map(([name, value]) => `export ${name}=${withPlaces(quoted(value), places)}`)

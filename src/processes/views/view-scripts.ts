@@ -1,13 +1,13 @@
 // Builds the shell scripts in a view's private folder. They keep the view's commands from using build servers (such as
 // Gradle's) outside the view, which see other files at the same paths. The scripts' variables begin with `mw_`, since
 // an assignment would also change an exported variable of the same name.
-import { filled, quoted } from '../../util/index.ts';
+import { fillScript, quoted } from '../../util/index.ts';
 import {
   APPENDED_WORDS,
   CONTAINER_CLIENTS,
   LINES_BEFORE,
-  NEED_ACCOUNTS,
-  SERVER_SIGNS,
+  USER_SWITCHERS,
+  SERVER_MARKERS,
   SERVER_WRAPPERS,
   VIEW_VARIABLE,
   withPlaces,
@@ -30,12 +30,12 @@ export interface ViewLayout {
 }
 
 /** @returns shell lines that fill the current folder, the view's private one, with the scripts and wrappers */
-export function ownFolderScript({ kept, own, paths, hasOneAccount }: ViewLayout): string {
+export function privateFolderScript({ kept, own, paths, hasOneAccount }: ViewLayout): string {
   const places = { kept: quoted(kept), own: quoted(own) };
-  const needAccounts = hasOneAccount ? NEED_ACCOUNTS : [];
+  const needAccounts = hasOneAccount ? USER_SWITCHERS : [];
   const servers = SERVER_WRAPPERS.map(({ programs, line }) => [programs.split(' '), withPlaces(line, PLACES)] as const);
   const names = [...new Set([...servers.flatMap(([programs]) => programs), ...CONTAINER_CLIENTS, ...needAccounts])];
-  const wrapper = filled(WRAPPER, {
+  const wrapper = fillScript(WRAPPER, {
     ...places,
     swaps: paths.map(([shown, real]) => `mw_swap ${quoted(shown)} ${quoted(real)} "\${1-}"`).join('; '),
     servers: servers.map(([programs, line]) => `case $mw_name in ${programs.join('|')}) ${line};; esac`).join('\n'),
@@ -50,8 +50,8 @@ export function ownFolderScript({ kept, own, paths, hasOneAccount }: ViewLayout)
   const root = quoted(paths[0]?.[0] ?? '');
   return [
     `mkdir -p commands ${names.map((name) => `wrappers/${name}`).join(' ')}`,
-    write('enter', filled(ENTER, { ...places, root, wrapped: quoted(names.join(' ')), before })),
-    write('end', filled(END, { signs: SERVER_SIGNS.map((sign) => `-e ${quoted(sign)}`).join(' ') })),
+    write('enter', fillScript(ENTER, { ...places, root, wrapped: quoted(names.join(' ')), before })),
+    write('end', fillScript(END, { signs: SERVER_MARKERS.map((sign) => `-e ${quoted(sign)}`).join(' ') })),
     `wrapper=${quoted(wrapper)}`,
     `for name in ${names.join(' ')}; do printf '%s\\n' "$wrapper" > "wrappers/$name/$name"; done`,
     'chmod 755 wrappers/*/*',

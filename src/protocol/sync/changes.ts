@@ -71,7 +71,7 @@ export const changesSchema = z.object({
 });
 export type Changes = z.infer<typeof changesSchema>;
 
-export const NONE_MORE: NonNullable<Changes['more']> = {
+export const NONE_OMITTED: NonNullable<Changes['more']> = {
   returned: 0,
   deleted: 0,
   conflicts: 0,
@@ -89,7 +89,7 @@ const pathOf = (item: string | LeftThere): string => (typeof item === 'string' ?
 
 /** Cuts each list to what a message holds, and counts the rest. */
 export function cappedChanges(all: Changes): Changes {
-  const more = { ...NONE_MORE, ...all.more };
+  const more = { ...NONE_OMITTED, ...all.more };
   const capped = <T extends string | LeftThere>(
     list: keyof typeof more,
     items: readonly T[],
@@ -109,7 +109,7 @@ export function cappedChanges(all: Changes): Changes {
 export function joinedChanges(earlier: Changes, later: Changes): Changes {
   if (isUnchanged(earlier)) return later;
   const moved = new Set([...later.returned, ...later.deleted]);
-  const joined = { ...later, more: { ...NONE_MORE, ...later.more } };
+  const joined = { ...later, more: { ...NONE_OMITTED, ...later.more } };
   for (const list of PATH_LISTS) {
     const kept = earlier[list].filter((path) => list === 'conflicts' || !moved.has(path));
     joined[list] = [...new Set([...kept, ...later[list]])];

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
-import { wrongWithFilePath } from './tree-path.ts';
+import { filePathProblem } from './tree-path.ts';
 
 /** How a scan lists a file, symbolic link or folder. Paths and link targets have one character per byte (TreePath). */
 
@@ -28,7 +28,7 @@ export const EXCLUSION_REASONS = [
 export type ExclusionReason = (typeof EXCLUSION_REASONS)[number];
 
 /** Whether a path stays below the project's root, and out of `.git`. */
-const isFilePath = (path: string): boolean => wrongWithFilePath(path) === null;
+const isFilePath = (path: string): boolean => filePathProblem(path) === null;
 export const filePathSchema = z.string().refine(isFilePath, 'is no path of a file in a project');
 export const contentHashSchema = z.string().regex(/^[0-9a-f]{64}$/);
 const top = z.string().max(TREE_PATH_BYTES_MAX).optional();

@@ -2,17 +2,17 @@
 // repository's state is its refs, index and settings. A "mark" is a fingerprint of a state, a "delta" a change to it.
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
-import { wrongWithFilePath } from './tree-path.ts';
+import { filePathProblem } from './tree-path.ts';
 
 const REPOSITORIES_MAX = 4096;
-const WORDS_CHARS_MAX = 1000;
+const ERROR_CHARS_MAX = 1000;
 /** A call's body (the bytes beside its JSON) is sent in pieces if it is larger than this. */
 export const GIT_PIECE_BYTES = 2 * 1024 * 1024;
 /** In `MESHWORK_HOME/workspaces`, this folder notes the locks and temporary files that rounds have in repositories. */
 export const GIT_LEFTOVERS_FOLDER = 'git-locks';
 
 /** The folder of a repository below the project's root, in bytes; '' is the root. */
-export const isRepositoryFolder = (folder: string): boolean => folder === '' || wrongWithFilePath(folder) === null;
+export const isRepositoryFolder = (folder: string): boolean => folder === '' || filePathProblem(folder) === null;
 
 const repository = z.string().max(TREE_PATH_BYTES_MAX).refine(isRepositoryFolder, 'is no folder of a project');
 const mark = z.string().max(64);
@@ -69,7 +69,7 @@ export const gitCallSchema = z.object({
 
 /** `bytes` is the size of the answer's whole body, which is a pack or JSON. Its first piece comes at once. */
 export const gitAnswerSchema = z.union([
-  z.object({ failed: z.string().max(WORDS_CHARS_MAX) }),
+  z.object({ failed: z.string().max(ERROR_CHARS_MAX) }),
   z.object({ bytes: count }),
 ]);
 export type GitAnswer = z.infer<typeof gitAnswerSchema>;

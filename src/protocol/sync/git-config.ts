@@ -24,13 +24,13 @@ const NAMED_KEY =
 /** Only these keys may have several values. Of all others the last value counts. */
 const LIST_KEY = /\.(?:fetch|suffix)$/;
 /** Git needs these sections before the others. */
-const FIRST = ['core', 'extensions'];
+const FIRST_SECTIONS = ['core', 'extensions'];
 
 /**
  * Whether a setting describes the file system. `git init` detects these on each machine, so rounds do not send them.
  * `core.filemode` and `core.symlinks` are sent: files arrive as this disk shows them, and a commit would record that.
  */
-export const describesDisk = (key: string): boolean =>
+export const isDiskSetting = (key: string): boolean =>
   /^core\.(?:ignorecase|precomposeunicode|trustctime|checkstat)$/.test(key);
 
 /** Keeps the settings that may be sent, with passwords removed from their values. */
@@ -70,14 +70,14 @@ function withoutPassword(url: string): string | null {
 export function writeGitConfig(settings: readonly GitSetting[]): string {
   const kept = allowedValues(settings).set('core.bare', ['false']);
   if (kept.get('core.repositoryformatversion')?.[0] !== '1') kept.set('core.repositoryformatversion', ['0']);
-  const sections = new Map<string, string>(FIRST.map((section) => [section, '']));
+  const sections = new Map<string, string>(FIRST_SECTIONS.map((section) => [section, '']));
   for (const key of [...kept.keys()].toSorted()) {
     const [first, last] = [key.indexOf('.'), key.lastIndexOf('.')];
     const section = key.slice(0, first) + (first === last ? '' : ` ${quoted(key.slice(first + 1, last))}`);
     const lines = kept.get(key)?.map((value) => `\t${key.slice(last + 1)} = ${quoted(value)}\n`) ?? [];
     sections.set(section, (sections.get(section) ?? '') + lines.join(''));
   }
-  return [...FIRST, ...[...sections.keys()].slice(FIRST.length).toSorted()]
+  return [...FIRST_SECTIONS, ...[...sections.keys()].slice(FIRST_SECTIONS.length).toSorted()]
     .map((section) => (sections.get(section) === '' ? '' : `[${section}]\n${sections.get(section)}`))
     .join('');
 }

@@ -7,7 +7,7 @@ import { gitFingerprintsSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs.ts';
 import { CHUNKS_PER_FILE_MAX, MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { treeRulesSchema } from './tree-rules.ts';
-import { outputGlobsSchema, projectKeySchema, treeNameSchema, wantedSchema } from './tree-session.ts';
+import { outputGlobsSchema, projectKeySchema, treeNameSchema, wantedFilesSchema } from './tree-session.ts';
 
 /** Limit for a call or an answer. The largest is the first list of a tree, with about 200 bytes for each file. */
 export const CALL_BYTES_MAX = 128 * MIB;
@@ -25,8 +25,8 @@ export const FAULT_CHARS_MAX = 2000;
 const count = z.int().nonnegative();
 /** Any path, even one that can't travel because of its name or its length. */
 const anyPath = z.string().max(2 * TREE_PATH_BYTES_MAX);
-const some = <T extends z.ZodType>(item: T) => z.array(item).max(PATHS_PER_CALL_MAX).readonly();
-const many = <T extends z.ZodType>(item: T) => z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
+const shortList = <T extends z.ZodType>(item: T) => z.array(item).max(PATHS_PER_CALL_MAX).readonly();
+const longList = <T extends z.ZodType>(item: T) => z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
 const folderPath = z.union([z.literal(''), filePathSchema]);
 const repositories = z.array(folderPath).max(REPOSITORIES_MAX).readonly();
 const chunkSchema = z.object({ hash: contentHashSchema, size: count });
@@ -61,11 +61,11 @@ export const RECEIPT = { placed: 'y', unplaced: 'n', doubt: '?' } as const;
 export const roundCountSchema = z.string().regex(/^\d{12}-[0-9a-f]{8}$/);
 const countsSchema = z.object({ last: roundCountSchema.nullable(), next: roundCountSchema });
 /** The last round count that the tree confirmed to the origin, and the count that the tree shall store now. */
-export type Counts = z.infer<typeof countsSchema>;
+export type RoundCounts = z.infer<typeof countsSchema>;
 
 const toHashSchema = z.object({ path: filePathSchema, size: count, timeUs: count, prefixBytes: count });
 /** A file to hash, as scanned. Its first `prefixBytes` get a hash of their own, which shows whether it only grew. */
-export type ToHash = z.infer<typeof toHashSchema>;
+export type FileToHash = z.infer<typeof toHashSchema>;
 const hashedSchema = z.object({
   hash: contentHashSchema,
   prefixHash: contentHashSchema,
@@ -79,7 +79,7 @@ const uvRecordSchema = z.object({
   text: z.string(),
   /** The folder or archive from which the package was built, and its times at the origin, as uv writes them. */
   source: folderPath,
-  times: some(z.string()),
+  times: shortList(z.string()),
   /** Only for pnpm's state, from protocol 4 on: the origin's root as JSON spells it, and when pnpm wrote the file. */
   ofPnpm: z.object({ root: anyPath, timeUs: count }).optional(),
 });
@@ -92,9 +92,9 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     op: z.literal('look'),
     rules: treeRulesSchema,
     outputs: outputGlobsSchema,
-    prepared: some(anyPath),
+    prepared: shortList(anyPath),
     /** The names of the folders of dependencies that travel. Absent: none do. */
-    installed: some(anyPath).optional(),
+    installed: shortList(anyPath).optional(),
     /** Folders for which the origin wants fingerprints of git's state, besides those that the scan finds. */
     repositories,
     depth: z.enum(['thorough', 'watched', 'hinted']),
@@ -104,33 +104,38 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     identity: z.string().max(256).nullable(),
     /** Since version 4. `open` has the ids of the calls of `place` whose answers the origin lacks. */
     counts: countsSchema.optional(),
-    open: some(stagedName).optional(),
+    open: shortList(stagedName).optional(),
     /** Since version 4: the answer may bring these files. */
-    wanted: wantedSchema.optional(),
+    wanted: wantedFilesSchema.optional(),
   }),
   /** Since version 4. Counts a round that has no `look` of its own. */
   z.object({ op: z.literal('count'), counts: countsSchema }),
-  z.object({ op: z.literal('hash'), files: some(toHashSchema) }),
-  z.object({ op: z.literal('writing'), paths: many(filePathSchema) }),
-  z.object({ op: z.literal('read'), pieces: some(pieceSchema) }),
+  z.object({ op: z.literal('hash'), files: shortList(toHashSchema) }),
+  z.object({ op: z.literal('writing'), paths: longList(filePathSchema) }),
+  z.object({ op: z.literal('read'), pieces: shortList(pieceSchema) }),
   z.object({ op: z.literal('chunks'), path: filePathSchema }),
   /** Appends to a staged file. Each part is a number of bytes of the body, or a piece of a file in the tree. */
-  z.object({ op: z.literal('stage'), name: stagedName, offset: count, parts: some(z.union([count, pieceSchema])) }),
+  z.object({
+    op: z.literal('stage'),
+    name: stagedName,
+    offset: count,
+    parts: shortList(z.union([count, pieceSchema])),
+  }),
   /** Asks for the size of a staged file, so that a transfer that was cut off can resume. */
   z.object({ op: z.literal('staged'), name: stagedName }),
   /** Counts the files written since `sinceMs` at and below each of these paths, which scans leave out. */
-  z.object({ op: z.literal('written'), paths: some(filePathSchema), sinceMs: count }),
+  z.object({ op: z.literal('written'), paths: shortList(filePathSchema), sinceMs: count }),
   /** Removes these paths with all that is in them. */
-  z.object({ op: z.literal('clear'), paths: many(filePathSchema) }),
+  z.object({ op: z.literal('clear'), paths: longList(filePathSchema) }),
   z.object({
     op: z.literal('place'),
-    placings: some(placingSchema),
+    placings: shortList(placingSchema),
     areClocksApart: z.boolean(),
     id: stagedName.optional(),
   }),
   /** Since version 4. Renames files or folders. Nothing may exist at the new paths. */
-  z.object({ op: z.literal('rename'), renames: some(z.object({ from: filePathSchema, to: filePathSchema })) }),
-  z.object({ op: z.literal('uv'), records: some(uvRecordSchema) }),
+  z.object({ op: z.literal('rename'), renames: shortList(z.object({ from: filePathSchema, to: filePathSchema })) }),
+  z.object({ op: z.literal('uv'), records: shortList(uvRecordSchema) }),
   /** Ends a round. `isSettled` says that the origin has every change that the ended jobs made in the tree. */
   z.object({
     op: z.literal('finish'),
@@ -147,7 +152,10 @@ export type TreeCallOf<Op extends TreeCall['op']> = Extract<TreeCall, { op: Op }
 export const addressedCallSchema = z.object({ project: projectKeySchema, tree: treeNameSchema, call: treeCallSchema });
 
 /** The files sent along with a scan, with their sizes, and (`closed`) files that nobody has open for writing. */
-const filesAheadSchema = z.object({ files: some(z.tuple([filePathSchema, count])), closed: some(filePathSchema) });
+const filesAheadSchema = z.object({
+  files: shortList(z.tuple([filePathSchema, count])),
+  closed: shortList(filePathSchema),
+});
 export type FilesAhead = z.infer<typeof filesAheadSchema>;
 
 export const TREE_ANSWERS = {
@@ -156,9 +164,9 @@ export const TREE_ANSWERS = {
     version: z.string().max(64),
     /** False: `entries` is the difference from the list that the origin has, with null for what is gone. */
     isWhole: z.boolean(),
-    entries: many(z.tuple([filePathSchema, entrySchema.nullable()])),
+    entries: longList(z.tuple([filePathSchema, entrySchema.nullable()])),
     /** Null: as in the list that the origin has. */
-    out: many(z.tuple([anyPath, z.enum(EXCLUSION_REASONS)])).nullable(),
+    out: longList(z.tuple([anyPath, z.enum(EXCLUSION_REASONS)])).nullable(),
     repositories,
     foldsNames: z.boolean(),
     marks: gitFingerprintsSchema,
@@ -166,31 +174,31 @@ export const TREE_ANSWERS = {
     isSteady: z.boolean(),
     nowMs: count,
     /** The jobs that use the tree. */
-    running: some(jobIdSchema),
+    running: shortList(jobIdSchema),
     /** A job has run in the tree, and no round has brought all of its changes home since. */
     isUnsettled: z.boolean(),
     /** The paths changed since the tree was last settled. Empty if the origin has an agreed state with the tree. */
-    newer: many(filePathSchema),
+    newer: longList(filePathSchema),
     /** Since version 4: the tree's count of rounds, and a receipt for each call that is `open`. */
     count: roundCountSchema.nullable().optional(),
-    receipts: some(z.string().max(PATHS_PER_CALL_MAX)).optional(),
+    receipts: shortList(z.string().max(PATHS_PER_CALL_MAX)).optional(),
     ahead: filesAheadSchema.optional(),
-    /** Only in a scan sent at a job's end: a hash of the request that it answers, see `TreeList.questionOf`. */
+    /** Only in a scan sent at a job's end: a hash of the request that it answers, see `TreeList.requestHashOf`. */
     question: contentHashSchema.optional(),
   }),
   count: roundCountSchema.nullable(),
-  hash: some(hashedSchema.nullable()),
-  writing: many(filePathSchema),
+  hash: shortList(hashedSchema.nullable()),
+  writing: longList(filePathSchema),
   /** For each piece, whether it is in the body. */
-  read: some(z.boolean()),
+  read: shortList(z.boolean()),
   chunks: z.array(chunkSchema).max(CHUNKS_PER_FILE_MAX).readonly(),
   stage: z.boolean(),
   staged: count,
-  written: some(z.object({ files: count, bytes: count })),
+  written: shortList(z.object({ files: count, bytes: count })),
   clear: z.null(),
   uv: z.null(),
-  rename: some(z.boolean()),
-  place: some(z.union([z.boolean(), z.string().max(32)])),
+  rename: shortList(z.boolean()),
+  place: shortList(z.union([z.boolean(), z.string().max(32)])),
   finish: z.null(),
   git: z.unknown(),
 } as const satisfies Record<TreeCall['op'], z.ZodType>;

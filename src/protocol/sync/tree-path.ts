@@ -7,7 +7,7 @@ const NUL_OR_NO_BYTE = /[\0\u0100-\uffff]/;
 /** Code points that HFS+ ignores when it compares names (CVE-2014-9390). */
 const INVISIBLE = /[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]/g;
 /** Names that NTFS takes for `.git`: its short name, names with dots or spaces at the end, streams. */
-const TAKEN_FOR_GIT = /^(?:\.git|git~1)[. ]*(?::.*)?$/;
+const GIT_ALIAS = /^(?:\.git|git~1)[. ]*(?::.*)?$/;
 /** Only such names can be taken for `.git`: they begin with g or .g, or have the first byte of an INVISIBLE. */
 const MAY_BE_GIT = /^\.?[gG]|[\xe2\xef]/;
 
@@ -33,27 +33,27 @@ const PROTECTED_PATH = /\.code-workspace$|(?:^|\/)\.?mise(?:\.[^/]+|\/config(?:\
 const PROTECTED_UNLESS_NAMED =
   /^(?:\.(?:cursor|cursorrules|devcontainer|zed|gemini|codex|opencode|lefthook|pre-commit-config\.yaml)|(?:claude|agents|gemini)(?:\.local|\.override)?\.md|\.?lefthook(?:-local)?\.(?:ya?ml|toml|jsonc?))$/;
 
-const parsed = (bytes: string, wrong: string | null): Result<TreePath, string> =>
-  wrong === null ? ok(bytes as TreePath) : err(`${shownPath(bytes)} ${wrong}`);
+const parsed = (bytes: string, problem: string | null): Result<TreePath, string> =>
+  problem === null ? ok(bytes as TreePath) : err(`${shownPath(bytes)} ${problem}`);
 
-export const parseTreePath = (bytes: string): Result<TreePath, string> => parsed(bytes, wrongWithPath(bytes));
+export const parseTreePath = (bytes: string): Result<TreePath, string> => parsed(bytes, treePathProblem(bytes));
 
 /** Parses a path that a job changed. Below `.git` all names are allowed, because `isProtected` holds them back. */
-export const parseChangedPath = (bytes: string): Result<TreePath, string> => parsed(bytes, wrongWithParts(bytes));
+export const parseChangedPath = (bytes: string): Result<TreePath, string> => parsed(bytes, partsProblem(bytes));
 
 /** What is wrong with a path that a round exchanges, or null. Nothing of `.git` travels as a file. */
-export function wrongWithFilePath(bytes: string): string | null {
-  return wrongWithParts(bytes) ?? (insideGit(bytes) === null ? null : 'lies in .git');
+export function filePathProblem(bytes: string): string | null {
+  return partsProblem(bytes) ?? (insideGit(bytes) === null ? null : 'lies in .git');
 }
 
-export function wrongWithPath(bytes: string): string | null {
-  const plain = wrongWithParts(bytes);
+export function treePathProblem(bytes: string): string | null {
+  const plain = partsProblem(bytes);
   if (plain !== null) return plain;
   const inside = insideGit(bytes);
   return inside === null || isSentInGit(inside) ? null : 'is not among the files of .git that travel';
 }
 
-export function wrongWithKind(path: string, kind: 'file' | 'link' | 'folder'): string | null {
+export function kindProblem(path: string, kind: 'file' | 'link' | 'folder'): string | null {
   const inside = insideGit(path);
   if (inside === null || kind === 'folder') return null;
   if (kind === 'link') return 'is a link within .git';
@@ -67,7 +67,7 @@ export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean 
   // A quick test first. Protected names have a dot, or look like `.git` to HFS+ or NTFS.
   if (!path.includes('.') && !/git~1/i.test(path)) return false;
   const parts = path.split('/').map(foldedName);
-  if (parts.some((part) => PROTECTED.has(part) || TAKEN_FOR_GIT.test(part))) return true;
+  if (parts.some((part) => PROTECTED.has(part) || GIT_ALIAS.test(part))) return true;
   if (PROTECTED_PATH.test(parts.join('/'))) return true;
   return parts.some((part) => PROTECTED_UNLESS_NAMED.test(part)) && !isWithin(path, namedByCommand);
 }
@@ -103,9 +103,9 @@ export function folderOf(path: string): string {
 
 export const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 
-export const below = (folder: string, name: string): string => (folder === '' ? name : `${folder}/${name}`);
+export const childPath = (folder: string, name: string): string => (folder === '' ? name : `${folder}/${name}`);
 
-function wrongWithParts(bytes: string): string | null {
+function partsProblem(bytes: string): string | null {
   if (bytes === '') return 'is empty';
   if (bytes.length > TREE_PATH_BYTES_MAX) return `has more than ${TREE_PATH_BYTES_MAX} bytes`;
   if (bytes.startsWith('/')) return 'is absolute';
@@ -114,7 +114,7 @@ function wrongWithParts(bytes: string): string | null {
     if (part === '.' || part === '..') return `has '${part}' as a part`;
     const odd = NUL_OR_NO_BYTE.exec(part)?.[0];
     if (odd !== undefined) return odd === '\0' ? 'has a NUL byte' : 'is not made of bytes';
-    if (part !== '.git' && MAY_BE_GIT.test(part) && TAKEN_FOR_GIT.test(foldedName(part))) {
+    if (part !== '.git' && MAY_BE_GIT.test(part) && GIT_ALIAS.test(foldedName(part))) {
       return `has '${shownPath(part)}' as a part, which some file systems take for .git`;
     }
   }

@@ -3,14 +3,14 @@ import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { RULES_CHARS_MAX } from './tree-session.ts';
 
 const PARTS_MAX = 16;
-export const RULED_REPOSITORIES_MAX = 1024;
+export const RULE_REPOSITORIES_MAX = 1024;
 /** Size limit of each list of paths. A path counts as its length plus one. */
-export const RULED_PATHS_CHARS_MAX = 1024 * 1024;
+export const RULE_PATHS_CHARS_MAX = 1024 * 1024;
 
 export const charsOf = (texts: readonly string[]): number => texts.reduce((sum, text) => sum + text.length + 1, 0);
 
 const path = z.string().max(TREE_PATH_BYTES_MAX + 1);
-const paths = z.array(path).refine((all) => charsOf(all) <= RULED_PATHS_CHARS_MAX, { message: 'has too many paths' });
+const paths = z.array(path).refine((all) => charsOf(all) <= RULE_PATHS_CHARS_MAX, { message: 'has too many paths' });
 const patterns = z.array(z.string()).refine((all) => charsOf(all) <= RULES_CHARS_MAX, { message: 'is too long' });
 
 /**
@@ -32,7 +32,7 @@ export const treeRulesSchema = z.object({
   /** Each repository has its own rules. `excludes` adds to its .gitignore files; `foldsCase` is core.ignoreCase. */
   repositories: z
     .array(z.object({ folder: path, excludes: z.string(), foldsCase: z.boolean() }))
-    .max(RULED_REPOSITORIES_MAX)
+    .max(RULE_REPOSITORIES_MAX)
     .refine((all) => charsOf(all.map(({ excludes }) => excludes)) <= RULES_CHARS_MAX, { message: 'is too long' }),
   /** Those tracked files that would not be sources otherwise. A submodule ends with a slash. */
   tracked: paths,

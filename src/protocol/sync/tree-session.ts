@@ -43,7 +43,7 @@ export const MANIFEST_BYTES_MAX = 128 * 1024 * 1024;
 export const IGNORED_APART_MAX = 256;
 const PARTS_MAX = 16;
 const WANT_CHARS_MAX = 512 * 1024;
-export const GONE_MAX = 256;
+export const GONE_PROJECTS_MAX = 256;
 
 const count = z.int().nonnegative();
 /** One character per byte, see TreePath; '' is the root. */
@@ -132,7 +132,7 @@ export const SHARED_TREE = '1';
 export const treeNameSchema = z.string().regex(/^[1-9]\d{0,3}$/);
 
 /** What an origin tells an executor, which has granted it a slot, about a job's project. */
-const treeWishSchema = z.object({
+const treeRequestSchema = z.object({
   ...attemptShape,
   lease: leaseIdSchema,
   project: projectKeySchema,
@@ -157,7 +157,7 @@ const treeWishSchema = z.object({
   umask: z.int().min(0).max(0o777),
   returns: z.boolean(),
 });
-export type TreeWish = z.infer<typeof treeWishSchema>;
+export type TreeRequest = z.infer<typeof treeRequestSchema>;
 
 const viewNeedsSchema = z.object({
   /** The command runs a container tool. */
@@ -168,19 +168,19 @@ const viewNeedsSchema = z.object({
 export type ViewNeeds = z.infer<typeof viewNeedsSchema>;
 
 /** Which changed files the executor may send along with a scan. `portable` is all but build folders. */
-export const wantedSchema = z.enum(['sources', 'portable', 'all']);
-export type Wanted = z.infer<typeof wantedSchema>;
+export const wantedFilesSchema = z.enum(['sources', 'portable', 'all']);
+export type WantedFiles = z.infer<typeof wantedFilesSchema>;
 export const outputGlobsSchema = z.array(z.string().min(1).max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX).readonly();
 const callNumber = z.int().min(1).max(0xffff_ffff);
 /** When the command has ended, the executor repeats its last scan (`look`) with these values, as answer to `call`. */
-const lastLookSchema = z.object({ call: callNumber, outputs: outputGlobsSchema, wanted: wantedSchema });
-export type LastLook = z.infer<typeof lastLookSchema>;
+const finalScanSchema = z.object({ call: callNumber, outputs: outputGlobsSchema, wanted: wantedFilesSchema });
+export type FinalScan = z.infer<typeof finalScanSchema>;
 
 export const treeMessageSchema = z.discriminatedUnion('t', [
   /** Origin → executor: asks for a tree of the project. A private one is for this job alone. */
   z.object({
     t: z.literal('ws.tree'),
-    ...treeWishSchema.shape,
+    ...treeRequestSchema.shape,
     is_private: z.boolean(),
     /** The submitter's home. A project below it is also shown at the matching path below the executor's home. */
     home: z.string().max(PATH_CHARS_MAX).optional(),
@@ -206,14 +206,14 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     after_call: callNumber.optional(),
     /** Since version 4. `job.start` follows at once, for this `cwd` of `ws.taken`, and waits for the tree. */
     starts_in: z.string().max(PATH_CHARS_MAX).optional(),
-    last_look: lastLookSchema.optional(),
+    last_look: finalScanSchema.optional(),
   }),
   /** Origin → executor: opens the two streams that carry the calls of all rounds on this link, and their answers. */
   z.object({ t: z.literal('ws.channel'), up: streamIdSchema, down: streamIdSchema }),
   /** Origin → executor: opens a session for a project, with a lease. */
   z.object({
     t: z.literal('ws.open'),
-    ...treeWishSchema.shape,
+    ...treeRequestSchema.shape,
     manifest: manifestHashSchema,
     files: count,
     bytes: count,
@@ -272,7 +272,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
   /** Origin → executor: these projects are gone, so their trees can be deleted. Never sent to nodes of version 1. */
   z.object({
     t: z.literal('ws.gone'),
-    projects: z.array(projectKeySchema).min(1).max(GONE_MAX),
+    projects: z.array(projectKeySchema).min(1).max(GONE_PROJECTS_MAX),
     /** Also deletes changes of jobs that the origin has not fetched yet. */
     for_good: z.boolean().optional(),
   }),

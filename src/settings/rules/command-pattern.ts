@@ -10,7 +10,7 @@ export interface CommandArg {
   readonly dynamic: boolean;
   /** The word as it was typed, if it names a program by a variable: `$CC`. */
   readonly written?: string;
-  /** What a shell may make of the word, with FILLED_IN placeholders. Absent if no shell reads the word. */
+  /** What a shell may make of the word, with PLACEHOLDER placeholders. Absent if no shell reads the word. */
   readonly paths?: readonly string[];
 }
 
@@ -61,12 +61,12 @@ export interface Operands {
 }
 
 /** Makes a table that is safe to index with any word. A plain object would have a value for `constructor`. */
-export function lookup<T>(entries: Readonly<Record<string, T>>): ReadonlyMap<string, T> {
+export function lookupTable<T>(entries: Readonly<Record<string, T>>): ReadonlyMap<string, T> {
   return new Map(Object.entries(entries));
 }
 
 /** Options before a subcommand that take the next word, by tool, so that `git -C dir push` is seen as `git push`. */
-const VALUED_OPTIONS: ReadonlyMap<string, string> = lookup({
+const VALUED_OPTIONS: ReadonlyMap<string, string> = lookupTable({
   git: '-C -c --git-dir --work-tree --namespace --exec-path --config-env',
   make: '-C --directory -f --file --makefile -I -o -W',
   ninja: '-C -f -j -k -l -d -t -w',
@@ -164,7 +164,7 @@ export const CROSS_TOOLS = 'gcc g++ cc c++ clang clang++ ld ar'.split(' ');
 const anyOf = (names: readonly string[]): string => `(${names.join('|').replaceAll('+', String.raw`\+`)})`;
 const WITH_VERSION = new RegExp(String.raw`^${anyOf(VERSIONED)}-?\d+(?:\.\d+)*$`);
 const WITH_MACHINE = new RegExp(String.raw`^[a-z0-9_]+(?:-[a-z0-9_]+){1,3}-${anyOf(CROSS_TOOLS)}(?:-\d+)?$`);
-export const SAME_AS: ReadonlyMap<string, string> = lookup({
+export const ALIASES: ReadonlyMap<string, string> = lookupTable({
   gmake: 'make',
   bmake: 'make',
   nodejs: 'node',
@@ -193,8 +193,8 @@ export function baseName(path: string): string {
 
 /** A program's name in tables: `python3.12` becomes `python`, `aarch64-linux-gnu-gcc` `gcc`, `git.exe` `git`. */
 export function canonicalName(name: string): string {
-  if (!/[\d.-]/.test(name)) return SAME_AS.get(name) ?? name;
+  if (!/[\d.-]/.test(name)) return ALIASES.get(name) ?? name;
   const bare = name.replace(/\.(?:exe|cmd|bat)$/i, '');
   const known = WITH_VERSION.exec(bare)?.[1] ?? WITH_MACHINE.exec(bare)?.[1] ?? bare;
-  return SAME_AS.get(known) ?? known;
+  return ALIASES.get(known) ?? known;
 }

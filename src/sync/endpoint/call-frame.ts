@@ -29,7 +29,7 @@ export function encodeCallFrame({ value, body, isFar }: CallFrame): Uint8Array {
   let frame = Buffer.allocUnsafeSlow(bytes);
   frame.write(json, HEAD_BYTES);
   frame.set(body, HEAD_BYTES + jsonBytes);
-  const isWorthTrying = isFar && bytes >= COMPRESSED_BYTES_MIN && shrinks(frame);
+  const isWorthTrying = isFar && bytes >= COMPRESSED_BYTES_MIN && isCompressible(frame);
   const packed = isWorthTrying ? deflateRawSync(frame.subarray(HEAD_BYTES), { level: 1 }) : null;
   const isCompressed = packed !== null && HEAD_BYTES + packed.length < bytes;
   if (isCompressed) {
@@ -41,7 +41,7 @@ export function encodeCallFrame({ value, body, isFar }: CallFrame): Uint8Array {
   return frame;
 }
 
-function shrinks(frame: Buffer): boolean {
+function isCompressible(frame: Buffer): boolean {
   if (frame.length - zeroBytesIn(frame) <= frame.length * SHRUNK_SHARE_MAX) return true;
   const start = Math.max(0, (frame.length - SAMPLE_BYTES) >> 1);
   const sample = frame.subarray(start, start + SAMPLE_BYTES);

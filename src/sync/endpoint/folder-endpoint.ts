@@ -16,20 +16,20 @@ import {
 } from 'node:fs';
 import { basename, join } from 'node:path';
 import { bytesOfText, HOUR_MS, MeshError, MIB } from '../../util/index.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
-import type { Hashed, Piece, Placed, Placing, ToHash } from '../../protocol/sync/tree-calls.ts';
+import type { Hashed, Piece, Placed, Placing, FileToHash } from '../../protocol/sync/tree-calls.ts';
 import { BODY_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listFolder } from '../files/byte-files.ts';
-import { ContentChunks } from '../files/chunker.ts';
-import { CLOCKS_APART_MS, TICK_MS, waitForDiskClock } from '../../platform/disk-clock.ts';
-import { hashing, openRegular, withReadable } from '../files/file-content.ts';
+import { Chunker } from '../files/chunker.ts';
+import { CLOCK_SKEW_MS_MAX, TICK_MS, waitForDiskClock } from '../../platform/disk-clock.ts';
+import { hashSteps, openRegular, withReadable } from '../files/file-content.ts';
 import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
-import { at, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { pathIn, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
 import { ReplacedFiles } from './replaced-files.ts';
@@ -45,14 +45,14 @@ const COUNTED_MAX = 20_000;
 const RESUMABLE = 'part-';
 const RESUMABLE_MS_MAX = HOUR_MS;
 /** A shared read buffer. Every user consumes its bytes before yielding, so one buffer serves all. */
-const reading = Buffer.allocUnsafeSlow(READ_BYTES);
+const scratch = Buffer.allocUnsafeSlow(READ_BYTES);
 
 /** The file operations of a round on one copy of a project. `FolderEndpoint` is local, and `TreeClient` remote. */
 export interface Endpoint {
   /** Gives null for a file that is gone, shorter than it was, or unreadable. */
-  hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]>;
+  hash(files: readonly FileToHash[]): Promise<readonly (Hashed | null)[]>;
   /** Returns those of the paths that a process has open for writing. */
-  writing(paths: readonly string[]): Promise<readonly string[]>;
+  beingWritten(paths: readonly string[]): Promise<readonly string[]>;
   /** Gives null for a piece that the file no longer has. The pieces may total BODY_BYTES_MAX. */
   read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]>;
   /** The content-defined chunks of a large file; none if it can't be read. */
@@ -86,7 +86,7 @@ export interface OpenFile {
   readonly stat: Stats;
   readonly where: Buffer;
 }
-export type OpenPath = (path: string) => OpenFile | null;
+export type FileOpener = (path: string) => OpenFile | null;
 
 /** The files of a project's folder or of a tree on this machine. Nothing is read or written through a link. */
 export class FolderEndpoint implements Endpoint {
@@ -113,7 +113,7 @@ export class FolderEndpoint implements Endpoint {
   }
 
   /** The path of the staged file of that name, or of a new one. Staged files are removed by `finish`. */
-  staged = (name = this.newStagedName()): string => {
+  stagedPath = (name = this.newStagedName()): string => {
     if (!this.#hasStaging) mkdirSync(this.#staging, { recursive: true, mode: 0o700 });
     this.#hasStaging = true;
     return join(this.#staging, name);
@@ -125,14 +125,14 @@ export class FolderEndpoint implements Endpoint {
   }
 
   /** Calls `use` with a function that opens files of the project. The caller closes them. */
-  async withFiles<T>(use: (open: OpenPath) => Promise<T> | T): Promise<T> {
+  async withFiles<T>(use: (open: FileOpener) => Promise<T> | T): Promise<T> {
     return this.#withFolders(
       (folders) =>
         use((path) => {
           const where = folders.find(path);
           if (where === null) return null;
           const open = (): ReturnType<typeof openRegular> => openRegular(where);
-          const file = this.#options.side === 'here' ? open() : (ifThere(open, ['EACCES']) ?? unlocked(where));
+          const file = this.#options.side === 'here' ? open() : (ifThere(open, ['EACCES']) ?? openUnreadable(where));
           return file === null ? null : { fd: file.fd, stat: file.stat, where };
         }),
       this.#options.side === 'here' && statSync(this.#options.root).uid === process.geteuid?.(),
@@ -144,7 +144,7 @@ export class FolderEndpoint implements Endpoint {
     return this.#withFolders((folders) => {
       const entries = new Map<string, Entry>();
       for (const path of paths) {
-        const where = ifThere(() => folders.find(path), UNSEEN);
+        const where = ifThere(() => folders.find(path), NO_ACCESS);
         const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
         if (where === null || stat === undefined) continue;
         const file = { kind: 'file', size: stat.size, mode: stat.mode & 0o777, hash: null } as const;
@@ -156,19 +156,19 @@ export class FolderEndpoint implements Endpoint {
     });
   }
 
-  async hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]> {
+  async hash(files: readonly FileToHash[]): Promise<readonly (Hashed | null)[]> {
     const slice = new TimeSlice();
     return this.withFiles(async (open) => {
       const hashed: (Hashed | null)[] = [];
       for (const wanted of files) {
-        const file = ifThere(() => open(wanted.path), UNSEEN);
-        hashed.push(file && (await closingAsync(file, () => slice.runInSlices(this.#hashing(wanted, file)))));
+        const file = ifThere(() => open(wanted.path), NO_ACCESS);
+        hashed.push(file && (await closingAsync(file, () => slice.runInSlices(this.#hashSteps(wanted, file)))));
       }
       return hashed;
     });
   }
 
-  *#hashing({ path, size, timeUs, prefixBytes }: ToHash, file: OpenFile): Generator<void, Hashed | null> {
+  *#hashSteps({ path, size, timeUs, prefixBytes }: FileToHash, file: OpenFile): Generator<void, Hashed | null> {
     const { memory } = this.#options;
     const known = memory.known(path, file.stat);
     const wasSeen = (known?.kind === 'file' ? known.timeUs : timeUsOf(file.where, file.stat)) === timeUs;
@@ -177,7 +177,7 @@ export class FolderEndpoint implements Endpoint {
     let done = 0;
     for (const end of [Math.min(prefixBytes, size), size]) {
       while (done < end) {
-        const bytes = readAt(file.fd, done, Math.min(READ_BYTES, end - done), reading);
+        const bytes = readAt(file.fd, done, Math.min(READ_BYTES, end - done), scratch);
         if (bytes.length === 0) return null;
         sum.update(bytes);
         done += bytes.length;
@@ -191,14 +191,14 @@ export class FolderEndpoint implements Endpoint {
     return { hash, prefixHash, isSteady };
   }
 
-  async writing(paths: readonly string[]): Promise<readonly string[]> {
+  async beingWritten(paths: readonly string[]): Promise<readonly string[]> {
     const root = bytesOfText(this.#options.root);
     return this.#withFolders((folders) => {
       const files = paths.flatMap((name) => {
-        const stat = ifThere(() => folders.lstat(name), UNSEEN);
+        const stat = ifThere(() => folders.lstat(name), NO_ACCESS);
         return stat?.isFile() === true ? [{ name, path: `${root}/${name}`, stat }] : [];
       });
-      return system.openForWriting(files).map(({ name }) => name);
+      return system.filesBeingWritten(files).map(({ name }) => name);
     });
   }
 
@@ -210,14 +210,14 @@ export class FolderEndpoint implements Endpoint {
 
   async chunks(path: string): Promise<readonly Chunk[]> {
     return this.withFiles(async (open) => {
-      const file = ifThere(() => open(path), UNSEEN);
+      const file = ifThere(() => open(path), NO_ACCESS);
       if (file === null) return [];
       return closingAsync(file, async () => {
-        const chunks = new ContentChunks();
+        const chunks = new Chunker();
         const slice = new TimeSlice();
         for (let done = 0; done < file.stat.size; done += READ_BYTES) {
-          chunks.add(readAt(file.fd, done, Math.min(READ_BYTES, file.stat.size - done), reading));
-          if (slice.isOver()) await slice.pass();
+          chunks.add(readAt(file.fd, done, Math.min(READ_BYTES, file.stat.size - done), scratch));
+          if (slice.isOver()) await slice.pause();
         }
         return chunks.finish();
       });
@@ -225,7 +225,7 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean> {
-    return closingAsync(openSync(this.staged(name), constants.O_WRONLY | constants.O_CREAT, 0o600), async (fd) => {
+    return closingAsync(openSync(this.stagedPath(name), constants.O_WRONLY | constants.O_CREAT, 0o600), async (fd) => {
       let [position, used] = [offset, 0];
       const isFirst = offset === 0 && parts.some((part) => typeof part !== 'number');
       const hashed = isFirst ? { sum: createHash('sha256'), size: 0 } : this.#sums.get(name);
@@ -236,12 +236,12 @@ export class FolderEndpoint implements Endpoint {
         for (const part of parts) {
           const size = typeof part === 'number' ? part : part.size;
           if (typeof part !== 'number' && size > READ_BYTES) return false;
-          const bytes = typeof part === 'number' ? body.subarray(used, (used += size)) : readPiece(open, part, reading);
+          const bytes = typeof part === 'number' ? body.subarray(used, (used += size)) : readPiece(open, part, scratch);
           if (bytes?.length !== size) return false;
           writeWithHoles(fd, bytes, position);
           if (isHashed) hashed.sum.update(bytes);
           position += size;
-          if (slice.isOver()) await slice.pass();
+          if (slice.isOver()) await slice.pause();
         }
         if (isHashed) this.#sums.set(name, { sum: hashed.sum, size: position });
         return true;
@@ -250,11 +250,11 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async stagedBytes(name: string): Promise<number> {
-    return statSync(this.staged(name), { throwIfNoEntry: false })?.size ?? 0;
+    return statSync(this.stagedPath(name), { throwIfNoEntry: false })?.size ?? 0;
   }
 
   /** Counts the files at and below each path that were written since `sinceMs`. It visits COUNTED_MAX paths at most. */
-  async written(paths: readonly string[], sinceMs: number): Promise<{ files: number; bytes: number }[]> {
+  async countWritten(paths: readonly string[], sinceMs: number): Promise<{ files: number; bytes: number }[]> {
     const slice = new TimeSlice();
     let counted = 0;
     return this.#withFolders(async (folders) => {
@@ -263,12 +263,12 @@ export class FolderEndpoint implements Endpoint {
         const sum = { files: 0, bytes: 0 };
         for (const ahead = [top]; ahead.length > 0 && counted < COUNTED_MAX; counted++) {
           const path = ahead.pop() ?? '';
-          const stat = ifThere(() => folders.lstat(path), UNSEEN);
-          const prefix = stat?.isDirectory() === true ? ifThere(() => folders.enter(path), UNSEEN) : null;
+          const stat = ifThere(() => folders.lstat(path), NO_ACCESS);
+          const prefix = stat?.isDirectory() === true ? ifThere(() => folders.enter(path), NO_ACCESS) : null;
           for (const { name } of prefix === null ? [] : (listFolder(prefix) ?? [])) ahead.push(`${path}/${name}`);
           if (stat?.isFile() === true && stat.ctimeMs >= sinceMs - TICK_MS)
             Object.assign(sum, { files: sum.files + 1, bytes: sum.bytes + stat.size });
-          if (slice.isOver()) await slice.pass();
+          if (slice.isOver()) await slice.pause();
         }
         sums.push(sum);
       }
@@ -280,8 +280,8 @@ export class FolderEndpoint implements Endpoint {
     const hashed = this.#sums.get(name);
     this.#sums.delete(name);
     if (hashed?.size === (await this.stagedBytes(name))) return hashed.sum.digest('hex');
-    const fd = openSync(this.staged(name), constants.O_RDONLY);
-    return (await closingAsync(fd, () => new TimeSlice().runInSlices(hashing(fd)))).hash;
+    const fd = openSync(this.stagedPath(name), constants.O_RDONLY);
+    return (await closingAsync(fd, () => new TimeSlice().runInSlices(hashSteps(fd)))).hash;
   }
 
   async clear(paths: readonly string[]): Promise<void> {
@@ -294,7 +294,7 @@ export class FolderEndpoint implements Endpoint {
         folders.unlock();
         if (remover !== null) await remover.removeInSlices(prefix, [nameOf(path)], new TimeSlice());
         // What can't be removed stays, and so does its folder. The round tolerates that.
-        else ifThere(() => rmSync(at(prefix, nameOf(path)), { recursive: true, force: true }), UNSEEN);
+        else ifThere(() => rmSync(pathIn(prefix, nameOf(path)), { recursive: true, force: true }), NO_ACCESS);
       }
     });
   }
@@ -305,7 +305,7 @@ export class FolderEndpoint implements Endpoint {
     areClocksApart: boolean,
     id?: string,
   ): Promise<readonly Placed[]> {
-    return this.receipts.during(id, placings.length, () => this.#place(placings, body, areClocksApart));
+    return this.receipts.withReceipt(id, placings.length, () => this.#place(placings, body, areClocksApart));
   }
 
   async #place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]> {
@@ -314,22 +314,22 @@ export class FolderEndpoint implements Endpoint {
     return this.#withFolders(
       async (folders) => {
         const own = { replacedFiles: this.#replacedFiles, inPlaceWriter: this.#inPlaceWriter, receipts: this.receipts };
-        const placer = new Placer({ ...this.#options, ...own, staged: this.staged, folders, isQuiet, latestUs });
+        const placer = new Placer({ ...this.#options, ...own, staged: this.stagedPath, folders, isQuiet, latestUs });
         const slice = new TimeSlice();
         const placed: Placed[] = [];
         let used = 0;
         for (const placing of placings) {
           const { content } = placing;
           const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
-          this.receipts.at = placed.length;
+          this.receipts.index = placed.length;
           // The placer itself marks the receipt of a placing with content, just before it changes the project.
           if (content === undefined) this.receipts.mark('doubt');
-          const isDamaged = placing.isUnchecked === true && !(await this.#hasItsHash(placing));
+          const isDamaged = placing.isUnchecked === true && !(await this.#verifyStaged(placing));
           placed.push(isDamaged ? false : placer.place(placing, bytes));
           this.receipts.mark(placed.at(-1) === true ? 'placed' : 'unplaced');
-          if (placed.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pass();
+          if (placed.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
         }
-        if (placer.newestMs <= Date.now() + CLOCKS_APART_MS) {
+        if (placer.newestMs <= Date.now() + CLOCK_SKEW_MS_MAX) {
           this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
         }
         return placed;
@@ -344,19 +344,19 @@ export class FolderEndpoint implements Endpoint {
    */
   async finish(isWhole = false): Promise<void> {
     this.receipts.complete();
-    if (!this.#inPlaceWriter.isSettled) await this.#withFolders((folders) => this.#inPlaceWriter.settle(folders));
-    if (this.#newestPlacedMs > 0) await waitForDiskClock(this.#newestPlacedMs, this.staged('clock'));
+    if (!this.#inPlaceWriter.isSettled) await this.#withFolders((folders) => this.#inPlaceWriter.rollBackAll(folders));
+    if (this.#newestPlacedMs > 0) await waitForDiskClock(this.#newestPlacedMs, this.stagedPath('clock'));
     this.#newestPlacedMs = 0;
     if (this.#hasStaging) this.#clearStaging(isWhole);
-    if (!this.#replacedFiles.isEmpty) await this.#withFolders((folders) => this.#replacedFiles.settle(folders));
+    if (!this.#replacedFiles.isEmpty) await this.#withFolders((folders) => this.#replacedFiles.cleanUp(folders));
   }
 
   /** Checks a staged file against the placing's hash, and removes the file if they differ. */
-  async #hasItsHash({ content, entry }: Placing): Promise<boolean> {
+  async #verifyStaged({ content, entry }: Placing): Promise<boolean> {
     const name = String(content);
     const isSound =
       entry?.kind === 'file' && (await this.stagedBytes(name)) > 0 && (await this.hashOfStaged(name)) === entry.hash;
-    if (!isSound) rmSync(this.staged(name), { force: true });
+    if (!isSound) rmSync(this.stagedPath(name), { force: true });
     return isSound;
   }
 
@@ -387,15 +387,15 @@ export function isUnchanged({ fd, stat }: OpenFile): boolean {
 }
 
 /** Opens a file of a tree that a job has made unreadable. */
-function unlocked(where: Buffer): ReturnType<typeof openRegular> {
+function openUnreadable(where: Buffer): ReturnType<typeof openRegular> {
   const stat = lstatSync(where, { throwIfNoEntry: false });
   const file = stat?.isFile() === true ? withReadable(where, stat.mode, () => openRegular(where)) : null;
   // Taking the permission away again has changed the file's ctime.
   return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
 }
 
-function readPiece(open: OpenPath, { path, offset, size }: Piece, into?: Buffer): Uint8Array | null {
-  const file = ifThere(() => open(path), UNSEEN);
+function readPiece(open: FileOpener, { path, offset, size }: Piece, into?: Buffer): Uint8Array | null {
+  const file = ifThere(() => open(path), NO_ACCESS);
   if (file === null) return null;
   return closing(file, () => {
     const bytes = readAt(file.fd, offset, size, into);

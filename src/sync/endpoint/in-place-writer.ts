@@ -1,6 +1,6 @@
 import { closeSync, constants, fstatSync, ftruncateSync, futimesSync, openSync, rmSync, type Stats } from 'node:fs';
 import { KIB } from '../../util/index.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { readAt, writeWhole } from '../../platform/descriptors.ts';
 import { writeWithHoles, zeroBytesIn } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
@@ -11,7 +11,7 @@ const BLOCK_BYTES = 256 * KIB;
 const WRITE = constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
 /** The journal entry of a write that has begun. `ino`, `size` and `timeUs` are the file's before the write. */
-interface Note extends Pick<Stats, 'ino' | 'size'> {
+interface JournalEntry extends Pick<Stats, 'ino' | 'size'> {
   readonly timeUs: number;
   /** The staged file with the new content from `offset` on. */
   readonly fresh: string;
@@ -26,15 +26,15 @@ interface Note extends Pick<Stats, 'ino' | 'size'> {
  * that change are saved first. A write that a full disk or a crash interrupts is rolled back before the next scan.
  */
 export class InPlaceWriter {
-  readonly #notes: StoredMap<Note>;
+  readonly #journal: StoredMap<JournalEntry>;
 
   constructor(file: string) {
-    this.#notes = new StoredMap(file);
+    this.#journal = new StoredMap(file);
   }
 
   /** Whether no write is unfinished. Until then, the staged files are needed for the rollback. */
   get isSettled(): boolean {
-    return this.#notes.all.size === 0;
+    return this.#journal.all.size === 0;
   }
 
   /**
@@ -45,7 +45,7 @@ export class InPlaceWriter {
    */
   write(
     { path, where }: { readonly path: string; readonly where: Buffer },
-    files: Pick<Note, 'fresh' | 'offset' | 'kept'>,
+    files: Pick<JournalEntry, 'fresh' | 'offset' | 'kept'>,
     isAsSeen: (stat: Stats) => boolean,
     begin: () => void,
     finish: (fd: number) => void,
@@ -64,15 +64,15 @@ export class InPlaceWriter {
         return differs;
       });
       const note = { ...files, ino: stat.ino, size: stat.size, timeUs: timeUsOf(where, stat), blocks };
-      this.#notes.set(path, note);
+      this.#journal.set(path, note);
       let isUntouched = false;
       try {
-        this.#notes.flush();
+        this.#journal.flush();
         begin();
         isUntouched = isAsSeen(fstatSync(fd));
-        if (isUntouched) change({ fd, end, fresh }, note, size);
+        if (isUntouched) overwrite({ fd, end, fresh }, note, size);
       } catch (error) {
-        if (isUntouched) takeBack(where, note);
+        if (isUntouched) rollBack(where, note);
         this.#forget(path, note);
         throw error;
       }
@@ -83,24 +83,24 @@ export class InPlaceWriter {
   }
 
   /** Rolls back the writes that were interrupted. */
-  settle(folders: TreeFolders): void {
-    for (const [path, note] of this.#notes.all) {
-      const where = ifThere(() => folders.find(path), UNSEEN);
-      if (where !== null) ifThere(() => takeBack(where, note), [...UNSEEN, 'EISDIR']);
+  rollBackAll(folders: TreeFolders): void {
+    for (const [path, note] of this.#journal.all) {
+      const where = ifThere(() => folders.find(path), NO_ACCESS);
+      if (where !== null) ifThere(() => rollBack(where, note), [...NO_ACCESS, 'EISDIR']);
       this.#forget(path, note);
     }
   }
 
-  #forget(path: string, { kept }: Note): void {
-    this.#notes.set(path, null);
-    if (this.isSettled) this.#notes.clear();
-    else this.#notes.flush();
+  #forget(path: string, { kept }: JournalEntry): void {
+    this.#journal.set(path, null);
+    if (this.isSettled) this.#journal.clear();
+    else this.#journal.flush();
     rmSync(kept, { force: true });
   }
 }
 
 /** Writes the new content. `end` is opened for appending, so a line that another process appends now is not lost. */
-function change({ fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>, note: Note, size: number): void {
+function overwrite({ fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>, note: JournalEntry, size: number): void {
   const newAt = (at: number, bytes = BLOCK_BYTES): Buffer => readAt(fresh, at - note.offset, bytes);
   if (size < note.size) ftruncateSync(fd, size);
   for (const at of offsetsIn(note.size, size)) {
@@ -116,7 +116,7 @@ function change({ fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>, note
 }
 
 /** Rolls a write back, unless the file has a byte that is neither old nor new: then somebody has edited it since. */
-function takeBack(where: Buffer, note: Note): void {
+function rollBack(where: Buffer, note: JournalEntry): void {
   withOpen((open) => {
     const [fd, fresh, kept] = [open(where, WRITE), open(note.fresh, 'r'), open(note.kept, 'r')];
     const { ino, size } = fstatSync(fd);

@@ -2,9 +2,9 @@ import { type BigIntStats, lstatSync, realpathSync } from 'node:fs';
 import { textOfBytes } from '../../util/index.ts';
 import { type FileAt, timeOf } from '../rules/round/path-states.ts';
 import { codeFolderOf, isUvRecord } from '../rules/sent-dependencies.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import type { UvRecord } from '../../protocol/sync/tree-calls.ts';
-import { below, folderOf } from '../../protocol/sync/tree-path.ts';
+import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
@@ -26,13 +26,13 @@ const RECORD_MODE = 0o644;
 function statsAt(root: string, paths: readonly string[]): (BigIntStats | null)[] {
   const folders = new TreeFolders(textOfBytes(root), null, 'theirs');
   const statOf = (where: Buffer | null) => where && lstatSync(where, { bigint: true });
-  return closing(folders, () => paths.map((path) => ifThere(() => statOf(folders.find(path)), UNSEEN)));
+  return closing(folders, () => paths.map((path) => ifThere(() => statOf(folders.find(path)), NO_ACCESS)));
 }
 
 /** The times of a package's folder, or of its archive, as uv writes them. No link is followed. */
 function timesOf(root: string, source: string): string[] {
-  const builtFrom = BUILT_FROM.map((name) => below(source, name));
-  const [src, ...files] = statsAt(root, [below(source, 'src'), source, ...builtFrom]);
+  const builtFrom = BUILT_FROM.map((name) => childPath(source, name));
+  const [src, ...files] = statsAt(root, [childPath(source, 'src'), source, ...builtFrom]);
   const changedNs = files.reduce((last, stat) => (stat?.isFile() && stat.ctimeNs > last ? stat.ctimeNs : last), 0n);
   return [changedNs, src?.birthtimeNs ?? 0n].map(
     (ns) => `{"secs_since_epoch":${ns / NS_PER_SECOND},"nanos_since_epoch":${ns % NS_PER_SECOND}}`,
@@ -50,18 +50,18 @@ export function readUvRecords(root: string, paths: readonly string[]): UvRecord[
 }
 
 /** The beginning of the JSON strings that name the root or a path below it. */
-const spelled = (root: string): string => JSON.stringify(root).slice(0, -1);
+const jsonPrefix = (root: string): string => JSON.stringify(root).slice(0, -1);
 
 export function readPnpmStates(root: string, files: readonly FileAt[]): UvRecord[] {
   return files.flatMap(({ path, entry: { timeUs } }) => {
     const text = readByteText(`${root}/${path}`);
-    return text === null ? [] : [{ path, text, source: '', times: [], ofPnpm: { root: spelled(root), timeUs } }];
+    return text === null ? [] : [{ path, text, source: '', times: [], ofPnpm: { root: jsonPrefix(root), timeUs } }];
   });
 }
 
-function ownTextOf(root: string, { text, source, times, ofPnpm }: UvRecord): string {
+function textForTree(root: string, { text, source, times, ofPnpm }: UvRecord): string {
   if (ofPnpm !== undefined) {
-    const real = spelled(realpathSync(nativePath(root), 'latin1'));
+    const real = jsonPrefix(realpathSync(nativePath(root), 'latin1'));
     return text.replaceAll(`${ofPnpm.root}/`, '\0/').replaceAll(`${ofPnpm.root}"`, '\0"').split('\0').join(real);
   }
   const [changed = '', made = ''] = timesOf(root, source);
@@ -78,7 +78,7 @@ export async function writeUvRecords(
 ): Promise<void> {
   for (const record of records) {
     const { path, ofPnpm } = record;
-    const bytes = Buffer.from(ownTextOf(root, record), 'latin1');
+    const bytes = Buffer.from(textForTree(root, record), 'latin1');
     const old = (await endpoint.entriesAt([path])).get(path);
     // pnpm has written a newer state in the tree.
     if (ofPnpm !== undefined && timeOf(old) > ofPnpm.timeUs) continue;

@@ -23,16 +23,16 @@ import {
   utimesSync,
 } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
-import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { hasDependencyName } from '../rules/sent-dependencies.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '../../protocol/sync/file-entry.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { isTemporary, pathOf } from '../files/byte-files.ts';
-import { hashing, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
+import { isTemporary, bufferOf } from '../files/byte-files.ts';
+import { hashSteps, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
 import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/sparse-files.ts';
-import { at, ownerFor, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { pathIn, ownerFor, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { runAtOnce } from '../files/time-slice.ts';
 import type { Scanner } from '../scan/scanners.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
@@ -107,24 +107,24 @@ export class Placer {
     const prefix = folders.enter(folderOf(path));
     if (prefix === null) return entry === undefined;
     if (unlocks) folders.unlock();
-    const where = at(prefix, nameOf(path));
+    const where = pathIn(prefix, nameOf(path));
     // A new file in an idle tree needs no `lstat`, since creating the file fails if one exists.
     const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
-    const spot = { path, where, seen, stat: isSurelyNew ? undefined : freshStat(where) };
-    if (entry === undefined && spot.stat === undefined) return true;
-    if (entry?.kind === 'folder' && spot.stat?.isDirectory() === true) return this.#setMode(spot, entry);
-    if (!this.#isAsSeen(spot, entry)) return false;
-    if (entry?.kind === 'file') return this.#placeFile(spot, entry, placing, bytes, twin);
+    const dest = { path, where, seen, stat: isSurelyNew ? undefined : freshStat(where) };
+    if (entry === undefined && dest.stat === undefined) return true;
+    if (entry?.kind === 'folder' && dest.stat?.isDirectory() === true) return this.#setMode(dest, entry);
+    if (!this.#isAsSeen(dest, entry)) return false;
+    if (entry?.kind === 'file') return this.#placeFile(dest, entry, placing, bytes, twin);
     if (seen?.kind === 'folder' && entry === undefined) {
       // What is left in the folder is new or left out of scans. Either way the folder is no longer agreed.
       ifThere(() => rmdirSync(where), ['ENOTEMPTY', 'EEXIST']);
       return true;
     }
-    const replaced = this.#makeRoom(spot, entry !== undefined);
+    const replaced = this.#removeOld(dest, entry !== undefined);
     if (entry?.kind === 'folder') folders.make(path, () => undefined);
     else if (entry !== undefined) this.#makeLink(where, prefix, entry.target);
     replaced();
-    return entry?.kind !== 'folder' || this.#setMode(spot, entry);
+    return entry?.kind !== 'folder' || this.#setMode(dest, entry);
   }
 
   #setMode({ path, stat, seen }: TargetPath, { mode }: FolderEntry): Placed {
@@ -152,7 +152,7 @@ export class Placer {
   }
 
   /** Removes what lies at the path. @returns a function to call once its replacement is in place */
-  #makeRoom({ path, where, stat, seen }: TargetPath, isReplaced: boolean): () => void {
+  #removeOld({ path, where, stat, seen }: TargetPath, isReplaced: boolean): () => void {
     const { replacedFiles, isQuiet } = this.#options;
     if (stat?.isDirectory() === true) rmdirSync(where);
     else if (stat !== undefined && isQuiet) unlinkSync(where);
@@ -161,13 +161,13 @@ export class Placer {
   }
 
   #makeLink(where: Buffer, prefix: string, target: string): void {
-    symlinkSync(pathOf(target), where);
+    symlinkSync(bufferOf(target), where);
     const owner = this.#ownerIn(prefix);
     if (owner !== null) lchownSync(where, owner.uid, owner.gid);
   }
 
   #placeFile(
-    spot: TargetPath,
+    dest: TargetPath,
     entry: FileEntry,
     placing: Placing,
     bytes: Uint8Array | null,
@@ -175,62 +175,62 @@ export class Placer {
   ): Placed {
     const { staged, isQuiet } = this.#options;
     const { content } = placing;
-    if (placing.appends === true) return this.#rewrite(spot, entry, placing, bytes);
+    if (placing.appends === true) return this.#rewrite(dest, entry, placing, bytes);
     // Another name of the file may lie outside of the project, or be one that must not change.
-    const hasOneName = spot.stat?.isFile() === true && spot.stat.nlink === 1 && entry.twin === undefined;
-    if (entry.isRewritten === true && content !== undefined && hasOneName && this.#mayStamp(spot.stat)) {
-      const placed = ifThere(() => this.#rewrite(spot, entry, placing, bytes), NOT_IN_PLACE);
-      if (placed === true && (entry.top ?? spot.path) !== spot.path) touchFolderOf(spot.where);
+    const hasOneName = dest.stat?.isFile() === true && dest.stat.nlink === 1 && entry.twin === undefined;
+    if (entry.isRewritten === true && content !== undefined && hasOneName && this.#canSetTime(dest.stat)) {
+      const placed = ifThere(() => this.#rewrite(dest, entry, placing, bytes), NOT_IN_PLACE);
+      if (placed === true && (entry.top ?? dest.path) !== dest.path) touchFolderOf(dest.where);
       return placed ?? this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
     }
     if (bytes !== null && isQuiet) {
       this.#options.receipts.mark('doubt');
-      this.#makeRoom(spot, true);
-      const fd = openSync(spot.where, CREATE, entry.mode);
+      this.#removeOld(dest, true);
+      const fd = openSync(dest.where, CREATE, entry.mode);
       try {
-        return this.#note(spot.path, entry, this.#finish(fd, spot, entry, bytes));
+        return this.#cacheHash(dest.path, entry, this.#finish(fd, dest, entry, bytes));
       } catch (error) {
         // A half-written file would count as a job's change.
-        unlinkSync(spot.where);
+        unlinkSync(dest.where);
         throw error;
       }
     }
     let ready = twin ?? staged(typeof content === 'string' ? content : undefined);
     if (content === undefined && twin === null) {
-      if (spot.seen?.kind !== 'file' || spot.seen.hash !== entry.hash) return false;
+      if (dest.seen?.kind !== 'file' || dest.seen.hash !== entry.hash) return false;
       // A new mode would also apply to the file's other hard links, one of which may be held back.
-      const isShared = this.#options.side === 'here' && (spot.stat?.nlink ?? 1) > 1 && spot.seen.mode !== entry.mode;
+      const isShared = this.#options.side === 'here' && (dest.stat?.nlink ?? 1) > 1 && dest.seen.mode !== entry.mode;
       const isParted = isShared
-        ? ((spot.stat?.mode ?? 0) & 0o777) !== entry.mode
-        : entry.twin === undefined && this.#isLinkedTo(spot, spot.seen.twin);
+        ? ((dest.stat?.mode ?? 0) & 0o777) !== entry.mode
+        : entry.twin === undefined && this.#isLinkedTo(dest, dest.seen.twin);
       // A package's file is hard-linked into the store of pnpm or uv and other projects, which must not change.
-      const isStored = (spot.stat?.nlink ?? 1) > 1 && isNamedAsInstalled(spot.seen.top ?? '');
-      if (!isParted && !isStored) return this.#setAttributes(spot, entry);
+      const isStored = (dest.stat?.nlink ?? 1) > 1 && hasDependencyName(dest.seen.top ?? '');
+      if (!isParted && !isStored) return this.#setAttributes(dest, entry);
       ready = staged();
-      copyWithHoles(spot.where, ready);
+      copyWithHoles(dest.where, ready);
     }
     const fd = bytes === null ? openSync(ready, constants.O_RDONLY) : openSync(ready, CREATE, 0o600);
-    const made = this.#finish(fd, spot, entry, bytes);
+    const made = this.#finish(fd, dest, entry, bytes);
     if (made.size !== entry.size) return false;
-    const written = this.#moveIn(ready, spot, entry, made);
+    const written = this.#moveIn(ready, dest, entry, made);
     if (written === null) return false;
-    const stat = lstatSync(spot.where);
+    const stat = lstatSync(dest.where);
     const isUntouched = stat.size === written.size && stat.mtimeMs === written.mtimeMs;
-    return isUntouched ? this.#note(spot.path, entry, stat) : true;
+    return isUntouched ? this.#cacheHash(dest.path, entry, stat) : true;
   }
 
   /** Moves a finished file into place. @returns its `stat` from before anybody could write to it; null after a race */
-  #moveIn(ready: string, spot: TargetPath, entry: FileEntry, made: Stats): Stats | null {
-    const swapIn = (): void => this.#swapInWitnessed(ready, spot, entry);
+  #moveIn(ready: string, dest: TargetPath, entry: FileEntry, made: Stats): Stats | null {
+    const swapIn = (): void => this.#swapInWitnessed(ready, dest, entry);
     // Check for another disk first, so that the path is not left empty while the new file is copied.
-    const isSameDisk = spot.stat === undefined || spot.stat.dev === made.dev;
+    const isSameDisk = dest.stat === undefined || dest.stat.dev === made.dev;
     if (isSameDisk && ifThere(swapIn, [OTHER_DISK]) !== null) return made;
-    const near = this.#options.replacedFiles.temporaryBeside(spot.path, spot.where);
+    const near = this.#options.replacedFiles.temporaryBeside(dest.path, dest.where);
     copyWithHoles(ready, near, constants.COPYFILE_EXCL);
     rmSync(ready);
-    const copied = this.#finish(openSync(near, constants.O_RDONLY | constants.O_NOFOLLOW), spot, entry, null);
+    const copied = this.#finish(openSync(near, constants.O_RDONLY | constants.O_NOFOLLOW), dest, entry, null);
     // Somebody may have saved the file while the copy was made.
-    const now = { ...spot, stat: freshStat(spot.where) };
+    const now = { ...dest, stat: freshStat(dest.where) };
     if (now.stat !== undefined && !this.#isAsSeen(now, entry)) return null;
     this.#swapInWitnessed(near, now, entry);
     return copied;
@@ -240,11 +240,11 @@ export class Placer {
    * Swaps the file in so that, after a crash, the staged file shows whether that happened (`receipts.ts`). A temporary
    * file in the project can't show that, since people may move it.
    */
-  #swapInWitnessed(ready: string | Buffer, spot: TargetPath, entry: FileEntry): void {
+  #swapInWitnessed(ready: string | Buffer, dest: TargetPath, entry: FileEntry): void {
     const { receipts } = this.#options;
-    if (!isTemporary(String(ready))) return receipts.witnessed(String(ready), () => this.#swapIn(ready, spot, entry));
+    if (!isTemporary(String(ready))) return receipts.witnessed(String(ready), () => this.#swapIn(ready, dest, entry));
     receipts.mark('doubt');
-    this.#swapIn(ready, spot, entry);
+    this.#swapIn(ready, dest, entry);
   }
 
   /**
@@ -252,52 +252,52 @@ export class Placer {
    * find no file, but an editor's save by rename is never lost. Elsewhere the new file is renamed over the old one, so
    * that a running build always finds a file.
    */
-  #swapIn(ready: string | Buffer, spot: TargetPath, entry: FileEntry): void {
+  #swapIn(ready: string | Buffer, dest: TargetPath, entry: FileEntry): void {
     const { side, replacedFiles, isQuiet } = this.#options;
-    const { path, where, stat, seen } = spot;
+    const { path, where, stat, seen } = dest;
     if (stat?.isFile() === true && (side === 'there' || entry.top !== undefined)) {
       if (!isQuiet) replacedFiles.link(path, where, stat, hashOfEntry(seen));
       return renameSync(ready, where);
     }
-    const replaced = this.#makeRoom(spot, true);
+    const replaced = this.#removeOld(dest, true);
     if (ifThere(() => linkSync(ready, where), NO_LINKS) === null) renameSync(ready, where);
     else unlinkSync(ready);
     replaced();
   }
 
   /** Writes into the file that is there: its whole content, or what it has gained at its end. */
-  #rewrite(spot: TargetPath, entry: FileEntry, { content, appends }: Placing, bytes: Uint8Array | null): Placed {
+  #rewrite(dest: TargetPath, entry: FileEntry, { content, appends }: Placing, bytes: Uint8Array | null): Placed {
     const { inPlaceWriter, staged, receipts } = this.#options;
     const fresh = staged(typeof content === 'string' ? content : undefined);
     if (bytes !== null) writeFileWithHoles(fresh, bytes);
-    const offset = appends === true ? (spot.stat?.size ?? 0) : 0;
+    const offset = appends === true ? (dest.stat?.size ?? 0) : 0;
     if (offset + statSync(fresh).size !== entry.size) return false;
     const finish = (fd: number): void => {
       receipts.mark('placed');
-      const stat = this.#stamp(fd, entry);
+      const stat = this.#setTimeAndMode(fd, entry);
       // Only a verified hash is cached, so that a concurrent write shows as an edit. Appends are not verified.
-      if (appends !== true && runAtOnce(hashing(fd)).hash === entry.hash) this.#note(spot.path, entry, stat);
+      if (appends !== true && runAtOnce(hashSteps(fd)).hash === entry.hash) this.#cacheHash(dest.path, entry, stat);
     };
-    const [isAsSeen, begin] = [(now: Stats) => this.#isOwn(now, spot), () => receipts.mark('doubt')];
-    return inPlaceWriter.write(spot, { fresh, offset, kept: staged() }, isAsSeen, begin, finish);
+    const [isAsSeen, begin] = [(now: Stats) => this.#isExpected(now, dest), () => receipts.mark('doubt')];
+    return inPlaceWriter.write(dest, { fresh, offset, kept: staged() }, isAsSeen, begin, finish);
   }
 
-  #setAttributes(spot: TargetPath, entry: FileEntry): Placed {
-    const open = withReadable(spot.where, spot.stat?.mode ?? 0, () => openRegular(spot.where));
+  #setAttributes(dest: TargetPath, entry: FileEntry): Placed {
+    const open = withReadable(dest.where, dest.stat?.mode ?? 0, () => openRegular(dest.where));
     if (open === null) return false;
-    const stamp = (): true => this.#note(spot.path, entry, this.#stamp(open.fd, entry));
-    return closing(open, () => this.#isOwn(open.stat, spot) && stamp());
+    const stamp = (): true => this.#cacheHash(dest.path, entry, this.#setTimeAndMode(open.fd, entry));
+    return closing(open, () => this.#isExpected(open.stat, dest) && stamp());
   }
 
   /** Whether the open file is the expected one. Another account's job could hard-link a file it may not change. */
-  #isOwn(now: Stats, { stat }: TargetPath): boolean {
+  #isExpected(now: Stats, { stat }: TargetPath): boolean {
     const { owner } = this.#options;
     const isUnchanged = now.ino === stat?.ino && now.size === stat.size && now.mtimeMs === stat.mtimeMs;
     return isUnchanged && (owner === null || now.uid === owner.uid);
   }
 
   /** Only a file's owner, or root, can set its modification time. */
-  #mayStamp({ uid }: Stats): boolean {
+  #canSetTime({ uid }: Stats): boolean {
     const own = this.#options.owner?.uid ?? process.geteuid?.();
     return own === uid || own === 0;
   }
@@ -307,7 +307,7 @@ export class Placer {
   }
 
   #inodeAt(path: string): number | undefined {
-    return ifThere(() => this.#options.folders.lstat(path), UNSEEN)?.ino;
+    return ifThere(() => this.#options.folders.lstat(path), NO_ACCESS)?.ino;
   }
 
   /** Makes a staged hard link to the entry's twin. Null if there is no twin, or the path is linked to it already. */
@@ -326,7 +326,7 @@ export class Placer {
       ifThere(() => linkSync(folders.find(entry.twin ?? '') ?? '', to), [...NO_LINKS, OTHER_DISK, 'EACCES']) !== null;
     if (isLinked(name)) return name;
     // Staged files may lie on another disk. The root stays open while other folders are entered.
-    const near = replacedFiles.temporaryBeside('', at(root, ''));
+    const near = replacedFiles.temporaryBeside('', pathIn(root, ''));
     if (isLinked(near)) return near.toString();
     copyWithHoles(folders.find(entry.twin) ?? '', name);
     return name;
@@ -340,18 +340,18 @@ export class Placer {
       const owner =
         side === 'there' ? ofTree : this.#ownerIn(where.toString('latin1', 0, where.lastIndexOf('/') + 1), stat);
       if (owner !== null) ifThere(() => fchownSync(fd, owner.uid, owner.gid), ['EPERM']);
-      return this.#stamp(fd, entry);
+      return this.#setTimeAndMode(fd, entry);
     });
   }
 
   /** The owner that a new file would get if a command made it in that folder; null if that is this process. */
   #ownerIn(prefix: string, replaced?: Stats): TreeOwner {
     if (this.#options.side === 'there') return this.#options.owner;
-    const folder = statSync(pathOf(prefix));
+    const folder = statSync(bufferOf(prefix));
     return ownerFor(replaced ?? folder) ?? ((folder.mode & SET_GROUP_ID) === 0 ? null : { uid: -1, gid: folder.gid });
   }
 
-  #stamp(fd: number, { mode, timeUs, top }: FileEntry): Stats {
+  #setTimeAndMode(fd: number, { mode, timeUs, top }: FileEntry): Stats {
     const wantedUs = Math.min(timeUs, this.#options.latestUs);
     // Half a microsecond more, since `node:fs` truncates timestamps.
     const seconds = (wantedUs + 0.5) / US_PER_SECOND;
@@ -371,7 +371,7 @@ export class Placer {
     return stat;
   }
 
-  #note(path: string, { hash, timeUs }: FileEntry, stat: Stats): true {
+  #cacheHash(path: string, { hash, timeUs }: FileEntry, stat: Stats): true {
     if (hash !== null) this.#options.memory.note(path, { hash, timeUs }, stat);
     return true;
   }
@@ -380,7 +380,7 @@ export class Placer {
 /** Folder times are not synced, but `make` may have an ignored folder as a target, so a write updates its time. */
 function touchFolderOf(where: Buffer): void {
   const now = new Date();
-  ifThere(() => utimesSync(where.subarray(0, where.lastIndexOf('/') + 1), now, now), UNSEEN);
+  ifThere(() => utimesSync(where.subarray(0, where.lastIndexOf('/') + 1), now, now), NO_ACCESS);
 }
 
 const hashOfEntry = (entry: Entry | null | undefined): string | null => (entry?.kind === 'file' ? entry.hash : null);

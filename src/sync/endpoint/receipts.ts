@@ -35,10 +35,10 @@ function stateOf(path: string): string {
 
 export class Receipts {
   /** Which placing of the call is being made. */
-  at = 0;
+  index = 0;
   readonly #folder: string;
   /** A call may have been interrupted while it had a witness. */
-  #mayBeCut = true;
+  #mayBeIncomplete = true;
   #open: { readonly fd: number; readonly count: number } | null = null;
 
   constructor(folder: string) {
@@ -46,7 +46,7 @@ export class Receipts {
   }
 
   /** Runs a call that makes `count` placings. Without an id it gets no receipt. */
-  async during<T>(id: string | undefined, count: number, call: () => Promise<T>): Promise<T> {
+  async withReceipt<T>(id: string | undefined, count: number, call: () => Promise<T>): Promise<T> {
     if (id === undefined) return call();
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     const fd = openSync(join(this.#folder, id), 'w', 0o600);
@@ -57,7 +57,7 @@ export class Receipts {
       else this.#open = { fd, count };
       return await call();
     } catch (error) {
-      this.#mayBeCut = true;
+      this.#mayBeIncomplete = true;
       throw error;
     } finally {
       this.#open = null;
@@ -67,7 +67,7 @@ export class Receipts {
 
   /** Records the state of the current placing. */
   mark(state: keyof typeof RECEIPT): void {
-    if (this.#open !== null) writeSync(this.#open.fd, RECEIPT[state], this.at);
+    if (this.#open !== null) writeSync(this.#open.fd, RECEIPT[state], this.index);
   }
 
   /** Runs the step that links or renames the staged file `ready` into the project. */
@@ -75,7 +75,7 @@ export class Receipts {
     if (this.#open === null) return step();
     const [{ fd, count }, before] = [this.#open, stateOf(ready)];
     try {
-      writeWhole(fd, Buffer.from(`${this.at} ${before} ${JSON.stringify(ready)}\n`), count + 1);
+      writeWhole(fd, Buffer.from(`${this.index} ${before} ${JSON.stringify(ready)}\n`), count + 1);
       step();
     } catch (error) {
       // The line may be half written, or the caller may remove the file and try another way.
@@ -86,7 +86,7 @@ export class Receipts {
 
   /** Completes the receipts of interrupted calls from their witnesses. Call it before staged files are removed. */
   complete(): void {
-    for (const id of this.#mayBeCut ? this.#ids() : []) {
+    for (const id of this.#mayBeIncomplete ? this.#ids() : []) {
       const [marks = '', witness = ''] = this.#lines(id);
       const [, at, before, path] = WITNESS.exec(witness) ?? [];
       if (path === undefined) continue;
@@ -95,11 +95,11 @@ export class Receipts {
       const mark = !isItself ? RECEIPT.doubt : now === before ? RECEIPT.unplaced : RECEIPT.placed;
       writeFileSync(join(this.#folder, id), `${marks.split('').with(Number(at), mark).join('')}\n\n`, { flag: 'r+' });
     }
-    this.#mayBeCut = false;
+    this.#mayBeIncomplete = false;
   }
 
   /** Gives the receipts of these calls, and deletes all others. A call that never began has an empty one. */
-  keep(ids: readonly string[]): string[] {
+  readAndPrune(ids: readonly string[]): string[] {
     this.complete();
     for (const id of this.#ids()) if (!ids.includes(id)) rmSync(join(this.#folder, id));
     return ids.map((id) => this.#lines(id)[0] ?? '');

@@ -4,18 +4,18 @@ import type { Rename } from '../rules/round/renames.ts';
 import { foldedPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listNames } from '../files/byte-files.ts';
 import { isDiskFull } from '../files/file-content.ts';
-import { at, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 
 /** Renames files and folders of a project or a tree, following no symlink. @returns for each whether it was done */
 export function renameAll(
   root: string,
   owner: TreeOwner,
   whose: 'ours' | 'theirs',
-  scanner: { rest(): void },
+  scanner: { stopWatching(): void },
   renames: readonly Rename[],
 ): boolean[] {
   // The file watcher may report late, and a scan that still showed the old names would make the round undo the renames.
-  scanner.rest();
+  scanner.stopWatching();
   return renames.map((rename) => {
     const [source, target] = [new TreeFolders(root, owner, whose), new TreeFolders(root, owner, whose)];
     try {
@@ -38,7 +38,7 @@ function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Renam
     if (old === null || lstatSync(old, { throwIfNoEntry: false }) === undefined) return false;
     // If a file lies where a folder is needed, it stays, and making the folder fails.
     const prefix = target.make(folderOf(to), () => undefined);
-    const where = at(prefix, nameOf(to));
+    const where = pathIn(prefix, nameOf(to));
     if (lstatSync(where, { throwIfNoEntry: false }) !== undefined) {
       // A disk that ignores case finds the very same file by its new spelling, but lists it by the old one.
       const isRespelled = foldedPath(from) === foldedPath(to) && folderOf(from) === folderOf(to);

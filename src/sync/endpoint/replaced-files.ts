@@ -1,10 +1,10 @@
 import type { Stats } from 'node:fs';
 import { appendFileSync, closeSync, constants, linkSync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
 import { bytesOfText, MIB, systemCodeOf } from '../../util/index.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { below, folderOf } from '../../protocol/sync/tree-path.ts';
-import { lstatOrNull, pathOf, readBytes, temporaryName } from '../files/byte-files.ts';
+import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
+import { lstatOrNull, bufferOf, readBytes, temporaryName } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
@@ -16,7 +16,7 @@ export const OTHER_DISK = 'EXDEV';
 /** What link(2) answers on a file system without hard links, or for a file of another account. */
 export const NO_LINKS: readonly string[] = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK'];
 
-interface Note {
+interface KeptFile {
   /** Where the file was, below the root. Null for a temporary file that was never the user's. */
   readonly path: string | null;
   readonly size: number;
@@ -35,7 +35,7 @@ export class ReplacedFiles {
   readonly #root: string;
   readonly #folder: string;
   /** The key is the absolute path, as bytes, at which the kept file lies now. */
-  readonly #notes: StoredMap<Note>;
+  readonly #notes: StoredMap<KeptFile>;
   #count = 0;
 
   /** @param root the endpoint's root, one character per byte @param folder where the files are kept, as plain text */
@@ -73,30 +73,32 @@ export class ReplacedFiles {
   temporaryBeside(path: string, where: Buffer): Buffer {
     const name = this.#nextName();
     const note = { path: null, size: 0, mtimeMs: 0, hash: null, isUnreplaced: false };
-    this.#notes.set(`${this.#root}/${below(folderOf(path), name)}`, note);
+    this.#notes.set(`${this.#root}/${childPath(folderOf(path), name)}`, note);
     this.#notes.flush();
     return beside(where, name);
   }
 
   /** Deletes the kept files that nobody has open. What was written to one meanwhile is put back into the project. */
-  settle(folders: TreeFolders): void {
+  cleanUp(folders: TreeFolders): void {
     // A file beside its old place may lie in a read-only folder.
-    const reach = (aside: string): string => {
+    const unlockAbove = (aside: string): string => {
       const isBeside = aside.startsWith(`${this.#root}/`);
-      if (isBeside && ifThere(() => folders.find(aside.slice(this.#root.length + 1)), UNSEEN) !== null)
+      if (isBeside && ifThere(() => folders.find(aside.slice(this.#root.length + 1)), NO_ACCESS) !== null)
         folders.unlock();
       return aside;
     };
     const files = [...this.#notes.all].flatMap(([path, note]) => {
-      const stat = lstatOrNull(reach(path));
+      const stat = lstatOrNull(unlockAbove(path));
       if (stat === null) this.#notes.set(path, null);
       return stat === null ? [] : [{ path, note, stat }];
     });
-    const open = new Set(system.openForWriting(files.filter(({ note, stat }) => note.path !== null && stat.isFile())));
+    const open = new Set(
+      system.filesBeingWritten(files.filter(({ note, stat }) => note.path !== null && stat.isFile())),
+    );
     for (const file of files) {
       if (open.has(file) && !file.note.isUnreplaced) continue;
       const { path, size, mtimeMs, hash, isUnreplaced } = file.note;
-      const stat = lstatOrNull(reach(file.path)) ?? file.stat;
+      const stat = lstatOrNull(unlockAbove(file.path)) ?? file.stat;
       // If the file has another hard link, it still exists elsewhere, and so does any change to it.
       const isTouched = stat.nlink === 1 && (stat.size !== size || stat.mtimeMs !== mtimeMs);
       // Compare the content, since restoring a backup changes times, too.
@@ -104,35 +106,38 @@ export class ReplacedFiles {
       const isChanged = isTouched && (content === null || hashOf(content) !== hash);
       if (path !== null && (isChanged || isUnreplaced))
         this.#bringBack(file.path, { ...file.note, path }, isChanged, folders);
-      rmSync(pathOf(file.path), { force: true });
+      rmSync(bufferOf(file.path), { force: true });
       this.#notes.set(file.path, null);
     }
     if (this.isEmpty) this.#notes.clear();
     else this.#notes.flush();
   }
 
-  #bringBack(aside: string, note: Note & { path: string }, isChanged: boolean, folders: TreeFolders): void {
+  #bringBack(aside: string, note: KeptFile & { path: string }, isChanged: boolean, folders: TreeFolders): void {
     folders.make(folderOf(note.path), () => undefined);
     const where = folders.find(note.path);
     if (where === null) return;
     folders.unlock();
     const now = lstatOrNull(where.toString('latin1'));
-    if (now === null) return renameSync(pathOf(aside), where);
+    if (now === null) return renameSync(bufferOf(aside), where);
     if (!isChanged) return;
     const content = now.isFile() ? readBytes(aside, APPENDED_TO_BYTES_MAX) : null;
     if (content !== null && content.length > note.size && hashOf(content.subarray(0, note.size)) === note.hash) {
-      const fd = ifThere(() => openSync(where, constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW), UNSEEN);
+      const fd = ifThere(
+        () => openSync(where, constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW),
+        NO_ACCESS,
+      );
       if (fd !== null) appendFileSync(fd, content.subarray(note.size));
       if (fd !== null) return closeSync(fd);
     }
     let number = 1;
     const kept = (): string => `${where.toString('latin1')}.meshwork-kept-${number}`;
     while (lstatOrNull(kept()) !== null) number += 1;
-    renameSync(pathOf(aside), pathOf(kept()));
+    renameSync(bufferOf(aside), bufferOf(kept()));
   }
 
   /** @returns the absolute path at which the file lies now */
-  #putAside(path: string, where: Buffer, note: Note, put: (to: Buffer) => void): string {
+  #putAside(path: string, where: Buffer, note: KeptFile, put: (to: Buffer) => void): string {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     const name = this.#nextName();
     const tryAt = (aside: string, to: Buffer, codes: readonly string[]): string | null => {
@@ -149,8 +154,8 @@ export class ReplacedFiles {
     };
     const own = `${bytesOfText(this.#folder)}/${name}`;
     // The project's root is preferred: there the file keeps no subfolder from being removed.
-    const [top, near] = [`${this.#root}/${name}`, `${this.#root}/${below(folderOf(path), name)}`];
-    const aside = tryAt(own, pathOf(own), [OTHER_DISK]) ?? tryAt(top, pathOf(top), [OTHER_DISK, 'EACCES']);
+    const [top, near] = [`${this.#root}/${name}`, `${this.#root}/${childPath(folderOf(path), name)}`];
+    const aside = tryAt(own, bufferOf(own), [OTHER_DISK]) ?? tryAt(top, bufferOf(top), [OTHER_DISK, 'EACCES']);
     return aside ?? tryAt(near, beside(where, name), []) ?? near;
   }
 

@@ -2,7 +2,7 @@ import type { Entries, Entry, ExclusionReason } from '../../protocol/sync/file-e
 import type { Placed, Placing, TreeCallOf } from '../../protocol/sync/tree-calls.ts';
 import { treeRulesSchema } from '../../protocol/sync/tree-rules.ts';
 import { hashOf } from '../files/file-content.ts';
-import { isAlike } from '../scan/snapshot-map.ts';
+import { isShallowEqual } from '../scan/snapshot-map.ts';
 
 export type Difference = readonly [path: string, entry: Entry | null][];
 
@@ -28,7 +28,7 @@ export class TreeList {
    * A hash that identifies a scan request: it is equal at both nodes only if they mean the same scan, after the same
    * calls. The rules are parsed first, since that puts their keys in a fixed order.
    */
-  questionOf(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): string {
+  requestHashOf(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): string {
     const { rules, outputs, prepared, installed, repositories } = call;
     const asked = [treeRulesSchema.safeParse(rules).data, outputs, prepared, installed, repositories];
     return hashOf(Buffer.from(JSON.stringify([this.version, this.calls, ...asked])));
@@ -41,15 +41,15 @@ export class TreeList {
 
   differenceTo(now: Entries): Difference {
     const difference: [string, Entry | null][] = [];
-    const old = this.changedBy([]);
+    const old = this.withDifference([]);
     if (old === now) return difference;
-    for (const [path, entry] of now) if (!isAlike(old.get(path), entry)) difference.push([path, entry]);
+    for (const [path, entry] of now) if (!isShallowEqual(old.get(path), entry)) difference.push([path, entry]);
     for (const path of old.keys()) if (!now.has(path)) difference.push([path, null]);
     return difference;
   }
 
   /** Applies a difference. Without any change it returns the last scan's own map, which callers compare by identity. */
-  changedBy(difference: Difference): Entries {
+  withDifference(difference: Difference): Entries {
     if (this.#placed.size + difference.length === 0) return this.#seen;
     const entries = new Map(this.#seen);
     for (const changes of [this.#placed, difference]) {

@@ -1,6 +1,6 @@
 // Shell lines that copy dependencies or build folders from the tree of another git work tree, to save making them.
 import { join } from 'node:path';
-import { filled, quoteWord, textOfBytes } from '../../util/index.ts';
+import { fillScript, quoteWord, textOfBytes } from '../../util/index.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import FUNCTIONS from './copy.sh' with { type: 'text' };
 
@@ -11,7 +11,7 @@ const wordOf = (tree: string, path: string): string => quoteWord(join(tree, text
  * fails. Copied files are dated before all sources, so that the build tool rebuilds what depends on those.
  */
 export function copyBuildLine(trees: readonly string[], to: string, path: string): string {
-  return `${filled(FUNCTIONS)}\ncopy_build ${[to, ...trees].map((tree) => wordOf(tree, path)).join(' ')}`;
+  return `${fillScript(FUNCTIONS)}\ncopy_build ${[to, ...trees].map((tree) => wordOf(tree, path)).join(' ')}`;
 }
 
 /** Prefixes a shell line with the removal of these paths, so that it happens with the rights of commands. */
@@ -25,5 +25,5 @@ export function copyLine(from: string, to: string, { inputs, makes }: Pick<Prepa
   // What follows a `#` is a hash that is no part of the file's name, see `prepareSteps`.
   const files = inputs.filter((path) => !path.includes('#'));
   const steps = [...files.map((path) => `same ${both(path)}`), ...makes.map((path) => `copy ${both(path)}`)];
-  return `${filled(FUNCTIONS)}\n${steps.join(' &&\n')}`;
+  return `${fillScript(FUNCTIONS)}\n${steps.join(' &&\n')}`;
 }

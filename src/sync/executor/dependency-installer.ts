@@ -8,7 +8,7 @@ import {
   err,
   escapeControls,
   formatDuration,
-  isBroughtBy,
+  isProvidedBy,
   KeyedQueue,
   makeJobId,
   namesOf,
@@ -19,18 +19,18 @@ import {
   textOfBytes,
 } from '../../util/index.ts';
 import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
-import { makersOf, recipeOf } from '../rules/dependency-recipes.ts';
+import { recipesFor, recipeOf } from '../rules/dependency-recipes.ts';
 import {
-  amendingLine,
+  fixUpCommand,
   DIFFERENCES_START,
   differencesOf,
   differencesText,
-  isUntouched,
+  isIdentical,
 } from '../rules/package-differences.ts';
 import type { OpenedTree, SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
-import type { InstalledPackage, PrepareStep, TreeWish } from '../../protocol/sync/tree-session.ts';
+import type { InstalledPackage, PrepareStep, TreeRequest } from '../../protocol/sync/tree-session.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { jobEnvironment } from '../../commands/index.ts';
@@ -39,7 +39,7 @@ import { InstallReader } from './install-reader.ts';
 import type { ProjectPlace } from './project-path.ts';
 import { runPreparation } from './prepare-run.ts';
 import type { PrepareNote } from './prepare-stamps.ts';
-import { ENTRIES_MAX, entryOf, keyOf, leftOf, NO_NOTE, NOTE, parseNote, stampOf } from './prepare-stamps.ts';
+import { ENTRIES_MAX, entryOf, keyOf, packagesHash, NO_NOTE, NOTE, parseNote, stampOf } from './prepare-stamps.ts';
 
 const NOTICE_FOLDERS_MAX = 3;
 const LABEL_CHARS_MAX = 100;
@@ -56,7 +56,7 @@ export interface DependencyInstallerOptions extends Pick<ThisNode, 'runner' | 'l
 
 export interface PrepareRequest {
   readonly by: NodeId;
-  readonly wish: Pick<TreeWish, 'job' | 'builds' | 'env' | 'umask'> & { readonly prepare: readonly PrepareStep[] };
+  readonly wish: Pick<TreeRequest, 'job' | 'builds' | 'env' | 'umask'> & { readonly prepare: readonly PrepareStep[] };
   /** The project's files must be in place there. */
   readonly openedTree: Pick<OpenedTree, 'id' | 'tree'>;
   /** The steps see the project as commands do. */
@@ -99,11 +99,11 @@ export class DependencyInstaller {
     const runner = this.#options.runner();
     if (runner === null) return err({ code: 'needs_prepare', message: 'the runner of that node is starting again' });
     request.onProgress('');
-    return this.#queue.take(request.openedTree.tree, async () => {
+    return this.#queue.run(request.openedTree.tree, async () => {
       const startedMs = performance.now();
       const [running, reader] = [this.running, this.#reader];
       const preparation = new Preparation({ ...this.#options, ...request, runner, running, reader });
-      const notices = await preparation.carryOut();
+      const notices = await preparation.runSteps();
       const changesSince = (): Promise<string | null> => preparation.changesSince();
       const [ms, { hasRun }] = [performance.now() - startedMs, preparation];
       return notices.ok ? ok({ notices: notices.value, ms, hasRun, changesSince }) : notices;
@@ -112,7 +112,7 @@ export class DependencyInstaller {
 }
 
 /** Says which path of the install steps leads out of the project; null if none does. */
-export function wrongStepPath({ prepare, builds = [] }: Pick<TreeWish, 'prepare' | 'builds'>): string | null {
+export function stepPathProblem({ prepare, builds = [] }: Pick<TreeRequest, 'prepare' | 'builds'>): string | null {
   const paths = [...prepare.flatMap(({ folder, inputs, makes }) => [folder, ...inputs, ...makes]), ...builds];
   const wrong = paths.find((path) => path.startsWith('/') || path.includes('\0') || path.split('/').includes('..'));
   return wrong === undefined ? null : `${shownPath(wrong)} is not in the project`;
@@ -144,7 +144,7 @@ class Preparation {
     this.#env = { ...env, ...UNATTENDED };
   }
 
-  async carryOut(): Prepared<readonly string[]> {
+  async runSteps(): Prepared<readonly string[]> {
     const { files, openedTree, wish, log } = this.#context;
     const note = parseNote(await files.readNote(openedTree.id, NOTE));
     if (note === null) log.warn('a note of what was prepared is damaged: it is prepared again', { tree: this.#tree });
@@ -158,7 +158,7 @@ class Preparation {
     }
     const notices: string[] = [];
     for (const step of wish.prepare) {
-      const made = await this.#make(step, cutOff?.key === keyOf(step));
+      const made = await this.#installStep(step, cutOff?.key === keyOf(step));
       if (!made.ok)
         return err({ ...made.error, message: `${labelOf(step)} ${made.error.message}`.slice(0, REFUSAL_CHARS_MAX) });
       notices.push(...made.value);
@@ -175,8 +175,8 @@ class Preparation {
   async changesSince(): Promise<string | null> {
     const names: string[] = [];
     for (const [step, before] of this.#seen)
-      names.push(...differencesOf(before, await this.#readInstalled(step), isUntouched).map(({ name }) => name));
-    return names.length === 0 ? null : someOf(names);
+      names.push(...differencesOf(before, await this.#readInstalled(step), isIdentical).map(({ name }) => name));
+    return names.length === 0 ? null : shortList(names);
   }
 
   /** Lists the packages installed in a step's folders. The list is empty if the origin sent none to compare with. */
@@ -198,16 +198,16 @@ class Preparation {
     const [{ here }, there] = [step, await this.#readInstalled(step)];
     if (here === undefined) return false;
     if (known.print === here.print)
-      return here.must_match && known.left !== leftOf(there) && differencesOf(here.packages, there).length > 0;
-    if (differencesOf(here.packages, there, isUntouched).length > 0) return true;
-    const now = { ...known, print: here.print, left: leftOf(there) };
+      return here.must_match && known.left !== packagesHash(there) && differencesOf(here.packages, there).length > 0;
+    if (differencesOf(here.packages, there, isIdentical).length > 0) return true;
+    const now = { ...known, print: here.print, left: packagesHash(there) };
     await this.#write({ ...this.#note, entries: this.#note.entries.map((entry) => (entry === known ? now : entry)) });
     return false;
   }
 
   /** Runs a command that completes a fresh install. If it fails, the comparison says what differs. @returns notices */
   async #amend(step: PrepareStep): Promise<readonly string[]> {
-    const line = amendingLine(step, step.here?.packages ?? [], await this.#readInstalled(step));
+    const line = fixUpCommand(step, step.here?.packages ?? [], await this.#readInstalled(step));
     if (line === null || !checkExecPolicy({ kind: 'line', line }, this.#context.exec).ok) return [];
     const ran = await this.#run(step, line);
     await this.#readInstalled(step);
@@ -215,7 +215,7 @@ class Preparation {
   }
 
   /** Runs a step or copies what it would make, unless nothing has changed since the last time. @returns notices */
-  async #make(step: PrepareStep, wasCutOff: boolean): Prepared<readonly string[]> {
+  async #installStep(step: PrepareStep, wasCutOff: boolean): Prepared<readonly string[]> {
     const { files, openedTree, place, probe, exec, signal } = this.#context;
     if (signal.aborted) return err({ code: 'prepare_failed', message: 'was cancelled before it began' });
     // The stamp is taken before the step runs, so that inputs that change meanwhile make it run again.
@@ -223,42 +223,45 @@ class Preparation {
     const installed = probe.managers?.chosenFor(this.#context.wish.job) ?? [];
     const stamp = await stampOf(step, { root: place.root, path: this.#env['PATH'] ?? '', digests, probe, installed });
     const known = entryOf(this.#note, step);
-    const isMade = known?.stamp === stamp && known.made.every(this.#has);
+    const isMade = known?.stamp === stamp && known.made.every(this.#exists);
     if (isMade && !(await this.#isOutdated(step, known))) return ok([]);
     const checked = checkExecPolicy({ kind: 'line', line: step.run }, exec);
     if (!checked.ok) return err({ code: 'needs_prepare', message: `is not run here: ${checked.error.text}` });
-    if (step.tool !== '' && !isBroughtBy(installed, step.tool) && !(await probe.hasTool(step.tool)))
+    if (step.tool !== '' && !isProvidedBy(installed, step.tool) && !(await probe.hasTool(step.tool)))
       return err({ code: 'needs_prepare', message: `needs ${step.tool}, which this node has not` });
 
     let stale: readonly string[] = [];
     // Remove the folders first: package managers skip a package of the right version, even if its files differ.
-    if (isMade) stale = known.made.filter((path) => makersOf(path).length > 0);
+    if (isMade) stale = known.made.filter((path) => recipesFor(path).length > 0);
     else if (recipeOf(step)?.copy === 'works') {
-      const source = await this.#madeElsewhere(step, stamp);
+      const source = await this.#findCopySource(step, stamp);
       const copied = source && (await this.#copy(step, stamp, source));
       if (copied !== null) return ok([copied]);
       // Some package managers would take half a copy for a whole one.
       stale = wasCutOff ? step.makes : (source?.made ?? []);
     } else if (known?.tree !== place.root) {
       // These folders were made at another path, and the step would not replace them.
-      stale = step.makes.filter((path) => makersOf(path).some(({ copy }) => copy === 'is removed') && this.#has(path));
+      stale = step.makes.filter(
+        (path) => recipesFor(path).some(({ copy }) => copy === 'is removed') && this.#exists(path),
+      );
     }
     const ran = await this.#run(step, afterRemoving(this.#tree, stale, step.run));
     const amended = ran.ok ? await this.#amend(step) : [];
-    const made = step.makes.filter(this.#has);
+    const made = step.makes.filter(this.#exists);
     await this.#noteEnd(step, ran.ok && !signal.aborted ? { stamp, made } : null);
     if (!ran.ok) return err({ code: 'prepare_failed', message: ran.error });
     const missing = step.makes.filter((path) => !made.includes(path));
-    const lack = missing.length === 0 ? [] : [`${labelOf(step)} did not make ${someOf(missing)}, which this side has`];
+    const lack =
+      missing.length === 0 ? [] : [`${labelOf(step)} did not make ${shortList(missing)}, which this side has`];
     return ok([`prepared there: ${labelOf(step)} (${formatDuration(ran.value)})`, ...amended, ...lack]);
   }
 
   /** Finds the tree of another git work tree in which this step has run with the same stamp, to copy its result. */
-  async #madeElsewhere(step: PrepareStep, stamp: string): Promise<CopySource | null> {
+  async #findCopySource(step: PrepareStep, stamp: string): Promise<CopySource | null> {
     for (const { tree, note } of await this.#idleSiblings()) {
       const entry = entryOf(parseNote(note), step);
       if (entry?.stamp !== stamp || entry.made.length === 0) continue;
-      return entry.made.some(this.#has) ? null : { tree, made: entry.made };
+      return entry.made.some(this.#exists) ? null : { tree, made: entry.made };
     }
     return null;
   }
@@ -267,7 +270,7 @@ class Preparation {
   async #copy(step: PrepareStep, stamp: string, { tree, made }: CopySource): Promise<string | null> {
     const ran = await this.#run(step, copyLine(tree, this.#tree, { ...step, makes: made }));
     const isStillIdle = (await this.#idleSiblings()).some((sibling) => sibling.tree === tree);
-    const isWhole = ran.ok && isStillIdle && made.every(this.#has);
+    const isWhole = ran.ok && isStillIdle && made.every(this.#exists);
     const isLike = isWhole && differencesOf(step.here?.packages ?? [], await this.#readInstalled(step)).length === 0;
     await this.#noteEnd(step, isLike ? { stamp, made } : null);
     if (isLike) return copiedText(made, ran.value);
@@ -280,7 +283,7 @@ class Preparation {
   async #copyBuild(path: string, cutOffKey: string | undefined): Promise<readonly string[]> {
     const step = { folder: '', run: `copy of ${textOfBytes(path)}`, tool: '', inputs: [], makes: [path] };
     const isTorn = cutOffKey === keyOf(step);
-    if (!isTorn && this.#has(path)) return [];
+    if (!isTorn && this.#exists(path)) return [];
     const trees = (await this.#idleSiblings()).map(({ tree }) => tree);
     if (!isTorn && trees.length === 0) return [];
     const ran = await this.#run(step, copyBuildLine(trees, this.#tree, path));
@@ -328,7 +331,7 @@ class Preparation {
   async #noteEnd(step: PrepareStep, success: { stamp: string; made: string[] } | null): Promise<void> {
     // A cancelled step stays noted as begun: it may have been killed before it had removed half a copy.
     if (success === null && this.#context.signal.aborted) return;
-    const compared = step.here && { print: step.here.print, left: leftOf(this.#seen.get(step) ?? []) };
+    const compared = step.here && { print: step.here.print, left: packagesHash(this.#seen.get(step) ?? []) };
     const added =
       success === null ? [] : [{ key: keyOf(step), tree: this.#context.place.root, ...success, ...compared }];
     await this.#write({ v: 1, begun: null, entries: [...this.#note.entries, ...added].slice(-ENTRIES_MAX) });
@@ -339,7 +342,7 @@ class Preparation {
     return this.#context.files.writeNote(this.#context.openedTree.id, NOTE, JSON.stringify(note));
   }
 
-  readonly #has = (path: string): boolean => lstatOrNull(`${bytesOfText(this.#tree)}/${path}`) !== null;
+  readonly #exists = (path: string): boolean => lstatOrNull(`${bytesOfText(this.#tree)}/${path}`) !== null;
 }
 
 interface CopySource {
@@ -353,7 +356,8 @@ export function labelOf({ run, folder }: PrepareStep, charsMax = LABEL_CHARS_MAX
   return folder === '' ? `\`${shown}\`` : `\`${shown}\` in ${textOfBytes(folder)}`;
 }
 
-const someOf = (paths: readonly string[]): string => namesOf(paths.map(textOfBytes), paths.length, NOTICE_FOLDERS_MAX);
+const shortList = (paths: readonly string[]): string =>
+  namesOf(paths.map(textOfBytes), paths.length, NOTICE_FOLDERS_MAX);
 
 const copiedText = (paths: readonly string[], tookMs: number): string =>
-  `copied there from another work tree: ${someOf(paths)} (${formatDuration(tookMs)})`;
+  `copied there from another work tree: ${shortList(paths)} (${formatDuration(tookMs)})`;

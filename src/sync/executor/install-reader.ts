@@ -1,5 +1,5 @@
 import { KeyedQueue, RecentMap } from '../../util/index.ts';
-import type { InstallRequest, PackageMemory, ReadInstall } from '../thread/executor-interface.ts';
+import type { InstallRequest, PackageCache, ScannedInstall } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 
 const REMEMBERED_MAX = 32;
@@ -7,18 +7,18 @@ const REMEMBERED_MAX = 32;
 /** Asks the sync thread for the installed packages. That thread ends when idle, so its hashes are cached here. */
 export class InstallReader {
   readonly #files: Pick<ExecutorFiles, 'readInstall'>;
-  readonly #memories = new RecentMap<string, PackageMemory>(REMEMBERED_MAX);
+  readonly #caches = new RecentMap<string, PackageCache>(REMEMBERED_MAX);
   readonly #queue = new KeyedQueue();
 
   constructor(files: Pick<ExecutorFiles, 'readInstall'>) {
     this.#files = files;
   }
 
-  read(request: InstallRequest): Promise<ReadInstall> {
+  read(request: InstallRequest): Promise<ScannedInstall> {
     const key = JSON.stringify([request.root, request.step.folder, request.step.tool]);
-    return this.#queue.take(key, async () => {
-      const read = await this.#files.readInstall(request, this.#memories.get(key) ?? []);
-      this.#memories.set(key, read.memory);
+    return this.#queue.run(key, async () => {
+      const read = await this.#files.readInstall(request, this.#caches.get(key) ?? []);
+      this.#caches.set(key, read.memory);
       return read;
     });
   }

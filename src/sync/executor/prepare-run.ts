@@ -14,7 +14,7 @@ const LINE_CHARS_MAX = 150;
 const PROGRESS_MS = 300;
 const PROGRESS_CHARS_MAX = 200;
 
-const AS_PREPARATION = {
+const STEP_RUN_OPTIONS = {
   attempt: 1,
   stdin_stream: null,
   stderr_stream: null,
@@ -42,7 +42,7 @@ export async function runPreparation(
   const { job } = run;
   const streamId = runner.mux.nextId();
   const timeoutMs = Math.min(STEP_MS_MAX, timeoutMaxS * MS_PER_SECOND || Infinity);
-  const request = { ...AS_PREPARATION, ...run, timeout_ms: timeoutMs, stdout_stream: streamId };
+  const request = { ...STEP_RUN_OPTIONS, ...run, timeout_ms: timeoutMs, stdout_stream: streamId };
   const printed = readOutput(runner, streamId, onProgress);
   const ended = new Promise<RunResult>((onEnded) => runner.run(request, { onStarted: () => undefined, onEnded }));
   const cancel = (): void => runner.cancel(job, 1);
@@ -115,8 +115,8 @@ const WARNING = /^(?:npm |\[?)warn(?:ing)?\b/i;
 
 function shownLines(output: HeadAndTail): string[] {
   const all = plainLinesOf(output).map((line) => line.slice(0, LINE_CHARS_MAX));
-  const telling = all.filter((line) => !WARNING.test(line));
-  const lines = telling.length > 0 ? telling : all;
+  const nonWarnings = all.filter((line) => !WARNING.test(line));
+  const lines = nonWarnings.length > 0 ? nonWarnings : all;
   if (lines.length <= FIRST_LINES_MAX + LAST_LINES_MAX && output.droppedBytes === 0) return lines;
   return [...lines.slice(0, FIRST_LINES_MAX), '…', ...lines.slice(FIRST_LINES_MAX).slice(-LAST_LINES_MAX)];
 }

@@ -1,7 +1,7 @@
 import { hash as digest } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { z } from 'zod';
-import { isBroughtBy, isJobId, parseJson } from '../../util/index.ts';
+import { isProvidedBy, isJobId, parseJson } from '../../util/index.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { recipeOf } from '../rules/dependency-recipes.ts';
@@ -45,7 +45,7 @@ export const entryOf = (note: PrepareNote | null, step: PrepareStep): z.infer<ty
   note?.entries.find(({ key }) => key === keyOf(step));
 
 /** A hash of the installed packages. Generated files don't count, since some commands write them at every run. */
-export const leftOf = (packages: readonly InstalledPackage[]): string =>
+export const packagesHash = (packages: readonly InstalledPackage[]): string =>
   hash(packages.filter(({ kind }) => kind !== 'generated').map(({ name, version }) => [name, version]));
 
 interface StampContext {
@@ -66,7 +66,7 @@ export async function stampOf(step: PrepareStep, context: StampContext): Promise
   const { os, arch, tools } = probe.facts();
   const recipe = recipeOf(step);
   const versionOf = async (tool: string): Promise<string> =>
-    tool && (installed.find((name) => isBroughtBy([name], tool)) || tools[tool] || toolFileOf(tool, path));
+    tool && (installed.find((name) => isProvidedBy([name], tool)) || tools[tool] || toolFileOf(tool, path));
   return hash([
     step.run,
     step.folder,

@@ -3,13 +3,13 @@ import { join } from 'node:path';
 import type { PathViews } from '../../processes/index.ts';
 import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { err, isAtOrBelow, messageOf, ok, type Result, textOfBytes } from '../../util/index.ts';
-import { belowHome, shownFolders, translated, whyNotShown, withHomeSpelledOut } from '../rules/own-path.ts';
+import { belowHome, shownFolders, replaceRoot, whyNotShown, withHomeExpanded } from '../rules/own-path.ts';
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 import { ifThere, UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { parseTreePath } from '../../protocol/sync/tree-path.ts';
-import type { TreeWish, ViewNeeds } from '../../protocol/sync/tree-session.ts';
+import type { TreeRequest, ViewNeeds } from '../../protocol/sync/tree-session.ts';
 
 /** How a command sees the project that it works on. */
 export interface ProjectPlace {
@@ -31,7 +31,7 @@ export interface ProjectPlace {
 }
 
 /** The part of an origin's request that says where the project lies at the origin. */
-export interface AskedPlace extends Pick<TreeWish, 'root' | 'folder' | 'typed' | 'parts'> {
+export interface PlaceRequest extends Pick<TreeRequest, 'root' | 'folder' | 'typed' | 'parts'> {
   readonly home?: string | undefined;
   /**
    * Builds stay in the tree, and record the path at which they were made. That must not be a symlink: later it may be
@@ -82,7 +82,7 @@ async function shownInHome(
  * else by replacing that path in the command line with the tree's real path.
  */
 export async function placeOf(
-  { root, folder, typed, parts, home, keepsBuilds = false, shunsView = false }: AskedPlace,
+  { root, folder, typed, parts, home, keepsBuilds = false, shunsView = false }: PlaceRequest,
   tree: string,
   machine: Machine,
 ): Promise<ProjectPlace> {
@@ -94,7 +94,7 @@ export async function placeOf(
   const paths = shown.map(({ path }) => path);
   const spelled = (command: Command): Command =>
     command.kind === 'line' && home !== undefined
-      ? { ...command, line: withHomeSpelledOut(command.line, home, paths) }
+      ? { ...command, line: withHomeExpanded(command.line, home, paths) }
       : command;
   const inView = isAllowed && home !== undefined ? [...shown, ...(await shownInHome(shown, home, machine))] : shown;
   const view = isAllowed ? await views.open(tree, inView) : null;
@@ -118,7 +118,7 @@ export async function placeOf(
   if (isLinked && !keepsBuilds) return { ...WITHOUT_VIEW, root, cwd, enter: spelled };
   const real = ifThere(() => realpathSync(tree)) ?? tree;
   const here = (text: string): string =>
-    shown.reduce((known, one) => translated(known, one.path, join(real, one.folder)), text);
+    shown.reduce((known, one) => replaceRoot(known, one.path, join(real, one.folder)), text);
   const enter = (given: Command): Command => {
     const command = spelled(given);
     if (command.kind === 'line') return { ...command, line: here(command.line) };
@@ -129,7 +129,7 @@ export async function placeOf(
 }
 
 /** The `cwd` that `placeOf` will give, judging by the place of the project's root. */
-export function cwdExpected(asked: AskedPlace, tree: string, ofRoot: ProjectPlace): string {
+export function cwdExpected(asked: PlaceRequest, tree: string, ofRoot: ProjectPlace): string {
   const { root, folder, typed, keepsBuilds } = asked;
   const below = textOfBytes(folder);
   const isShown = ofRoot.isOwnPath || (ofRoot.root === root && keepsBuilds !== true);
@@ -141,7 +141,7 @@ const SYSTEM_DOCKER = '/usr/bin/docker';
 const SCRIPT_BYTES_MAX = 1024;
 
 /** The program, such as sudo, because of which a command must run without a view; null if there is none. */
-export async function whatShunsView(wish: ViewNeeds & Pick<TreeWish, 'build_tree'>): Promise<string | null> {
+export async function viewBlockerOf(wish: ViewNeeds & Pick<TreeRequest, 'build_tree'>): Promise<string | null> {
   const { without_view: asked, containers, build_tree: buildTree } = wish;
   // A configured build folder surely needs its original path. That outweighs a script that may never reach its sudo.
   if (asked !== undefined && (asked.is_certain || buildTree === undefined)) return asked.program;
@@ -154,7 +154,7 @@ export async function whatShunsView(wish: ViewNeeds & Pick<TreeWish, 'build_tree
  * Finds a folder within a tree, never through a link. Most empty folders are not sent, so a missing one is made.
  * @param folder has one character per byte, and '' is the tree itself @returns its path, or what is wrong with it
  */
-export function folderWithin(tree: string, folder: string, owner: TreeOwner): Result<string, string> {
+export function ensureFolder(tree: string, folder: string, owner: TreeOwner): Result<string, string> {
   if (folder === '') return ok(tree);
   const parsed = parseTreePath(folder);
   if (!parsed.ok) return parsed;

@@ -2,17 +2,17 @@ import { basename } from 'node:path';
 import { attemptKey, err, HOUR_MS, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import type { PathViews } from '../../processes/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
+import { reportIfBlocked, userFiles } from '../../platform/user-files.ts';
 import type { LeaseInput, LeaseKey } from '../rules/sync-events.ts';
-import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
+import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
 import type { OldJob, OpenedTree, TreeRefusal } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { AskedPlace, ProjectPlace } from './project-path.ts';
-import { cwdExpected, folderWithin, placeOf, whatShunsView } from './project-path.ts';
-import { type DependencyInstaller, wrongStepPath } from './dependency-installer.ts';
+import type { PlaceRequest, ProjectPlace } from './project-path.ts';
+import { cwdExpected, ensureFolder, placeOf, viewBlockerOf } from './project-path.ts';
+import { type DependencyInstaller, stepPathProblem } from './dependency-installer.ts';
 import type { ServedChannel, TreeLink } from '../thread/tree-channel.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
@@ -22,13 +22,13 @@ const LINE_CHARS_MAX = 200;
 /** An origin loses its slot if it has not filled the tree within this time. */
 const FILL_MS_MAX = 6 * HOUR_MS;
 /** How long a lease lasts after each sign of life of its session. */
-const RENEW_MS = 4 * SYNC_SIGN_MS;
+const RENEW_MS = 4 * SYNC_PROGRESS_MS;
 /** How long an origin may take from `ws.ready` to `job.start`. */
 const READY_MS = 10_000;
 const SYSTEM_PYTHON = /^(?:\/usr(?:\/local)?)?\/bin\/python[\d.]*$/;
 
 export type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
-export type Wish = TreeMessageOf<'ws.tree' | 'ws.open'>;
+export type SessionRequest = TreeMessageOf<'ws.tree' | 'ws.open'>;
 
 /** Fills a tree for an origin that speaks version 1 or 2 of the protocol, and so runs no round. */
 export interface Filler {
@@ -51,12 +51,12 @@ export interface SessionOptions extends ThisNode {
 
 /** What the next daemon needs to adopt a running job's tree. `asked` is null if the first release started the job. */
 export interface SessionNote {
-  readonly asked: AskedPlace | null;
+  readonly asked: PlaceRequest | null;
   readonly old?: OldJob | undefined;
 }
 
 /** A tree that is kept for one attempt. */
-export interface TakenTree {
+export interface LeasedTree {
   readonly openedTree: OpenedTree;
   place: ProjectPlace | null;
   old?: OldJob | undefined;
@@ -67,11 +67,15 @@ export interface TakenTree {
 }
 
 /** Frees a tree, whose files stay. Never throws. @param isUnused the attempt's command has never started */
-export async function letGo(taken: TakenTree, isUnused: boolean, { files, log }: SessionOptions): Promise<void> {
-  const { id } = taken.openedTree;
-  taken.place?.release();
+export async function releaseTree(
+  leased: LeasedTree,
+  isUnused: boolean,
+  { files, log }: SessionOptions,
+): Promise<void> {
+  const { id } = leased.openedTree;
+  leased.place?.release();
   const closed = files.close(id, isUnused);
-  if (!isUnused) taken.sendLastLook?.();
+  if (!isUnused) leased.sendLastLook?.();
   await closed.catch((error: unknown) =>
     log.error('a workspace could not be released', { id, error: messageOf(error) }),
   );
@@ -82,21 +86,21 @@ export class TreeSession {
   readonly from: NodeId;
   readonly key: LeaseKey;
   /** Handlers, by type, of messages that the origin sent ahead of `ws.ready`. Null if no message is being deferred. */
-  held: Map<string, () => void> | null = null;
+  deferred: Map<string, () => void> | null = null;
   #onFilled: () => void = () => undefined;
   #filled: TreeMessageOf<'ws.filled'> | null = null;
-  #wish: Wish;
+  #wish: SessionRequest;
   readonly #filler: Filler | null;
   readonly #options: SessionOptions;
   readonly #link: TreeLink;
-  readonly #over = new AbortController();
+  readonly #closed = new AbortController();
   readonly #startedMs = nowMs();
-  #taken: TakenTree | null = null;
+  #leased: LeasedTree | null = null;
   #isReady = false;
   #progress: Progress = { phase: 'receiving', files: 0, bytes: 0, line: '' };
   #reportedAtMs = 0;
 
-  constructor(from: NodeId, wish: Wish, link: TreeLink, options: SessionOptions) {
+  constructor(from: NodeId, wish: SessionRequest, link: TreeLink, options: SessionOptions) {
     this.from = from;
     this.key = { ...attemptKey(wish), lease: wish.lease };
     this.#wish = wish;
@@ -106,28 +110,28 @@ export class TreeSession {
   }
 
   /** The tree once it is ready. It is null before that, and after the session has been closed. */
-  get ready(): TakenTree | null {
-    return this.#isReady && !this.#isOver ? this.#taken : null;
+  get ready(): LeasedTree | null {
+    return this.#isReady && !this.#isClosed ? this.#leased : null;
   }
 
-  get #isOver(): boolean {
-    return this.#over.signal.aborted;
+  get #isClosed(): boolean {
+    return this.#closed.signal.aborted;
   }
 
   /** Resolves when the tree is ready, or when the session is over and its tree is free. */
   async serve(): Promise<void> {
     const { log, post } = this.#options;
     post({ kind: 'renew', ...this.key, ttlMs: RENEW_MS });
-    const lifeSign = setInterval(() => this.#reportProgress(), SYNC_SIGN_MS);
+    const keepAlive = setInterval(() => this.#reportProgress(), SYNC_PROGRESS_MS);
     const refusal = await this.#getReady().catch((error: unknown): TreeRefusal => {
-      if (!this.#isOver) log.error('a workspace session failed', { error: messageOf(error) });
+      if (!this.#isClosed) log.error('a workspace session failed', { error: messageOf(error) });
       return { code: 'io', message: messageOf(error) };
     });
-    clearInterval(lifeSign);
+    clearInterval(keepAlive);
     if (this.#isReady) return;
-    const hasFailed = refusal !== null && !this.#isOver;
+    const hasFailed = refusal !== null && !this.#isClosed;
     this.close('the session failed');
-    if (this.#taken !== null) await letGo(this.#taken, true, this.#options);
+    if (this.#leased !== null) await releaseTree(this.#leased, true, this.#options);
     if (!hasFailed) return;
     post({ kind: 'unlease', ...this.key, wasted: false });
     const message = refusal.message.slice(0, REASON_CHARS_MAX * 8);
@@ -139,30 +143,30 @@ export class TreeSession {
     if (this.#filled !== null || this.#isReady || this.#filler !== null) return;
     const { prepare = this.#wish.prepare, after_call: lastCall = 0, last_look: look } = filled;
     [this.#filled, this.#wish] = [filled, { ...this.#wish, prepare }];
-    if (filled.starts_in !== undefined) this.held = new Map();
-    const taken = this.#taken;
-    if (taken !== null && look !== undefined) {
+    if (filled.starts_in !== undefined) this.deferred = new Map();
+    const leased = this.#leased;
+    if (leased !== null && look !== undefined) {
       const { files } = this.#options;
       const isFar = !this.#link.isHere;
-      taken.sendLastLook = () => channel?.answerAhead(look.call, files.scanAhead(taken.openedTree.id, look, isFar));
+      leased.sendLastLook = () => channel?.answerAhead(look.call, files.scanAhead(leased.openedTree.id, look, isFar));
     }
     await channel?.whenRead(lastCall);
     this.#onFilled();
   }
 
   /** Delivers the deferred messages. Unless the tree is ready by now, the lease has ended, and a start is refused. */
-  passOnHeld(): void {
-    const { held } = this;
-    this.held = null;
-    for (const passOn of held?.values() ?? []) passOn();
+  deliverDeferred(): void {
+    const { deferred } = this;
+    this.deferred = null;
+    for (const deliver of deferred?.values() ?? []) deliver();
   }
 
   /** Ends the session. Its tree is free as soon as the running step has stopped. */
   close(why: string): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#options.log.info('workspace given up', { ...attemptKey(this.key), why });
-    if (this.ready !== null) void letGo(this.ready, true, this.#options);
-    this.#over.abort();
+    if (this.ready !== null) void releaseTree(this.ready, true, this.#options);
+    this.#closed.abort();
     this.#onFilled();
     this.#filler?.close(why);
   }
@@ -177,50 +181,50 @@ export class TreeSession {
     const opened = await files.open({ origin: this.from, project, label, root, repository, job, attempt, isPrivate });
     if (!opened.ok) return opened.error;
     const openedTree = opened.value;
-    const taken: TakenTree = (this.#taken = { openedTree, place: null, old });
+    const leased: LeasedTree = (this.#leased = { openedTree, place: null, old });
     // Which files the origin sends depends on whether the project appears at its own path. Until the round has ended,
     // the view shows only the project's top folders, since a round never replaces those.
-    for (const part of parts ?? []) folderWithin(openedTree.tree, part, user);
-    const early = (taken.place = await this.#placeOf({ root, folder: '', parts, home }, openedTree.tree));
+    for (const part of parts ?? []) ensureFolder(openedTree.tree, part, user);
+    const early = (leased.place = await this.#placeOf({ root, folder: '', parts, home }, openedTree.tree));
     if (wish.build_tree !== undefined && early.root !== root) {
       const message = `${wish.build_tree} works at ${root} only, and this node cannot show the project there`;
       return { code: 'refused', message };
     }
     const programs = await programsOf(wish.t === 'ws.tree' ? (wish.programs ?? []) : [], this.#options);
     const keepsBuilds = wish.t === 'ws.tree' && wish.compiles === true && wish.build_tree === undefined;
-    const shunning = wish.t === 'ws.tree' ? await whatShunsView(wish) : null;
-    const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView: shunning !== null };
-    const expected = shunning === null ? cwdExpected(asked, openedTree.tree, early) : undefined;
-    if (this.#isOver) return null;
+    const viewBlocker = wish.t === 'ws.tree' ? await viewBlockerOf(wish) : null;
+    const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView: viewBlocker !== null };
+    const expected = viewBlocker === null ? cwdExpected(asked, openedTree.tree, early) : undefined;
+    if (this.#isClosed) return null;
     const filled = await this.#fill(openedTree, { is_own_path: early.isOwnPath, programs, cwd: expected });
     if (!filled.ok) return filled.error;
     // A scan that came before the lease may have seen an earlier tree, which was removed in between.
-    if (this.#filler === null && (await files.isUnseen(openedTree.id)))
+    if (this.#filler === null && (await files.isUnscanned(openedTree.id)))
       return { code: 'busy', message: 'its copy of the project was removed while files were compared' };
-    if (this.#isOver) return null;
+    if (this.#isClosed) return null;
 
-    const cwd = folderWithin(openedTree.tree, folder, user);
+    const cwd = ensureFolder(openedTree.tree, folder, user);
     if (!cwd.ok) return { code: 'refused', message: cwd.error };
     // An origin of protocol 1 or 2 runs no round to fetch changes from a private tree, so the tree need not be kept.
     const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
     await files.begin(openedTree.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);
-    const place = (taken.place = await this.#placeOf(asked, openedTree.tree));
+    const place = (leased.place = await this.#placeOf(asked, openedTree.tree));
     early.release();
-    if (this.#isOver) return null;
+    if (this.#isClosed) return null;
     if ((this.#filled?.starts_in ?? place.cwd) !== place.cwd)
       return { code: 'busy', message: 'it shows the project at another path than it has said' };
     const onProgress = (line: string): void =>
       this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line: line.slice(-LINE_CHARS_MAX) });
-    const signal = this.#over.signal;
+    const signal = this.#closed.signal;
     const prepared = await preparer.prepare({ by: this.from, wish: this.#wish, openedTree, place, signal, onProgress });
     if (!prepared.ok) return prepared.error;
-    if (this.#isOver) return null;
+    if (this.#isClosed) return null;
 
     this.#isReady = true;
-    taken.changesSince = prepared.value.changesSince;
+    leased.changesSince = prepared.value.changesSince;
     log.info('workspace ready', { job, ready_ms: Math.round(nowMs() - this.#startedMs) });
     post({ kind: 'ready', ...this.key, cwd: cwd.value, ttlMs: READY_MS });
-    const moved = shunning !== null && early.isOwnPath ? [movedNotice(shunning, root, place)] : [];
+    const moved = viewBlocker !== null && early.isOwnPath ? [movedNotice(viewBlocker, root, place)] : [];
     const notices = [...moved, ...prepared.value.notices]
       .slice(0, NOTICES_MAX)
       .map((notice) => notice.slice(0, REASON_CHARS_MAX));
@@ -230,9 +234,9 @@ export class TreeSession {
   }
 
   /** Shows the project at its own path, and tells the origin if access to that path hangs here. */
-  async #placeOf(asked: AskedPlace, tree: string): Promise<ProjectPlace> {
+  async #placeOf(asked: PlaceRequest, tree: string): Promise<ProjectPlace> {
     const before = this.#progress;
-    const place = await tellIfBlocked(
+    const place = await reportIfBlocked(
       () => placeOf(asked, tree, this.#options),
       asked.root,
       (line) => this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line: line.slice(0, LINE_CHARS_MAX) }),
@@ -248,7 +252,7 @@ export class TreeSession {
     if (this.#filler !== null) return this.#filler.fill(id, (progress) => this.#noteProgress(progress));
     return new Promise((resolve) => {
       this.#onFilled = () => {
-        const message = wrongStepPath(this.#wish);
+        const message = stepPathProblem(this.#wish);
         resolve(message === null ? ok(null) : err({ code: 'refused', message }));
       };
       this.#link.send({ t: 'ws.taken', ...attemptKey(this.key), tree: name, ...facts });
@@ -264,7 +268,7 @@ export class TreeSession {
 
   /** Reports the progress to the origin, and renews the lease. */
   #reportProgress(): void {
-    if (this.#isOver || this.#isReady) return;
+    if (this.#isClosed || this.#isReady) return;
     if (this.#progress.phase === 'receiving' && nowMs() - this.#startedMs > FILL_MS_MAX) return;
     this.#reportedAtMs = nowMs();
     this.#options.post({ kind: 'renew', ...this.key, ttlMs: RENEW_MS });

@@ -5,9 +5,9 @@ import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../..
 import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { placeOf, type ProjectPlace } from './project-path.ts';
-import { wrongStepPath } from './dependency-installer.ts';
-import type { SessionNote, SessionOptions, TakenTree, Wish } from './tree-session.ts';
-import { letGo, TreeSession } from './tree-session.ts';
+import { stepPathProblem } from './dependency-installer.ts';
+import type { SessionNote, SessionOptions, LeasedTree, SessionRequest } from './tree-session.ts';
+import { releaseTree, TreeSession } from './tree-session.ts';
 import { serveChannel, type ServedChannel, type TreeLink } from '../thread/tree-channel.ts';
 
 /** Slots already limit the running sessions. This limit also counts those that are still releasing their trees. */
@@ -22,14 +22,14 @@ interface TreeSessionsOptions extends SessionOptions {
 export type AttemptTrees = Pick<
   TreeSessions,
   | 'leaseEnded'
-  | 'holds'
+  | 'tryDefer'
   | 'begin'
   | 'release'
   | 'placeOf'
   | 'isInUse'
   | 'collect'
   | 'changedDependencies'
-  | 'isWithin'
+  | 'isInTrees'
   | 'restore'
 >;
 
@@ -38,7 +38,7 @@ export class TreeSessions {
   readonly #options: TreeSessionsOptions;
   readonly #sessions = new Map<string, TreeSession>();
   /** The trees of attempts that have begun. An attempt of an earlier daemon has null if its tree is gone. */
-  readonly #inUse = new Map<string, TakenTree | null>();
+  readonly #inUse = new Map<string, LeasedTree | null>();
   /** For each origin, the streams that carry its calls. */
   readonly #channels = new Map<NodeId, ServedChannel>();
 
@@ -46,7 +46,7 @@ export class TreeSessions {
     this.#options = options;
   }
 
-  receive(from: NodeId, message: Wish | TreeMessageOf<'ws.filled' | 'ws.close' | 'ws.channel'>): void {
+  receive(from: NodeId, message: SessionRequest | TreeMessageOf<'ws.filled' | 'ws.close' | 'ws.channel'>): void {
     const { files, log } = this.#options;
     const link = this.#options.link(from);
     switch (message.t) {
@@ -81,13 +81,13 @@ export class TreeSessions {
     const session = this.#sessions.get(attemptName(key));
     if (session?.key.lease !== key.lease) return;
     this.#end(session, 'its lease ended');
-    session.passOnHeld();
+    session.deliverDeferred();
   }
 
   /** Defers a message sent ahead of `ws.ready` until the tree is ready or has failed. @returns true if it did so */
-  holds(from: NodeId, message: AttemptKey & { readonly t: string }, passOn: () => void): boolean {
+  tryDefer(from: NodeId, message: AttemptKey & { readonly t: string }, deliver: () => void): boolean {
     const session = this.#sessions.get(attemptName(message));
-    return session?.from === from && session.held?.set(message.t, passOn) !== undefined;
+    return session?.from === from && session.deferred?.set(message.t, deliver) !== undefined;
   }
 
   /** Gives the attempt the tree that its session has made ready. @returns false if there is none */
@@ -114,9 +114,9 @@ export class TreeSessions {
 
   /** Call this once the journal has the attempt's end, or with `isUnused` if its command could not be started. */
   release(key: AttemptKey, isUnused = false): void {
-    const taken = this.#inUse.get(attemptName(key));
+    const leased = this.#inUse.get(attemptName(key));
     this.#inUse.delete(attemptName(key));
-    if (taken) void letGo(taken, isUnused, this.#options);
+    if (leased) void releaseTree(leased, isUnused, this.#options);
   }
 
   /** False while files arrive, dependencies are prepared or a command runs in a tree. */
@@ -124,7 +124,7 @@ export class TreeSessions {
     return this.#sessions.size === 0 && this.#inUse.size === 0;
   }
 
-  isWithin(cwd: string): boolean {
+  isInTrees(cwd: string): boolean {
     return cwd.startsWith(`${this.#options.home.trees}/`);
   }
 
@@ -146,21 +146,21 @@ export class TreeSessions {
 
   async #adopt(key: AttemptKey): Promise<void> {
     const openedTree = await this.#options.files.reopen(key);
-    const taken: TakenTree | null = openedTree && { openedTree, place: null };
-    this.#inUse.set(attemptName(key), taken);
-    if (taken === null) return this.#options.log.error('the workspace of a job is gone', { ...key });
+    const leased: LeasedTree | null = openedTree && { openedTree, place: null };
+    this.#inUse.set(attemptName(key), leased);
+    if (leased === null) return this.#options.log.error('the workspace of a job is gone', { ...key });
     const note = JSON.parse(openedTree?.note ?? 'null') as SessionNote | null;
-    taken.old = note?.old;
-    if (note?.asked) taken.place = await placeOf(note.asked, taken.openedTree.tree, this.#options);
+    leased.old = note?.old;
+    if (note?.asked) leased.place = await placeOf(note.asked, leased.openedTree.tree, this.#options);
   }
 
   /** Packs a job's changes for an origin of protocol 1 or 2. Returns null for newer ones (rounds). Never throws. */
   async collect(key: AttemptKey, outcome: Outcome): Promise<ChangePack | null> {
-    const taken = this.#inUse.get(attemptName(key));
-    if (taken === null) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };
-    if (taken?.old === undefined) return null;
+    const leased = this.#inUse.get(attemptName(key));
+    if (leased === null) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };
+    if (leased?.old === undefined) return null;
     try {
-      return await this.#options.files.collectOld(taken.openedTree.id, taken.old, !endedByItself(outcome));
+      return await this.#options.files.collectOld(leased.openedTree.id, leased.old, !endedByItself(outcome));
     } catch (error) {
       this.#options.log.error('what a job changed could not be collected', { ...key, error: messageOf(error) });
       const problem = `what it changed could not be collected: ${messageOf(error)}`;
@@ -180,7 +180,7 @@ export class TreeSessions {
   }
 
   /** Serves a new session until its tree is ready, or tells the origin why there is none. */
-  async #open(from: NodeId, wish: Wish, link: TreeLink): Promise<void> {
+  async #open(from: NodeId, wish: SessionRequest, link: TreeLink): Promise<void> {
     const { job, attempt, lease } = wish;
     const [key, name] = [{ job, attempt, lease }, attemptName(wish)];
     const { holdsLease, post } = this.#options;
@@ -194,7 +194,7 @@ export class TreeSessions {
     // The same lease means that the request came twice: the earlier session goes on, and keeps its lease.
     if (earlier) return refuse('busy', 'an earlier session of that attempt is not over yet', earlier !== lease);
     if (this.#sessions.size >= SESSIONS_MAX) return refuse('busy', `${SESSIONS_MAX} sessions are open`);
-    const outside = wrongStepPath(wish);
+    const outside = stepPathProblem(wish);
     if (outside !== null) return refuse('refused', `a preparation names what it must not: ${outside}`);
     if (wish.t === 'ws.open' && !link.mux.canOpen([wish.up]))
       return refuse('refused', 'the stream of the request is in use');
@@ -202,7 +202,7 @@ export class TreeSessions {
     this.#sessions.set(name, session);
     await session.serve();
     if (session.ready === null && this.#sessions.get(name) === session) this.#sessions.delete(name);
-    session.passOnHeld();
+    session.deliverDeferred();
   }
 
   /** Closes a session. One that is not ready yet is removed from the map by `#open`, once its tree is free. */

@@ -1,7 +1,7 @@
 import type { Stats } from 'node:fs';
 import { constants, fstatSync, openSync, readdirSync, readFileSync, realpathSync, statSync, lstatSync } from 'node:fs';
 import { hash } from 'node:crypto';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { freshStat } from './fresh-stat.ts';
 import { closing } from '../../platform/descriptors.ts';
@@ -10,7 +10,7 @@ import { closing } from '../../platform/descriptors.ts';
 
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
 
-export const pathOf = (bytes: string): Buffer => Buffer.from(bytes, 'latin1');
+export const bufferOf = (bytes: string): Buffer => Buffer.from(bytes, 'latin1');
 
 export interface FolderEntry {
   readonly name: string;
@@ -19,9 +19,9 @@ export interface FolderEntry {
 
 /** Null if the folder is missing or unreadable. Each entry gets an `lstat`, since some file systems list no types. */
 export function listFolder(folder: string): FolderEntry[] | null {
-  const names = orNull(() => readdirSync(pathOf(folder), 'latin1'));
+  const names = orNull(() => readdirSync(bufferOf(folder), 'latin1'));
   const entryOf = (name: string): FolderEntry[] => {
-    const stat = orNull(() => lstatSync(pathOf(`${folder}/${name}`)));
+    const stat = orNull(() => lstatSync(bufferOf(`${folder}/${name}`)));
     if (stat === null) return [];
     const kind = stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : stat.isSymbolicLink() ? 'link' : 'other';
     return [{ name, kind }];
@@ -30,13 +30,13 @@ export function listFolder(folder: string): FolderEntry[] | null {
 }
 
 export function listNames(folder: string): string[] {
-  return orNull(() => readdirSync(pathOf(folder), 'latin1')) ?? [];
+  return orNull(() => readdirSync(bufferOf(folder), 'latin1')) ?? [];
 }
 
 /** Follows links. Null if there is no readable regular file, or a larger one than `bytesMax`. */
 export function readBytes(file: string, bytesMax: number): Buffer | null {
   // Without O_NONBLOCK, opening a FIFO would wait for a writer.
-  const fd = orNull(() => openSync(pathOf(file), constants.O_RDONLY | constants.O_NONBLOCK));
+  const fd = orNull(() => openSync(bufferOf(file), constants.O_RDONLY | constants.O_NONBLOCK));
   if (fd === null) return null;
   return closing(fd, () => {
     const stats = fstatSync(fd);
@@ -55,19 +55,19 @@ export function readIgnoreFile(file: string): string {
 }
 
 export function lstatOrNull(path: string): Stats | null {
-  return orNull(() => freshStat(pathOf(path)) ?? null);
+  return orNull(() => freshStat(bufferOf(path)) ?? null);
 }
 
 export function statOrNull(path: string): Stats | null {
   const stat = lstatOrNull(path);
-  return stat?.isSymbolicLink() === true ? orNull(() => statSync(pathOf(path))) : stat;
+  return stat?.isSymbolicLink() === true ? orNull(() => statSync(bufferOf(path))) : stat;
 }
 
 export function resolveLinks(path: string): string | null {
-  return orNull(() => realpathSync.native(pathOf(path), { encoding: 'buffer' }).toString('latin1'));
+  return orNull(() => realpathSync.native(bufferOf(path), { encoding: 'buffer' }).toString('latin1'));
 }
 
-const orNull = <T>(read: () => T): T | null => ifThere(read, UNSEEN);
+const orNull = <T>(read: () => T): T | null => ifThere(read, NO_ACCESS);
 
 const NOT_ASCII = /[^\0-\x7f]/;
 
@@ -81,10 +81,10 @@ const HASH_CHARS = 12;
 
 /**
  * Names the file that is written before it takes the place of `path`. After a crash, applying the same changes again
- * finds that file and replaces it. @param applying identifies the changes
+ * finds that file and replaces it. @param operationId identifies the changes
  */
-export function temporaryName(applying: string, path: string): string {
-  return PREFIX + hash('sha256', `${applying}\0${path}`, 'hex').slice(0, HASH_CHARS);
+export function temporaryName(operationId: string, path: string): string {
+  return PREFIX + hash('sha256', `${operationId}\0${path}`, 'hex').slice(0, HASH_CHARS);
 }
 
 export function isTemporary(path: string): boolean {

@@ -8,12 +8,12 @@ export const CHUNK_BYTES_AVERAGE = 256 * 1024;
 /** A stricter mask before the average size keeps chunks near that size. Top bits depend on the most bytes (32). */
 const AVERAGE_BITS = Math.log2(CHUNK_BYTES_AVERAGE);
 const MASK_BEFORE = highBits(AVERAGE_BITS + 2);
-const MASK_BEHIND = highBits(AVERAGE_BITS - 2);
+const MASK_AFTER = highBits(AVERAGE_BITS - 2);
 /** Stored and sent chunks depend on this table, so it must not change. */
 const GEAR = gearTable(0x6d_77_63_31);
 
 const rolled = (gear: number, byte: number): number => ((gear << 1) + (GEAR[byte] as number)) | 0;
-const mayEnd = (gear: number): boolean => (gear & MASK_BEHIND) === 0;
+const mayEnd = (gear: number): boolean => (gear & MASK_AFTER) === 0;
 
 /**
  * Finds the end of a file's next chunk by its content, so that an insertion changes only the chunks around it. The
@@ -38,7 +38,7 @@ export function chunkEnd(bytes: Uint8Array, from: number, to: number): number {
       gear = fourth;
     }
     gear = rolled(gear, bytes[at] as number);
-    if ((gear & (at < middle ? MASK_BEFORE : MASK_BEHIND)) === 0) return at + 1;
+    if ((gear & (at < middle ? MASK_BEFORE : MASK_AFTER)) === 0) return at + 1;
   }
   return end;
 }
@@ -47,7 +47,7 @@ export function chunkEnd(bytes: Uint8Array, from: number, to: number): number {
 type OnChunk = (chunk: Chunk, bytes: Uint8Array) => void;
 
 /** Cuts a file into chunks while it is read piece by piece. */
-export class ContentChunks {
+export class Chunker {
   readonly #chunks: Chunk[] = [];
   readonly #buffer = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES_MAX);
   /** The chunk after each hash in the earlier version. Testing this guess takes a third of the time of `chunkEnd`. */

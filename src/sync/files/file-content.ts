@@ -26,7 +26,7 @@ export function openRegular(where: Buffer): { readonly fd: number; readonly stat
 }
 
 /** Hashes an open file in steps, up to its size at the beginning: a process may append to it without end. */
-export function* hashing(
+export function* hashSteps(
   fd: number,
   onBytes?: (bytes: Buffer) => void,
 ): Generator<void, { readonly hash: ObjectHash; readonly size: number }> {
@@ -50,7 +50,7 @@ export function* hashing(
 export async function hashFileInSlices(where: Buffer, mode: number, slice: TimeSlice): Promise<ObjectHash | null> {
   const open = withReadable(where, mode, () => openRegular(where));
   if (open === null) return null;
-  return closingAsync(open, async () => (await slice.runInSlices(hashing(open.fd))).hash);
+  return closingAsync(open, async () => (await slice.runInSlices(hashSteps(open.fd))).hash);
 }
 
 /** Calls `use` on a file. If access is denied, makes the file readable, calls `use` again and restores `mode`. */

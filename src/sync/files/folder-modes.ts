@@ -1,6 +1,6 @@
 import { chmodSync, lstatSync, type Stats } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { listNames, lstatOrNull, pathOf } from './byte-files.ts';
+import { listNames, lstatOrNull, bufferOf } from './byte-files.ts';
 import type { TimeSlice } from './time-slice.ts';
 
 /** A folder is "locked" if its mode denies its owner access. A round adds the missing bits while it works in it. */
@@ -43,15 +43,15 @@ export function unlock(folder: string | Buffer, stat: Stats, needed: number): ((
  * folders of a tree whose modes are not synced, since no later round would unlock them.
  * @param top the folder's path, one character per byte
  */
-export async function unlockForGood(top: string, slice: TimeSlice): Promise<void> {
+export async function unlockPermanently(top: string, slice: TimeSlice): Promise<void> {
   const first = lstatOrNull(top);
   for (const ahead = first?.isDirectory() === true && isLocked(first, OWNER_ALL) ? [top] : []; ahead.length > 0;) {
     const path = ahead.pop() ?? top;
     const stat = lstatOrNull(path);
     if (stat === null || stat.isSymbolicLink()) continue;
     const needed = stat.isDirectory() ? OWNER_ALL : OWNER_EDITS_FILE;
-    if (isLocked(stat, needed)) changeMode(pathOf(path), stat.mode | needed);
+    if (isLocked(stat, needed)) changeMode(bufferOf(path), stat.mode | needed);
     for (const name of stat.isDirectory() ? listNames(path) : []) ahead.push(`${path}/${name}`);
-    if (slice.isOver()) await slice.pass();
+    if (slice.isOver()) await slice.pause();
   }
 }

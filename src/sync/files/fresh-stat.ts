@@ -6,21 +6,21 @@ import { closing, readAt } from '../../platform/descriptors.ts';
 
 const IF_THERE = { throwIfNoEntry: false } as const;
 /** A new mount may get the device number of an old one, so the cache of devices is cleared after this time. */
-const DEVICES_KNOWN_MS = 2000;
-const ownDisks = new Map<number, boolean>();
+const DEVICE_CACHE_MS = 2000;
+const isLocalByDevice = new Map<number, boolean>();
 let knownUntilMs = 0;
 
 /** Whether a file or folder is on a local file system, and not on a network or FUSE file system. */
-export function isOnOwnDisk(where: string | Buffer, { dev }: Stats): boolean {
+export function isOnLocalDisk(where: string | Buffer, { dev }: Stats): boolean {
   if (performance.now() > knownUntilMs) {
-    ownDisks.clear();
-    knownUntilMs = performance.now() + DEVICES_KNOWN_MS;
+    isLocalByDevice.clear();
+    knownUntilMs = performance.now() + DEVICE_CACHE_MS;
   }
-  const known = ownDisks.get(dev);
+  const known = isLocalByDevice.get(dev);
   if (known !== undefined) return known;
   const type = ifThere(() => statfsSync(where).type, [...UNREADABLE, 'ENOSYS']);
   if (type === null) return false;
-  ownDisks.set(dev, system.isOwnDisk(type));
+  isLocalByDevice.set(dev, system.isOwnDisk(type));
   return system.isOwnDisk(type);
 }
 
@@ -30,13 +30,13 @@ export function isOnOwnDisk(where: string | Buffer, { dev }: Stats): boolean {
  */
 export function freshStat(where: string | Buffer): Stats | undefined {
   const stat = lstatSync(where, IF_THERE);
-  if (stat === undefined || !(stat.isFile() || stat.isDirectory()) || isOnOwnDisk(where, stat)) return stat;
-  ifThere(() => (stat.isFile() ? askServer(Buffer.from(where), stat) : readdirSync(where)), UNREADABLE);
+  if (stat === undefined || !(stat.isFile() || stat.isDirectory()) || isOnLocalDisk(where, stat)) return stat;
+  ifThere(() => (stat.isFile() ? refreshStat(Buffer.from(where), stat) : readdirSync(where)), UNREADABLE);
   return lstatSync(where, IF_THERE);
 }
 
 /** Refreshes a file's cached stats. NFS does so on `open`; FUSE after a read, or before it denies a permission. */
-function askServer(where: Buffer, { size }: Stats): void {
+function refreshStat(where: Buffer, { size }: Stats): void {
   const file = openRegular(where);
   if (file === null) return;
   closing(file, () => {

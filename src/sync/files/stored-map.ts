@@ -59,12 +59,12 @@ export class StoredMap<V> {
     if (this.#unwritten.length === 0) return;
     if (this.#pairsInFile === 0) mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
     const pairs = this.#pairsInFile + this.#unwritten.length;
-    const isWhole = this.#isTorn || pairs > 2 * this.#values.size + OUTDATED_MIN;
+    const mustRewrite = this.#isTorn || pairs > 2 * this.#values.size + OUTDATED_MIN;
     this.#isTorn = true;
-    if (isWhole) replaceFile(this.#path, linesOf([...this.#values]));
+    if (mustRewrite) replaceFile(this.#path, linesOf([...this.#values]));
     else appendFileSync(this.#path, linesOf(this.#unwritten), { mode: 0o600 });
     this.#isTorn = false;
-    this.#pairsInFile = isWhole ? this.#values.size : pairs;
+    this.#pairsInFile = mustRewrite ? this.#values.size : pairs;
     this.#unwritten = [];
   }
 

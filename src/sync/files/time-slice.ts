@@ -19,7 +19,7 @@ export class TimeSlice {
   }
 
   /** Lets other operations run, and begins a new slice. */
-  async pass(): Promise<void> {
+  async pause(): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
     this.#sinceMs = performance.now();
   }
@@ -28,7 +28,7 @@ export class TimeSlice {
     for (;;) {
       const step = steps.next();
       if (step.done === true) return step.value;
-      if (this.isOver()) await this.pass();
+      if (this.isOver()) await this.pause();
     }
   }
 }

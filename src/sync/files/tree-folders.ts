@@ -20,7 +20,7 @@ import {
 import { bytesOfText, systemCodeOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { nativePath, pathOf } from './byte-files.ts';
+import { nativePath, bufferOf } from './byte-files.ts';
 import { OWNER_ALL, OWNER_READS, unlock } from './folder-modes.ts';
 import { runAtOnce, type TimeSlice } from './time-slice.ts';
 import { closing } from '../../platform/descriptors.ts';
@@ -40,7 +40,7 @@ const STAT_PATH_BYTES_MAX = 2048;
 const HAS_PROC = existsSync('/proc/self/fd');
 
 /** The path of an entry, for `node:fs`. @param prefix of its folder, see `TreeFolders.enter` */
-export function at(prefix: string, name: string): Buffer {
+export function pathIn(prefix: string, name: string): Buffer {
   return Buffer.from(prefix + name, 'latin1');
 }
 
@@ -65,7 +65,7 @@ export class TreeFolders {
   readonly #stack: OpenFolder[] = [];
   readonly #root: string;
   readonly #owner: TreeOwner;
-  readonly #isOurs: boolean;
+  readonly #isTree: boolean;
   readonly #isAlone: boolean;
 
   /**
@@ -77,11 +77,11 @@ export class TreeFolders {
     this.#isAlone = isAlone;
     this.#root = bytesOfText(root);
     this.#owner = owner;
-    this.#isOurs = whose === 'ours';
+    this.#isTree = whose === 'ours';
     try {
       this.#openFolder('', Buffer.from(root));
     } catch (error) {
-      if (systemCodeOf(error) !== 'EACCES' || !this.#isOurs) throw error;
+      if (systemCodeOf(error) !== 'EACCES' || !this.#isTree) throw error;
       chmodSync(root, OWNER_ALL);
       this.#openFolder('', Buffer.from(root));
     }
@@ -95,7 +95,7 @@ export class TreeFolders {
   /** The path of an entry for `node:fs`, valid until another folder is entered. Null if the folder above is missing. */
   find(path: string): Buffer | null {
     const prefix = this.enter(folderOf(path));
-    return prefix === null ? null : at(prefix, nameOf(path));
+    return prefix === null ? null : pathIn(prefix, nameOf(path));
   }
 
   /** Like `enter`, but makes missing folders. */
@@ -163,7 +163,7 @@ export class TreeFolders {
   }
 
   #enterNext(above: OpenFolder, name: string, path: string, discard: Discard | null): boolean {
-    const where = at(above.prefix, name);
+    const where = pathIn(above.prefix, name);
     for (let attempt = 0; ; attempt++) {
       try {
         this.#openFolder(path, where);
@@ -188,7 +188,7 @@ export class TreeFolders {
       if (systemCodeOf(error) !== 'EACCES' || !this.unlock()) throw error;
       mkdirSync(where, NEW_FOLDER_MODE);
     }
-    const owner = this.#isOurs ? this.#owner : ownerFor(fstatSync(above.fd));
+    const owner = this.#isTree ? this.#owner : ownerFor(fstatSync(above.fd));
     if (owner === null) return;
     closing(openSync(where, FOLDER_FLAGS), (fd) => fchownSync(fd, owner.uid, owner.gid));
   }
@@ -215,9 +215,9 @@ export class TreeFolders {
   }
 }
 
-/** The owner for a new file or folder beside `there`. Only root has to set one, since it works on others' files. */
-export function ownerFor(there: { readonly uid: number; readonly gid: number }): TreeOwner {
-  return process.geteuid?.() === 0 ? { uid: there.uid, gid: there.gid } : null;
+/** The owner for a new file or folder beside `neighbour`. Only root has to set one, since it works on others' files. */
+export function ownerFor(neighbour: { readonly uid: number; readonly gid: number }): TreeOwner {
+  return process.geteuid?.() === 0 ? { uid: neighbour.uid, gid: neighbour.gid } : null;
 }
 
 function pathThroughFolder(fd: number, where: Buffer): string {
@@ -226,7 +226,7 @@ function pathThroughFolder(fd: number, where: Buffer): string {
 
 export function entriesIn(prefix: string): Dirent<Buffer>[] {
   // The types of Node.js know entries with bytes as names only for `encoding: 'buffer'`.
-  const entries = readdirSync(pathOf(prefix), { encoding: 'buffer', withFileTypes: true });
+  const entries = readdirSync(bufferOf(prefix), { encoding: 'buffer', withFileTypes: true });
   return entries as unknown as Dirent<Buffer>[];
 }
 
@@ -239,7 +239,7 @@ export class Remover {
   constructor(trash: string, leftovers: 'removed' | 'kept' = 'removed') {
     mkdirSync(trash, { recursive: true, mode: OWNER_ALL });
     this.#trash = bytesOfText(`${trash}/`);
-    if (leftovers === 'removed') runAtOnce(this.#removing(this.#leftovers()));
+    if (leftovers === 'removed') runAtOnce(this.#removalSteps(this.#leftovers()));
   }
 
   async emptyInSlices(slice: TimeSlice): Promise<void> {
@@ -252,52 +252,52 @@ export class Remover {
 
   /** Moves the entries to the trash at once, then deletes them with pauses for other operations. */
   removeInSlices(prefix: string, names: readonly string[], slice: TimeSlice): Promise<void> {
-    return slice.runInSlices(this.#removing(this.moveAway(prefix, names)));
+    return slice.runInSlices(this.#removalSteps(this.moveAway(prefix, names)));
   }
 
   /** Moves the entries to the trash, without deleting them. @returns their names there */
   moveAway(prefix: string, names: readonly string[]): readonly string[] {
     return names.flatMap((name) =>
-      lstatSync(at(prefix, name), { throwIfNoEntry: false }) === undefined ? [] : [this.#moveToTrash(prefix, name)],
+      lstatSync(pathIn(prefix, name), { throwIfNoEntry: false }) === undefined ? [] : [this.#moveToTrash(prefix, name)],
     );
   }
 
   /** Deletes entries of the trash, and yields after each file. */
-  *#removing(names: readonly string[]): Generator<void, void> {
+  *#removalSteps(names: readonly string[]): Generator<void, void> {
     const waiting: string[] = [];
     for (const name of names) {
-      const stat = lstatSync(at(this.#trash, name), { throwIfNoEntry: false });
+      const stat = lstatSync(pathIn(this.#trash, name), { throwIfNoEntry: false });
       if (stat?.isDirectory() === true) waiting.push(this.#moveToTrash(this.#trash, name));
-      else if (stat !== undefined) yield unlinkSync(at(this.#trash, name));
+      else if (stat !== undefined) yield unlinkSync(pathIn(this.#trash, name));
     }
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
       const prefix = `${this.#trash}${folder}/`;
       // Safe: nobody else can put a link into the trash.
-      chmodSync(at(this.#trash, folder), OWNER_ALL);
+      chmodSync(pathIn(this.#trash, folder), OWNER_ALL);
       for (const entry of entriesIn(this.#trash + folder)) {
         const child = entry.name.toString('latin1');
         // A process that outlived its job may remove the entry first.
         ifThere(() =>
-          entry.isDirectory() ? waiting.push(this.#moveToTrash(prefix, child)) : unlinkSync(at(prefix, child)),
+          entry.isDirectory() ? waiting.push(this.#moveToTrash(prefix, child)) : unlinkSync(pathIn(prefix, child)),
         );
         yield;
       }
       // If a process still writes into the folder, it stays in the trash until the next Remover.
-      ifThere(() => rmdirSync(at(this.#trash, folder)), ['ENOTEMPTY', 'EEXIST']);
+      ifThere(() => rmdirSync(pathIn(this.#trash, folder)), ['ENOTEMPTY', 'EEXIST']);
       yield;
     }
   }
 
   #moveToTrash(prefix: string, name: string): string {
     let target = String(this.#next++);
-    while (lstatSync(at(this.#trash, target), { throwIfNoEntry: false })) target = String(this.#next++);
+    while (lstatSync(pathIn(this.#trash, target), { throwIfNoEntry: false })) target = String(this.#next++);
     try {
-      renameSync(at(prefix, name), at(this.#trash, target));
+      renameSync(pathIn(prefix, name), pathIn(this.#trash, target));
     } catch (error) {
       if (systemCodeOf(error) !== 'EACCES') throw error;
       // rename(2) needs write permission on a folder that moves to another parent.
-      chmodSync(at(prefix, name), OWNER_ALL);
-      renameSync(at(prefix, name), at(this.#trash, target));
+      chmodSync(pathIn(prefix, name), OWNER_ALL);
+      renameSync(pathIn(prefix, name), pathIn(this.#trash, target));
     }
     return target;
   }
@@ -308,7 +308,7 @@ export class Remover {
  * elsewhere keeps its owner: package managers link files from their caches, and that account must not change those.
  * @param namesSeen counts the names of each file that were found so far, by inode
  */
-export function handOver(where: Buffer, to: NonNullable<TreeOwner>, namesSeen = new Map<bigint, bigint>()): void {
+export function chownAll(where: Buffer, to: NonNullable<TreeOwner>, namesSeen = new Map<bigint, bigint>()): void {
   const stat = lstatSync(where, { bigint: true, throwIfNoEntry: false });
   if (stat === undefined) return;
   if (!stat.isDirectory()) {
@@ -319,7 +319,7 @@ export function handOver(where: Buffer, to: NonNullable<TreeOwner>, namesSeen = 
   }
   closing(openSync(where, FOLDER_FLAGS), (fd) => {
     const prefix = pathThroughFolder(fd, where);
-    for (const { name } of entriesIn(prefix)) handOver(at(prefix, name.toString('latin1')), to, namesSeen);
+    for (const { name } of entriesIn(prefix)) chownAll(pathIn(prefix, name.toString('latin1')), to, namesSeen);
     fchownSync(fd, to.uid, to.gid);
   });
 }

@@ -1,7 +1,7 @@
 import { escapeControls, textOfBytes } from '../../util/index.ts';
 import type { GitSetting } from '../../protocol/sync/git-config.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
-import { below, nameOf } from '../../protocol/sync/tree-path.ts';
+import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
 import { readIgnoreFile } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 
@@ -36,7 +36,7 @@ export function lfsMatcher(root: string): (path: string) => boolean {
   return (path) => {
     for (const folder of ['', ...foldersAbove(path)].filter((one) => !read.has(one))) {
       read.add(folder);
-      const lines = readIgnoreFile(`${root}/${below(folder, ATTRIBUTES_FILE)}`).match(LFS_PATTERN);
+      const lines = readIgnoreFile(`${root}/${childPath(folder, ATTRIBUTES_FILE)}`).match(LFS_PATTERN);
       if (lines !== null) patterns.add(folder, lines.join('\n'));
     }
     return patterns.match(path, false);

@@ -1,9 +1,9 @@
 import { isAbsolute } from 'node:path';
-import { below } from '../../protocol/sync/tree-path.ts';
+import { childPath } from '../../protocol/sync/tree-path.ts';
 import { statOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 
 /** Where a work tree's repository lies (gitrepository-layout(5)): absolute, no links, one character per byte. */
-export interface GitPlaces {
+export interface GitDirs {
   readonly own: string;
   /** The git folder with the objects and refs. `own`, with HEAD and the index, differs only in a linked work tree. */
   readonly shared: string;
@@ -13,20 +13,20 @@ export interface GitPlaces {
 export const TABLES_LIST = 'reftable/tables.list';
 
 /** Returns null if `top` is not the top of a work tree, or its `.git` file names a missing folder. */
-export function gitPlacesOf(top: string): GitPlaces | null {
-  const dotGit = below(top, '.git');
+export function gitDirsOf(top: string): GitDirs | null {
+  const dotGit = childPath(top, '.git');
   const stats = statOrNull(dotGit);
   if (stats === null) return null;
   const named = stats.isDirectory() ? '.git' : /^gitdir: (.*[^\r\n])/s.exec(readByteText(dotGit) ?? '')?.[1];
   const own = named === undefined ? null : resolvedFrom(top, named);
-  if (own === null || statOrNull(below(own, 'HEAD')) === null) return null;
-  const common = readByteText(below(own, 'commondir'))?.trimEnd();
+  if (own === null || statOrNull(childPath(own, 'HEAD')) === null) return null;
+  const common = readByteText(childPath(own, 'commondir'))?.trimEnd();
   const shared = common === undefined ? own : resolvedFrom(own, common);
   return shared === null ? null : { own, shared };
 }
 
 const resolvedFrom = (folder: string, path: string): string | null =>
-  resolveLinks(isAbsolute(path) ? path : below(folder, path));
+  resolveLinks(isAbsolute(path) ? path : childPath(folder, path));
 
 /** Splits a path that leads into a `.git` folder into the repository's folder and the rest. */
 export function splitAtGit(path: string): { readonly repository: string; readonly inside: string } | null {

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { err, ok, type Result } from '../../util/index.ts';
 import { INDEX, objectsOf } from '../rules/git-state.ts';
 import { OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
-import { pathOf, readBytes, readByteText, statOrNull } from '../files/byte-files.ts';
+import { bufferOf, readBytes, readByteText, statOrNull } from '../files/byte-files.ts';
 import type { Git } from './run-git.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { foldedPath } from '../../protocol/sync/tree-path.ts';
-import type { GitPlaces } from './git-folders.ts';
+import type { GitDirs } from './git-folders.ts';
 
 /** An index of this size describes about a million files. With a larger one, `.git` is not sent. */
 export const GIT_INDEX_BYTES_MAX = 256 * 1024 * 1024;
@@ -100,7 +100,7 @@ export async function readGitIndex(
   try {
     const copy = join(folder, 'index');
     writeFileSync(copy, source);
-    const { uid, gid } = statSync(pathOf(own));
+    const { uid, gid } = statSync(bufferOf(own));
     if (process.getuid?.() === 0 && uid !== 0) for (const path of [folder, copy]) chownSync(path, uid, gid);
     const args = ['-c', 'index.sparse=false', '-c', 'core.splitIndex=false', 'update-index', '--no-split-index'];
     const written = await git.run([...args, '--force-write-index', '--index-version', '2'], { GIT_INDEX_FILE: copy });
@@ -131,27 +131,27 @@ export function normalisedIndex(content: Uint8Array): Uint8Array | null {
 const COMPARED_MAX = 256;
 const SHA1_DIGITS = 40;
 
-const nodeEntriesFile = ({ shared }: GitPlaces): string => `${shared}/meshwork-node-entries`;
+const nodeEntriesFile = ({ shared }: GitDirs): string => `${shared}/meshwork-node-entries`;
 
-const notedIn = (places: GitPlaces): Set<string> =>
-  new Set(ifThere(() => readFileSync(pathOf(nodeEntriesFile(places)), 'latin1'))?.split('\0'));
+const notedIn = (places: GitDirs): Set<string> =>
+  new Set(ifThere(() => readFileSync(bufferOf(nodeEntriesFile(places)), 'latin1'))?.split('\0'));
 
 /** @param paths are bytes, from the top of the work tree */
-export function noteNodeEntries(places: GitPlaces, paths: readonly string[]): void {
+export function noteNodeEntries(places: GitDirs, paths: readonly string[]): void {
   const noted = notedIn(places);
   const fresh = paths.filter((path) => !noted.has(path)).map((path) => `\0${path}`);
-  if (fresh.length > 0) appendFileSync(pathOf(nodeEntriesFile(places)), fresh.join(''), 'latin1');
+  if (fresh.length > 0) appendFileSync(bufferOf(nodeEntriesFile(places)), fresh.join(''), 'latin1');
 }
 
 /** Called with each file on which the result depends. It returns its argument. */
-type Reading = (file: string) => string;
+type OnRead = (file: string) => string;
 
 /**
  * Lists the paths that count as tracked. A path that a node added (`noteNodeEntries`) counts only while its file equals
  * the index entry, since that content is sent with the repository anyway.
  */
-export function trustedTrackedPaths(index: GitIndex, top: string, places: GitPlaces, reading: Reading): string[] {
-  reading(nodeEntriesFile(places));
+export function trustedTrackedPaths(index: GitIndex, top: string, places: GitDirs, onRead: OnRead): string[] {
+  onRead(nodeEntriesFile(places));
   const [all, noted] = [pathsInIndex(index), new Set([...notedIn(places)].map(foldedPath))];
   const doubted = noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));
   if (doubted.length === 0) return all;
@@ -159,7 +159,7 @@ export function trustedTrackedPaths(index: GitIndex, top: string, places: GitPla
   addIndex(entries, index);
   const isAsInIndex = (path: string): boolean => {
     const [id = ''] = objectsOf(INDEX + path, entries.get(INDEX + path));
-    const text = readByteText(reading(`${top}/${path}`));
+    const text = readByteText(onRead(`${top}/${path}`));
     const blob = createHash(id.length === SHA1_DIGITS ? 'sha1' : 'sha256');
     return text !== null && blob.update(`blob ${text.length}\0${text}`, 'latin1').digest('hex') === id;
   };

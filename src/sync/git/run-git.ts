@@ -13,9 +13,9 @@ const NO_HOME = '/dev/null';
 
 const ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT_NO_LAZY_FETCH: '1', LC_ALL: 'C' };
 /** Turns off fsmonitor and hooks. Add no setting that is synced: `git config --list` would report this override. */
-const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
+const NO_HOOKS = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
 /** The git commands in use that write refs or an index, and therefore run hooks. */
-const RUN_HOOKS = /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
+const HOOKED_COMMAND = /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
 
 export type GitResult = Result<{ readonly stdout: Buffer }, string>;
 
@@ -49,11 +49,11 @@ export function createGit(top: string, env: Variables): Git {
   }
   const user = owner === null ? {} : { uid: owner.uid, gid: owner.gid };
   const run: Git['run'] = (args, more = {}, streams = {}) =>
-    runGit(['-C', top, ...QUIET, ...args], { env: { ...own, ...more }, ...user }, streams);
+    runGit(['-C', top, ...NO_HOOKS, ...args], { env: { ...own, ...more }, ...user }, streams);
   return {
     env: own,
     run: async (args, more, streams) => {
-      if (!args.some((word) => RUN_HOOKS.test(word))) return run(args, more, streams);
+      if (!args.some((word) => HOOKED_COMMAND.test(word))) return run(args, more, streams);
       const keys = await run(['config', '--list', '-z', '--name-only'], more);
       const off = keys.ok ? hooksOff(keys.value.stdout.toString('utf8').split('\0')) : keys;
       return off.ok ? run([...off.value, ...args], more, streams) : off;
@@ -117,8 +117,8 @@ function runGit(
     );
     child.on('close', (code, signal) => {
       if (code === 0) return settle(ok({ stdout: Buffer.concat(parts) }));
-      const said = stderr.trim().split('\n')[0]?.slice(0, SHOWN_CHARS_MAX) ?? '';
-      settle(err(signal === null ? `git failed: ${said}` : `git was ended by ${signal}`));
+      const firstLine = stderr.trim().split('\n')[0]?.slice(0, SHOWN_CHARS_MAX) ?? '';
+      settle(err(signal === null ? `git failed: ${firstLine}` : `git was ended by ${signal}`));
     });
   });
 }

@@ -5,7 +5,7 @@ import { pause } from '../../platform/pause.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
-import { GONE_MAX } from '../../protocol/sync/tree-session.ts';
+import { GONE_PROJECTS_MAX } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ProjectRegistry, WorkTree } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
@@ -36,14 +36,17 @@ export class TemporaryProjects {
   /** The temporary projects that still exist, by the root that their client has named. */
   readonly #open = new Map<string, Project>();
   /** The projects that ended last. A node that was unreachable then is notified when it is back. */
-  #over: readonly { readonly key: string; readonly node: NodeId }[] = [];
+  #ended: readonly { readonly key: string; readonly node: NodeId }[] = [];
 
   constructor(options: TemporaryProjectsOptions) {
     this.#options = options;
   }
 
   /** Registers a project. It is forgotten on `is_over` or `clientGone`. @throws MeshError `no_project`, `limit` */
-  async note(params: ApiParams<'passing_project'>, clientGone: AbortSignal): Promise<ApiResults['passing_project']> {
+  async register(
+    params: ApiParams<'passing_project'>,
+    clientGone: AbortSignal,
+  ): Promise<ApiResults['passing_project']> {
     const { files, log } = this.#options;
     const { root, node } = params;
     if (params.is_over) return this.#end(root, node).then(() => ({}));
@@ -61,7 +64,7 @@ export class TemporaryProjects {
   }
 
   linkUp(node: NodeId): void {
-    const projects = this.#over.filter((one) => one.node === node).map(({ key }) => key);
+    const projects = this.#ended.filter((one) => one.node === node).map(({ key }) => key);
     if (projects.length > 0) this.#notify(node, projects);
   }
 
@@ -76,7 +79,7 @@ export class TemporaryProjects {
     for (const job of jobs.all) if (job.terms.scan.project.key === key) jobs.forget(job);
     await files.forgetProject(project);
     registry.forget(project);
-    this.#over = [...this.#over, { key, node }].slice(-GONE_MAX);
+    this.#ended = [...this.#ended, { key, node }].slice(-GONE_PROJECTS_MAX);
     this.#notify(node, [key]);
     await pause(ANSWER_AFTER_MS);
   }

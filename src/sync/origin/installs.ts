@@ -7,9 +7,9 @@ import { isAgentCredential, looksSecret } from '../../commands/rules/environment
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { Survey } from '../thread/origin-interface.ts';
-import type { Project, ProjectFacts, ReadInstall } from '../thread/executor-interface.ts';
+import type { Project, ProjectFacts, ScannedInstall } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
-import { below, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { InstallReader } from '../executor/install-reader.ts';
@@ -17,22 +17,22 @@ import { PROJECTS_MAX } from './project-registry.ts';
 import { sendCommand } from './named-paths.ts';
 import type { ProjectSettings } from './project-settings.ts';
 import { hashOf } from '../files/file-content.ts';
-import type { Typed } from '../../commands/rules/command-walk.ts';
+import type { TypedParts } from '../../commands/rules/command-walk.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
-import { type DependencyRecipe, makersOf, RECIPES } from '../rules/dependency-recipes.ts';
-import { type PrepareRefusal, prepareSteps, withoutOwnInstall } from '../rules/prepare-steps.ts';
+import { type DependencyRecipe, recipesFor, RECIPES } from '../rules/dependency-recipes.ts';
+import { type PrepareRefusal, prepareSteps, withoutTypedInstall } from '../rules/prepare-steps.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { labelOf } from '../executor/dependency-installer.ts';
 
 /** A node whose install differed is asked again after this time, since somebody may have mended it there. */
-const DIFFERS_MS = 10 * 60_000;
+const RECHECK_MS = 10 * 60_000;
 /** The package lists of all install steps of a project must fit into one message. */
 const LISTS_BYTES_MAX = 0.8 * MIB;
 const SETTINGS_BYTES_MAX = MIB;
 const SHOWN_MAX = 5;
 
 /** What `Installs` needs to know of a job. `JobProject` in project-service.ts explains the fields. */
-interface Asking {
+interface InstallJob {
   readonly project: Project;
   readonly settings: ProjectSettings;
   readonly mustGo: boolean;
@@ -66,7 +66,7 @@ export class Installs {
   }
 
   /** Adds to each install step the packages that are installed here for it. @param env the submitter's environment */
-  async compare(job: Asking, planned: readonly PrepareStep[], node: NodeId, env: Variables): Promise<Comparison> {
+  async compare(job: InstallJob, planned: readonly PrepareStep[], node: NodeId, env: Variables): Promise<Comparison> {
     const { project, settings, mustGo, item } = job;
     const outcomes = this.#outcomes.get(project.key) ?? new Map<NodeId, Outcome>();
     const last = outcomes.get(node);
@@ -83,19 +83,19 @@ export class Installs {
       steps: fits ? steps.map((step, at) => ({ ...step, here: here[at] })) : steps,
       notices: fits ? [] : ['too many packages are installed here to compare them with those there'],
       note: (difference) => {
-        const outcome = { planned, steps, changed: changedOf(read), batch: item?.batch, difference, atMs: nowMs() };
+        const outcome = { planned, steps, changed: changeStampOf(read), batch: item?.batch, difference, atMs: nowMs() };
         this.#outcomes.set(project.key, outcomes.set(node, outcome));
       },
     };
   }
 
   /** How each node's install differs from the one here, if the node has reported that and nothing has changed since. */
-  async differences({ project, settings, mustGo }: Asking): Promise<ReadonlyMap<NodeId, string>> {
+  async differences({ project, settings, mustGo }: InstallJob): Promise<ReadonlyMap<NodeId, string>> {
     const found = new Map<NodeId, string>();
     if (mustGo || settings.prepare.run !== null) return found;
     for (const [node, { planned, changed, difference, atMs }] of this.#outcomes.get(project.key) ?? []) {
-      if (difference === null || nowMs() - atMs > DIFFERS_MS) continue;
-      if (changedOf(await this.#read(project, planned, {})) === changed) found.set(node, difference);
+      if (difference === null || nowMs() - atMs > RECHECK_MS) continue;
+      if (changeStampOf(await this.#read(project, planned, {})) === changed) found.set(node, difference);
     }
     return found;
   }
@@ -106,20 +106,20 @@ export class Installs {
   }
 }
 
-const changedOf = (read: readonly ReadInstall[]): string => read.map(({ changed }) => changed).join();
+const changeStampOf = (read: readonly ScannedInstall[]): string => read.map(({ changed }) => changed).join();
 
 /** Variables from which package managers take passwords and private registries, although no file names them. */
-const OF_REGISTRIES = /^(?:npm|pnpm|yarn|bun|node_auth|uv|pip|pipenv|poetry|composer|bundle|hex|cocoapods)_/i;
+const MANAGER_VARIABLE = /^(?:npm|pnpm|yarn|bun|node_auth|uv|pip|pipenv|poetry|composer|bundle|hex|cocoapods)_/i;
 const REGISTRY_SETTING = /index|registry|auth|username|^BUNDLE_\w+__/i;
 /** The files in which package managers look for passwords, in the project or in the home folder. */
-const SETTINGS = ['.npmrc', '.yarnrc', '.yarnrc.yml', 'bunfig.toml', 'auth.json', '.netrc'];
-const REFUSED = /\bE?40[13]\b|unauthori[sz]ed|forbidden|authenticat|credentials/i;
+const AUTH_FILES = ['.npmrc', '.yarnrc', '.yarnrc.yml', 'bunfig.toml', 'auth.json', '.netrc'];
+const AUTH_ERROR = /\bE?40[13]\b|unauthori[sz]ed|forbidden|authenticat|credentials/i;
 
 /**
  * Appends to the first line of an install's error message which secret variables and password files the node lacked.
  * @param own the submitter's whole environment @param sent the part of it that the install got
  */
-export async function withWithheld(
+export async function withSecretsHint(
   failure: string,
   steps: readonly PrepareStep[],
   { project: { root }, survey }: { readonly project: Project; readonly survey: Pick<Survey, 'withheld'> },
@@ -127,7 +127,7 @@ export async function withWithheld(
 ): Promise<string> {
   const files = [
     ...steps.flatMap(({ inputs }) => inputs.map((input) => `${bytesOfText(root)}/${input}`)),
-    ...[root, own['HOME'] ?? root].flatMap((folder) => SETTINGS.map((name) => bytesOfText(`${folder}/${name}`))),
+    ...[root, own['HOME'] ?? root].flatMap((folder) => AUTH_FILES.map((name) => bytesOfText(`${folder}/${name}`))),
   ];
   const mentioned = new Set<string>(failure.match(/\w+/g));
   for (const file of new Set(files)) {
@@ -137,16 +137,16 @@ export async function withWithheld(
   const unsent = Object.entries(own).filter(([name]) => !Object.hasOwn(sent, name) && !isAgentCredential(name, own));
   const isSecret = ([name, value]: [string, string]): boolean =>
     looksSecret(name, value) || REGISTRY_SETTING.test(name);
-  const isRead = ([name]: [string, string]): boolean => mentioned.has(name) || OF_REGISTRIES.test(name);
+  const isRead = ([name]: [string, string]): boolean => mentioned.has(name) || MANAGER_VARIABLE.test(name);
   const names = [
     ...unsent.filter((variable) => isSecret(variable) && isRead(variable)).map(([name]) => name),
-    ...survey.withheld.filter((path) => SETTINGS.includes(nameOf(path))),
+    ...survey.withheld.filter((path) => AUTH_FILES.includes(nameOf(path))),
   ];
   const shown = names.slice(0, SHOWN_MAX);
   const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
   const once = Object.hasOwn(own, shown[0] ?? '') ? `, \`--env ${shown[0]}\` with one command` : '';
   const lacked = `; ${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun} with this project${once}`;
-  const ofHome = REFUSED.test(failure) ? '; settings in your home folder, such as ~/.npmrc, do not go along' : '';
+  const ofHome = AUTH_ERROR.test(failure) ? '; settings in your home folder, such as ~/.npmrc, do not go along' : '';
   return failure.replace(/$/m, () => (names.length === 0 ? '' : lacked) + ofHome);
 }
 
@@ -176,7 +176,7 @@ export async function planDependencyInstall(
   root: string,
   scan: Pick<ProjectFacts, 'dependencies' | 'lockfiles'>,
   settings: Pick<ProjectSettings, 'prepare'>,
-  typed: Typed,
+  typed: TypedParts,
   folder: string,
 ): Promise<Result<readonly PrepareStep[], PrepareRefusal>> {
   const { run, inputs, makes } = settings.prepare;
@@ -185,7 +185,7 @@ export async function planDependencyInstall(
   const [used, lists] = [await packageManagersOf(root, files), await installedLists(root, folders)];
   const facts = { folders, files, used, lists };
   const steps = prepareSteps(facts, { run, inputs: inputs.map(bytesOfText), makes: makes.map(bytesOfText) });
-  return steps.ok ? ok(withoutOwnInstall(steps.value, typed, folder)) : steps;
+  return steps.ok ? ok(withoutTypedInstall(steps.value, typed, folder)) : steps;
 }
 
 /**
@@ -228,8 +228,8 @@ export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]
 async function installedLists(root: string, folders: readonly string[]): Promise<ReadonlyMap<string, string>> {
   const lists = new Map<string, string>();
   for (const folder of folders) {
-    const name = makersOf(folder).find(({ list }) => list !== undefined)?.list;
-    const content = name === undefined ? null : await startOf(root, `${folder}/${name}`, LIST_BYTES_MAX);
+    const name = recipesFor(folder).find(({ list }) => list !== undefined)?.list;
+    const content = name === undefined ? null : await readHead(root, `${folder}/${name}`, LIST_BYTES_MAX);
     if (content?.isWhole === true) lists.set(folder, hashOf(content.bytes).slice(0, LIST_HASH_CHARS));
   }
   return lists;
@@ -245,12 +245,12 @@ async function packageManagersOf(
   for (const folder of [...new Set(locks.map(folderOf))].slice(0, MARKED_FOLDERS_MAX)) {
     const [lock = '', ...others] = locks.filter((file) => folderOf(file) === folder).map(nameOf);
     const marks = await Promise.all(
-      RIVALS.map(async ({ mark }) => mark !== undefined && userFiles.exists(placeIn(root, below(folder, mark)))),
+      RIVALS.map(async ({ mark }) => mark !== undefined && userFiles.exists(pathIn(root, childPath(folder, mark)))),
     );
     // A header tells recipes with one lockfile name apart. It can't tell which of several lockfiles is in use.
     const headed = RIVALS.filter(({ header, locks: own }) => header !== undefined && own.includes(lock));
     const start =
-      headed.length === 0 || others.length > 0 ? null : await startOf(root, below(folder, lock), HEADER_BYTES_MAX);
+      headed.length === 0 || others.length > 0 ? null : await readHead(root, childPath(folder, lock), HEADER_BYTES_MAX);
     const recipe = RIVALS[marks.indexOf(true)] ?? headed.find(({ header = '' }) => start?.bytes.includes(header));
     if (recipe !== undefined) used.set(folder, recipe);
   }
@@ -258,26 +258,26 @@ async function packageManagersOf(
 }
 
 /** Returns null if the file can't be read. If the scan listed the file, sending it will fail and report why. */
-const startOf = (root: string, path: string, bytesMax: number) =>
-  whenThere(userFiles.readStart(placeIn(root, path), bytesMax), UNREADABLE);
+const readHead = (root: string, path: string, bytesMax: number) =>
+  whenThere(userFiles.readStart(pathIn(root, path), bytesMax), UNREADABLE);
 
 /** @param path has one character per byte */
-const placeIn = (root: string, path: string): Buffer => Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1');
+const pathIn = (root: string, path: string): Buffer => Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1');
 
 /** Only cargo's build folder may be copied from another work tree, since cargo checks itself what is up to date. */
-const TOOL = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
+const CARGO = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
 
 /** A cargo command's build folder, if this work tree has none. The executor may copy that of another work tree. */
 export function missingBuilds(
-  { invocations }: Typed,
+  { invocations }: TypedParts,
   folder: string,
   { lockfiles, ignoredFolders }: Pick<Survey, 'lockfiles' | 'ignoredFolders'>,
 ): string[] {
-  if (!invocations.some(({ name }) => name === TOOL.name)) return [];
+  if (!invocations.some(({ name }) => name === CARGO.name)) return [];
   const locks = new Set(lockfiles.map(bytesOfText));
   for (let at = folder; ; at = folderOf(at)) {
-    const made = below(at, TOOL.makes);
-    if (locks.has(below(at, TOOL.lock))) return ignoredFolders.includes(made) ? [] : [made];
+    const made = childPath(at, CARGO.makes);
+    if (locks.has(childPath(at, CARGO.lock))) return ignoredFolders.includes(made) ? [] : [made];
     if (at === '') return [];
   }
 }

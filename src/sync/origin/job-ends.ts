@@ -1,23 +1,23 @@
 // Brings a job's changes home when it ends, and tells the user if that fails. The job's `stage` is `running`, then
 // `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is `home`, or `owed` while changes are still
 // there. Its `terms` name the tree and its node. A "second copy" is a batch's duplicate of a slow job.
-import { type AttemptKey, type JobId, MeshError, namesOf, type NodeId, ownCommand } from '../../util/index.ts';
-import { CHANGES_PATIENCE_MS } from '../../protocol/timings.ts';
+import { type AttemptKey, type JobId, MeshError, namesOf, type NodeId, cliCommand } from '../../util/index.ts';
+import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
 import { pause } from '../../platform/pause.ts';
 import { otherPlaceText, type RoundOutcome } from '../thread/origin-interface.ts';
 import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
-import { type Ended, endedByItself, type Outcome } from '../../protocol/jobs.ts';
+import { type JobEnded, endedByItself, type Outcome } from '../../protocol/jobs.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { sendCommand } from './named-paths.ts';
 import { fromOwnFolder } from './project-parts.ts';
-import type { RoundQueue, Wish } from './round-queue.ts';
+import type { RoundQueue, Demand } from './round-queue.ts';
 import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
-export const APPLY_PATIENCE_MS = 5000;
+export const APPLY_TIMEOUT_MS = 5000;
 export const RETRY_MS = 200;
 /** A round that lasted this long must have had answers from its node, so the timeout for that node starts again. */
-const TALKING_MS_MIN = 5000;
+const ACTIVE_ROUND_MS_MIN = 5000;
 /** An item of a batch that succeeds sooner than this after its start waits, so that several items share one round. */
 const LINGERS_MS = 1000;
 const WITHHELD_NAMES_MAX = 4;
@@ -25,12 +25,12 @@ const WITHHELD_NAMES_MAX = 4;
 const GIVEN_UP = { code: 'busy', message: 'the job was cancelled on its way home' } as const;
 
 /** `changes` is set only by executors of protocols 1 and 2, which got the job's files as a manifest. */
-export interface JobEnd extends Pick<Ended, 'job' | 'attempt' | 'outcome'>, Partial<Pick<Ended, 'changes'>> {
+export interface JobEnd extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'>, Partial<Pick<JobEnded, 'changes'>> {
   /** The command was ended because a node was shut down. Its `outcome` says `cancelled` then. */
   readonly isNodeDown?: boolean;
 }
 
-export interface Returned {
+export interface ReturnResult {
   readonly changes: Changes;
   readonly notices: readonly string[];
   /** Why changes are missing although the command ended by itself. Null if all arrived, or if a rule held them back. */
@@ -62,8 +62,8 @@ export class JobEnds {
     this.#waiting.get(job)?.abort();
   }
 
-  /** Brings home the changes of a job that has ended. Waits CHANGES_PATIENCE_MS for a lost node. Never throws. */
-  async bringBack({ outcome, isNodeDown, ...key }: JobEnd): Promise<Returned> {
+  /** Brings home the changes of a job that has ended. Waits CHANGES_WAIT_MS for a lost node. Never throws. */
+  async bringBack({ outcome, isNodeDown, ...key }: JobEnd): Promise<ReturnResult> {
     const begun = this.#jobs.get(key);
     if (begun === null) return { changes: NO_CHANGES, notices: [], missing: null };
     const { terms, returns } = begun;
@@ -75,12 +75,11 @@ export class JobEnds {
     // A failure is reported at once, since it may halt its batch.
     const mayLinger = terms.batch !== undefined && outcome.kind === 'exited' && outcome.code === 0;
     const lingersMs = mayLinger ? Math.min(LINGERS_MS, begun.sinceMs + LINGERS_MS - Date.now()) : 0;
-    const round =
-      returns && !isOver ? await this.#roundFor(key.job, { terms, why, lingersMs }, CHANGES_PATIENCE_MS) : null;
+    const round = returns && !isOver ? await this.#roundFor(key.job, { terms, why, lingersMs }, CHANGES_WAIT_MS) : null;
     const job = this.#jobs.get(key) ?? begun;
-    const known = { changes: job.changes, notices: [...lackedNotices(job, outcome), ...job.notices], missing: null };
+    const known = { changes: job.changes, notices: [...notSentNotices(job, outcome), ...job.notices], missing: null };
     const { nodeName } = terms;
-    const held = (because: string): Returned => ({ ...known, missing: heldNotice(job.job, nodeName, because) });
+    const held = (because: string): ReturnResult => ({ ...known, missing: heldNotice(job.job, nodeName, because) });
     if (round === null) return known;
     // Another round may have brought the changes since this one failed.
     if (round.fault === null || job.stage === 'home') return round.missing === null ? known : held(round.missing);
@@ -88,7 +87,7 @@ export class JobEnds {
     // Write the job's end to disk now, since the executor does not report it again after a restart.
     this.#jobs.update(key, code === 'gone' ? { stage: 'home' } : {});
     if (code === 'gone') return { ...known, missing: `what it changed on ${nodeName} is lost: ${message}` };
-    const then = `once ${nodeName} is back, \`${ownCommand(`apply ${job.job}`)}\` applies it`;
+    const then = `once ${nodeName} is back, \`${cliCommand(`apply ${job.job}`)}\` applies it`;
     const away = `what it changed is still on ${nodeName}, which is unreachable; ${then}`;
     if (code === 'away') return { ...known, missing: away };
     if (code !== 'rests') return held(`it could not be brought here (${message})`);
@@ -96,7 +95,7 @@ export class JobEnds {
   }
 
   /** Brings home the changes that a running job has made so far, and files them under the id `part`. Never throws. */
-  async bringBackPart(key: AttemptKey, part: JobId, outcome: Outcome): Promise<Returned> {
+  async bringBackPart(key: AttemptKey, part: JobId, outcome: Outcome): Promise<ReturnResult> {
     const whole = this.#jobs.get(key);
     if (whole !== null) this.#jobs.addInMemory({ ...whole, job: part });
     const returned = await this.bringBack({ job: part, attempt: key.attempt, outcome });
@@ -124,22 +123,22 @@ export class JobEnds {
     if (job === null || job.stage === 'home' || job.stage === 'owed') return null;
     this.#jobs.update(key, { stage: 'cut', whyCut: 'its end came late' });
     // The node has just come back, and its first link is often replaced by another.
-    void this.#patientRound({ terms: job.terms, why: 'end' }, APPLY_PATIENCE_MS, new AbortController().signal);
+    void this.#retryRound({ terms: job.terms, why: 'end' }, APPLY_TIMEOUT_MS, new AbortController().signal);
     const name = job.terms.nodeName;
     if (!job.isLive) return lateNotice(job.job, name);
     // A live job, such as a dev server, has all changes brought home, but its result does not wait for that round.
-    return `what it changed last on ${name} may not be here yet, since its end came late: \`${ownCommand(`apply ${job.job}`)}\` brings the rest`;
+    return `what it changed last on ${name} may not be here yet, since its end came late: \`${cliCommand(`apply ${job.job}`)}\` brings the rest`;
   }
 
   /**
    * Runs the round that a finished job still needs, before its changes are applied or shown. @returns what that round
    * brought; null if none was needed @throws MeshError `job_unreachable`, `io`
    */
-  async catchUp(job: JobId): Promise<Returned | null> {
+  async catchUp(job: JobId): Promise<ReturnResult | null> {
     const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'home');
     if (due === undefined) return null;
     const { nodeName } = due.terms;
-    const round = await this.#roundFor(job, { terms: due.terms, why: 'end' }, APPLY_PATIENCE_MS);
+    const round = await this.#roundFor(job, { terms: due.terms, why: 'end' }, APPLY_TIMEOUT_MS);
     const { fault, notices, missing, running } = round;
     if (fault?.code === 'gone' || this.#jobs.get(due)?.stage === 'home') this.#jobs.forget(due);
     const still = running.includes(job) ? [`job ${job} still runs on ${nodeName}`] : [];
@@ -154,7 +153,7 @@ export class JobEnds {
   pendingNotice(job: JobId): string | null {
     const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage === 'done' || stage === 'owed');
     if (due === undefined) return null;
-    return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${ownCommand(`apply ${job}`)}\` brings it`;
+    return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${cliCommand(`apply ${job}`)}\` brings it`;
   }
 
   /** Forgets jobs whose trees have expired by now, and frees the trees of second copies that were stopped. */
@@ -167,25 +166,25 @@ export class JobEnds {
   }
 
   /** Runs a round that `giveUp` can end. */
-  async #roundFor(job: JobId, wish: Wish, patienceMs: number): Promise<RoundOutcome> {
+  async #roundFor(job: JobId, demand: Demand, timeoutMs: number): Promise<RoundOutcome> {
     const control = new AbortController();
     this.#waiting.set(job, control);
     try {
-      return await this.#patientRound(wish, patienceMs, control.signal);
+      return await this.#retryRound(demand, timeoutMs, control.signal);
     } finally {
       this.#waiting.delete(job);
     }
   }
 
-  /** Repeats a round while its node is unreachable or git holds a lock. Stops after `patienceMs` without progress. */
-  async #patientRound(wish: Wish, patienceMs: number, signal: AbortSignal): Promise<RoundOutcome> {
+  /** Repeats a round while its node is unreachable or git holds a lock. Stops after `timeoutMs` without progress. */
+  async #retryRound(demand: Demand, timeoutMs: number, signal: AbortSignal): Promise<RoundOutcome> {
     for (let awaySinceMs: number | null = null; ; await pause(RETRY_MS, signal)) {
       const beganMs = nowMs();
-      const outcome = await this.#rounds.run({ ...wish, signal });
-      if (awaySinceMs === null || nowMs() - beganMs > TALKING_MS_MIN) awaySinceMs = nowMs();
-      const mayPass = outcome.fault?.code === 'away' || outcome.fault?.code === 'locked';
-      if (mayPass && signal.aborted) return { ...outcome, fault: GIVEN_UP };
-      if (!mayPass || nowMs() - awaySinceMs > patienceMs) return outcome;
+      const outcome = await this.#rounds.run({ ...demand, signal });
+      if (awaySinceMs === null || nowMs() - beganMs > ACTIVE_ROUND_MS_MIN) awaySinceMs = nowMs();
+      const isTransient = outcome.fault?.code === 'away' || outcome.fault?.code === 'locked';
+      if (isTransient && signal.aborted) return { ...outcome, fault: GIVEN_UP };
+      if (!isTransient || nowMs() - awaySinceMs > timeoutMs) return outcome;
     }
   }
 }
@@ -198,20 +197,20 @@ export function whyCut({ kind }: Outcome, isNodeDown = false): string {
 
 export function lostNotice(job: JobId, name: string, mayGoOn = false): string {
   const when = `${name} is back${mayGoOn ? ' and the command has ended' : ''}`;
-  return `what it may have changed on ${name} stays there; once ${when}, \`${ownCommand(`apply ${job}`)}\` applies it`;
+  return `what it may have changed on ${name} stays there; once ${when}, \`${cliCommand(`apply ${job}`)}\` applies it`;
 }
 
 export function lateNotice(job: JobId, name: string): string {
-  const then = `\`${ownCommand(`diff ${job}`)}\` shows it, and \`${ownCommand(`apply ${job}`)}\` applies it here`;
+  const then = `\`${cliCommand(`diff ${job}`)}\` shows it, and \`${cliCommand(`apply ${job}`)}\` applies it here`;
   return `what it may have changed on ${name} is held, since its end came late: ${then}`;
 }
 
 export function heldNotice(job: JobId, name: string, why: string): string {
-  return `what it changed on ${name} is held, since ${why}: \`${ownCommand(`apply ${job}`)}\` applies it here`;
+  return `what it changed on ${name} is held, since ${why}: \`${cliCommand(`apply ${job}`)}\` applies it here`;
 }
 
 /** Notices that name the secrets which the command did not get, with the remedy, and the builds it may have missed. */
-export function lackedNotices(
+export function notSentNotices(
   job: Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'>,
   outcome: Outcome,
 ): string[] {

@@ -19,23 +19,23 @@ import {
 import type { LeaseKey, SyncInput } from '../rules/sync-events.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
-import { within } from '../../platform/pause.ts';
-import { tellIfBlocked } from '../../platform/user-files.ts';
+import { waitUpTo } from '../../platform/pause.ts';
+import { reportIfBlocked } from '../../platform/user-files.ts';
 import type { Receiver } from '../rules/sent-dependencies.ts';
 import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../thread/origin-interface.ts';
 import { wantedAhead } from '../thread/origin-interface.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
-import type { PrepareStep, TreeWish, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
+import type { PrepareStep, TreeRequest, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { PREPARE_STEPS_MAX, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { consentedPaths, unsyncedNotices, withheldFrom } from './named-paths.ts';
-import { type Comparison, installFingerprint, missingBuilds, unpreparedNotice, withWithheld } from './installs.ts';
+import { type Comparison, installFingerprint, missingBuilds, unpreparedNotice, withSecretsHint } from './installs.ts';
 import { progressText } from './progress-text.ts';
 import { rootsOf } from './project-parts.ts';
-import type { RoundQueue, Wish } from './round-queue.ts';
+import type { RoundQueue, Demand } from './round-queue.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } from './project-service.ts';
 import { reportRemoved } from './gone-projects.ts';
 import { RepeatedNotices } from './repeated-notices.ts';
@@ -46,7 +46,7 @@ const WITHHELD_MAX = 64;
 const LABEL_CHARS_MAX = 255;
 const REPOSITORY_KEY_CHARS = 32;
 /** How long a preparation may go on without a new line: as long as executors let a step run. */
-const STILL_PREPARING_MS_MAX = 35 * 60_000;
+const PREPARE_STALL_MS_MAX = 35 * 60_000;
 /** An install that takes this long to fail, as without a network, is remembered, so that not every job retries it. */
 const COSTLY_FAILURE_MS = 20_000;
 /** Minimum time between two messages about progress that are passed on. */
@@ -54,11 +54,11 @@ const PROGRESS_MS_MIN = 200;
 /** A round begun on a guess (`#guessOf`) blocks the project's other rounds, so it waits only so long for `ws.taken`. */
 const GUESS_MS_MAX = 2000;
 /** With more sent files the job awaits `ws.ready`, since git's index refresh there may outlast a start's timeout. */
-const HURRIED_FILES_MAX = 4096;
+const EARLY_START_FILES_MAX = 4096;
 const REMEMBERED_MAX = 1024;
 
 /** The executor's answer to `ws.tree`: which tree the job gets, and whether it appears at the project's own path. */
-type Taken = Omit<TreeMessageOf<'ws.taken'>, 't' | 'job' | 'attempt'>;
+type TreeGrant = Omit<TreeMessageOf<'ws.taken'>, 't' | 'job' | 'attempt'>;
 export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
 
 /** The number and total size of the files that had to be sent to the executor. */
@@ -66,7 +66,7 @@ export type SentFiles = RoundOutcome['sent'];
 
 /** A start on an executor of protocol 1 or 2, which has no rounds. */
 export interface OldStart {
-  readonly wish: TreeWish;
+  readonly wish: TreeRequest;
   readonly terms: TreeTerms;
   readonly spec: JobSpec;
   readonly scanned: JobProject;
@@ -115,8 +115,8 @@ interface Start {
   readonly over: AbortController;
   stage: 'looking' | 'taken' | 'filling' | 'ready';
   project: JobProject | null;
-  taken: Taken | null;
-  onTaken: (taken: Taken | null) => void;
+  taken: TreeGrant | null;
+  onTaken: (taken: TreeGrant | null) => void;
   /** The steps that install the dependencies which are not sent. */
   prepare: readonly PrepareStep[];
   comparison: Comparison | null;
@@ -133,9 +133,9 @@ export class JobStarts {
   /** By tree, the round in progress that restores the sources which a dependency install has changed. */
   readonly #restoring = new Map<string, Promise<RoundOutcome>>();
   /** What each node last answered for a project's shared tree. */
-  readonly #lastTaken = new RecentMap<string, Taken>(REMEMBERED_MAX);
+  readonly #lastGrants = new RecentMap<string, TreeGrant>(REMEMBERED_MAX);
   /** Jobs started without waiting for `ws.ready`. One that is placed again does wait, and so gets the error. */
-  readonly #hurried = new RecentMap<JobId, true>(REMEMBERED_MAX);
+  readonly #startedEarly = new RecentMap<JobId, true>(REMEMBERED_MAX);
   readonly #recurring = new RepeatedNotices();
 
   constructor(options: JobStartsOptions) {
@@ -143,7 +143,7 @@ export class JobStarts {
   }
 
   /** Opens the channel for a node's rounds. Call it when asking that node for a slot: both take a round trip. */
-  prepareFor(node: NodeId): void {
+  openChannelTo(node: NodeId): void {
     const link = this.#options.link(node);
     if (link !== null && !isBeforeProtocol4(link)) this.#options.rounds.channelOf(link);
   }
@@ -224,17 +224,17 @@ export class JobStarts {
     if (old?.isOld(link) === true) return this.#sendToOld(start, scanned.value, old);
     start.stage = 'taken';
     const [{ compiles, home }, view] = [scanned.value.survey, scanned.value.view];
-    const wish = this.#wishOf(start, scanned.value);
+    const wish = this.#treeRequestOf(start, scanned.value);
     const interpreters = new Set(scanned.value.survey.installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
     const programs = [...interpreters].slice(0, PREPARE_STEPS_MAX);
     link.send({ t: 'ws.tree', ...wish, home, is_private: isPrivate(spec, scanned.value), compiles, ...view, programs });
-    const answered = new Promise<Taken | null>((resolve) => (start.onTaken = resolve));
+    const answered = new Promise<TreeGrant | null>((resolve) => (start.onTaken = resolve));
     start.over.signal.addEventListener('abort', () => start.onTaken(null));
     const guess = this.#guessOf(start, scanned.value);
     if (guess !== null) {
       await this.#fill(start, scanned.value, guess, async () => {
-        if (start.taken === null) await within(answered, GUESS_MS_MAX);
-        const isRight = start.taken !== null && factsOf(start.taken) === factsOf(guess);
+        if (start.taken === null) await waitUpTo(answered, GUESS_MS_MAX);
+        const isRight = start.taken !== null && grantKeyOf(start.taken) === grantKeyOf(guess);
         if (isRight && start.stage === 'taken') start.stage = 'filling';
         return isRight;
       });
@@ -249,27 +249,27 @@ export class JobStarts {
    * Guesses the answer `ws.taken`, so that the round's first call can be sent together with `ws.tree`. Null if a wrong
    * guess would have visible effects: if an install would be announced, or if the items of a batch share the round.
    */
-  #guessOf(start: Start, project: JobProject): Taken | null {
+  #guessOf(start: Start, project: JobProject): TreeGrant | null {
     const { spec, link, node } = start;
     const isPlain = !isPrivate(spec, project) && project.item === undefined && project.project.parts === undefined;
     if (!isPlain || isBeforeProtocol4(link)) return null;
     const usual = { tree: SHARED_TREE, is_own_path: link.ownPaths };
-    const guess = this.#lastTaken.get(`${node} ${project.project.key}`) ?? usual;
+    const guess = this.#lastGrants.get(`${node} ${project.project.key}`) ?? usual;
     const { prepare } = dependenciesTo(this.#receiverOf(node, guess), project);
     return prepare.ok && prepare.value.length === 0 ? guess : null;
   }
 
-  #receiverOf(node: NodeId, { is_own_path: isOwnPath, programs = {} }: Taken): Receiver | null {
+  #receiverOf(node: NodeId, { is_own_path: isOwnPath, programs = {} }: TreeGrant): Receiver | null {
     const known = this.#options.receiverOf(node);
     return known && { ...known, isOwnPath, programs };
   }
 
-  #onTaken(start: Start, taken: Taken): void {
+  #onTaken(start: Start, taken: TreeGrant): void {
     const { stage, project, spec, name, node } = start;
     const isAwaited = stage === 'taken' && start.taken === null && project !== null;
     if (!isAwaited || (taken.tree !== SHARED_TREE) !== isPrivate(spec, project))
       return this.#fail(start, { code: 'refused', message: `${name} offered a tree that was not asked for` });
-    if (taken.tree === SHARED_TREE) this.#lastTaken.set(`${node} ${project.project.key}`, taken);
+    if (taken.tree === SHARED_TREE) this.#lastGrants.set(`${node} ${project.project.key}`, taken);
     start.taken = taken;
     start.onTaken(taken);
   }
@@ -285,10 +285,10 @@ export class JobStarts {
     if (all === null) return;
     // A node of protocol 1 accepts no ignored files. One of protocol 2 gives a job without them a tree of its own.
     const terms = link.protocol === 1 || all.isSecondCopy ? { ...all, budget: null } : all;
-    start.notices = [...start.notices, ...(await this.#roundsBeside(terms, scanned.item))];
+    start.notices = [...start.notices, ...(await this.#syncOtherNodes(terms, scanned.item))];
     if (over.signal.aborted) return;
     await old.send({
-      wish: this.#wishOf(start, scanned),
+      wish: this.#treeRequestOf(start, scanned),
       terms,
       spec,
       scanned,
@@ -317,9 +317,9 @@ export class JobStarts {
     // An older node learns only from the steps which folders it has to leave alone.
     const { old, projects, announce } = this.#options;
     start.prepare = project.awaits(prepare.value) || old?.isOld(start.link) === true ? prepare.value : [];
-    for (const notice of projects.announcement(project, node, name, start.prepare)) announce(start.key.job, notice);
+    for (const notice of projects.installNotes(project, node, name, start.prepare)) announce(start.key.job, notice);
     const isLeftOut = spec.shell === true && start.prepare.length === 0;
-    if (isLeftOut && projects.announcement(project, node, name, prepare.value).length > 0)
+    if (isLeftOut && projects.installNotes(project, node, name, prepare.value).length > 0)
       announce(start.key.job, unpreparedNotice(name, prepare.value));
     const [{ scan }, isOtherPlatform] = [project, !this.#options.hasThisPlatform(node)];
     const isWithheld = isOtherPlatform && scan.ship.ignored.length > 0;
@@ -340,7 +340,7 @@ export class JobStarts {
     };
   }
 
-  #wishOf({ key, spec, prepare }: Start, { project, survey, folder, sync, typed }: JobProject): TreeWish {
+  #treeRequestOf({ key, spec, prepare }: Start, { project, survey, folder, sync, typed }: JobProject): TreeRequest {
     const { shownAs } = this.#options;
     const git = survey.sharedGit ?? null;
     const builds = git === null || sync.clean ? [] : missingBuilds(typed, folder, survey);
@@ -367,23 +367,28 @@ export class JobStarts {
    * Runs a round with every other node that works on the project, and then the job's own.
    * @param isGuessRight is given if `taken` is a guess. Unless it is confirmed, the start stays in the stage `taken`.
    */
-  async #fill(start: Start, project: JobProject, taken: Taken, isGuessRight?: () => Promise<boolean>): Promise<void> {
+  async #fill(
+    start: Start,
+    project: JobProject,
+    taken: TreeGrant,
+    isGuessRight?: () => Promise<boolean>,
+  ): Promise<void> {
     const { rounds, projects } = this.#options;
     const { key, over } = start;
     start.notices = [];
     const terms = this.#termsOf(start, project, taken.tree, taken.is_own_path, this.#receiverOf(start.node, taken));
     if (terms === null) return;
-    start.notices = [...start.notices, ...(await this.#roundsBeside(terms, project.item))];
+    start.notices = [...start.notices, ...(await this.#syncOtherNodes(terms, project.item))];
     if (start.prepare.length > 0)
       start.comparison = await projects.installs.compare(project, start.prepare, start.node, start.environment);
     start.notices = [...start.notices, ...(start.comparison?.notices ?? [])];
-    const starting: Wish['starting'] = {
+    const starting: Demand['starting'] = {
       job: key.job,
       onProgress: (progress) => this.#progress(start, 'syncing', progress),
       onFilled: (outcome) => void this.#failOnError(start, async () => this.#onFilled(start, project, terms, outcome)),
       isGuessRight,
     };
-    const { fault } = await tellIfBlocked(
+    const { fault } = await reportIfBlocked(
       () => rounds.run({ terms, why: 'start', item: project.item, starting, signal: over.signal }),
       project.project.root,
       (text) => this.#progress(start, 'syncing', text),
@@ -394,7 +399,7 @@ export class JobStarts {
   }
 
   /** Runs a round with each other node that works on the project. @returns notices about those that failed */
-  async #roundsBeside(own: TreeTerms, item: Wish['item']): Promise<string[]> {
+  async #syncOtherNodes(own: TreeTerms, item: Demand['item']): Promise<string[]> {
     const { rounds, jobs } = this.#options;
     const isBeside = ({ scan, node, tree }: TreeTerms): boolean =>
       scan.project.key === own.scan.project.key && tree === SHARED_TREE && (node !== own.node || tree !== own.tree);
@@ -446,26 +451,26 @@ export class JobStarts {
       return this.#fail(start, { code: 'refused', message: `on this machine, ${messageOf(error)}` });
     }
     start.stage = 'ready';
-    const ahead = isBeforeProtocol4(start.link) ? {} : this.#sentAhead(start, scanned, record, isAlone);
+    const ahead = isBeforeProtocol4(start.link) ? {} : this.#aheadFields(start, scanned, record, isAlone);
     start.link.send({ t: 'ws.filled', job, attempt, prepare: [...(start.comparison?.steps ?? [])], ...ahead });
     this.#options.onStarted();
     if (ahead.starts_in === undefined) return;
-    this.#hurried.set(job, true);
+    this.#startedEarly.set(job, true);
     this.#onReady(start, { cwd: ahead.starts_in, notices: [] });
   }
 
   /** The fields of `ws.filled` that save two waits: for `ws.ready`, and for the tree's scan after the job's end. */
-  #sentAhead(start: Start, project: JobProject, job: TreeJob, isAlone: boolean): Partial<TreeMessageOf<'ws.filled'>> {
+  #aheadFields(start: Start, project: JobProject, job: TreeJob, isAlone: boolean): Partial<TreeMessageOf<'ws.filled'>> {
     const { terms, outputs, returns } = job;
     const channel = this.#options.rounds.channelOf(start.link);
-    const { prepare, builds } = this.#wishOf(start, project);
-    const isSlow = prepare.length > 0 || builds !== undefined || start.sent.files > HURRIED_FILES_MAX;
+    const { prepare, builds } = this.#treeRequestOf(start, project);
+    const isSlow = prepare.length > 0 || builds !== undefined || start.sent.files > EARLY_START_FILES_MAX;
     // Jobs that run side by side share their rounds.
     const hasOwnRound = returns && isAlone && terms.batch === undefined;
     const look = { outputs, wanted: wantedAhead(terms) };
     return {
       after_call: channel.lastOpenCall,
-      starts_in: isSlow || this.#hurried.has(job.job) ? undefined : start.taken?.cwd,
+      starts_in: isSlow || this.#startedEarly.has(job.job) ? undefined : start.taken?.cwd,
       last_look: hasOwnRound ? { call: channel.expect(attemptName(job)), ...look } : undefined,
     };
   }
@@ -478,8 +483,8 @@ export class JobStarts {
     const detail =
       news === null ? reported.detail : typeof news === 'string' ? news : progressText(news, atMs - startedAtMs);
     start.reported = { detail, atMs, sinceMs: detail === reported.detail ? reported.sinceMs : atMs };
-    if (start.stage !== 'filling' && atMs - start.reported.sinceMs > STILL_PREPARING_MS_MAX) {
-      const message = `nothing has moved there for ${formatDuration(STILL_PREPARING_MS_MAX)}`;
+    if (start.stage !== 'filling' && atMs - start.reported.sinceMs > PREPARE_STALL_MS_MAX) {
+      const message = `nothing has moved there for ${formatDuration(PREPARE_STALL_MS_MAX)}`;
       return this.#fail(start, { code: 'busy', message });
     }
     this.#options.post({ kind: 'sync_progress', ...start.key, phase, detail: detail || 'compares files' });
@@ -517,7 +522,7 @@ export class JobStarts {
     post({ kind: 'synced', ...key, cwd });
     // The registry is written last: it only speeds up the next job, and this command should not wait for the disk.
     const git = survey.sharedGit ?? null;
-    registry.sentTo(project, node, git?.isLinked === true ? git.folder : undefined);
+    registry.noteSent(project, node, git?.isLinked === true ? git.folder : undefined);
     if (start.prepare.length > 0) registry.notePrepared(project, installFingerprint(node, start.prepare));
     if (containers !== null) registry.noteContainers(project, node, containers);
     void reportRemoved(registry, this.#options);
@@ -529,7 +534,7 @@ export class JobStarts {
     if (code !== 'prepare_failed' || project === null) return this.#fail(start, { code, message });
     void this.#failOnError(start, async () => {
       const variables = { own: environment, sent: spec.env };
-      const whole = await withWithheld(message, prepare, project, variables);
+      const whole = await withSecretsHint(message, prepare, project, variables);
       if (nowMs() - start.startedAtMs > COSTLY_FAILURE_MS) start.comparison?.note(whole.split('\n')[0] ?? '');
       this.#fail(start, { code, message: whole });
     });
@@ -543,7 +548,7 @@ export class JobStarts {
     start.link.send({ t: 'ws.close', job, attempt });
   }
 
-  /** Ends the start and tells the scheduler, which may try this node again if the code is in `PASSING`. */
+  /** Ends the start and tells the scheduler, which may try this node again if the code is in `TRANSIENT_CODES`. */
   #fail(start: Start, { code, message }: RoundFault): void {
     if (this.#starts.get(start.key.job) !== start) return;
     this.#giveUp(start);
@@ -551,7 +556,7 @@ export class JobStarts {
     // A package manager's output is shown in full. The schema of `ws.failed` already limits its size.
     const short = reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
     const reason = code === 'prepare_failed' ? ({ code: 'sync', text: message } as const) : short;
-    this.#options.post({ kind: 'sync_failed', ...start.key, reason, final: !PASSING.has(code) });
+    this.#options.post({ kind: 'sync_failed', ...start.key, reason, final: !TRANSIENT_CODES.has(code) });
   }
 
   async #failOnError(start: Start, step: () => Promise<void>): Promise<void> {
@@ -568,7 +573,7 @@ export class JobStarts {
 const preventsStart = (fault: RoundFault | null): boolean =>
   fault !== null && !['rests', 'locked'].includes(fault.code);
 
-const factsOf = ({ tree, is_own_path: isOwnPath, programs = {} }: Taken): string =>
+const grantKeyOf = ({ tree, is_own_path: isOwnPath, programs = {} }: TreeGrant): string =>
   JSON.stringify([tree, isOwnPath, programs]);
 
 const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
@@ -578,4 +583,4 @@ const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
 const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;
 const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean => sync.clean || !sync.returns || isSecondCopy(spec);
 
-const PASSING = new Set<RoundFault['code']>(['busy', 'io', 'expired', 'unknown', 'away', 'gone', 'unstable']);
+const TRANSIENT_CODES = new Set<RoundFault['code']>(['busy', 'io', 'expired', 'unknown', 'away', 'gone', 'unstable']);

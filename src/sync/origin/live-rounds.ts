@@ -24,7 +24,7 @@ export interface LiveRoundsOptions {
   readonly isOpen: (job: JobId) => boolean;
 }
 
-interface Ticked {
+interface TickSchedule {
   dueAtMs: number;
   durationsMs: number[];
 }
@@ -32,7 +32,7 @@ interface Ticked {
 /** Asks for a round every second with each tree in which jobs run, and for a last one after a batch. */
 export class LiveRounds {
   readonly #options: LiveRoundsOptions;
-  readonly #trees = new Map<string, Ticked>();
+  readonly #trees = new Map<string, TickSchedule>();
   #timer: NodeJS.Timeout | undefined;
   #isStopped = false;
 
@@ -73,7 +73,7 @@ export class LiveRounds {
       this.#trees.set(name, ticked);
       // A batch's own rounds make a tick needless, and its closing round waits until all ended items have had theirs.
       const isNeedless = busy.has(name)
-        ? nowMs() - rounds.servedAtMs(terms) < TICK_MS - POLL_MS
+        ? nowMs() - rounds.lastSyncMs(terms) < TICK_MS - POLL_MS
         : rounds.jobsIn(terms).some(({ job, stage }) => stage === 'done' && isOpen(job));
       if (isNeedless || ticked.dueAtMs > nowMs()) continue;
       if (!busy.has(name)) rounds.needingClosingRound.delete(name);
@@ -82,7 +82,7 @@ export class LiveRounds {
     if (wanted.size === 0 && jobs.all.every(({ stage }) => stage !== 'running' && stage !== 'home')) this.#sleep();
   }
 
-  async #tick(terms: TreeTerms, ticked: Ticked, why: 'tick' | 'closing'): Promise<void> {
+  async #tick(terms: TreeTerms, ticked: TickSchedule, why: 'tick' | 'closing'): Promise<void> {
     const beganMs = nowMs();
     ticked.dueAtMs = Number.POSITIVE_INFINITY;
     const { fault, changes, sent } = await this.#options.rounds.run({ terms, why });

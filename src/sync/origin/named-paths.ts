@@ -1,8 +1,8 @@
 // A round holds back a job's changes to "protected" files (which tools here obey), and deletions of most sources,
-// unless the user's command names the paths, as `rm -r src` does. This file finds them in a parsed command (`Typed`).
+// unless the user's command names the paths, as `rm -r src` does. This file finds them in a parsed command (`TypedParts`).
 import { join, relative, resolve, sep } from 'node:path';
-import { bytesOfText, escapeControls, isAtOrBelow, ownCommand, quoteWord, textOfBytes } from '../../util/index.ts';
-import { directoryAt, type Typed } from '../../commands/rules/command-walk.ts';
+import { bytesOfText, escapeControls, isAtOrBelow, cliCommand, quoteWord, textOfBytes } from '../../util/index.ts';
+import { directoryAt, type TypedParts } from '../../commands/rules/command-walk.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { Project, ProjectFacts } from '../thread/executor-interface.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
@@ -31,7 +31,7 @@ interface ConsentedPaths {
  * Finds the paths that a command names. Naming one consents to its change, except for paths such as `.vscode`.
  * @param commands the number of commands whose words are in `typed`: more than one for a group
  */
-export function consentedPaths(typed: Typed, root: string, folderBytes: string, commands = 1): ConsentedPaths {
+export function consentedPaths(typed: TypedParts, root: string, folderBytes: string, commands = 1): ConsentedPaths {
   const { touched, removals } = pathsInWords(typed, root, folderBytes);
   const few = (paths: readonly string[]): string[] => [...new Set(paths)].slice(0, CONSENTED_MAX * commands);
   return {
@@ -47,7 +47,7 @@ export function consentedPaths(typed: Typed, root: string, folderBytes: string, 
  */
 export function withheldFrom(
   { undecided, withheldInside }: Pick<ProjectFacts, 'undecided' | 'withheldInside'>,
-  typed: Typed,
+  typed: TypedParts,
   root: string,
   folder: string,
 ): readonly string[] {
@@ -61,11 +61,11 @@ export function withheldFrom(
 export function sendCommand(names: readonly string[]): string {
   // A name may begin with a dash, which would look like an option.
   const words = names.map((name) => quoteWord(name.startsWith('-') ? `./${name}` : name));
-  return ownCommand(`secrets send ${words.join(' ')}`);
+  return cliCommand(`secrets send ${words.join(' ')}`);
 }
 
 /** The paths below `root` that a command's words may name, and those that it deletes, each marked if by `rm -r`. */
-function pathsInWords({ invocations, otherWords }: Typed, root: string, folder: string) {
+function pathsInWords({ invocations, otherWords }: TypedParts, root: string, folder: string) {
   const cwd = resolve(root, textOfBytes(folder));
   const pathOf = (directory: string | null, name: string): TreePath[] => {
     const path = parseChangedPath(bytesOfText(relative(root, resolve(cwd, directoryAt(directory, name)))));
@@ -88,7 +88,7 @@ function pathsInWords({ invocations, otherWords }: Typed, root: string, folder: 
 
 // The functions below detect a command that names paths of its project which no round syncs.
 
-interface Asked {
+interface UnsyncedQuery {
   readonly project: Project;
   readonly survey: Pick<Survey, 'home' | 'workTrees'>;
   /** The job's directory relative to the root, one character per byte. */
@@ -97,7 +97,7 @@ interface Asked {
 }
 
 /** Why automatic routing keeps the command here; null if rounds carry all that it names. */
-export function whyUnsynced({ project, survey, folder, files }: Asked): StaysHere | null {
+export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): StaysHere | null {
   const from = join(project.root, textOfBytes(folder));
   const withHome = (path: string): string => path.replace(/^~(?=\/|$)/, () => survey.home);
   const placeOf = ({ path }: NamedFile): string => resolve(from, withHome(path));
@@ -116,7 +116,7 @@ export function whyUnsynced({ project, survey, folder, files }: Asked): StaysHer
   return { code: 'files', text: `the command changes the mode of \`${changed.word ?? changed.path}\`, and ${rule}` };
 }
 
-export function unsyncedNotices(asked: Asked): string[] {
+export function unsyncedNotices(asked: UnsyncedQuery): string[] {
   const why = whyUnsynced(asked);
   return why === null ? [] : [why.text];
 }

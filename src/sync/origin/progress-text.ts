@@ -1,5 +1,5 @@
 import { MS_PER_SECOND } from '../../util/index.ts';
-import { grouped } from '../rules/largest-folders.ts';
+import { formatCount } from '../rules/largest-folders.ts';
 import type { RoundProgress } from '../thread/origin-interface.ts';
 
 const MEGABYTE = 1_000_000;
@@ -9,7 +9,7 @@ const ESTIMATE_MS_MIN = 1000;
 /** Makes a line such as `2,310 of 7,500 files, 18 of 58 MB, 3 s left`. */
 export function progressText({ files, bytes, filesInAll, bytesInAll }: RoundProgress, spentMs: number): string {
   const parts = [
-    `${grouped(files)} of ${grouped(filesInAll)} files`,
+    `${formatCount(files)} of ${formatCount(filesInAll)} files`,
     `${megabytes(bytes)} of ${megabytes(bytesInAll)} MB`,
   ];
   if (spentMs >= ESTIMATE_MS_MIN && bytes > 0 && bytesInAll > bytes) {
@@ -19,4 +19,4 @@ export function progressText({ files, bytes, filesInAll, bytesInAll }: RoundProg
 }
 
 const megabytes = (bytes: number): string =>
-  grouped(bytes < 10 * MEGABYTE ? Math.round((bytes / MEGABYTE) * 10) / 10 : Math.round(bytes / MEGABYTE));
+  formatCount(bytes < 10 * MEGABYTE ? Math.round((bytes / MEGABYTE) * 10) / 10 : Math.round(bytes / MEGABYTE));

@@ -67,5 +67,5 @@ export const isOldExecutor = ({ protocol }: { readonly protocol: number }): bool
   protocol < FIRST_PROTOCOL_WITH_ROUNDS;
 
 /** The message for a job whose changes can't come home, since its node was downgraded to a release without rounds. */
-export const goneBackText = (node: string): string =>
+export const downgradedText = (node: string): string =>
   `${node} has gone back to an earlier release, which keeps these files but can't send them; install the newest meshwork there first`;

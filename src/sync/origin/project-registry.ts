@@ -1,4 +1,4 @@
-// What the scheduler remembers about each project: which nodes have a tree of it (are `warm`), which node has its
+// What the scheduler remembers about each project: which nodes have a tree of it (are "warm"), which node has its
 // newest products or container images, and which nodes have installed its dependencies (`prepared`).
 import { z } from 'zod';
 import { isAtOrBelow, type Logger, messageOf, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
@@ -41,7 +41,7 @@ const factsSchema = z.strictObject({
 type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
 type ProjectFacts = z.infer<typeof factsSchema>;
 export type WorkTree = ProjectFacts & { readonly repository: string };
-type Named = Pick<Project, 'key' | 'root'>;
+type ProjectRef = Pick<Project, 'key' | 'root'>;
 const fileSchema = z.array(factsSchema).max(PROJECTS_MAX);
 
 /** Remembers facts about this node's projects in `MESHWORK_HOME/workspaces/projects.json`. */
@@ -60,7 +60,7 @@ export class ProjectRegistry {
     else log.warn('what was known of projects is lost', { path, error: read.error.what });
   }
 
-  warm({ key }: Named): readonly NodeId[] {
+  warmNodes({ key }: ProjectRef): readonly NodeId[] {
     return (this.#projects.get(key)?.warm ?? []).map(({ node }) => node);
   }
 
@@ -79,49 +79,49 @@ export class ProjectRegistry {
     );
   }
 
-  notePlace({ key }: Named, place: WorkTree['place']): void {
+  notePlace({ key }: ProjectRef, place: WorkTree['place']): void {
     const facts = this.#projects.get(key);
     if (facts !== undefined && JSON.stringify(facts.place) !== JSON.stringify(place)) this.#save({ ...facts, place });
   }
 
-  treeRemoved({ key }: Named, node: NodeId): void {
+  treeRemoved({ key }: ProjectRef, node: NodeId): void {
     const facts = this.#projects.get(key);
     if (facts !== undefined) this.#save({ ...facts, warm: facts.warm.filter((one) => one.node !== node) });
   }
 
-  forget({ key }: Named): void {
+  forget({ key }: ProjectRef): void {
     if (!this.#projects.has(key)) return;
     this.#projects.delete(key);
     this.#write();
   }
 
-  imagesAt({ key }: Named): NodeId | null {
+  imagesAt({ key }: ProjectRef): NodeId | null {
     return this.#projects.get(key)?.images_at ?? null;
   }
 
   /** Notes that a container command runs on that node. Only one that builds images replaces a node noted earlier. */
-  noteContainers(project: Named, node: NodeId, { makesImages }: { readonly makesImages: boolean }): void {
+  noteContainers(project: ProjectRef, node: NodeId, { makesImages }: { readonly makesImages: boolean }): void {
     const known = this.imagesAt(project);
     if (known === null || (makesImages && known !== node)) this.#save({ ...this.#factsOf(project), images_at: node });
   }
 
-  hasPrepared({ key }: Named, fingerprint: string): boolean {
+  hasPrepared({ key }: ProjectRef, fingerprint: string): boolean {
     return this.#projects.get(key)?.prepared?.includes(fingerprint) === true;
   }
 
   /** @param fingerprint the result of `installFingerprint` */
-  notePrepared(project: Named, fingerprint: string): void {
+  notePrepared(project: ProjectRef, fingerprint: string): void {
     if (this.hasPrepared(project, fingerprint)) return;
     const facts = this.#factsOf(project);
     this.#save({ ...facts, prepared: [...(facts.prepared ?? []), fingerprint].slice(-NODES_MAX) });
   }
 
-  productsAt({ key }: Named): ProductsAt | null {
+  productsAt({ key }: ProjectRef): ProductsAt | null {
     return this.#projects.get(key)?.products_at ?? null;
   }
 
   /** The products, relative to the root, whose newest version is on that node. */
-  productsOn(project: Named, node: NodeId): readonly string[] {
+  productsOn(project: ProjectRef, node: NodeId): readonly string[] {
     const at = this.productsAt(project);
     return at?.node === node ? at.paths : [];
   }
@@ -140,7 +140,7 @@ export class ProjectRegistry {
   }
 
   /** Notes that the node has a tree of the project. @param repository see `factsSchema` */
-  sentTo(project: Named, node: NodeId, repository?: string): void {
+  noteSent(project: ProjectRef, node: NodeId, repository?: string): void {
     const facts = { ...this.#factsOf(project), repository };
     // Most jobs change nothing here. Writing the file would hold up the daemon for milliseconds.
     if (this.#lastSavedKey === project.key && facts.warm.some((one) => one.node === node)) return;
@@ -149,7 +149,7 @@ export class ProjectRegistry {
   }
 
   /** @param at is null if the products are here, or if there are none */
-  setProductsAt(project: Named, at: ProductsAt | null): void {
+  setProductsAt(project: ProjectRef, at: ProductsAt | null): void {
     if (at === null) return this.#save({ ...this.#factsOf(project), products_at: null });
     // The values come from another node. If they broke the schema, the whole file could not be read again.
     const paths = at.paths.filter((path) => path.length <= PATH_CHARS_MAX).slice(0, PRODUCTS_MAX);
@@ -157,7 +157,7 @@ export class ProjectRegistry {
     this.#save({ ...this.#factsOf(project), products_at: { node: at.node, what, paths } });
   }
 
-  #factsOf({ key, root }: Named): ProjectFacts {
+  #factsOf({ key, root }: ProjectRef): ProjectFacts {
     return this.#projects.get(key) ?? { key, root, warm: [], products_at: null };
   }
 

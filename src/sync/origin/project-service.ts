@@ -14,26 +14,26 @@ import {
   namesOf,
   type NodeId,
   ok,
-  ownCommand,
+  cliCommand,
   RecentMap,
   type Result,
   textOfBytes,
 } from '../../util/index.ts';
-import { userFiles, whenAnswering } from '../../platform/user-files.ts';
+import { userFiles, whenResponsive } from '../../platform/user-files.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { type Purpose, wordsWithoutTask } from '../../commands/rules/purpose.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
-import type { Typed } from '../../commands/rules/command-walk.ts';
+import type { TypedParts } from '../../commands/rules/command-walk.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import type { PlacementRequest, StaysHere, WorkspaceTerms } from '../../commands/rules/placement-request.ts';
-import { isChosen, SENT_ANYWHERE } from '../../commands/rules/placement-request.ts';
-import { FILLED_IN, pathsOf } from '../../commands/rules/word-paths.ts';
-import { namesPath } from '../rules/own-path.ts';
+import { isUserPlaced, SENT_ANYWHERE } from '../../commands/rules/placement-request.ts';
+import { PLACEHOLDER, pathsOf } from '../../commands/rules/word-paths.ts';
+import { mentionsPath } from '../rules/own-path.ts';
 import { isInProduct } from '../rules/newest-products.ts';
 import type { PrepareRefusal } from '../rules/prepare-steps.ts';
-import { BEST_RECEIVER, type Passage, passageOf, type Receiver } from '../rules/sent-dependencies.ts';
+import { BEST_RECEIVER, type SendingPlan, sendingPlanOf, type Receiver } from '../rules/sent-dependencies.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
-import type { Lacks, Survey, SurveyRequest } from '../thread/origin-interface.ts';
+import type { SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
@@ -48,12 +48,12 @@ import {
   needsDependencyInstall,
   planDependencyInstall,
 } from './installs.ts';
-import type { Wish } from './round-queue.ts';
+import type { Demand } from './round-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import type { ExplainReport } from '../../protocol/control-socket.ts';
 import { sendCommand, unsyncedNotices, whyUnsynced } from './named-paths.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './project-parts.ts';
-import { leadsUp, type ProjectSettings } from './project-settings.ts';
+import { hasDotDot, type ProjectSettings } from './project-settings.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
@@ -85,7 +85,7 @@ export interface JobProject extends Scanned {
   readonly project: Project;
   /** The job's directory relative to the root, one character per byte. */
   readonly folder: string;
-  readonly typed: Typed;
+  readonly typed: TypedParts;
   readonly files: Classification['files'];
   readonly sync: SyncSpec;
   readonly settings: ProjectSettings;
@@ -101,7 +101,7 @@ export interface JobProject extends Scanned {
   /** The versions of the tools in the submitter's PATH, once known. The project's dependencies were built for them. */
   readonly versions: Record<string, string>;
   /** This is set if the job is an item of a batch. */
-  readonly item: Wish['item'];
+  readonly item: Demand['item'];
   readonly scan: ScanRequest;
   /** The nodes that `survey.warm` is about. */
   readonly warm: readonly NodeId[];
@@ -120,7 +120,7 @@ export class ProjectService {
   /** When changes of jobs were last applied, in monotonic ms, by the project's key. */
   readonly #appliedAtMs = new RecentMap<string, number>(PROJECTS_MAX);
   /** Jobs that may make new products, if the newest products of their project are on another node. */
-  readonly #makers = new Map<JobId, Pick<Project, 'key' | 'root'>>();
+  readonly #producingJobs = new Map<JobId, Pick<Project, 'key' | 'root'>>();
 
   constructor(options: ProjectServiceOptions) {
     this.#options = options;
@@ -144,15 +144,16 @@ export class ProjectService {
     const submittedMs = nowMs();
     const jobClass = classified.class;
     const elsewhere = this.#options.registry.withProductsElsewhere(spec.cwd);
-    if (elsewhere !== undefined && (jobClass === 'heavy' || jobClass === 'other')) this.#makers.set(job, elsewhere);
+    if (elsewhere !== undefined && (jobClass === 'heavy' || jobClass === 'other'))
+      this.#producingJobs.set(job, elsewhere);
     if (sync === null || !this.mayLeave(spec, classified)) return null;
-    await whenAnswering(spec.cwd);
+    await whenResponsive(spec.cwd);
     const found = await this.#options.files.findProject(spec.cwd, sync.root);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
     const project = found.value;
     if (project === null) return null;
     const reasonToStay = await outside(rootsOf(project));
-    const isNamed = isChosen({ target: spec.target, mustLeave: classified.mustLeave });
+    const isNamed = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });
     if (reasonToStay !== null && !isNamed) {
       return { ...SENT_ANYWHERE, staysHere: reasonToStay, productsAt: this.#options.registry.productsAt(project) };
     }
@@ -204,7 +205,7 @@ export class ProjectService {
   }
 
   /** The notice that a node will run these steps; none if it has prepared the project by the same commands before. */
-  announcement({ project, settings }: JobProject, node: NodeId, name: string, steps: readonly PrepareStep[]): string[] {
+  installNotes({ project, settings }: JobProject, node: NodeId, name: string, steps: readonly PrepareStep[]): string[] {
     if (steps.length === 0 || this.#options.registry.hasPrepared(project, installFingerprint(node, steps))) return [];
     return [installNotice(name, steps, settings.prepare.run !== null)];
   }
@@ -215,7 +216,7 @@ export class ProjectService {
     if (scanned === undefined || node === null || node === this.#options.self()) return report;
     const { prepare } = dependenciesTo(this.#options.receiverOf(node), scanned);
     const steps = prepare.ok && scanned.awaits(prepare.value) ? prepare.value : [];
-    const announced = this.announcement(scanned, node, report.would_run_on ?? node, steps);
+    const announced = this.installNotes(scanned, node, report.would_run_on ?? node, steps);
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
 
@@ -260,13 +261,13 @@ export class ProjectService {
   /** Drops what is known of a job. @param ranHere the job ran on this machine, so it may have made newer products */
   async forget(job: JobId, ranHere = false): Promise<void> {
     this.#jobs.delete(job);
-    const project = this.#makers.get(job);
-    this.#makers.delete(job);
+    const project = this.#producingJobs.get(job);
+    this.#producingJobs.delete(job);
     if (project !== undefined && ranHere) await this.#noteIfHere(project);
   }
 
   /** Warns if a command stays here but seems to use products whose newest version is elsewhere; else null. */
-  missedHere(spec: JobSpec, classified: ClassifiedCommand & Pick<Classification, 'tools'>): string | null {
+  staleNotice(spec: JobSpec, classified: ClassifiedCommand & Pick<Classification, 'tools'>): string | null {
     const { class: jobClass, tools } = classified;
     const { root = '', products_at: products = null } = this.#options.registry.withProductsElsewhere(spec.cwd) ?? {};
     if (products === null || this.mayLeave(spec, classified)) return null;
@@ -311,13 +312,13 @@ export class ProjectService {
     afterMs: number,
   ): Promise<Result<JobProject, Refusal>> {
     const { project, folder, sync, settings, budget } = of;
-    const astray = [...sync.include, ...sync.exclude].find(leadsUp);
+    const astray = [...sync.include, ...sync.exclude].find(hasDotDot);
     if (astray !== undefined) {
       const remedy = `globs of --include and --exclude are relative to the project's root, ${project.root}, without ".."`;
       throw new MeshError('bad_argument', `${astray}: ${remedy}; nothing was run`);
     }
     const scan = this.scanRequest(project, settings, sync);
-    const warm = this.#options.registry.warm(project);
+    const warm = this.#options.registry.warmNodes(project);
     const request = { scan, budget, warm, isBusy: this.jobsOf(project) > 0 };
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
@@ -343,16 +344,16 @@ export class ProjectService {
     /** Whether the node has this platform and shows projects at their own paths, so that build folders work there. */
     const isAlike = (node: NodeId): boolean => hasThisPlatform(node) && link(node)?.ownPaths !== false;
     const productsAt = registry.productsAt(project);
-    const lacksOf = (node: NodeId): Lacks => survey.warm[warm.indexOf(node)] ?? survey.cold;
+    const costsOf = (node: NodeId): SendCosts => survey.warm[warm.indexOf(node)] ?? survey.cold;
     /** Names ignored files too large for automatic routing to send, unless a node has newer ones; else null. */
-    const lackedOf = ({ missed }: Lacks['alike']): string | null => {
+    const oversizeOf = ({ missed }: SendCosts['alike']): string | null => {
       const all = missed.map(({ path, bytes }) => ({ path: textOfBytes(path), bytes }));
       const lacked = all.filter(({ path }) => !isInProduct(path, productsAt?.paths ?? []));
-      return lacked.length === 0 ? null : lackedText(project, lacked);
+      return lacked.length === 0 ? null : oversizeText(project, lacked);
     };
-    const lackOf = (node: NodeId): Lacks['alike'] => lacksOf(node)[isAlike(node) ? 'alike' : 'unlike'];
-    const isOnlyHere = [survey.cold.unlike, ...warm.map(lackOf)].every((lack) => lackedOf(lack) !== null);
-    const large = isOnlyHere ? ({ code: 'products', text: lackedOf(survey.cold.alike) ?? '' } as const) : null;
+    const costOf = (node: NodeId): SendCosts['alike'] => costsOf(node)[isAlike(node) ? 'alike' : 'unlike'];
+    const isOnlyHere = [survey.cold.unlike, ...warm.map(costOf)].every((lack) => oversizeOf(lack) !== null);
+    const large = isOnlyHere ? ({ code: 'products', text: oversizeOf(survey.cold.alike) ?? '' } as const) : null;
     // A job that accepts any platform also accepts a build made there.
     const [build] = requires.os !== 'any' ? buildsNamedBy(scanned) : [];
     const unbuilt = (node: NodeId): string | null =>
@@ -361,21 +362,21 @@ export class ProjectService {
         : `lacks ${build}, which the command names and which was built for this machine`;
     const isBuildWanted = purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0;
     const installedBytesTo = (node: NodeId): number => {
-      const lacked = [...lacksOf(node).installedBytes].filter(([, bytes]) => bytes > 0);
+      const lacked = [...costsOf(node).installedBytes].filter(([, bytes]) => bytes > 0);
       const staying = new Set(lacked.length === 0 ? [] : dependenciesTo(receiverOf(node), scanned).staying);
       return lacked.reduce((sum, [top, bytes]) => sum + (staying.has(top) ? 0 : bytes), 0);
     };
     return {
-      staysHere: whyHere(survey, project) ?? whyUnsynced(scanned) ?? large,
-      needsOwnPath: whyAtOwnPath(survey, scanned.typed, rootsOf(project)),
+      staysHere: whyStaysHere(survey, project) ?? whyUnsynced(scanned) ?? large,
+      needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)),
       refused: null,
       refusedBy: (node) => {
         const prepare = scanned.plan.ok ? scanned.plan : dependenciesTo(receiverOf(node), scanned).prepare;
         return prepare.ok ? null : { code: prepare.error.code, text: prepare.error.message };
       },
-      bytesTo: (node) => lackOf(node).bytes + installedBytesTo(node),
-      lackedBy: (node) =>
-        lacksOf(node).rests ?? lackedOf(lackOf(node)) ?? unbuilt(node) ?? differences.get(node) ?? null,
+      bytesTo: (node) => costOf(node).bytes + installedBytesTo(node),
+      whyAvoided: (node) =>
+        costsOf(node).rests ?? oversizeOf(costOf(node)) ?? unbuilt(node) ?? differences.get(node) ?? null,
       productsAt,
       imagesAt: registry.imagesAt(project),
       runsAnywhere: purpose === 'check' && settings.route.os === 'any' && settings.ship.ignored.length === 0,
@@ -410,12 +411,12 @@ export class ProjectService {
 export function dependenciesTo(
   receiver: Receiver | null,
   { survey, settings, sync, plan, versions }: Pick<JobProject, 'survey' | 'settings' | 'sync' | 'plan' | 'versions'>,
-): Passage & { readonly prepare: JobProject['plan'] } {
+): SendingPlan & { readonly prepare: JobProject['plan'] } {
   // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it must install all.
   const getsNone = receiver === null || sync.clean || Array.isArray(settings.prepare.run);
   const to = getsNone ? null : { ...receiver, toolsHere: { ...receiver.toolsHere, ...versions } };
   const folders = survey.dependencies.map(({ folder }) => bytesOfText(folder));
-  const passage = passageOf(folders, survey.installed, survey.lockfiles.map(bytesOfText), to);
+  const passage = sendingPlanOf(folders, survey.installed, survey.lockfiles.map(bytesOfText), to);
   const { staying, reasons } = passage;
   if (to === null) return { ...passage, prepare: plan };
   if (!plan.ok && staying.length > 0) {
@@ -450,7 +451,7 @@ async function folderBelow(project: Project, cwd: string): Promise<string> {
 }
 
 /** The paths, relative to the root, that a command may mean: its directory, each word, and what follows a `=`. */
-export const namedPaths = ({ invocations }: Typed, root: string, cwd: string): string[] =>
+export const namedPaths = ({ invocations }: TypedParts, root: string, cwd: string): string[] =>
   ['', ...invocations.flatMap(wordsWithoutTask)]
     .flatMap((word) => [word, word.slice(word.indexOf('=') + 1)])
     .map((word) => relative(root, resolve(cwd, word)));
@@ -485,30 +486,30 @@ function globBelow(at: { readonly root: string; readonly cwd: string; readonly f
 }
 
 /** Reports undecided secrets, or links out of the project. Either keeps the job here unless the user named a node. */
-function whyHere({ undecided: secrets, outward, dependencies }: Survey, project: Project): StaysHere | null {
+function whyStaysHere({ undecided: secrets, outward, dependencies }: Survey, project: Project): StaysHere | null {
   if (secrets.length > 0)
     return { code: 'secrets', text: undecidedText(secrets.map((path) => fromOwnFolder(project, path))) };
   return outward.length > 0 ? { code: 'sync', text: outwardText(outward, dependencies) } : null;
 }
 
 /** Why the job works only if its project is shown at its own path; null if it works anywhere. */
-function whyAtOwnPath(
+function whyNeedsOwnPath(
   { buildTree, isBuildTreeBound, home }: Survey,
-  { invocations, otherWords }: Typed,
+  { invocations, otherWords }: TypedParts,
   roots: readonly string[],
 ): string | null {
   const words = [...invocations.flatMap(({ argv }) => argv), ...otherWords.map(({ word }) => word)];
   const texts = words.flatMap((word) => [
     word.text,
-    ...pathsOf(word).map((path) => path.replaceAll(FILLED_IN.home, () => home)),
+    ...pathsOf(word).map((path) => path.replaceAll(PLACEHOLDER.home, () => home)),
   ]);
-  const named = roots.find((root) => texts.some((text) => namesPath(text, root)));
+  const named = roots.find((root) => texts.some((text) => mentionsPath(text, root)));
   if (named !== undefined) return `the command names ${named}`;
   // A build folder is not sent to a node that has the project at another path. That node makes its own build.
   return buildTree === null || isBuildTreeBound ? null : `${buildTree} was made for ${roots[0]}`;
 }
 
-function lackedText(project: Project, lacked: readonly { readonly path: string; readonly bytes: number }[]): string {
+function oversizeText(project: Project, lacked: readonly { readonly path: string; readonly bytes: number }[]): string {
   const names = lacked.map(({ path, bytes }) => {
     const name = fromOwnFolder(project, path);
     return bytes === 0 ? name : `${name} (${formatSize(bytes)})`;
@@ -531,7 +532,7 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
 function undecidedText(files: readonly string[]): string {
   const shown = files.slice(0, NAMES_SHOWN_MAX);
   const verb = files.length === 1 ? 'is' : 'are';
-  return `${namesOf(shown, files.length)} ${verb} not tracked, and nobody has decided whether such secrets go along: \`${sendCommand(shown)}\` sends them with this project, \`${ownCommand('secrets skip …')}\` leaves them out`;
+  return `${namesOf(shown, files.length)} ${verb} not tracked, and nobody has decided whether such secrets go along: \`${sendCommand(shown)}\` sends them with this project, \`${cliCommand('secrets skip …')}\` leaves them out`;
 }
 
 type ScanResult = Result<Scanned, ScanRefusal>;
@@ -556,7 +557,7 @@ export class ScanQueue {
       const result = await this.#files.survey(request);
       return result.ok ? ok({ survey: result.value, scannedAtMs, scanTookMs: nowMs() - scannedAtMs }) : result;
     };
-    const next = { atMs: Number.POSITIVE_INFINITY, done: this.#queue.take(key, run) };
+    const next = { atMs: Number.POSITIVE_INFINITY, done: this.#queue.run(key, run) };
     this.#last.set(key, next);
     return next.done;
   }

@@ -6,7 +6,7 @@ import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { patternFaults } from '../../settings/rules/command-pattern.ts';
 import { GLOB_CHARS_MAX, LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
-import { faultIn, type KnownSettings, readUserSettingsFile, shownValue } from '../../settings/toml-file.ts';
+import { describeFault, type KnownSettings, readUserSettingsFile, shownValue } from '../../settings/toml-file.ts';
 
 /** The settings file in a project's root. It is sent to nodes, but their changes to it wait for `meshwork apply`. */
 export const PROJECT_SETTINGS_NAME = '.meshwork.toml';
@@ -15,7 +15,7 @@ const RUN_CHARS_MAX = 8000;
 const RUN_LINES_MAX = 32;
 
 /** Whether a glob contains `..`. No path relative to the project's root can match it. */
-export const leadsUp = (glob: string): boolean => glob.replace(/^!/, '').split('/').includes('..');
+export const hasDotDot = (glob: string): boolean => glob.replace(/^!/, '').split('/').includes('..');
 
 /** Holds for each setting the words that complete "must be …" in a message about a wrong value. */
 const accepts = z.registry<{ readonly text: string }>();
@@ -33,7 +33,7 @@ const glob = z
   .string()
   .min(1)
   .max(GLOB_CHARS_MAX)
-  .refine((text) => !text.includes('\0') && !leadsUp(text));
+  .refine((text) => !text.includes('\0') && !hasDotDot(text));
 
 const paths = z
   .array(inside)
@@ -129,7 +129,7 @@ export async function readProjectSettings(root: string): Promise<ProjectSettings
   if (JSON.stringify(values).includes('\uFFFD'))
     throw badSettings(`${file} is not saved as UTF-8: it has letters that can't be read`);
   const parsed = projectSettingsSchema.safeParse(values);
-  if (!parsed.success) throw badSettings(`${file}: ${faultIn(parsed.error.issues, values, KNOWN)}`);
+  if (!parsed.success) throw badSettings(`${file}: ${describeFault(parsed.error.issues, values, KNOWN)}`);
   const { prepare, split } = parsed.data;
   if ((split.list ?? split.run ?? split.junit) !== null && (split.list === null || split.run === null))
     throw badSettings(`${file}: a runner in [split] needs both split.list and split.run`);

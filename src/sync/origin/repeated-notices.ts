@@ -2,7 +2,7 @@ import { type JobId, RecentMap } from '../../util/index.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 
 /** Notices that hold for every job of a project are repeated after this time. */
-const AGAIN_MS = 30 * 60_000;
+const REPEAT_MS = 30 * 60_000;
 const KEPT_MAX = 256;
 
 /** Limits how often a project's recurring notices are shown, or a batch would repeat each for every job. */
@@ -17,7 +17,7 @@ export class RepeatedNotices {
       const reported = this.#reported.get(name);
       // This job's files are being sent a second time, so the job keeps the notice that it got the first time.
       if (reported?.job === job) return true;
-      const isDue = reported === undefined || atMs - reported.atMs >= AGAIN_MS;
+      const isDue = reported === undefined || atMs - reported.atMs >= REPEAT_MS;
       if (isDue) this.#reported.set(name, { job, atMs });
       return isDue || isGit;
     });

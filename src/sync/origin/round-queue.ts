@@ -1,11 +1,11 @@
-// A project has one round at a time. Callers queue a `Wish`, whose `terms` identify a tree, and all requests for
+// A project has one round at a time. Callers queue a `Demand`, whose `terms` identify a tree, and all requests for
 // one tree share the next round. In a batch, further items may reuse a recent round, and ended items "linger" (wait
 // briefly) to share one. A job's `stage` is `running`, then `done`, `cut` or `lost`; after a full round it is `home`,
 // or `owed` while changes are still there. The fault `rests` means that rounds are paused, as during a rebase.
 import { attemptName, bytesOfText, type JobId, MeshError, messageOf, namesOf, RecentMap } from '../../util/index.ts';
-import { bindsProject } from '../rules/newest-products.ts';
+import { pinsProject } from '../rules/newest-products.ts';
 import type {
-  Ask,
+  CallTree,
   RoundFault,
   RoundJob,
   RoundOutcome,
@@ -20,19 +20,19 @@ import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { TreeChannel, type TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
-import { decisionsOf, goneBackText, isOldExecutor } from './project-parts.ts';
+import { decisionsOf, downgradedText, isOldExecutor } from './project-parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long a node may be silent in a round before a job's start, and (the short limit) in rounds that are retried. */
-const PATIENCE_MS = 30_000;
-const SHORT_PATIENCE_MS = 2000;
+const TIMEOUT_MS = 30_000;
+const SHORT_TIMEOUT_MS = 2000;
 /** The last round of a job shorter than this trusts the file watcher, if other jobs are under way. */
 const SHORT_JOB_MS = 2000;
 /** For this long, the round before one item of a batch also counts for the items submitted before that round began. */
-const SERVES_MS = 1000;
-const SERVING_MAX = 256;
+const REUSE_MS = 1000;
+const TREES_MAX = 256;
 const NOTICES_MAX = 16;
 
 export interface RoundQueueOptions extends ThisNode {
@@ -46,7 +46,7 @@ export interface RoundQueueOptions extends ThisNode {
 }
 
 /** A request for a round with a tree. All requests that wait for the same tree share one round. */
-export interface Wish {
+export interface Demand {
   readonly terms: TreeTerms;
   /**
    * `start`: a job is about to start. `end`: somebody waits for changes. `beside`: a job is about to start elsewhere.
@@ -70,13 +70,13 @@ export interface Wish {
   readonly signal?: AbortSignal;
 }
 
-interface Waiting extends Wish {
+interface QueuedDemand extends Demand {
   readonly resolve: (outcome: RoundOutcome) => void;
   isLingering: boolean;
 }
 
 /** A tree's last round before a job's start. Further items of the same batch may start on it without a new round. */
-interface Serving extends Pick<Wish, 'why' | 'item'> {
+interface ReusableRound extends Pick<Demand, 'why' | 'item'> {
   readonly beganMs: number;
   readonly outcome: RoundOutcome;
 }
@@ -86,14 +86,14 @@ export class RoundQueue {
   /** Trees that still need a `closing` round, since their last one may have missed changes of a batch. */
   readonly needingClosingRound = new Map<string, TreeTerms>();
   readonly #options: RoundQueueOptions;
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new Set<QueuedDemand>();
   /** The keys of the projects that have a round now. */
-  readonly #working = new Set<string>();
-  readonly #serving = new RecentMap<string, Serving>(SERVING_MAX);
+  readonly #busyProjects = new Set<string>();
+  readonly #reusable = new RecentMap<string, ReusableRound>(TREES_MAX);
   /** For each tree, the notices of rounds that had no job to report to. The next job that starts there gets them. */
-  readonly #unreported = new RecentMap<string, readonly string[]>(SERVING_MAX);
+  readonly #unreported = new RecentMap<string, readonly string[]>(TREES_MAX);
   /** For each tree whose rounds are paused, the notice about the pause that its jobs have got. */
-  readonly #paused = new RecentMap<string, string>(SERVING_MAX);
+  readonly #paused = new RecentMap<string, string>(TREES_MAX);
   readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
 
   constructor(options: RoundQueueOptions) {
@@ -101,17 +101,17 @@ export class RoundQueue {
   }
 
   /** Resolves after a round that began after this call (for a batch's item: after its submission). Never rejects. */
-  run(wish: Wish): Promise<RoundOutcome> {
-    const { terms, lingersMs = 0 } = wish;
+  run(demand: Demand): Promise<RoundOutcome> {
+    const { terms, lingersMs = 0 } = demand;
     return new Promise((resolve) => {
-      const waiting = { ...wish, resolve, isLingering: lingersMs > 0 };
+      const waiting = { ...demand, resolve, isLingering: lingersMs > 0 };
       const hurry = (): void => {
         waiting.isLingering = false;
-        void this.#work(terms.scan.project);
+        void this.#drainQueue(terms.scan.project);
       };
       if (waiting.isLingering) setTimeout(hurry, lingersMs).unref();
       this.#waiting.add(waiting);
-      void this.#work(terms.scan.project);
+      void this.#drainQueue(terms.scan.project);
     });
   }
 
@@ -123,39 +123,39 @@ export class RoundQueue {
   }
 
   /** When the last round began that left the tree ready for a start. The time is monotonic. */
-  servedAtMs(terms: TreeTerms): number {
-    return this.#serving.get(treeIdOf(terms))?.beganMs ?? Number.NEGATIVE_INFINITY;
+  lastSyncMs(terms: TreeTerms): number {
+    return this.#reusable.get(treeIdOf(terms))?.beganMs ?? Number.NEGATIVE_INFINITY;
   }
 
-  async #work(project: Project): Promise<void> {
-    if (this.#working.has(project.key)) return;
-    this.#working.add(project.key);
-    for (let wishes = this.#takeDue(project); wishes.length > 0; wishes = this.#takeDue(project)) {
-      const wanted = wishes.filter(({ signal }) => signal?.aborted !== true);
+  async #drainQueue(project: Project): Promise<void> {
+    if (this.#busyProjects.has(project.key)) return;
+    this.#busyProjects.add(project.key);
+    for (let demands = this.#takeDue(project); demands.length > 0; demands = this.#takeDue(project)) {
+      const wanted = demands.filter(({ signal }) => signal?.aborted !== true);
       const outcome = await this.#round(wanted).catch((error: unknown) => {
         if (!(error instanceof MeshError)) this.#options.log.error('a round failed', { error: messageOf(error) });
-        return withoutRound({ code: 'io', message: messageOf(error) });
+        return emptyOutcome({ code: 'io', message: messageOf(error) });
       });
-      for (const { resolve } of wishes) resolve(outcome);
+      for (const { resolve } of demands) resolve(outcome);
     }
-    this.#working.delete(project.key);
+    this.#busyProjects.delete(project.key);
   }
 
   /** Dequeues the requests for the project's next round, after resolving those that need no round. */
-  #takeDue(project: Project): Waiting[] {
+  #takeDue(project: Project): QueuedDemand[] {
     const all = [...this.#waiting].filter(
-      (wish) => wish.terms.scan.project.key === project.key && !this.#grantIfServed(wish),
+      (demand) => demand.terms.scan.project.key === project.key && !this.#tryReuseRound(demand),
     );
     // A batch submits a new item only when one returns, so ended items must not linger if its queue would run dry.
-    const mayLinger = this.#underWay(project).waiting > all.length;
+    const mayLinger = this.#jobCounts(project).waiting > all.length;
     const first = all.find(({ isLingering }) => !isLingering || !mayLinger);
     const due = first === undefined ? [] : all.filter(({ terms }) => treeIdOf(terms) === treeIdOf(first.terms));
-    for (const wish of due) this.#waiting.delete(wish);
+    for (const demand of due) this.#waiting.delete(demand);
     return due;
   }
 
   /** How many jobs of the project have not started in a tree, and how many run in one. */
-  #underWay(project: Project): { readonly waiting: number; readonly running: number } {
+  #jobCounts(project: Project): { readonly waiting: number; readonly running: number } {
     const { jobs, projects } = this.#options;
     const started = jobs.all.filter(({ terms, stage }) => terms.scan.project.key === project.key && stage !== 'owed');
     const running = started.filter(({ stage }) => stage === 'running').length;
@@ -163,75 +163,75 @@ export class RoundQueue {
   }
 
   /** Lets an item of a batch start without a round of its own, if a recent round for another item covers it. */
-  #grantIfServed(wish: Waiting): boolean {
-    const { terms, why, item, starting, signal } = wish;
-    const last = item === undefined ? undefined : this.#serving.get(treeIdOf(terms));
+  #tryReuseRound(demand: QueuedDemand): boolean {
+    const { terms, why, item, starting, signal } = demand;
+    const last = item === undefined ? undefined : this.#reusable.get(treeIdOf(terms));
     if (item === undefined || last?.item?.batch !== item.batch || (why === 'start' && last.why !== 'start'))
       return false;
-    if (last.beganMs <= Math.max(item.submittedMs, nowMs() - SERVES_MS)) return false;
+    if (last.beganMs <= Math.max(item.submittedMs, nowMs() - REUSE_MS)) return false;
     // The changes of a job that was cut off must be held back before another job works on them.
     if (this.jobsIn(terms).some(({ stage }) => stage === 'cut' || stage === 'lost')) return false;
     const { atMs, startNotices, boundHere } = last.outcome;
-    const outcome = { ...withoutRound(null), atMs: Math.max(atMs, Date.now() - 1), startNotices, boundHere };
-    this.#waiting.delete(wish);
+    const outcome = { ...emptyOutcome(null), atMs: Math.max(atMs, Date.now() - 1), startNotices, boundHere };
+    this.#waiting.delete(demand);
     if (signal?.aborted !== true) starting?.onFilled(outcome);
-    wish.resolve(outcome);
+    demand.resolve(outcome);
     return true;
   }
 
-  async #round(wishes: readonly Wish[]): Promise<RoundOutcome> {
-    const terms = (wishes.findLast(({ why }) => why === 'start') ?? wishes.at(-1))?.terms;
-    if (terms === undefined) return withoutRound({ code: 'away', message: 'it was given up' });
+  async #round(demands: readonly Demand[]): Promise<RoundOutcome> {
+    const terms = (demands.findLast(({ why }) => why === 'start') ?? demands.at(-1))?.terms;
+    if (terms === undefined) return emptyOutcome({ code: 'away', message: 'it was given up' });
     const link = this.#options.link(terms.node);
-    if (link === null) return withoutRound({ code: 'away', message: 'the link is down' });
-    if (isOldExecutor(link)) return withoutRound({ code: 'refused', message: goneBackText(terms.nodeName) });
-    const isNeeded = wishes.some(({ why }) => why === 'start' || why === 'prepared');
+    if (link === null) return emptyOutcome({ code: 'away', message: 'the link is down' });
+    if (isOldExecutor(link)) return emptyOutcome({ code: 'refused', message: downgradedText(terms.nodeName) });
+    const isNeeded = demands.some(({ why }) => why === 'start' || why === 'prepared');
     const channel = this.channelOf(link);
-    if (!isNeeded && channel.isSilent) return withoutRound({ code: 'away', message: 'it does not answer' });
+    if (!isNeeded && channel.isSilent) return emptyOutcome({ code: 'away', message: 'it does not answer' });
     const jobs = this.jobsIn(terms);
-    const patienceMs = isNeeded ? PATIENCE_MS : SHORT_PATIENCE_MS;
+    const timeoutMs = isNeeded ? TIMEOUT_MS : SHORT_TIMEOUT_MS;
     const [only] = jobs.length === 1 ? jobs : [];
-    const scanAhead = only?.stage === 'done' ? channel.takeExpected(attemptName(only), patienceMs) : null;
-    const request = { ...this.#requestOf(terms, wishes, jobs, link), hasScanAhead: scanAhead !== null };
-    const ask: Ask = async (call, progress) => {
-      if (wishes.every(({ signal }) => signal?.aborted === true))
+    const scanAhead = only?.stage === 'done' ? channel.takeExpected(attemptName(only), timeoutMs) : null;
+    const request = { ...this.#requestOf(terms, demands, jobs, link), hasScanAhead: scanAhead !== null };
+    const ask: CallTree = async (call, progress) => {
+      if (demands.every(({ signal }) => signal?.aborted === true))
         throw new MeshError('job_unreachable', 'it was given up');
-      if (progress !== null) for (const { starting } of wishes) starting?.onProgress(progress);
-      const answer = await (scanAhead !== null && call.length === 0 ? scanAhead() : channel.call(call, patienceMs));
-      for (const { starting } of wishes)
+      if (progress !== null) for (const { starting } of demands) starting?.onProgress(progress);
+      const answer = await (scanAhead !== null && call.length === 0 ? scanAhead() : channel.call(call, timeoutMs));
+      for (const { starting } of demands)
         if ((await starting?.isGuessRight?.()) === false) throw new MeshError('job_unreachable', 'it was given up');
       return answer;
     };
     const beganMs = nowMs();
-    const outcome = this.#withUnreported(request, wishes, await this.#options.files.round(request, ask));
-    this.#noteServing(request, wishes, beganMs, outcome);
-    this.#tellRunning(request, jobs, outcome);
-    this.#note(terms, request, jobs, outcome);
-    for (const { starting, signal } of wishes) if (signal?.aborted !== true) starting?.onFilled(outcome);
+    const outcome = this.#withUnreported(request, demands, await this.#options.files.round(request, ask));
+    this.#noteReusable(request, demands, beganMs, outcome);
+    this.#notifyRunning(request, jobs, outcome);
+    this.#recordOutcome(terms, request, jobs, outcome);
+    for (const { starting, signal } of demands) if (signal?.aborted !== true) starting?.onFilled(outcome);
     return outcome;
   }
 
-  #withUnreported(request: RoundRequest, wishes: readonly Wish[], outcome: RoundOutcome): RoundOutcome {
+  #withUnreported(request: RoundRequest, demands: readonly Demand[], outcome: RoundOutcome): RoundOutcome {
     const name = treeIdOf(request);
     const unreported = this.#unreported.get(name) ?? [];
     if (request.starting.length > 0 && outcome.fault === null) {
       this.#unreported.delete(name);
       return { ...outcome, startNotices: [...unreported, ...outcome.startNotices] };
     }
-    if (request.jobs.length === 0 && outcome.notices.length > 0 && wishes.every(({ why }) => why !== 'end'))
+    if (request.jobs.length === 0 && outcome.notices.length > 0 && demands.every(({ why }) => why !== 'end'))
       this.#unreported.set(name, [...unreported, ...outcome.notices].slice(0, NOTICES_MAX));
     return outcome;
   }
 
   /** Remembers the last round before a start. A later round that sent nothing extends its validity. */
-  #noteServing(request: RoundRequest, wishes: readonly Wish[], beganMs: number, outcome: RoundOutcome): void {
+  #noteReusable(request: RoundRequest, demands: readonly Demand[], beganMs: number, outcome: RoundOutcome): void {
     const name = treeIdOf(request);
-    const last = this.#serving.get(name);
-    const served = wishes.findLast(({ why }) => why === 'start') ?? wishes.findLast(({ why }) => why === 'beside');
-    if (outcome.fault !== null || request.kind === 'overwrite') this.#serving.delete(name);
-    else if (served !== undefined) this.#serving.set(name, { why: served.why, item: served.item, beganMs, outcome });
+    const last = this.#reusable.get(name);
+    const served = demands.findLast(({ why }) => why === 'start') ?? demands.findLast(({ why }) => why === 'beside');
+    if (outcome.fault !== null || request.kind === 'overwrite') this.#reusable.delete(name);
+    else if (served !== undefined) this.#reusable.set(name, { why: served.why, item: served.item, beganMs, outcome });
     else if (last !== undefined && !request.isPeriodic && outcome.sent.files === 0)
-      this.#serving.set(name, { ...last, beganMs });
+      this.#reusable.set(name, { ...last, beganMs });
   }
 
   channelOf(link: TreeLink): TreeChannel {
@@ -241,16 +241,16 @@ export class RoundQueue {
     return channel;
   }
 
-  #requestOf(terms: TreeTerms, wishes: readonly Wish[], jobs: readonly TreeJob[], link: TreeLink): RoundRequest {
+  #requestOf(terms: TreeTerms, demands: readonly Demand[], jobs: readonly TreeJob[], link: TreeLink): RoundRequest {
     const { config, home, secrets, registry } = this.#options;
     const { node, tree, scan } = terms;
-    const has = (wanted: Wish['why']): boolean => wishes.some(({ why }) => why === wanted);
-    const all = [...jobs, ...wishes].map((one) => one.terms);
+    const has = (wanted: Demand['why']): boolean => demands.some(({ why }) => why === wanted);
+    const all = [...jobs, ...demands].map((one) => one.terms);
     const ended = jobs.filter(({ stage }) => stage === 'done' || stage === 'cut');
-    const isPeriodic = wishes.every(({ why }) => why === 'tick');
+    const isPeriodic = demands.every(({ why }) => why === 'tick');
     const isOverwritten = tree !== SHARED_TREE && (has('start') || has('discard'));
     const isOutward = isPeriodic && ended.length === 0 && !jobs.some(({ isLive }) => isLive);
-    const { waiting, running } = this.#underWay(scan.project);
+    const { waiting, running } = this.#jobCounts(scan.project);
     const isBatch = waiting + running > 0 && ended.every(({ sinceMs }) => Date.now() - sinceMs < SHORT_JOB_MS);
     const budgets = all.flatMap(({ budget }) => budget ?? []).sort((one, other) => other.bytesMax - one.bytesMax);
     return {
@@ -265,8 +265,8 @@ export class RoundQueue {
       isRetry: has('end') && ended.length === 0,
       jobs: isOverwritten ? [] : jobs.map(roundJobOf),
       followsInstall: has('prepared'),
-      starting: wishes.flatMap(({ starting }) => starting?.job ?? []),
-      batch: (ended[0] ?? jobs[0] ?? wishes.find(({ why }) => why === 'closing'))?.terms.batch,
+      starting: demands.flatMap(({ starting }) => starting?.job ?? []),
+      batch: (ended[0] ?? jobs[0] ?? demands.find(({ why }) => why === 'closing'))?.terms.batch,
       budget: budgets[0] ?? null,
       prepared: [...new Set(all.flatMap(({ prepared }) => prepared))],
       installed: terms.installed?.filter((name) => all.every(({ installed }) => installed?.includes(name))),
@@ -278,7 +278,7 @@ export class RoundQueue {
   }
 
   /** Tells running jobs the round's notices, and when rounds pause or resume. A server has no result to carry them. */
-  #tellRunning(request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
+  #notifyRunning(request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
     const [tree, why] = [treeIdOf(request), whyPaused(request, outcome)];
     const paused = why === null ? null : `no files go to or from ${request.nodeName} for now: ${why}`;
     const lines = paused === null || paused === this.#paused.get(tree) ? [] : [paused];
@@ -295,12 +295,15 @@ export class RoundQueue {
   }
 
   /** Adds the round's changes and notices to each job of the tree, and advances the stage of those that have ended. */
-  #note(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
+  #recordOutcome(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
     const { jobs: store, registry, projects } = this.#options;
     const { changes, fault } = outcome;
     const why = whyPaused(request, outcome);
-    const rested = why === null ? [] : [`for a while no files went to or from ${terms.nodeName}: ${why}`];
-    const notices = [...outcome.notices, ...rested.filter((one) => jobs.some((job) => !job.notices.includes(one)))];
+    const pauseNotices = why === null ? [] : [`for a while no files went to or from ${terms.nodeName}: ${why}`];
+    const notices = [
+      ...outcome.notices,
+      ...pauseNotices.filter((one) => jobs.some((job) => !job.notices.includes(one))),
+    ];
     const isFull = request.kind !== 'outward' && fault === null;
     const hasNews = !isUnchanged(changes) || notices.length > 0;
     if (hasNews) projects.noteApplied(terms.scan.project);
@@ -322,7 +325,7 @@ export class RoundQueue {
     for (const job of completed) store.update(job, { stage: 'home' });
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
     // Automatic routing sends later jobs to the node that has products which were too large to come home.
-    const products = outcome.overBudget.filter(bindsProject).map(({ path }) => path);
+    const products = outcome.overBudget.filter(pinsProject).map(({ path }) => path);
     registry.noteProducts(terms, products);
   }
 }
@@ -358,7 +361,7 @@ export function unmatchedNotices(
   return globs.length === 0 ? [] : [text];
 }
 
-const withoutRound = (fault: RoundFault | null): RoundOutcome => ({
+const emptyOutcome = (fault: RoundFault | null): RoundOutcome => ({
   fault,
   atMs: Date.now(),
   changes: NO_CHANGES,

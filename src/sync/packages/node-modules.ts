@@ -6,14 +6,14 @@ import { z } from 'zod';
 import { isAtOrBelow, KIB, MIB, parseJson } from '../../util/index.ts';
 import { HEAD_BYTES, isMachineCode } from '../rules/machine-code.ts';
 import { isCacheName } from '../rules/tool-caches.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import type { PackageMemory, ReadPackage } from '../thread/executor-interface.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import type { PackageCache, ScannedPackage } from '../thread/executor-interface.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
-import { type FolderEntry, listFolder, lstatOrNull, pathOf, readBytes } from '../files/byte-files.ts';
+import { type FolderEntry, listFolder, lstatOrNull, bufferOf, readBytes } from '../files/byte-files.ts';
 import { openRegular } from '../files/file-content.ts';
 import { closing, readAt } from '../../platform/descriptors.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
-import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-source.ts';
+import { type PackageContext, linkedPackage, fingerprintOf, withAllNeeded } from './package-source.ts';
 
 /** After this many files, a scan skips the packages whose own folder has not changed. */
 const CHECKED_FILES_MAX = 20_000;
@@ -45,14 +45,14 @@ export function readManifest(file: string): z.infer<typeof manifestSchema> | nul
 /** Finds the packages in `node_modules` folders, in the layout of any package manager. It follows no link in them. */
 export class NodeModules {
   /** The cache for the next scan, which then reads only the packages that have changed. */
-  readonly memory = new Map<string, ReadPackage>();
+  readonly memory = new Map<string, ScannedPackage>();
   readonly #links: InstalledPackage[] = [];
   readonly #context: PackageContext;
-  readonly #before: ReadonlyMap<string, ReadPackage>;
+  readonly #before: ReadonlyMap<string, ScannedPackage>;
   readonly #slice: TimeSlice;
   #checkedFiles = 0;
 
-  constructor(context: PackageContext, before: PackageMemory, slice: TimeSlice) {
+  constructor(context: PackageContext, before: PackageCache, slice: TimeSlice) {
     this.#context = context;
     this.#before = new Map(before);
     this.#slice = slice;
@@ -64,7 +64,7 @@ export class NodeModules {
     for (const entry of listFolder(`${root}/${folder}`) ?? []) {
       const [name, path] = [scope + entry.name, `${folder}/${entry.name}`];
       const isFolder = entry.kind === 'folder';
-      if (this.#slice.isOver()) await this.#slice.pass();
+      if (this.#slice.isOver()) await this.#slice.pause();
       if (isFolder && STORES.has(name)) {
         for (const { name: key, kind } of listFolder(`${root}/${path}`) ?? [])
           if (kind === 'folder') await this.#readInner(`${path}/${key}`);
@@ -97,14 +97,14 @@ export class NodeModules {
   }
 
   /** Reads a package, or something generated, unless its files are as they were at the last scan. */
-  async readPackage(path: string, name: string, kind: FolderEntry['kind']): Promise<ReadPackage> {
+  async readPackage(path: string, name: string, kind: FolderEntry['kind']): Promise<ScannedPackage> {
     const place = `${this.#context.root}/${path}`;
     const [known, changedMs] = [this.#before.get(path), lstatOrNull(place)?.ctimeMs ?? 0];
     if (this.#checkedFiles > CHECKED_FILES_MAX && known?.changedMs === changedMs && known.found.kind === undefined)
       return known;
     const files = kind === 'folder' ? filesIn(place, '').sort() : [''];
     this.#checkedFiles += files.length;
-    const times = printOf(files.map((file) => [file, lstatOrNull(place + file)?.ctimeMs]));
+    const times = fingerprintOf(files.map((file) => [file, lstatOrNull(place + file)?.ctimeMs]));
     if (known?.times === times) return { ...known, changedMs };
     const contents = await contentsOf(place, files, this.#slice);
     const isPackage = files.includes('/package.json') && !name.startsWith('.');
@@ -134,10 +134,10 @@ export class NodeModules {
   /** Records a linked package. A link into the project's own `node_modules` is only layout, and is skipped. */
   #readLink(path: string, name: string): void {
     const { root, shownRoot } = this.#context;
-    const text = ifThere(() => readlinkSync(pathOf(`${root}/${path}`), 'latin1'), [...UNSEEN, 'EINVAL']) ?? '';
+    const text = ifThere(() => readlinkSync(bufferOf(`${root}/${path}`), 'latin1'), [...NO_ACCESS, 'EINVAL']) ?? '';
     const target = posix.resolve(shownRoot, path, '..', text);
     const isLayout = isAtOrBelow(shownRoot, target) && target.includes('/node_modules/', shownRoot.length);
-    if (!isLayout) this.#links.push(linkTo(name, target, this.#context));
+    if (!isLayout) this.#links.push(linkedPackage(name, target, this.#context));
   }
 
   /** Finds dependencies of another platform's packages. Some versions of npm install them without those packages. */
@@ -168,8 +168,8 @@ async function contentsOf(place: string, files: readonly string[], slice: TimeSl
   const hash = createHash('sha256');
   let isNative = false;
   for (const file of files) {
-    if (slice.isOver()) await slice.pass();
-    const opened = ifThere(() => openRegular(pathOf(place + file)), UNSEEN);
+    if (slice.isOver()) await slice.pause();
+    const opened = ifThere(() => openRegular(bufferOf(place + file)), NO_ACCESS);
     if (opened === null) continue;
     closing(opened, () => {
       const bytes = readAt(opened.fd, 0, Math.min(opened.stat.size, HASHED_BYTES_MAX));
@@ -177,5 +177,5 @@ async function contentsOf(place: string, files: readonly string[], slice: TimeSl
       else hash.update(`${file}\0${opened.stat.size}\0`).update(bytes);
     });
   }
-  return { hash: printOf(hash.digest('hex')), ...(isNative ? { is_native: true } : {}) };
+  return { hash: fingerprintOf(hash.digest('hex')), ...(isNative ? { is_native: true } : {}) };
 }

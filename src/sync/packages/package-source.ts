@@ -3,7 +3,7 @@ import { posix } from 'node:path';
 import { isAtOrBelow } from '../../util/index.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 
-const PRINT_CHARS = 10;
+const FINGERPRINT_CHARS = 10;
 
 /** Where an install lies, for the readers of installed packages. Paths are bytes. */
 export interface PackageContext {
@@ -15,11 +15,11 @@ export interface PackageContext {
 }
 
 /** A short fingerprint (hash) of a JSON value. */
-export const printOf = (value: unknown): string =>
-  hash('sha256', JSON.stringify(value), 'base64url').slice(0, PRINT_CHARS);
+export const fingerprintOf = (value: unknown): string =>
+  hash('sha256', JSON.stringify(value), 'base64url').slice(0, FINGERPRINT_CHARS);
 
 /** Describes a package that links to a folder. A target outside of the project can't be compared, and is left empty. */
-export function linkTo(name: string, target: string, { shownRoot, folder }: PackageContext): InstalledPackage {
+export function linkedPackage(name: string, target: string, { shownRoot, folder }: PackageContext): InstalledPackage {
   const path = `./${posix.relative(posix.join(shownRoot, folder), target)}`;
   return { name, kind: 'link', version: isAtOrBelow(shownRoot, target) ? path : '', hash: '' };
 }

@@ -6,7 +6,7 @@ import { MIB } from '../../util/index.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { listFolder, readBytes } from '../files/byte-files.ts';
-import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-source.ts';
+import { type PackageContext, linkedPackage, fingerprintOf, withAllNeeded } from './package-source.ts';
 
 const TEXT_BYTES_MAX = 32 * MIB;
 /** Whether a new virtual environment has these packages depends on tool and Python version, so they are left out. */
@@ -17,15 +17,15 @@ const MARKER = /\b(?:sys_platform|platform_\w+|os_name|python_(?:full_)?version|
 const REQUIREMENT = /^\s*(?:Requires-Dist: |\{ name = "|")?(\w[\w.-]*)(?:(?:\s*==\s*|", version = ")([\w.]+))?/;
 
 /** Names are compared as PEP 503 says. */
-const normal = (name: string): string => name.toLowerCase().replaceAll(/[-_.]+/g, '-');
-const nameIn = (line: string): string => normal(REQUIREMENT.exec(line)?.[1] ?? '');
+const normalName = (name: string): string => name.toLowerCase().replaceAll(/[-_.]+/g, '-');
+const nameIn = (line: string): string => normalName(REQUIREMENT.exec(line)?.[1] ?? '');
 const textOf = (file: string): string => readBytes(file, TEXT_BYTES_MAX)?.toString('latin1') ?? '';
 const foldersIn = (folder: string, names: RegExp): string[] =>
   (listFolder(folder) ?? []).flatMap(({ name, kind }) =>
     kind === 'folder' && names.test(name) ? `${folder}/${name}` : [],
   );
 
-const infosOf = (environment: string, { root }: PackageContext): string[] =>
+const distInfosOf = (environment: string, { root }: PackageContext): string[] =>
   [/^lib(?:64)?$/, /^(?:python|pypy)/, /^site-packages$/, /-.*\.dist-info$/].reduce(
     (folders, names) => folders.flatMap((folder) => foldersIn(folder, names)),
     [`${root}/${environment}`],
@@ -33,12 +33,12 @@ const infosOf = (environment: string, { root }: PackageContext): string[] =>
 
 function idOf(info: string): { readonly name: string; readonly version: string } {
   const [, name = '', version = ''] = /^(.*)-(.*)\.dist-info$/.exec(posix.basename(info)) ?? [];
-  return { name: normal(name), version };
+  return { name: normalName(name), version };
 }
 
 /** The packages of a virtual environment, by their `.dist-info`. @param inputs the files that say what to install */
 export function pythonPackages(venv: string, inputs: readonly string[], context: PackageContext): InstalledPackage[] {
-  const read = infosOf(venv, context).map((info) => ({
+  const read = distInfosOf(venv, context).map((info) => ({
     found: packageOf(info, context),
     requires: textOf(`${info}/METADATA`).match(/^Requires-Dist: .*/gm) ?? [],
   }));
@@ -68,9 +68,9 @@ function packageOf(info: string, context: PackageContext): InstalledPackage {
   const source = textOf(`${info}/direct_url.json`);
   if (source === '') return { name, version, hash: '' };
   const path = editableFolderOf(source);
-  if (path !== undefined) return linkTo(name, path, context);
+  if (path !== undefined) return linkedPackage(name, path, context);
   const modules = textOf(`${info}/RECORD`).match(/^[^.].*\.py,.*/gm) ?? [];
-  return { name, version, hash: printOf(modules.sort()) };
+  return { name, version, hash: fingerprintOf(modules.sort()) };
 }
 
 const needSchema = z.object({ name: z.string(), version: z.string().optional(), marker: z.string().optional() });
@@ -91,7 +91,7 @@ const lockSchema = z.object({
 export function uvOptions(environments: readonly string[], context: PackageContext): string[] {
   const lock = lockIn(posix.join(context.root, context.folder, 'uv.lock'));
   if (lock === null) return [];
-  const ids = environments.flatMap((environment) => infosOf(environment, context)).map(idOf);
+  const ids = environments.flatMap((environment) => distInfosOf(environment, context)).map(idOf);
   const has = ({ name, version }: z.infer<typeof needSchema>): boolean =>
     ids.some((one) => one.name === name && one.version === (version ?? one.version));
   const isMet = (needs: readonly z.infer<typeof needSchema>[]): boolean =>

@@ -1,10 +1,10 @@
 import { posix } from 'node:path';
 import { bytesOfText, isAtOrBelow } from '../../util/index.ts';
-import type { InstallRequest, PackageMemory, ReadInstall } from '../thread/executor-interface.ts';
-import { below, nameOf } from '../../protocol/sync/tree-path.ts';
+import type { InstallRequest, PackageCache, ScannedInstall } from '../thread/executor-interface.ts';
+import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
-import { printOf } from './package-source.ts';
+import { fingerprintOf } from './package-source.ts';
 import { NodeModules, readManifest } from './node-modules.ts';
 import { pythonPackages, uvOptions } from './python.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
@@ -13,7 +13,7 @@ import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 const PATCHES = ['patches', '.yarn/patches'];
 
 /** Lists what is installed in the folders that a step makes. The same code reads a project and a tree. */
-export async function readInstall(request: InstallRequest, before: PackageMemory): Promise<ReadInstall> {
+export async function readInstall(request: InstallRequest, before: PackageCache): Promise<ScannedInstall> {
   const { step, env, isTree } = request;
   const root = resolveLinks(bytesOfText(request.root)) ?? bytesOfText(request.root);
   const context = { root, shownRoot: bytesOfText(request.shownRoot), folder: step.folder };
@@ -31,9 +31,9 @@ export async function readInstall(request: InstallRequest, before: PackageMemory
   const packages = found.map((one) => (one.script && npm ? { ...one, script: npm.scriptOf(one) } : one));
   const memory = [...modules.memory];
   if (isTree) return { run: step.run, packages, print: '', changed: '', memory };
-  const patches = PATCHES.map((name) => modules.readPackage(below(step.folder, name), name, 'folder'));
-  const print = printOf([found, (await Promise.all(patches)).map((one) => one.found.hash)]);
-  const changed = printOf([print, inputs.map((input) => lstatOrNull(`${root}/${input}`)?.mtimeMs)]);
+  const patches = PATCHES.map((name) => modules.readPackage(childPath(step.folder, name), name, 'folder'));
+  const print = fingerprintOf([found, (await Promise.all(patches)).map((one) => one.found.hash)]);
+  const changed = fingerprintOf([print, inputs.map((input) => lstatOrNull(`${root}/${input}`)?.mtimeMs)]);
   const options = step.tool === 'uv' ? uvOptions(folders, context) : [];
   const run = npm?.line(step.run, packages) ?? [step.run, ...options].join(' ');
   return { run, packages, print, changed, memory };

@@ -2,9 +2,9 @@
 // settings), and the states here and there are merged against the agreed one. The node's changes come home first, or go
 // on the shelf; then the result is sent there. A `mark` is a fingerprint of a state, '' if unknown. In mode `full`
 // changes go both ways, in `outward` only there, and `overwrite` discards those of the node.
-import { ownCommand } from '../../util/index.ts';
+import { cliCommand } from '../../util/index.ts';
 import {
-  areSplit,
+  areOnOtherBranches,
   branchOf,
   commitOf,
   CONFIG,
@@ -22,7 +22,7 @@ import {
   mergedStashes,
   NO_STATE,
   REFUSED,
-  redirects,
+  changesRemote,
   SHALLOW,
   shortName,
   stagesOf,
@@ -34,7 +34,7 @@ import {
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
-import { below, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
+import { childPath, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { listNames, lstatOrNull } from '../files/byte-files.ts';
 import { noteNodeEntries } from '../git/index-file.ts';
 import { onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
@@ -42,7 +42,7 @@ import type { AgreedStates } from './agreed-states.ts';
 import { GitFailure } from './failure.ts';
 import { changeOf, type GitChange, isWorthKeeping, pinChange, shownGit } from './git-shelf.ts';
 import { entriesOf, reconcile } from './reconcile-refs.ts';
-import { move } from './move-refs.ts';
+import { applyDelta } from './move-refs.ts';
 import { NodeRepository, type NodeSnapshot } from './node-repository.ts';
 import type { Repositories, Repository, Snapshot } from './repository.ts';
 import { DAMAGED } from './state-reader.ts';
@@ -73,7 +73,7 @@ export interface CommittedFile {
 /** An endpoint that lacks the repository has no fingerprint. */
 type Fingerprints = Readonly<Record<'here' | 'there', GitFingerprints[string] | undefined>>;
 
-/** Syncs one repository in a round. Call `open`, `before` (files are placed next) and `after`; stop at a failure. */
+/** Syncs one repository in a round. Call `open`, `beforePlacing` (files are placed next) and `afterPlacing`; stop at a failure. */
 export class Exchange {
   readonly folder: string;
   hasMovedHere = false;
@@ -126,7 +126,7 @@ export class Exchange {
 
   isOnOtherBranch(sourcesChangedThere: boolean): boolean {
     const states = this.#states();
-    return states !== null && this.#context.mode !== 'overwrite' && areSplit(states, sourcesChangedThere);
+    return states !== null && this.#context.mode !== 'overwrite' && areOnOtherBranches(states, sourcesChangedThere);
   }
 
   /** Returns the given paths that are or were in the index at either endpoint, or that lie in a submodule. */
@@ -175,7 +175,7 @@ export class Exchange {
   }
 
   /** Runs before files are placed: fetches the node's objects and new stashes, or shelves its changes if `isHeld`. */
-  async before(isHeld: boolean, isOnOtherBranch: boolean): Promise<void> {
+  async beforePlacing(isHeld: boolean, isOnOtherBranch: boolean): Promise<void> {
     this.#isHeld = isHeld;
     this.#isOnOtherBranch = isOnOtherBranch && !isHeld;
     // The root folder always exists in the tree, so its new repository can be made while the files are sent.
@@ -193,7 +193,7 @@ export class Exchange {
   }
 
   /** Runs after files are placed: makes a missing repository, applies the node's changes here, and sends the result. */
-  async after(): Promise<void> {
+  async afterPlacing(): Promise<void> {
     const { mode } = this.#context;
     if (this.#here === null) await this.#makeHere();
     else if (this.#wasDeletedThere && this.#followDeletion()) return;
@@ -222,11 +222,11 @@ export class Exchange {
   }
 
   /** Repairs the repository there by resending all objects. Nothing is removed: it may have commits not yet here. */
-  async #mend(): Promise<void> {
+  async #repairThere(): Promise<void> {
     const { nodeName, notify } = this.#context;
     await this.#node.sendAllObjects(this.#repository);
     if ((await this.#node.read(null, true)).mark.startsWith(DAMAGED)) {
-      const remedy = ownCommand(`run --on ${nodeName} -- rm -rf .git`);
+      const remedy = cliCommand(`run --on ${nodeName} -- rm -rf .git`);
       throw new GitFailure(
         `the commit of its HEAD there is lost. After \`${remedy}\` in that repository's top folder, yours is sent anew`,
       );
@@ -236,7 +236,7 @@ export class Exchange {
 
   /** Reads the state of the repository there. @returns whether it is a linked work tree */
   async #readThere(): Promise<boolean> {
-    if (this.#isDamaged) await this.#mend();
+    if (this.#isDamaged) await this.#repairThere();
     const { agreed, mode, nodeName, notifyOnce } = this.#context;
     const old = agreed.all.get(this.folder);
     const known = old === undefined ? null : { ...old, mark: old.there ?? '', state: agreed.stateOf(this.folder) };
@@ -266,7 +266,7 @@ export class Exchange {
     };
     const after = (start: string): string[] =>
       keys.flatMap((key) => (key.startsWith(start) ? key.slice(start.length) : []));
-    const hooks = after(HOOK).map((path) => below(this.folder, `.git/${path}`));
+    const hooks = after(HOOK).map((path) => childPath(this.folder, `.git/${path}`));
     const others = keys.filter((key) => !key.startsWith(HOOK) && !key.startsWith(REFUSED));
     notify(`hooks of git never come back from ${nodeName}: if you need it, install this here yourself`, hooks);
     const settings = after(REFUSED);
@@ -367,9 +367,9 @@ export class Exchange {
     const paths = added.map(([key]) => key.slice(INDEX.length));
     const tops = new Set([...withheld().keys()].map(foldedPath));
     const isHere = (path: string): boolean => lstatOrNull(`${top}/${path}`) !== null;
-    const staying = paths.filter((path) => isWithin(foldedPath(below(this.folder, path)), tops) && isHere(path));
+    const staying = paths.filter((path) => isWithin(foldedPath(childPath(this.folder, path)), tops) && isHere(path));
     noteNodeEntries(places, [...staying, ...paths.filter((path) => classifySecret(path, true) !== 'plain')]);
-    const names = staying.slice(0, REFUSED_SHOWN_MAX).map((path) => shownPath(below(this.folder, path)));
+    const names = staying.slice(0, REFUSED_SHOWN_MAX).map((path) => shownPath(childPath(this.folder, path)));
     const remedy = '`git rm -f --cached FILE` takes it out again, before a commit here takes in your version';
     if (names.length > 0)
       notify(`${nodeName} added to git's index what still stays here: ${names.join(', ')}; ${remedy}`);
@@ -378,7 +378,7 @@ export class Exchange {
   /** The state there without the changes that only the user may make. The tree gets the values that are here again. */
   #withoutRefused(here: GitState, there: GitState): GitState {
     const refused = deltaOf(this.#agreed, there).filter(([key, value]) => {
-      if (key !== EXCLUDE) return redirects(here, key, value);
+      if (key !== EXCLUDE) return changesRemote(here, key, value);
       return (here.get(key) ?? null) !== value && !onlyIgnoresMore(this.#agreed.get(key) ?? '', value ?? '');
     });
     const shown = (key: string): string => (key === EXCLUDE ? 'a looser info/exclude' : key.replace(CONFIG, REFUSED));
@@ -389,7 +389,7 @@ export class Exchange {
 
   async #moveHere(from: Snapshot, delta: GitDelta): Promise<Snapshot | null> {
     const who = this.#context.nodeName.replaceAll(/[^ -~]/g, '_');
-    const moved = delta.length === 0 ? from : await move(this.#repository, from, delta, who);
+    const moved = delta.length === 0 ? from : await applyDelta(this.#repository, from, delta, who);
     this.#here = moved ?? this.#here;
     return moved;
   }

@@ -1,6 +1,6 @@
 // The repositories of one endpoint. On an executor it also reads, makes and changes them when the origin asks. A state
 // is a map of refs, index entries and settings, a `delta` lists changed keys, and a `mark` is a state's fingerprint. To
-// `move` a repository is to apply a delta. `places` has its `own` git folder, and the one `shared` by its work trees.
+// `applyDelta` a repository is to apply a delta. `places` has its `own` git folder, and the one `shared` by its work trees.
 
 import { randomUUID } from 'node:crypto';
 import { constants, copyFileSync, openSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -17,12 +17,12 @@ import {
   packOrderSchema,
   type ReadAnswer,
 } from '../../protocol/sync/git-calls.ts';
-import { wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
-import { lstatOrNull, pathOf } from '../files/byte-files.ts';
+import { filePathProblem } from '../../protocol/sync/tree-path.ts';
+import { lstatOrNull, bufferOf } from '../files/byte-files.ts';
 import { describeFailure, GitFailure } from './failure.ts';
-import { endRebase, move, refreshIndex } from './move-refs.ts';
+import { endRebase, applyDelta, refreshIndex } from './move-refs.ts';
 import { type GitEndpointOptions, Repositories, type Repository, type Snapshot } from './repository.ts';
-import { describesDisk, writeGitConfig } from '../../protocol/sync/git-config.ts';
+import { isDiskSetting, writeGitConfig } from '../../protocol/sync/git-config.ts';
 import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../rules/git-state.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { digestOf, readPiece } from './git-files.ts';
@@ -32,7 +32,7 @@ import { closing } from '../../platform/descriptors.ts';
 const REMEMBERED_MAX = 1024;
 /** Of each repository, the agreed state and the newest ones that were read are kept. */
 const STATES_KEPT_MAX = 3;
-const WORDS_CHARS_MAX = 400;
+const ERROR_CHARS_MAX = 400;
 const NO_BODY = new Uint8Array(0);
 /** A new repository gets these folders, since scripts write into them without creating them. */
 const USUAL_FOLDERS = ['hooks', 'info', 'branches'];
@@ -45,7 +45,7 @@ type Served = { value: GitAnswer; body: Uint8Array };
 export class GitEndpoint {
   readonly repositories: Repositories;
   /** When each notice was last shown, or each failure last occurred, so that rounds don't repeat it every second. */
-  readonly lastMs = new RecentMap<string, number>(REMEMBERED_MAX);
+  readonly lastEventMs = new RecentMap<string, number>(REMEMBERED_MAX);
   /** The repositories from which the shelf's ref of earlier releases has been removed. */
   readonly withoutOldShelfRef = new WeakSet<Repository>();
   readonly #states = new WeakMap<Repository, RecentMap<string, Snapshot>>();
@@ -75,11 +75,11 @@ export class GitEndpoint {
   /** Lists the project's files and folders that git runs or takes settings from, even if they don't exist yet. */
   pathsThatRun(folders: readonly string[]): Promise<readonly string[]> {
     const root = `${this.repositories.root}/`;
-    const inside = [...this.repositories.among(folders), ...this.repositories.around()]
+    const inside = [...this.repositories.among(folders), ...this.repositories.enclosing()]
       .flatMap((repository) => repository.settingsFiles.pathsThatRun())
       .filter((path) => path.startsWith(root));
     const paths = new Set(inside.map((path) => path.slice(root.length)));
-    return Promise.resolve([...paths].filter((path) => wrongWithFilePath(path) === null));
+    return Promise.resolve([...paths].filter((path) => filePathProblem(path) === null));
   }
 
   /** Refreshes the index, so that commands like `git diff-index` don't report files that a round placed as modified. */
@@ -100,7 +100,7 @@ export class GitEndpoint {
       this.#lastSucceeded = id;
       return served;
     } catch (error) {
-      return { value: { failed: describeFailure(error).slice(0, WORDS_CHARS_MAX) }, body: NO_BODY };
+      return { value: { failed: describeFailure(error).slice(0, ERROR_CHARS_MAX) }, body: NO_BODY };
     }
   }
 
@@ -125,7 +125,7 @@ export class GitEndpoint {
     if (request.kind === 'move') return this.#move(repository, request.from, gitDeltaSchema.parse(json()));
     if (request.kind === 'has') return [...(await repository.typesOf(objectIdsSchema.parse(json()))).keys()];
     if (request.kind === 'pack') return writePack(repository, packOrderSchema.parse(json()), answer);
-    return request.kind === 'unpack' ? readPack(repository, asked) : store(repository, asked, request.name);
+    return request.kind === 'unpack' ? readPack(repository, asked) : storePackFile(repository, asked, request.name);
   }
 
   async #make(folder: string, format: ObjectFormat, delta: GitDelta): Promise<boolean> {
@@ -137,7 +137,7 @@ export class GitEndpoint {
     const settings = delta.flatMap(([key, values]) =>
       (values?.split('\0') ?? []).map((value) => ({ key: key.slice(CONFIG.length), value })),
     );
-    settings.push(...repository.settingsFiles.own().value.filter(({ key }) => describesDisk(key)));
+    settings.push(...repository.settingsFiles.own().value.filter(({ key }) => isDiskSetting(key)));
     if (format !== 'sha1')
       settings.push(
         { key: 'core.repositoryformatversion', value: '1' },
@@ -162,7 +162,7 @@ export class GitEndpoint {
   async #move(repository: Repository, mark: string, delta: GitDelta): Promise<MoveAnswer> {
     const from = await repository.read();
     const changes = delta.filter(([key, value]) => (from.state.get(key) ?? null) !== value);
-    const moved = from.mark === mark ? await move(repository, from, changes, 'origin') : null;
+    const moved = from.mark === mark ? await applyDelta(repository, from, changes, 'origin') : null;
     if (moved === null) return null;
     const asked = new Set(changes.map(([key]) => key));
     const unlike = deltaOf(withDelta(from.state, changes), this.#remember(repository, moved).state);
@@ -185,13 +185,13 @@ function answerFrom(file: string, from: number): Served {
   return { value: { bytes }, body };
 }
 
-function store({ files, places }: Repository, file: string, name: string): Promise<void> {
+function storePackFile({ files, places }: Repository, file: string, name: string): Promise<void> {
   const folder = `${places.shared}/objects/pack`;
   files.makeFolder(folder);
   return files.withTemporary(folder, (temporary) => {
-    const isCopied = ifThere(() => renameSync(file, pathOf(temporary)), ['EXDEV']) === null;
-    if (isCopied) copyFileSync(file, pathOf(temporary), constants.COPYFILE_EXCL);
-    files.handOver(temporary);
-    renameSync(pathOf(temporary), pathOf(`${folder}/${name}`));
+    const isCopied = ifThere(() => renameSync(file, bufferOf(temporary)), ['EXDEV']) === null;
+    if (isCopied) copyFileSync(file, bufferOf(temporary), constants.COPYFILE_EXCL);
+    files.giveToOwner(temporary);
+    renameSync(bufferOf(temporary), bufferOf(`${folder}/${name}`));
   });
 }

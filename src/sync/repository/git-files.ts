@@ -19,7 +19,7 @@ import { GIT_FILE_BYTES_MAX } from '../rules/git-state.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { GIT_LEFTOVERS_FOLDER, GIT_PIECE_BYTES } from '../../protocol/sync/git-calls.ts';
 import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
-import { lstatOrNull, pathOf, readBytes, resolveLinks, statOrNull } from '../files/byte-files.ts';
+import { lstatOrNull, bufferOf, readBytes, resolveLinks, statOrNull } from '../files/byte-files.ts';
 import { isSettled } from '../../platform/disk-clock.ts';
 import { describeFailure, GitFailure } from './failure.ts';
 import { closingAsync } from '../../platform/descriptors.ts';
@@ -87,7 +87,7 @@ export class GitFiles {
   /** Makes a file that must not exist yet. Returns false if it does, which for a lock means that git is at work. */
   create(path: string, content: string | Uint8Array): boolean {
     this.makeFolder(folderOf(path));
-    const fd = ifThere(() => openSync(pathOf(path), 'wx'), ['EEXIST']);
+    const fd = ifThere(() => openSync(bufferOf(path), 'wx'), ['EEXIST']);
     if (fd === null) return false;
     try {
       if (this.#owner !== null) fchownSync(fd, this.#owner.uid, this.#owner.gid);
@@ -110,7 +110,7 @@ export class GitFiles {
     const forget = noteLeftovers([{ path: lock, sha1: digestOf(Buffer.from(content, 'latin1')) }, { path: draft }]);
     try {
       this.create(draft, content);
-      const isLinked = ifThere(() => linkSync(pathOf(draft), pathOf(lock)), ['EEXIST', ...NO_HARD_LINKS]) !== null;
+      const isLinked = ifThere(() => linkSync(bufferOf(draft), bufferOf(lock)), ['EEXIST', ...NO_HARD_LINKS]) !== null;
       if (isLinked || this.create(lock, content)) return forget;
     } finally {
       this.remove(draft);
@@ -125,7 +125,7 @@ export class GitFiles {
     const forget = this.lock(path, content);
     if (forget === null) throw new GitFailure(`${shownPath(path)}.lock exists`);
     try {
-      renameSync(pathOf(`${path}.lock`), pathOf(path));
+      renameSync(bufferOf(`${path}.lock`), bufferOf(path));
     } catch (error) {
       this.remove(`${path}.lock`);
       throw error;
@@ -135,20 +135,20 @@ export class GitFiles {
   }
 
   remove(path: string): void {
-    if (resolveLinks(folderOf(path)) === folderOf(path)) rmSync(pathOf(path), { force: true, recursive: true });
+    if (resolveLinks(folderOf(path)) === folderOf(path)) rmSync(bufferOf(path), { force: true, recursive: true });
   }
 
   makeFolder(path: string): void {
     if (lstatOrNull(path) === null) {
       this.makeFolder(folderOf(path));
-      mkdirSync(pathOf(path));
-      this.handOver(path);
+      mkdirSync(bufferOf(path));
+      this.giveToOwner(path);
     } else if (resolveLinks(path) !== path) throw new GitFailure(`${shownPath(path)} is reached through a link`);
   }
 
   /** Gives a file to the repository's owner, if this process is root and works in another user's repository. */
-  handOver(path: string): void {
-    if (this.#owner !== null) lchownSync(pathOf(path), this.#owner.uid, this.#owner.gid);
+  giveToOwner(path: string): void {
+    if (this.#owner !== null) lchownSync(bufferOf(path), this.#owner.uid, this.#owner.gid);
   }
 
   /** Calls `use` with a temporary path in a git folder, which git can reach under any account, and then removes it. */
@@ -181,7 +181,7 @@ interface Leftover {
 
 let notes: string | null = null;
 
-export function keepNotesOfLeftovers(workspaces: string): void {
+export function setLeftoversFolder(workspaces: string): void {
   notes = join(workspaces, GIT_LEFTOVERS_FOLDER);
 }
 
@@ -214,5 +214,5 @@ function removeIfOurs({ path, sha1, along }: Leftover): void {
   const content = sha1 === undefined ? null : readBytes(path, LOCK_BYTES_MAX);
   if (sha1 !== undefined && (content === null || hash('sha1', content) !== sha1)) return;
   for (const one of along !== undefined && lstatOrNull(along)?.size === 0 ? [along, path] : [path])
-    if (resolveLinks(folderOf(one)) === folderOf(one)) rmSync(pathOf(one), { force: true, recursive: true });
+    if (resolveLinks(folderOf(one)) === folderOf(one)) rmSync(bufferOf(one), { force: true, recursive: true });
 }

@@ -63,7 +63,7 @@ export class GitLink {
         typeof body === 'number' ? readPiece(body, at, size) : new Uint8Array(body.subarray(at, at + GIT_PIECE_BYTES));
       const [id, isLast] = [randomUUID(), size - at <= GIT_PIECE_BYTES];
       const after = this.#unanswered.at(-1)?.id;
-      const answer = this.#once({ request: isLast ? request : { kind: 'put' }, at, id, after }, piece);
+      const answer = this.#callOnce({ request: isLast ? request : { kind: 'put' }, at, id, after }, piece);
       this.#unanswered.push({ id, answer });
       // `#waitForAllBut` throws a failure later. Until then the rejection must not count as unhandled.
       void Promise.allSettled([answer]);
@@ -88,19 +88,19 @@ export class GitLink {
       throw new GitFailure(`${this.#nodeName} would send ${bytes} bytes, and at most ${bytesMax} may come`);
     for (let from = 0; from < bytes; from += GIT_PIECE_BYTES) {
       const piece =
-        from === 0 ? first : (await this.#once({ request: { kind: 'get', from }, at: 0 }, new Uint8Array(0))).piece;
+        from === 0 ? first : (await this.#callOnce({ request: { kind: 'get', from }, at: 0 }, new Uint8Array(0))).piece;
       if (piece.length !== Math.min(GIT_PIECE_BYTES, bytes - from)) this.#refuse();
       take(piece);
     }
   }
 
-  async #once(call: z.infer<typeof gitCallSchema>, body: Uint8Array): Promise<Answer> {
-    const said = await this.#call(call, body).catch((cause: unknown) => {
+  async #callOnce(call: z.infer<typeof gitCallSchema>, body: Uint8Array): Promise<Answer> {
+    const reply = await this.#call(call, body).catch((cause: unknown) => {
       throw new LinkLost('the link is lost', { cause });
     });
-    const answer = this.#parse(gitAnswerSchema, said.value);
+    const answer = this.#parse(gitAnswerSchema, reply.value);
     if ('failed' in answer) throw new GitFailure(`on ${this.#nodeName}, ${escapeControls(answer.failed)}`);
-    return { bytes: answer.bytes, piece: said.body };
+    return { bytes: answer.bytes, piece: reply.body };
   }
 
   #parse<T>(schema: z.ZodType<T>, value: unknown): T {

@@ -1,11 +1,11 @@
 // Syncs the commits, refs, index and stashes of a project's repositories. Each endpoint's scan gives a fingerprint
 // (`mark`) of every repository, and only one whose fingerprint has changed gets an `Exchange`. A round calls `open`,
-// then `before`, places files, and calls `after`. The `mode` is `full` (both ways), `outward` (only to
+// then `beforePlacing`, places files, and calls `afterPlacing`. The `mode` is `full` (both ways), `outward` (only to
 // the node) or `overwrite` (the node's changes are discarded). Repositories are named by folder; '' is the root.
 import { type GitState, withDelta } from '../rules/git-state.ts';
 import { type MaybeEntry, foldersAbove } from '../rules/round/path-states.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
-import { below } from '../../protocol/sync/tree-path.ts';
+import { childPath } from '../../protocol/sync/tree-path.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 import { GIT_IS_MISSING } from '../git/run-git.ts';
 import { AgreedStates, type GitAgreed } from './agreed-states.ts';
@@ -20,7 +20,7 @@ import { removeShelfRef } from './packs.ts';
 export type { GitAgreed } from './agreed-states.ts';
 
 /** A repository that failed twice without changing is skipped for this long, since each try may send a large pack. */
-const REST_MS = 60_000;
+const BACKOFF_MS = 60_000;
 /** A notice that stays true is repeated after this time. */
 const REPEAT_MS = 60 * 60_000;
 
@@ -58,13 +58,13 @@ export class GitRound {
         await removeShelfRef(repository).then(() => withoutOldShelfRef.add(repository), describeFailure);
     }
     const round = new GitRound(options);
-    await round.#each((exchange) => exchange.open());
+    await round.#forEachRepo((exchange) => exchange.open());
     return round;
   }
 
   private constructor(options: GitRoundOptions) {
     this.#options = options;
-    const { repositories, lastMs } = options.here;
+    const { repositories, lastEventMs } = options.here;
     const agreed = new AgreedStates(options.agreed);
     const link = new GitLink(options.there, options.nodeName, options.bytesMax, options.isPipelined);
     const context = { ...options, repositories, link, agreed, notifyOnce: this.#notifyOnce.bind(this) };
@@ -79,7 +79,8 @@ export class GitRound {
       const exchange = new Exchange(context, folder, { here, there });
       this.#exchanges.push(exchange);
       const name = [options.nodeName, options.mode, folder, here?.mark, there?.mark].join('\0');
-      if (Date.now() - (lastMs.get(`${name}\0again`) ?? -Infinity) >= REST_MS) this.#running.set(exchange, name);
+      if (Date.now() - (lastEventMs.get(`${name}\0again`) ?? -Infinity) >= BACKOFF_MS)
+        this.#running.set(exchange, name);
     }
   }
 
@@ -112,7 +113,7 @@ export class GitRound {
   /** For each given path that the node's commits changed, returns its file in the last commit, or null if deleted. */
   async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     let files = new Map<string, CommittedFile | null>();
-    await this.#each(async (exchange) => {
+    await this.#forEachRepo(async (exchange) => {
       if (exchange.folder === '') files = await exchange.committed(paths);
     });
     return files;
@@ -131,7 +132,7 @@ export class GitRound {
     const found = new Set<string>();
     if (changes.size === 0 || mode !== 'full') return found;
     const fetched = new Map<string, GitState | null>(this.#exchanges.map(({ folder }) => [folder, null]));
-    await this.#each(async (exchange) => void fetched.set(exchange.folder, await exchange.fetched()));
+    await this.#forEachRepo(async (exchange) => void fetched.set(exchange.folder, await exchange.fetched()));
     for (const folder of Object.keys(fingerprints.here)) {
       const start = folder === '' ? '' : `${folder}/`;
       const inside = [...changes].filter(([path, entry]) => path.startsWith(start) && entry?.kind !== 'folder');
@@ -143,7 +144,7 @@ export class GitRound {
         // A repository without an exchange has the same state at both endpoints.
         const states = { own: withDelta(state, back), there: fetched.get(folder) ?? state };
         const named = new Map(inside.map(([path, entry]) => [path.slice(start.length), entry]));
-        for (const path of await matchingUserCommits(repository, states, named)) found.add(below(folder, path));
+        for (const path of await matchingUserCommits(repository, states, named)) found.add(childPath(folder, path));
       } catch (error) {
         const why = describeFailure(error);
         this.#notifyOnce(`the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${why}`);
@@ -157,18 +158,24 @@ export class GitRound {
    * Runs before files are placed: brings objects and new stashes, and deletes there the repositories deleted here. With
    * `isHeld`, git's changes there go on the shelf, and are reverted in the tree.
    */
-  before({ isHeld, isOnOtherBranch }: { readonly isHeld: boolean; readonly isOnOtherBranch: boolean }): Promise<void> {
-    return this.#each((exchange) => exchange.before(isHeld, isOnOtherBranch && exchange.folder === ''));
+  beforePlacing({
+    isHeld,
+    isOnOtherBranch,
+  }: {
+    readonly isHeld: boolean;
+    readonly isOnOtherBranch: boolean;
+  }): Promise<void> {
+    return this.#forEachRepo((exchange) => exchange.beforePlacing(isHeld, isOnOtherBranch && exchange.folder === ''));
   }
 
   /** Runs after files are placed: creates missing repositories, and updates refs and the index at both endpoints. */
-  async after(): Promise<{ isSettled: boolean; hasMovedHere: boolean }> {
-    await this.#each((exchange) => exchange.after());
+  async afterPlacing(): Promise<{ isSettled: boolean; hasMovedHere: boolean }> {
+    await this.#forEachRepo((exchange) => exchange.afterPlacing());
     const isSettled = this.#exchanges.every((exchange) => exchange.isSettled);
     return { isSettled, hasMovedHere: this.#exchanges.some((exchange) => exchange.hasMovedHere) };
   }
 
-  /** The reason for a notice, when `after` has returned `isSettled: false`: git's changes there have not come home. */
+  /** The reason for a notice, when `afterPlacing` has returned `isSettled: false`: git's changes there have not come home. */
   get whyChangesStayedThere(): string {
     const unsettled = this.#exchanges.filter(({ isSettled }) => !isSettled);
     const busy = unsettled.map(({ folder }) => this.#options.fingerprints.here[folder]?.busy);
@@ -176,8 +183,8 @@ export class GitRound {
     return busy.includes('rebase') ? 'a rebase, a bisect or the like is under way here' : 'git was at work or failed';
   }
 
-  async #each(step: (exchange: Exchange) => Promise<void>): Promise<void> {
-    const { lastMs } = this.#options.here;
+  async #forEachRepo(step: (exchange: Exchange) => Promise<void>): Promise<void> {
+    const { lastEventMs } = this.#options.here;
     for (const [exchange, name] of this.#running) {
       try {
         await step(exchange);
@@ -185,7 +192,7 @@ export class GitRound {
         if (error instanceof LinkLost) throw error.cause;
         const why = describeFailure(error);
         this.#running.delete(exchange);
-        lastMs.set(lastMs.has(name) ? `${name}\0again` : name, Date.now());
+        lastEventMs.set(lastEventMs.has(name) ? `${name}\0again` : name, Date.now());
         const what = why.endsWith(GIT_IS_MISSING) ? '.git' : shownGit(exchange.folder);
         this.#notifyOnce(`${what} is not kept alike with ${this.#options.nodeName}, only the files are: ${why}`);
       }
@@ -194,8 +201,8 @@ export class GitRound {
 
   #notifyOnce(notice: string): void {
     const { here, notify } = this.#options;
-    if (Date.now() - (here.lastMs.get(notice) ?? -Infinity) < REPEAT_MS) return;
-    here.lastMs.set(notice, Date.now());
+    if (Date.now() - (here.lastEventMs.get(notice) ?? -Infinity) < REPEAT_MS) return;
+    here.lastEventMs.set(notice, Date.now());
     notify(notice);
   }
 }

@@ -21,11 +21,11 @@ import {
   SYMBOLIC,
   withDelta,
 } from '../rules/git-state.ts';
-import { below, shownPath } from '../../protocol/sync/tree-path.ts';
+import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
 import { GitFailure, describeFailure } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { reconcile } from './reconcile-refs.ts';
-import { move } from './move-refs.ts';
+import { applyDelta } from './move-refs.ts';
 import { pin } from './packs.ts';
 import type { Repository } from './repository.ts';
 
@@ -54,7 +54,7 @@ const afterOf = ({ keys }: GitChange): GitDelta => keys.map(([key, , after]) => 
 export const pinChange = (repository: Repository, change: GitChange): Promise<void> =>
   pin(repository, [...beforeOf(change), ...afterOf(change)]);
 
-export const shownGit = (repository: string): string => shownPath(below(repository, '.git'));
+export const shownGit = (repository: string): string => shownPath(childPath(repository, '.git'));
 
 export function namesOfGitChange({ repository, keys }: GitChange): string[] {
   const names = namesOfKeys(keys.map(([key]) => key));
@@ -92,7 +92,7 @@ export async function prepareGitChange(
     const { delta, notices } = await reconcile(repository, states, 'shelf', false);
     const carryOut = async (): Promise<GitChange | null> => {
       await pinChange(repository, changeOf(change.repository, now.state, withDelta(now.state, delta)));
-      const moved = await move(repository, now, delta, direction);
+      const moved = await applyDelta(repository, now, delta, direction);
       if (moved === null) return null;
       for (const notice of notices) notify(notice);
       return changeOf(change.repository, ...inDirection(now.state, moved.state));

@@ -17,7 +17,7 @@ import {
   isIndex,
   isRef,
   linesOf,
-  OWN_FILES,
+  WORK_TREE_FILES,
   SHARED_FILES,
   stagesOf,
   SYMBOLIC,
@@ -25,12 +25,12 @@ import {
 } from '../rules/git-state.ts';
 import { OBJECT_BYTES } from '../../protocol/sync/git-calls.ts';
 import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
-import { listNames, lstatOrNull, pathOf } from '../files/byte-files.ts';
+import { listNames, lstatOrNull, bufferOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
 import { digestOf, noteLeftovers, stampOf } from './git-files.ts';
 import { type Repository, ROOT_REFS, type Snapshot } from './repository.ts';
-import { END_OF_EXCLUDES, UNDER_WAY } from './state-reader.ts';
+import { END_OF_EXCLUDES, IN_PROGRESS_FILES } from './state-reader.ts';
 
 /** If a new repository there gets more refs than this, they are written to `packed-refs` instead of a file each. */
 const LOOSE_REFS_MAX = 32;
@@ -48,7 +48,7 @@ const isSymbolic = (value: string | null | undefined): boolean => value?.startsW
  * @param who is named in the reflog
  * @returns the new state, which lacks any change that git refused; null if git was busy or the state had changed
  */
-export async function move(
+export async function applyDelta(
   repository: Repository,
   from: Snapshot,
   delta: GitDelta,
@@ -68,7 +68,7 @@ export async function move(
       if (hasMoved || busy === 'rebase') return null;
       await moveRefs(repository, from, delta, who);
       await moveHead(repository, from.state.get('HEAD') ?? '', to.get('HEAD') ?? '');
-      if (lstatOrNull(copy) !== null) renameSync(pathOf(copy), pathOf(indexOf(repository)));
+      if (lstatOrNull(copy) !== null) renameSync(bufferOf(copy), bufferOf(indexOf(repository)));
       await writeFiles(repository, to, delta);
       for (const [key, value] of settings)
         await writeSetting(repository, key.slice(CONFIG.length), from.state.get(key), value);
@@ -90,19 +90,21 @@ export async function refreshIndex(repository: Repository): Promise<void> {
     await refreshCopy(repository, copy);
     if (stampOf(lstatOrNull(copy)) === copied) return;
     const isUnchanged = (): boolean => stampOf(lstatOrNull(index)) === before;
-    await underLock(repository, () => isUnchanged() && renameSync(pathOf(copy), pathOf(index)));
+    await underLock(repository, () => isUnchanged() && renameSync(bufferOf(copy), bufferOf(index)));
   });
 }
 
 /** Deletes git's record of an unfinished rebase or bisect, in a private tree that is being overwritten. */
 export function endRebase({ files, places }: Repository): void {
-  const names = listNames(places.own).filter((name) => UNDER_WAY.includes(name) || /^BISECT_|^REBASE_HEAD$/.test(name));
+  const names = listNames(places.own).filter(
+    (name) => IN_PROGRESS_FILES.includes(name) || /^BISECT_|^REBASE_HEAD$/.test(name),
+  );
   for (const name of [...names, 'refs/bisect']) files.remove(`${places.own}/${name}`);
 }
 
 /** If this fails, the index is still right, and the next `git status` reads the files. */
 async function refreshCopy(repository: Repository, copy: string): Promise<void> {
-  await repository.attempt(REFRESH, { env: { GIT_INDEX_FILE: copy }, timeoutMs: REFRESH_TIMEOUT_MS });
+  await repository.tryRun(REFRESH, { env: { GIT_INDEX_FILE: copy }, timeoutMs: REFRESH_TIMEOUT_MS });
 }
 
 const indexOf = ({ places }: Repository): string => `${places.own}/index`;
@@ -127,7 +129,7 @@ function copyIndex(repository: Repository, copy: string): boolean {
   repository.files.create(copy, content);
   // Git distrusts entries that are not older than their index. A newer copy would hide edits of that moment.
   const seconds = Math.floor(stats.mtimeMs) / 1000;
-  lutimesSync(pathOf(copy), seconds, seconds);
+  lutimesSync(bufferOf(copy), seconds, seconds);
   return true;
 }
 
@@ -147,7 +149,7 @@ async function changeIndex(repository: Repository, entries: GitDelta, zero: stri
     paths.filter(({ stages }) => stages[0]?.flags.includes(flag)).map(({ path }) => path);
   // A flag that git refuses is missing in the state that is read afterwards.
   const setFlag = async (args: readonly string[], some: readonly string[]): Promise<unknown> =>
-    some.length > 0 && repository.attempt(args, { input: `${some.join('\0')}\0`, env });
+    some.length > 0 && repository.tryRun(args, { input: `${some.join('\0')}\0`, env });
   const intended = flagged('i').filter((path) => lstatOrNull(`${repository.top}/${path}`)?.isDirectory() === false);
   await setFlag(['add', '-N', '-f', '--pathspec-from-file=-', '--pathspec-file-nul'], intended);
   await setFlag(['update-index', '--assume-unchanged', '-z', '--stdin'], flagged('a'));
@@ -216,15 +218,15 @@ async function moveHead(repository: Repository, left: string, head: string): Pro
 async function writeFiles(repository: Repository, to: GitState, delta: GitDelta): Promise<void> {
   const { files, places, isHere } = repository;
   const keys = new Set(delta.map(([key]) => (key === 'excludes' ? EXCLUDE : key)));
-  for (const name of [...OWN_FILES, ...SHARED_FILES]) {
+  for (const name of [...WORK_TREE_FILES, ...SHARED_FILES]) {
     const key = FILE + name;
     if (!keys.has(key)) continue;
     const excludes = key === EXCLUDE && !isHere ? to.get('excludes') : undefined;
     const content = excludes === undefined ? (to.get(key) ?? null) : excludes + END_OF_EXCLUDES + (to.get(key) ?? '');
     // Git refuses an ORIG_HEAD whose object is missing. It then stays as it is.
     if (repository.hasReftables && ROOT_REFS.includes(name))
-      await repository.attempt(['update-ref', '--no-deref', ...(content ? [name, firstWord(content)] : ['-d', name])]);
-    else files.write(`${OWN_FILES.includes(name) ? places.own : places.shared}/${name}`, content);
+      await repository.tryRun(['update-ref', '--no-deref', ...(content ? [name, firstWord(content)] : ['-d', name])]);
+    else files.write(`${WORK_TREE_FILES.includes(name) ? places.own : places.shared}/${name}`, content);
   }
 }
 
@@ -243,6 +245,6 @@ async function writeSetting(repository: Repository, key: string, old: string | u
   const isList = others.length > 0 || old?.includes('\0') === true;
   const unset = [isList ? '--unset-all' : '--unset', key];
   const args = first === undefined ? unset : [...(isList ? ['--replace-all'] : []), key, first];
-  if (!(await repository.attempt([...config, ...args])).ok) return;
+  if (!(await repository.tryRun([...config, ...args])).ok) return;
   for (const other of others) await repository.run([...config, '--add', key, other]);
 }

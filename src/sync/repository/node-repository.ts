@@ -15,10 +15,10 @@ import {
   withDelta,
 } from '../rules/git-state.ts';
 import { moveAnswerSchema, OBJECT_BYTES, objectIdsSchema, readAnswerSchema } from '../../protocol/sync/git-calls.ts';
-import { pathOf } from '../files/byte-files.ts';
+import { bufferOf } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import type { GitLink } from './git-link.ts';
-import { type Needs, needsOf, packFiles, packLooseObjects, receive, writePack } from './packs.ts';
+import { type Needs, needsOf, packFiles, packLooseObjects, receivePack, writePack } from './packs.ts';
 import type { Repositories, Repository, Snapshot } from './repository.ts';
 
 /** With more blobs than this, first ask which ones the receiver has: after a checkout, most are in another branch. */
@@ -49,22 +49,22 @@ export class NodeRepository {
 
   /**
    * Reads the state there. Keys that may not come home keep their agreed values, and are listed in `refused`.
-   * @param takesAll is for a tree that is overwritten: none of its state comes home, and all of it is to be replaced
+   * @param acceptsAll is for a tree that is overwritten: none of its state comes home, and all of it is to be replaced
    */
-  async read(agreed: NodeSnapshot | null, takesAll: boolean): Promise<NodeReading> {
+  async read(agreed: NodeSnapshot | null, acceptsAll: boolean): Promise<NodeReading> {
     const request = { kind: 'read', repository: this.#folder, known: agreed?.mark ?? null } as const;
     const { isWhole, delta: sent, ...answer } = await this.#link.ask(request, null, readAnswerSchema);
     const base = agreed?.identity === answer.identity && agreed.format === answer.format ? agreed.state : NO_STATE;
     const whole = withDelta(isWhole || agreed === null ? NO_STATE : agreed.state, sent);
     const refused: string[] = [];
     const delta = deltaOf(base, whole).filter(([key, value]) => {
-      if (onlyGoesThere(key)) return takesAll && value === null;
+      if (onlyGoesThere(key)) return acceptsAll && value === null;
       if (isAcceptable(key, value, 2 * OBJECT_BYTES[answer.format])) return true;
       refused.push(key);
       return false;
     });
     const state = withDelta(base, delta);
-    if (!state.has('HEAD') && !takesAll) throw new GitFailure('its HEAD there names no branch and no commit');
+    if (!state.has('HEAD') && !acceptsAll) throw new GitFailure('its HEAD there names no branch and no commit');
     return { ...answer, state, refused };
   }
 
@@ -90,14 +90,14 @@ export class NodeRepository {
       this.#here.withScratchFile(async (file) => {
         if (wanted.length > 0)
           await this.#link.fetchPack({ kind: 'pack', repository: this.#folder }, { wanted, known }, file);
-        return receive(into, wanted.length > 0 ? file : null, needs);
+        return receivePack(into, wanted.length > 0 ? file : null, needs);
       });
     if (all.length === 0 || needs.known.length === 0) return bring(all, []);
     // The node has the agreed commits, even if the branches here have moved since.
     const present = await into.typesOf([...all, ...tipsOf(agreed)]);
-    const lacking = all.filter((id) => !present.has(id));
+    const missing = all.filter((id) => !present.has(id));
     try {
-      return await bring(lacking, [...needs.known, ...present.keys()]);
+      return await bring(missing, [...needs.known, ...present.keys()]);
     } catch (error) {
       // An interrupted round may have left a commit here without what it refers to.
       if (!(error instanceof GitFailure) || !needs.tips.some((id) => present.has(id))) throw error;
@@ -126,7 +126,7 @@ export class NodeRepository {
       if (await packLooseObjects(from, file)) await this.#link.sendFile({ kind: 'unpack', repository }, file);
     });
     for (const [name, path] of packFiles(from))
-      await this.#link.sendFile({ kind: 'store', repository, name }, pathOf(path));
+      await this.#link.sendFile({ kind: 'store', repository, name }, bufferOf(path));
   }
 
   async #sendObjects(from: Repository, { blobs, tips, known }: Needs, overwrites: boolean): Promise<void> {

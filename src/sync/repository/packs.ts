@@ -140,7 +140,7 @@ export async function readPack(repository: Repository, file: string, env: Record
  * @param file is null if no object was lacking
  * @returns the shallow commits, at which the history here now ends
  */
-export async function receive(repository: Repository, file: string | null, needs: Needs): Promise<string[]> {
+export async function receivePack(repository: Repository, file: string | null, needs: Needs): Promise<string[]> {
   const { files, places } = repository;
   const { has: mine, gets: theirs } = needs.shallow;
   const either = [...new Set([...mine, ...theirs])].toSorted();
@@ -153,7 +153,7 @@ export async function receive(repository: Repository, file: string | null, needs
     if (file !== null) await readPack(repository, file, endingAt(either));
     const isKept = (id: string): boolean => mine.has(id) && (theirs.has(id) || needs.known.length > 0);
     const doubtful = either.filter((id) => !isKept(id));
-    const cut = await lackParents(repository, doubtful);
+    const cut = await withMissingParents(repository, doubtful);
     const shallow = either.filter((id) => isKept(id) || cut.has(id));
     const freed = [...mine].filter((id) => !shallow.includes(id));
     const types = await repository.typesOf([...needs.blobs, ...needs.tips, ...needs.known, ...freed]);
@@ -167,7 +167,7 @@ export async function receive(repository: Repository, file: string | null, needs
 }
 
 /** Finds commits with missing parents. Only these may be shallow, or a node could have `git gc` delete history. */
-async function lackParents(repository: Repository, commits: string[]): Promise<Set<string>> {
+async function withMissingParents(repository: Repository, commits: string[]): Promise<Set<string>> {
   const parentsOf = (text: string): string[] =>
     (text.split('\n\n', 1)[0] ?? '').match(/(?<=^parent )[0-9a-f]+$/gm) ?? [];
   const contents = [...(await repository.contentsOf(commits))];

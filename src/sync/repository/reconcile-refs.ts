@@ -79,7 +79,7 @@ async function mergeTexts(repository: Repository, texts: readonly Buffer[]): Pro
   if (ends !== null) return ends;
   return repository.files.withTemporary(repository.places.own, async (folder) => {
     for (const [at, text] of texts.entries()) repository.files.create(`${folder}/${at}`, text);
-    const merged = await repository.attempt(['merge-file', '-p', '-q', ...texts.map((_, at) => `${folder}/${at}`)]);
+    const merged = await repository.tryRun(['merge-file', '-p', '-q', ...texts.map((_, at) => `${folder}/${at}`)]);
     return merged.ok ? merged.value.stdout : null;
   });
 }

@@ -6,25 +6,25 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { bytesOfText, isUtf8, textOfBytes } from '../../util/index.ts';
 import type { GitSetting } from '../../protocol/sync/git-config.ts';
-import { allowedValues, describesDisk, parseGitConfigList, refusedKeys } from '../../protocol/sync/git-config.ts';
+import { allowedValues, isDiskSetting, parseGitConfigList, refusedKeys } from '../../protocol/sync/git-config.ts';
 import { CONFIG, EXCLUDE, FILE, type GitState, linesOf, REFUSED, SYMBOLIC, textOf } from '../rules/git-state.ts';
 import { isRepositoryFolder, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
-import { listNames, lstatOrNull, pathOf, readByteText, resolveLinks } from '../files/byte-files.ts';
+import { listNames, lstatOrNull, bufferOf, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { createGit, foreignOwner, type Git, type GitResult, type GitStreams } from '../git/run-git.ts';
 import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
-import { type GitPlaces, gitPlacesOf } from '../git/git-folders.ts';
+import { type GitDirs, gitDirsOf } from '../git/git-folders.ts';
 import { GitFailure } from './failure.ts';
 import { GitFiles, type Parsed } from './git-files.ts';
 import { isRefThatTravels, type Scan, SettingsFiles, StateReader } from './state-reader.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 
 /** The settings that are fixed when a repository is made. */
-const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
+const FORMAT: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
 /** Git sets these by itself, so the user is not told that they don't come home from a tree. */
 const SET_BY_GIT = /^(?:core\.(?:logallrefupdates|worktree)|extensions\..*|submodule\.active|index\.sparse|lfs\..*)$/;
 const MAKES_PARTIAL = /^(?:extensions\.partialclone|remote\..*\.promisor)$/s;
-const NAME_A_BRANCH = ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'];
+const BRANCH_NAME_FILES = ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'];
 const FILTER_OFF = ['clean=', 'smudge=', 'process=', 'required=false'];
 /** With these options, `rev-list --objects` names just those of the given objects that the repository has. */
 const ONLY_PRESENT = ['--no-walk', '--filter=tree:0', '--missing=allow-any', '--ignore-missing', '--no-object-names'];
@@ -66,7 +66,7 @@ interface RunOptions extends Omit<GitStreams, 'input'> {
 export class Repository {
   /** The path is absolute and without links, and has one character per byte. */
   readonly top: string;
-  readonly places: GitPlaces;
+  readonly places: GitDirs;
   readonly isHere: boolean;
   readonly files: GitFiles;
   readonly settingsFiles: SettingsFiles;
@@ -75,7 +75,7 @@ export class Repository {
   #listed: Parsed<readonly GitSetting[]> | null = null;
   #last: Snapshot | null = null;
 
-  constructor(top: string, places: GitPlaces, env: Readonly<Record<string, string>>, isHere: boolean) {
+  constructor(top: string, places: GitDirs, env: Readonly<Record<string, string>>, isHere: boolean) {
     this.top = top;
     this.places = places;
     this.isHere = isHere;
@@ -95,12 +95,12 @@ export class Repository {
   async read(): Promise<Snapshot> {
     const scan = this.scan();
     if (this.#last?.mark === scan.mark) return this.#last;
-    this.#checkForm();
-    const state = scan.rest();
+    this.#checkFormat();
+    const state = scan.baseState();
     if (this.hasReftables) for (const [key, value] of await this.#readReftables()) state.set(key, value);
     const settings = this.isHere ? await this.#listSettings(scan, state.get('HEAD') ?? '') : scan.settings.value;
     for (const [key, values] of allowedValues(settings))
-      if (!FORM.has(key) && !describesDisk(key)) state.set(CONFIG + key, values.join('\0'));
+      if (!FORMAT.has(key) && !isDiskSetting(key)) state.set(CONFIG + key, values.join('\0'));
     for (const key of this.isHere ? [] : refusedKeys(settings)) if (!SET_BY_GIT.test(key)) state.set(REFUSED + key, '');
     const excludes = this.isHere ? this.#reader.text(this.settingsFiles.excludesFiles(settings).at(-1) ?? '') : null;
     if (excludes !== null && excludes.value !== '') state.set('excludes', excludes.value);
@@ -116,14 +116,14 @@ export class Repository {
 
   /** Runs git and returns its stdout. Arguments and output are strings with one character per byte. */
   async run(args: readonly string[], options: RunOptions = {}): Promise<string> {
-    const ran = await this.attempt(args, options);
+    const ran = await this.tryRun(args, options);
     if (!ran.ok) throw new GitFailure(ran.error);
     return ran.value.stdout.toString('latin1');
   }
 
   /** Unlike `run`, this returns a failure of git instead of throwing it. */
-  attempt(args: readonly string[], { input, env = {}, ...streams }: RunOptions = {}): Promise<GitResult> {
-    const all = [...this.#guards(), ...args];
+  tryRun(args: readonly string[], { input, env = {}, ...streams }: RunOptions = {}): Promise<GitResult> {
+    const all = [...this.#safetyOptions(), ...args];
     const odd = [this.top, ...all].find((arg) => !isUtf8(arg));
     if (odd !== undefined) throw new GitFailure(`${shownPath(odd)} is not UTF-8, so git can't be told about it`);
     const text = Array.isArray(input) ? textOf(input) : input;
@@ -145,18 +145,18 @@ export class Repository {
     // In a partial clone, `cat-file` ends at the first object that it may not fetch.
     const list = ['rev-list', '--objects', ...ONLY_PRESENT, '--stdin'];
     const input = this.isPartial ? await this.run(list, { input: all }) : all;
-    const said = await this.run(['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'], { input });
-    const pairs = linesOf(said).map((line) => line.split(' '));
+    const output = await this.run(['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'], { input });
+    const pairs = linesOf(output).map((line) => line.split(' '));
     return new Map(pairs.flatMap(([id = '', type = '']) => (type === 'missing' ? [] : [[id, type] as const])));
   }
 
   async contentsOf(ids: string[]): Promise<Map<string, string>> {
     const contents = new Map<string, string>();
-    const said = ids.length === 0 ? '' : await this.run(['cat-file', '--buffer', '--batch'], { input: ids });
-    for (let at = 0; at < said.length;) {
-      const start = said.indexOf('\n', at) + 1;
-      const [id = '', , size] = said.slice(at, start - 1).split(' ');
-      if (size !== undefined) contents.set(id, said.slice(start, start + Number(size)));
+    const output = ids.length === 0 ? '' : await this.run(['cat-file', '--buffer', '--batch'], { input: ids });
+    for (let at = 0; at < output.length;) {
+      const start = output.indexOf('\n', at) + 1;
+      const [id = '', , size] = output.slice(at, start - 1).split(' ');
+      if (size !== undefined) contents.set(id, output.slice(start, start + Number(size)));
       at = size === undefined ? start : start + Number(size) + 1;
     }
     return contents;
@@ -176,10 +176,10 @@ export class Repository {
     const isBare = this.settingsFiles.own().value.some(({ key, value }) => key === 'core.bare' && value === 'true');
     const linked = listNames(`${shared}/worktrees`).map((name) => `${shared}/worktrees/${name}`);
     const folders = (isBare ? linked : [shared, ...linked]).filter((folder) => folder !== own);
-    const files = folders.flatMap((folder) => NAME_A_BRANCH.map((name) => `${folder}/${name}`));
+    const files = folders.flatMap((folder) => BRANCH_NAME_FILES.map((name) => `${folder}/${name}`));
     const named = files.flatMap((file) => linesOf(readByteText(file)).map((line) => line.replace(SYMBOLIC, '')));
     for (const folder of this.hasReftables ? folders : []) {
-      const head = await this.attempt(['symbolic-ref', '-q', 'HEAD'], { env: { GIT_DIR: folder } });
+      const head = await this.tryRun(['symbolic-ref', '-q', 'HEAD'], { env: { GIT_DIR: folder } });
       if (head.ok) named.push(...linesOf(head.value.stdout.toString('latin1')));
     }
     return named;
@@ -189,7 +189,7 @@ export class Repository {
    * Options that keep git from starting programs. In the user's repository that includes filters: a node could select
    * one through `.gitattributes`, or change the script that a filter runs.
    */
-  #guards(): string[] {
+  #safetyOptions(): string[] {
     const settings = this.isHere ? [...this.settingsFiles.all().value, ...(this.#listed?.value ?? [])] : [];
     const filters = new Set(settings.flatMap(({ key }) => /^(filter\..*)\.[^.]*$/s.exec(key)?.[1] ?? []));
     const off = [...filters].flatMap((name) => {
@@ -227,13 +227,13 @@ export class Repository {
   async #convertIndex(scan: Scan): Promise<GitIndex> {
     // Unlike `files`, `readGitIndex` would follow a link in a job's tree.
     if (this.files.read(`${this.places.own}/index`, Infinity) === null) throw new GitFailure("its index can't be read");
-    const run: Git['run'] = (args, env = {}) => this.attempt(args, { env });
+    const run: Git['run'] = (args, env = {}) => this.tryRun(args, { env });
     const read = await readGitIndex(this.places.own, { run }, scan.format);
     if (!read.ok) throw new GitFailure(read.error);
     return read.value;
   }
 
-  #checkForm(): void {
+  #checkFormat(): void {
     const { own, shared } = this.places;
     const storage = this.settingsFiles.ownValue('extensions.refstorage') ?? 'files';
     const workTree = this.settingsFiles.ownValue('core.worktree');
@@ -279,7 +279,7 @@ export class Repositories {
   /** In a tree, a `.git` that leads out of the tree counts as none. */
   find(folder: string): Repository | null {
     const top = this.pathOfFolder(folder);
-    const places = top === null ? null : gitPlacesOf(top);
+    const places = top === null ? null : gitDirsOf(top);
     const known = this.#known.get(folder);
     if (known?.top === top && known.places.own === places?.own && known.places.shared === places.shared) return known;
     this.#known.delete(folder);
@@ -297,9 +297,9 @@ export class Repositories {
   }
 
   /** The repositories in the folders above the root. */
-  around(): Repository[] {
+  enclosing(): Repository[] {
     return foldersAbove(this.root ?? '').flatMap((top) => {
-      const places = gitPlacesOf(top);
+      const places = gitDirsOf(top);
       return places === null ? [] : [new Repository(top, places, this.#options.env, true)];
     });
   }
@@ -331,7 +331,7 @@ export class Repositories {
 
   remove(folder: string): void {
     const top = this.pathOfFolder(folder);
-    if (top !== null) rmSync(pathOf(`${top}/.git`), { recursive: true, force: true });
+    if (top !== null) rmSync(bufferOf(`${top}/.git`), { recursive: true, force: true });
     this.#known.delete(folder);
   }
 

@@ -10,21 +10,21 @@ import {
   isRef,
   isRefName,
   linesOf,
-  OWN_FILES,
+  WORK_TREE_FILES,
   SHARED_FILES,
   SYMBOLIC,
 } from '../rules/git-state.ts';
 import { type GitFingerprints, OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { folderOf, nameOf, STASH_LOG } from '../../protocol/sync/tree-path.ts';
-import { listFolder, listNames, lstatOrNull, pathOf, resolveLinks } from '../files/byte-files.ts';
+import { listFolder, listNames, lstatOrNull, bufferOf, resolveLinks } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
-import { type GitPlaces, TABLES_LIST } from '../git/git-folders.ts';
+import { type GitDirs, TABLES_LIST } from '../git/git-folders.ts';
 import { digestOf, type GitFiles, StatCache, type Parsed } from './git-files.ts';
 import { GIT_CONFIG_BYTES_MAX, type GitSetting, parseGitConfig } from '../../protocol/sync/git-config.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 
 /** Entries of a git folder that show an unfinished rebase, cherry-pick, revert or bisect. */
-export const UNDER_WAY = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
+export const IN_PROGRESS_FILES = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
 /** The prefix of the mark of a repository there whose HEAD names a missing commit. */
 export const DAMAGED = 'damaged ';
 /** In `info/exclude` there, this line ends the patterns that the user ignores in all repositories. */
@@ -51,13 +51,13 @@ export interface Scan {
   /** Null if the repository has no index. The `value` is null if git has to convert the index first. */
   readonly index: Parsed<GitIndex | null> | null;
   /** Gives the state without index and settings, and without what is in reftables. */
-  rest(): Map<string, string>;
+  baseState(): Map<string, string>;
   locks(): string[];
 }
 
 /** Reads a repository's state from its files (gitrepository-layout(5)), and again only those that changed. */
 export class StateReader {
-  readonly #places: GitPlaces;
+  readonly #places: GitDirs;
   readonly #files: GitFiles;
   readonly #settings: SettingsFiles;
   readonly #isHere: boolean;
@@ -66,7 +66,7 @@ export class StateReader {
   readonly #refFolders = new StatCache<Parsed<RefFolder>>();
   readonly #isPacked = new StatCache<boolean>();
 
-  constructor(places: GitPlaces, files: GitFiles, settings: SettingsFiles, isHere: boolean) {
+  constructor(places: GitDirs, files: GitFiles, settings: SettingsFiles, isHere: boolean) {
     this.#places = places;
     this.#files = files;
     this.#settings = settings;
@@ -79,7 +79,7 @@ export class StateReader {
     const settings = this.#isHere ? this.#settings.all() : this.#settings.own();
     const format = this.#settings.ownValue('extensions.objectformat') === 'sha256' ? 'sha256' : 'sha1';
     const texts = new Map<string, Parsed<string> | null>();
-    for (const name of OWN_FILES)
+    for (const name of WORK_TREE_FILES)
       if (names.has(name.split('/')[0] ?? '')) texts.set(FILE + name, this.text(`${own}/${name}`));
     for (const name of SHARED_FILES) texts.set(FILE + name, this.text(`${shared}/${name}`));
     for (const path of this.#isHere ? [] : hooksIn(shared)) texts.set(HOOK + path, { value: '', digest: '' });
@@ -97,18 +97,19 @@ export class StateReader {
     const named = [...texts].flatMap(([key, seen]) => (seen === null ? [] : key + seen.digest));
     const commit = this.#isHere ? null : commitOfHead(head, packed?.value ?? '', loose);
     return {
-      mark: (commit !== null && this.#lacks(commit) ? DAMAGED : '') + digestOf([head, ...digests, ...named].join(' ')),
-      busy: UNDER_WAY.some((name) => names.has(name)) ? 'rebase' : names.has('index.lock') ? 'locked' : null,
+      mark:
+        (commit !== null && this.#isMissing(commit) ? DAMAGED : '') + digestOf([head, ...digests, ...named].join(' ')),
+      busy: IN_PROGRESS_FILES.some((name) => names.has(name)) ? 'rebase' : names.has('index.lock') ? 'locked' : null,
       format,
       settings,
       index,
-      rest: () => {
+      baseState: () => {
         const state = refsOf(packed?.value ?? '', loose, stash?.value ?? '').set('HEAD', head);
         for (const [key, seen] of texts) if (seen !== null) state.set(key, seen.value);
         return this.#isHere ? state : withExcludesApart(state);
       },
       locks: () => [
-        ...['index', 'HEAD', TABLES_LIST, ...OWN_FILES].map((name) => `${own}/${name}.lock`),
+        ...['index', 'HEAD', TABLES_LIST, ...WORK_TREE_FILES].map((name) => `${own}/${name}.lock`),
         ...['config', 'packed-refs', STASH_LOG, ...SHARED_FILES].map((name) => `${shared}/${name}.lock`),
         ...loose.flatMap(({ locks }) => locks),
       ],
@@ -168,7 +169,7 @@ export class StateReader {
   }
 
   /** Whether an object is surely missing, found out without starting git. */
-  #lacks(id: string): boolean {
+  #isMissing(id: string): boolean {
     const objects = `${this.#places.shared}/objects`;
     // Check for a loose object first, since `git gc` writes a pack before it deletes the loose objects.
     const loose = `${id.slice(0, 2)}/${id.slice(2)}`;
@@ -233,13 +234,13 @@ type ParsedSettings = Parsed<readonly GitSetting[]> & { readonly files: readonly
 /** Reads the files with a repository's settings without starting git. Paths are absolute, one character per byte. */
 export class SettingsFiles {
   readonly #top: string;
-  readonly #places: GitPlaces;
+  readonly #places: GitDirs;
   readonly #files: GitFiles;
   readonly #home: string;
   readonly #userFolder: string;
   readonly #parsed = new StatCache<Parsed<GitSetting[]>>();
 
-  constructor(top: string, places: GitPlaces, files: GitFiles, env: Readonly<Record<string, string>>) {
+  constructor(top: string, places: GitDirs, files: GitFiles, env: Readonly<Record<string, string>>) {
     this.#top = top;
     this.#places = places;
     this.#files = files;
@@ -322,7 +323,7 @@ export class SettingsFiles {
 /** Lists the path as given and with its folder resolved, and likewise each link target. The last may be missing. */
 function withTargets(path: string, depth: number): string[] {
   const real = `${realFolder(folderOf(path))}/${nameOf(path)}`;
-  const target = ifThere(() => readlinkSync(pathOf(real), 'latin1'), UNREADABLE);
+  const target = ifThere(() => readlinkSync(bufferOf(real), 'latin1'), UNREADABLE);
   const isLast = target === null || depth >= LINKS_IN_A_ROW_MAX;
   return [path, real, ...(isLast ? [] : withTargets(posix.resolve(folderOf(real), target), depth + 1))];
 }

@@ -11,7 +11,7 @@ import {
   TEXT_BYTES_MAX,
 } from '../rules/round/merge-kinds.ts';
 import { type FileAt, fileOf, filesOf, type States, timeOf } from '../rules/round/path-states.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { hashOf } from '../files/file-content.ts';
 import { closing, readAt } from '../../platform/descriptors.ts';
@@ -22,7 +22,7 @@ import type { ProjectStore } from './project-store.ts';
 /** At most this many bytes of small files wait in memory before they are written. */
 const UNWRITTEN_BYTES_MAX = 8 * TEXT_BYTES_MAX;
 
-export async function hashUnread(
+export async function fillInHashes(
   endpoint: Endpoint,
   entries: Map<string, Entry>,
   paths: Iterable<string>,
@@ -33,13 +33,13 @@ export async function hashUnread(
 }
 
 /** Stores the contents of files here that are about to be replaced. @returns the paths that changed since the scan */
-export async function keepHere({ endpoint, contents }: ProjectStore, files: readonly FileAt[]): Promise<string[]> {
+export async function backUpHere({ endpoint, contents }: ProjectStore, files: readonly FileAt[]): Promise<string[]> {
   const changed: string[] = [];
   let unwrittenBytes = 0;
   await endpoint.withFiles((open) => {
     for (const { path, entry } of files) {
       const { hash, size } = entry;
-      const file = hash === null ? null : ifThere(() => open(path), UNSEEN);
+      const file = hash === null ? null : ifThere(() => open(path), NO_ACCESS);
       if (hash === null || file === null) {
         changed.push(path);
         continue;
@@ -49,7 +49,7 @@ export async function keepHere({ endpoint, contents }: ProjectStore, files: read
         const isAsSeen = (): boolean => file.stat.size === size && isUnchanged(file);
         const isKept = bytes === null ? contents.keepFile(hash, file.where, isAsSeen) : hashOf(bytes) === hash;
         if (!isKept) changed.push(path);
-        else if (bytes !== null) contents.keepSurely(hash, bytes);
+        else if (bytes !== null) contents.keepVerified(hash, bytes);
         unwrittenBytes += bytes?.length ?? 0;
       });
       if (unwrittenBytes <= UNWRITTEN_BYTES_MAX) continue;
@@ -102,10 +102,15 @@ async function mergeTexts(
     return mergeEnds(base.size, here, there);
   if (old === null || !isText(old)) return null;
   const files = [here, old, there].map((text) => {
-    const path = store.endpoint.staged();
+    const path = store.endpoint.stagedPath();
     writeFileSync(path, text, { mode: 0o600 });
     return path;
   });
-  const merged = await createGit(dirname(store.endpoint.staged()), store.env).run(['merge-file', '-p', '-q', ...files]);
+  const merged = await createGit(dirname(store.endpoint.stagedPath()), store.env).run([
+    'merge-file',
+    '-p',
+    '-q',
+    ...files,
+  ]);
   return merged.ok ? merged.value.stdout : null;
 }

@@ -2,24 +2,24 @@
 // the paths that differ from the agreed state, and hashes only those files whose content decides. `pair` is what the
 // origin stores about this project and this tree. An entry's `top` is its topmost ignored folder, and its `twin`
 // another path of the same hard-linked file. A `mark` is the fingerprint of a git repository's state.
-import { ownCommand } from '../../util/index.ts';
+import { cliCommand } from '../../util/index.ts';
 import { stampOf } from '../rules/round/renames.ts';
-import { type Budget, type Scope, scopeOf } from '../rules/round/carried-products.ts';
+import { type Budget, type RoundScope, scopeOf } from '../rules/round/carried-products.ts';
 import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
-import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
+import { hasDependencyName } from '../rules/sent-dependencies.ts';
 import { pause } from '../../platform/pause.ts';
 import { type RoundRequest, wantedAhead } from '../thread/origin-interface.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
-import { CLOCKS_APART_MS } from '../../platform/disk-clock.ts';
+import { CLOCK_SKEW_MS_MAX } from '../../platform/disk-clock.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { BATCH_BYTES } from './pipeline.ts';
 import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
-import { scanSentAhead, scanThere, settleHere } from './intentions.ts';
+import { scanSentAhead, scanThere, recoverHere } from './intentions.ts';
 import type { Pair, ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
 import { type ScanThere, RoundError, type TreeClient } from './tree-client.ts';
@@ -31,7 +31,7 @@ export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
 /** Each pair's last `scopeOf` result without differences, and its inputs, so an idle round need not compare paths. */
-const scopes = new WeakMap<Pair, { readonly inputs: readonly unknown[]; readonly scope: Scope }>();
+const scopes = new WeakMap<Pair, { readonly inputs: readonly unknown[]; readonly scope: RoundScope }>();
 
 export interface RoundParts {
   readonly request: RoundRequest;
@@ -67,7 +67,7 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     if (!scanned.ok) throw new RoundError(scanned.error.code, scanned.error.message);
     const here = scanned.value;
     store.repositories = here.repositories;
-    await settleHere(store);
+    await recoverHere(store);
     const { identities } = pair.facts;
     if (identities !== null && identities.here !== here.identity) {
       const why = `${scan.project.root} is another folder than the one that was sent to ${nodeName}`;
@@ -91,14 +91,14 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     } as const;
     const sentAhead = await scanSentAhead(parts, call, scannedMs);
     const seen = sentAhead ?? (await scanThere(parts, call));
-    const travels = (folder: string): boolean => mayTravel(store, here, folder);
+    const travels = (folder: string): boolean => acceptsRepository(store, here, folder);
     const allowed = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
     const there = { ...seen, marks: Object.fromEntries(allowed) };
-    const isApart = there.nowMs < askedMs - CLOCKS_APART_MS || there.nowMs > Date.now() + CLOCKS_APART_MS;
+    const isApart = there.nowMs < askedMs - CLOCK_SKEW_MS_MAX || there.nowMs > Date.now() + CLOCK_SKEW_MS_MAX;
     const fingerprintsHere = store.git.fingerprints(here.repositories);
     const scans = {
-      here: asCompared(request, withoutUnsyncedDependencies(parts, here, there)),
-      there: asCompared(request, there),
+      here: forComparison(request, withoutUnsyncedDependencies(parts, here, there)),
+      there: forComparison(request, there),
       fingerprintsHere,
       scannedMs,
       isNewFolder,
@@ -121,7 +121,7 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
 }
 
 /** Drops the modes of folders if the tree is a mirror: the local stand-in for an old node, which does not know them. */
-function asCompared<Scan extends { readonly entries: Entries }>({ isMirror }: RoundRequest, snapshot: Scan): Scan {
+function forComparison<Scan extends { readonly entries: Entries }>({ isMirror }: RoundRequest, snapshot: Scan): Scan {
   if (isMirror !== true) return snapshot;
   const entries = new Map(snapshot.entries);
   for (const [path, entry] of entries) if (entry.kind === 'folder') entries.set(path, { ...entry, mode: undefined });
@@ -129,15 +129,15 @@ function asCompared<Scan extends { readonly entries: Entries }>({ isMirror }: Ro
 }
 
 /** Whether a repository that is new there may be made here. The rules here decide, whatever the node says. */
-function mayTravel({ git }: ProjectStore, here: ScanHere, folder: string): boolean {
+function acceptsRepository({ git }: ProjectStore, here: ScanHere, folder: string): boolean {
   if (!here.treeRules.git || git.repositories.hasDotGit(folder)) return false;
   return folder === '' || (!here.leavesOut(folder, true) && here.ignoredRootOf(folder, true) === null);
 }
 
 const rebaseText = (node: string): string =>
-  `a rebase, a bisect or the like is under way on ${node}: finish or end it there, as \`${ownCommand(`run --on ${node} -- git status`)}\` says`;
+  `a rebase, a bisect or the like is under way on ${node}: finish or end it there, as \`${cliCommand(`run --on ${node} -- git status`)}\` says`;
 
-export interface Compared extends Scope {
+export interface Compared extends RoundScope {
   /** There was no agreed state with this tree, so nothing merges. */
   readonly lacksAgreedState: boolean;
   /** Files that could not be read as the scan saw them. */
@@ -153,7 +153,7 @@ export interface Compared extends Scope {
 export async function compare(parts: RoundParts, scans: Scans): Promise<Compared> {
   const { request, store, pair, tree } = parts;
   const lacksAgreedState = request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
-  if (lacksAgreedState) beginAnew(parts, scans);
+  if (lacksAgreedState) resetAgreedState(parts, scans);
   const [isRestored, doubted] = [pair.facts.isRestored === true, new Set(pair.doubted.all.keys())];
   const isInDoubt = (path: string): boolean => request.kind !== 'overwrite' && (isRestored || doubted.has(path));
   for (const path of doubted) {
@@ -215,7 +215,7 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
  * Finds the sources that a dependency install may have changed or deleted there. Such changes never come home. If
  * commands may have changed the tree, too, only paths in the folders that the install makes are counted.
  */
-function changedByInstall({ request, pair }: RoundParts, scans: Scans, scope: Scope): string[] {
+function changedByInstall({ request, pair }: RoundParts, scans: Scans, scope: RoundScope): string[] {
   const preparing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
   if (preparing.length === 0) return [];
   const all = [...request.jobs.map(({ job }) => job), ...scans.there.running];
@@ -240,7 +240,7 @@ const endpointOf = (snapshot: ScanHere) => ({
 });
 
 /** Starts an agreed state: the tree's files count as older versions from here, except those that jobs changed. */
-function beginAnew({ request, pair }: RoundParts, { here, there }: Scans): void {
+function resetAgreedState({ request, pair }: RoundParts, { here, there }: Scans): void {
   const [isKept, begun] = [request.kind !== 'overwrite', `${here.identity} ${there.identity}`];
   // If a first round was interrupted, the paths that it had placed stay agreed.
   const placed = new Map(isKept && pair.facts.begun === begun ? pair.agreed.all : []);
@@ -272,7 +272,7 @@ function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
  * Picks the files to hash here. A new file, or a large one that changed only here, is instead hashed while it is sent,
  * unless it may be the result of a rename, or is large and the tree has a file of the same size.
  */
-function toHashHere({ agreed, here, there, changed }: Scope): string[] {
+function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
   let sizes: ReadonlySet<number> | null = null;
   const gone = new Set([...changed].flatMap((path) => (here.has(path) ? [] : stampOf(agreed.get(path)))));
   return [...changed].filter((path) => {
@@ -287,7 +287,7 @@ function toHashHere({ agreed, here, there, changed }: Scope): string[] {
 }
 
 /** Picks the files to hash there. An outward round skips those that it would not bring home anyway. */
-function toHashThere({ agreed, here, there, changed }: Scope, { kind, jobs }: RoundRequest): string[] {
+function toHashThere({ agreed, here, there, changed }: RoundScope, { kind, jobs }: RoundRequest): string[] {
   const mayBeOpen = kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'cut');
   return [...changed].filter((path) => {
     const [entry, old] = [fileOf(there.get(path)), agreed.get(path)];
@@ -300,7 +300,7 @@ function toHashThere({ agreed, here, there, changed }: Scope, { kind, jobs }: Ro
 
 const hasGrown = (entry: Entry, old: Entry | undefined): boolean => old?.kind === 'file' && sizeOf(entry) > old.size;
 
-async function hashOn(endpoint: Endpoint, scope: Scope, seen: Entries, paths: readonly string[]) {
+async function hashOn(endpoint: Endpoint, scope: RoundScope, seen: Entries, paths: readonly string[]) {
   const files = paths.flatMap((path) => {
     const entry = fileOf(seen.get(path));
     return entry === undefined ? [] : [{ path, entry, old: fileOf(scope.agreed.get(path)) }];
@@ -314,7 +314,7 @@ async function hashOn(endpoint: Endpoint, scope: Scope, seen: Entries, paths: re
   for (const [at, { path, entry, old }] of files.entries()) {
     const found = hashed[at] ?? null;
     // Appending to a file of a package would also change it in the store that it is linked to.
-    const mayGrow = hasGrown(entry, old) && !isNamedAsInstalled(scope.ignoredRootOf(path) ?? '');
+    const mayGrow = hasGrown(entry, old) && !hasDependencyName(scope.ignoredRootOf(path) ?? '');
     if (found !== null && mayGrow && found.prefixHash === old?.hash) grew.add(path);
     const isGrowing = grew.has(path) || (isLog(path) && old === undefined);
     if (found !== null && (found.isSteady || isGrowing)) known.set(path, { ...entry, hash: found.hash });

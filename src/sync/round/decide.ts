@@ -2,9 +2,9 @@
 // changes to hold (`waits`), reconciles the rest, merges conflicting texts, postpones files open for writing, fetches
 // what comes home, and sets file times. The rules are in `../rules/round`; this file does their I/O. A "unit" is a
 // build folder or a database, whose files go together. A "second copy" is a batch's duplicate of a slow job.
-import { bytesOfText, KIB, unifiedText } from '../../util/index.ts';
+import { bytesOfText, KIB, normalisedText } from '../../util/index.ts';
 import { mergeKindOf } from '../rules/round/merge-kinds.ts';
-import { notOutward, postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
+import { notOutward, postponedPaths, blockedWhileOpen } from '../rules/round/postponed.ts';
 import { type Loser, reconcile, type Reconciled } from '../rules/round/reconcile.ts';
 import { newestUnsyncedProduct } from '../rules/round/carried-products.ts';
 import {
@@ -20,7 +20,7 @@ import {
   type MaybeEntry,
   pathsWhere,
   roleOf,
-  type SideName,
+  type EndpointName,
   type States,
   timeOf,
   withWholeUnits,
@@ -30,8 +30,8 @@ import type { HeldChanges, HoldRules } from '../rules/round/held-changes.ts';
 import { changedThere, heldChanges, needsWarning, targetsOfProtectedLinks } from '../rules/round/held-changes.ts';
 import type { RoundJob } from '../thread/origin-interface.ts';
 import type { ExclusionReason, FileEntry } from '../../protocol/sync/file-entry.ts';
-import { below, folderOf, isProtected, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
-import { mayBeSince } from '../../platform/disk-clock.ts';
+import { childPath, folderOf, isProtected, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
+import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../git/filters.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { Compared, RoundParts, Scans } from './compare.ts';
@@ -60,7 +60,7 @@ export interface Decided extends HeldChanges {
   readonly plan: Map<string, MaybeEntry>;
   /** The paths that are postponed to a later round, for example because a file is `open` for writing. */
   readonly postponed: Set<string>;
-  readonly open: Readonly<Record<SideName, readonly string[]>>;
+  readonly open: Readonly<Record<EndpointName, readonly string[]>>;
   readonly losers: readonly Loser[];
   /** The paths at which the plan has the changes of both sides. */
   readonly merged: Pick<ReadonlySet<string>, 'has'>;
@@ -87,19 +87,19 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
     states.grewThere.has(path) || (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
   const stuck = [
     ...(parts.request.kind === 'outward' ? notOutward(states, reconciled, isBuilding, hasGrown) : []),
-    ...stuckWhileOpen(states, reconciled, units, open, hasGrown),
+    ...blockedWhileOpen(states, reconciled, units, open, hasGrown),
   ];
   const findPostponed = (): Set<string> => postponedPaths(states, reconciled, units, [...stuck, ...states.unsteady]);
   const losers = shelvedLosers(reconciled, units);
   const shelved = [...waiting.waits.keys(), ...losers.flatMap(({ path, side }) => (side === 'there' ? [path] : []))];
-  const wanted = wantedOf(parts, states, plan, shelved, findPostponed(), new Set(open.there));
+  const wanted = filesToFetch(parts, states, plan, shelved, findPostponed(), new Set(open.there));
   for (const path of await fetcher.fetch(wanted)) states.unsteady.add(path);
   const postponed = findPostponed();
   for (const path of postponed) plan.delete(path);
   const waits = new Map([...waiting.waits].filter(([path]) => !postponed.has(path)));
   const postponedProducts = [...postponed].filter((path) => roleOf(states, path) === 'product');
   staying.there = Math.max(staying.there, largestOf(postponedProducts.map((path) => timeOf(states.there.get(path)))));
-  const renewed = raise(parts, situation, plan, { staying, limitUs, withdrawn: new Set(waits.keys()) });
+  const renewed = raiseTimes(parts, situation, plan, { staying, limitUs, withdrawn: new Set(waits.keys()) });
   return { ...waiting, waits, plan, postponed, open, losers, merged, units, renewed, fetcher };
 }
 
@@ -122,7 +122,7 @@ async function heldChangesOf(
   if (held.length === 0) return waiting;
   // A commit that an earlier job brought home does not count as the user's, or it could approve a dangerous file.
   const runsThings = held.some(([, why]) => why === 'runs things' || why === 'sends more');
-  const sets = parts.store.shelf.all.filter(([, { atMs }]) => runsThings || atMs > startOf(jobs));
+  const sets = parts.store.shelf.all.filter(([, { atMs }]) => runsThings || atMs > firstStartMs(jobs));
   const cameHome = sets.flatMap(([, set]) => set.git.flatMap(({ change, isApplied }) => (isApplied ? [change] : [])));
   const heldEntries = new Map(held.map(([path]) => [path, states.there.get(path)]));
   return heldChanges(states, { ...rules, committed: await git.matchingUserCommits(heldEntries, cameHome) });
@@ -150,7 +150,7 @@ export async function holdRulesOf(
   { states, jobs, verdict, isOnOtherBranch, scans: { here } }: Situation,
 ): Promise<HoldRules> {
   const { fullSinceMs, mayHoldMore, deletions } = pair.facts;
-  const [root, sinceMs] = [bytesOfText(store.project.root), startOf(jobs)];
+  const [root, sinceMs] = [bytesOfText(store.project.root), firstStartMs(jobs)];
   // File watchers see no write through `mmap`, so a round that trusted the watcher may have missed an older change.
   const wasOverlooked = (path: string): boolean =>
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
@@ -169,21 +169,25 @@ export async function holdRulesOf(
     named: new Set(jobs.flatMap(({ named }) => named)),
     removed: new Set(jobs.flatMap(({ removed }) => removed)),
     deletedBefore: deletions.reduce((sum, { atMs, count }) => sum + (atMs > sinceMs ? count : 0), 0),
-    isOfJobs: (path) => (store.made.get(path)?.atMs ?? 0) > sinceMs,
+    isOfJobs: (path) => (store.provenance.get(path)?.atMs ?? 0) > sinceMs,
   };
 }
 
 /** When the oldest of these jobs began; Infinity if there are none. */
-export const startOf = (jobs: readonly RoundJob[]): number => Math.min(...jobs.map(({ sinceMs }) => sinceMs));
+export const firstStartMs = (jobs: readonly RoundJob[]): number => Math.min(...jobs.map(({ sinceMs }) => sinceMs));
 
 /** How the file that is here now came from a node; undefined if it was made or edited on this machine. */
-export function provenanceOf({ made }: ProjectStore, { here }: Compared, path: string): Provenance | undefined {
+export function provenanceOf(
+  { provenance: made }: ProjectStore,
+  { here }: Compared,
+  path: string,
+): Provenance | undefined {
   const known = made.get(path);
   return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
 }
 
 /** Picks who wins a conflict. A local edit always does, and so does a second copy. Else (null) the later one wins. */
-function winnerOf({ request, store }: RoundParts, states: Compared): (path: string) => SideName | null {
+function winnerOf({ request, store }: RoundParts, states: Compared): (path: string) => EndpointName | null {
   return (path) => {
     const made = provenanceOf(store, states, path);
     if (made === undefined || made.isSecondCopy === true) return 'here';
@@ -237,13 +241,13 @@ async function openFiles(
     if ((entry === undefined && !units.has(path)) || hasSameContent(states.here.get(path), entry)) return false;
     return !isOutward || isSame(entry, states.agreed.get(path));
   };
-  const toAsk = (side: SideName, isAsked: typeof isAskedHere): string[] =>
+  const toAsk = (side: EndpointName, isAsked: typeof isAskedHere): string[] =>
     [...withWholeUnits(pathsWhere(plan, isAsked), units)].filter((path) => states[side].get(path)?.kind === 'file');
   const isRunning = jobs.some(({ stage }) => stage === 'running') || scans.there.running.length > 0;
   const mayRun = isRunning || request.isThorough || pair.pending.all.size > 0;
   const [here, there] = await Promise.all([
-    store.endpoint.writing(toAsk('here', isAskedHere)),
-    tree.writing(mayRun ? toAsk('there', isAskedThere) : []),
+    store.endpoint.beingWritten(toAsk('here', isAskedHere)),
+    tree.beingWritten(mayRun ? toAsk('there', isAskedThere) : []),
   ]);
   return { here, there };
 }
@@ -257,7 +261,7 @@ function shelvedLosers({ plan, losers }: Reconciled, units: AtomicUnits): Loser[
 }
 
 /** Lists the files to fetch before anything is placed: those that come home, and those that go on the shelf. */
-function wantedOf(
+function filesToFetch(
   { store }: RoundParts,
   { agreed, here, there, grewThere, ignoredRootOf }: Compared,
   plan: ReadonlyMap<string, MaybeEntry>,
@@ -286,7 +290,7 @@ function wantedOf(
 }
 
 /** Gives sources in the plan later file times, so that build tools don't take outdated products for up to date. */
-function raise(
+function raiseTimes(
   parts: RoundParts,
   { states, jobs }: Situation,
   plan: Map<string, MaybeEntry>,
@@ -294,11 +298,11 @@ function raise(
 ): readonly string[] {
   const { pair, request } = parts;
   const winnerAt = winnerOf(parts, states);
-  const endedMs = startOf(jobs.filter(({ stage }) => stage !== 'running'));
+  const endedMs = firstStartMs(jobs.filter(({ stage }) => stage !== 'running'));
   const arrived = [...pair.arrived.all].filter(([, atMs]) => request.kind === 'full' && atMs > endedMs);
   return raiseSources(states, plan, {
     ...rules,
-    isWritten: (path, side) => mayBeSince(timeOf(states[side].get(path)) / 1000, pair.facts.sinceMs[side]),
+    isWritten: (path, side) => mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, pair.facts.sinceMs[side]),
     isLocalEdit: (path) => winnerAt(path) === 'here',
     renewed: [...pair.renewed.all.keys()],
     arrived: arrived.map(([path]) => path),
@@ -348,7 +352,7 @@ async function checkContents(
 
   const effectOf = (path: string): 'exposes' | 'may expose' | null => {
     const [folder, name] = [folderOf(path), nameInAnyCase(path)];
-    const read = name === '.gitignore' ? String : unifiedText;
+    const read = name === '.gitignore' ? String : normalisedText;
     const [before, after] = [read(readIgnoreFile(`${root}/${path}`)), read(textThere(path))];
     if (unread.has(path)) return 'exposes';
     if (name === '.meshwork.toml') return /\bship\b/.test(`${before} ${after}`) ? 'exposes' : null;
@@ -370,7 +374,7 @@ async function checkContents(
   const locks = pathsWhere(scan.excluded, (why) => why === 'secret' || why === 'ignore_file')
     .flatMap(foldersAbove)
     .flatMap((above) =>
-      ignoredRootOf(above) === null ? [] : identifyingLockfiles(above).map((name) => below(folderOf(above), name)),
+      ignoredRootOf(above) === null ? [] : identifyingLockfiles(above).map((name) => childPath(folderOf(above), name)),
     )
     .filter((lock) => states.changed.has(lock) && !here.has(lock) && !agreed.has(lock));
   return {

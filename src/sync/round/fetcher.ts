@@ -31,10 +31,10 @@ export class Fetcher {
 
   /** @returns the paths of the files that have changed there since they were hashed, or for which there is no room */
   async fetch(all: readonly Wanted[]): Promise<string[]> {
-    const lacked = all.filter(({ path }) => !this.#staged.has(path));
+    const missing = all.filter(({ path }) => !this.#staged.has(path));
     // If not everything fits on the disk, at least the sources are fetched.
     const wanted =
-      [lacked, lacked.filter(({ entry }) => entry.top === undefined)].find((some) => this.#takesRoom(some)) ?? [];
+      [missing, missing.filter(({ entry }) => entry.top === undefined)].find((some) => this.#reserveRoom(some)) ?? [];
     const { tree, store } = this.#parts;
     const calls = new Pipeline();
     const small = wanted.filter((one) => sizeOf(one) <= BATCH_BYTES);
@@ -51,16 +51,16 @@ export class Fetcher {
     await calls.end();
     for (const one of wanted) if (sizeOf(one) > BATCH_BYTES) await this.#fetchLarge(one);
     await this.#dropRewritten(wanted);
-    return lacked.filter(({ path }) => !this.#staged.has(path)).map(({ path }) => path);
+    return missing.filter(({ path }) => !this.#staged.has(path)).map(({ path }) => path);
   }
 
   /** Stages the content for a path. The text of a source is also stored, since merges and `diff` need it. */
   put({ path, entry, offset }: Wanted, bytes: Uint8Array): void {
     const { endpoint, contents } = this.#parts.store;
     const content = endpoint.newStagedName();
-    writeFileWithHoles(endpoint.staged(content), bytes);
+    writeFileWithHoles(endpoint.stagedPath(content), bytes);
     this.#staged.set(path, offset === undefined ? { content } : { content, appends: true });
-    const isWanted = entry.top === undefined && offset === undefined && contents.takesTexts;
+    const isWanted = entry.top === undefined && offset === undefined && contents.acceptsTexts;
     if (isWanted && entry.hash !== null && isText(bytes)) contents.keep(entry.hash, bytes);
   }
 
@@ -71,7 +71,7 @@ export class Fetcher {
   bytesOf(path: string): Uint8Array | null {
     const staged = this.#staged.get(path);
     if (staged === undefined || staged.appends) return null;
-    return readFileSync(this.#parts.store.endpoint.staged(staged.content));
+    return readFileSync(this.#parts.store.endpoint.stagedPath(staged.content));
   }
 
   /** Copies a file that was fetched whole into the content store, for the shelf. */
@@ -79,8 +79,8 @@ export class Fetcher {
     const { endpoint, contents } = this.#parts.store;
     const staged = this.#staged.get(path);
     if (hash === null || staged === undefined) return;
-    if (size > TEXT_BYTES_MAX) contents.keepFile(hash, endpoint.staged(staged.content));
-    else contents.keepSurely(hash, readFileSync(endpoint.staged(staged.content)));
+    if (size > TEXT_BYTES_MAX) contents.keepFile(hash, endpoint.stagedPath(staged.content));
+    else contents.keepVerified(hash, readFileSync(endpoint.stagedPath(staged.content)));
   }
 
   /** An appended part has no hash to check. So the node hashes the file again, and the part is dropped if that differs. */
@@ -94,7 +94,7 @@ export class Fetcher {
   async #fetchLarge({ path, entry, offset }: Wanted): Promise<void> {
     const { tree, store } = this.#parts;
     const content = resumableName(path, offset ?? 0, entry.hash);
-    const like = offset === undefined ? likeOf(path, entry, this.#here) : null;
+    const like = offset === undefined ? reusableOf(path, entry, this.#here) : null;
     const piece = { path, offset: offset ?? 0, size: entry.size - (offset ?? 0) };
     const ends = { from: tree, to: store.endpoint, onBytes: () => undefined };
     const copied = await copyLarge({ ...piece, ...ends, name: content, like });
@@ -102,23 +102,23 @@ export class Fetcher {
     if (offset !== undefined) this.#staged.set(path, { content, appends: true });
     else if ((copied.hash ?? (await store.endpoint.hashOfStaged(content))) === entry.hash)
       this.#staged.set(path, { content });
-    else rmSync(store.endpoint.staged(content));
+    else rmSync(store.endpoint.stagedPath(content));
   }
 
   /** Reserves room for these files, or notes why there is none. A node could otherwise fill this disk. */
-  #takesRoom(files: readonly Wanted[]): boolean {
+  #reserveRoom(files: readonly Wanted[]): boolean {
     const { request, store, report } = this.#parts;
     const bytes = files.reduce((sum, one) => sum + sizeOf(one), 0);
     if (bytes === 0) return true;
     if (this.#bytes + bytes > request.bytesMax) {
       const limit = `workspaces.quota_bytes (${formatSize(request.bytesMax)}) here`;
-      report.noRoom ??= `it has ${formatSize(this.#bytes + bytes)}, more than ${limit}`;
+      report.whyNoRoom ??= `it has ${formatSize(this.#bytes + bytes)}, more than ${limit}`;
       return false;
     }
     for (const folder of [store.folder, store.project.root]) {
       const { bavail, bsize } = statfsSync(folder);
       if (bytes <= bavail * bsize) continue;
-      report.noRoom ??= `it needs ${formatSize(bytes)}, and the disk of ${folder} has ${formatSize(bavail * bsize)} free: make room there`;
+      report.whyNoRoom ??= `it needs ${formatSize(bytes)}, and the disk of ${folder} has ${formatSize(bavail * bsize)} free: make room there`;
       return false;
     }
     this.#bytes += bytes;
@@ -129,7 +129,11 @@ export class Fetcher {
 const sizeOf = ({ entry, offset = 0 }: Wanted): number => entry.size - offset;
 
 /** Finds a file in `entries` whose chunks a large transfer can reuse: one with the same content, or the old version. */
-export function likeOf(path: string, { hash }: FileEntry, entries: Entries): { path: string; isSame: boolean } | null {
+export function reusableOf(
+  path: string,
+  { hash }: FileEntry,
+  entries: Entries,
+): { path: string; isSame: boolean } | null {
   for (const [other, entry] of hash === null ? [] : entries) {
     if (entry.kind === 'file' && entry.hash === hash) return { path: other, isSame: true };
   }

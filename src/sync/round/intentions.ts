@@ -2,12 +2,12 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { type MaybeEntry, fileOf, isEquivalent, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
-import { type Counts, type Placed, type Placing, RECEIPT } from '../../protocol/sync/tree-calls.ts';
+import { type RoundCounts, type Placed, type Placing, RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { Intent, Intention, Pair, ProjectStore } from './project-store.ts';
-import { CLOCKS_APART_MS } from '../../platform/disk-clock.ts';
+import { CLOCK_SKEW_MS_MAX } from '../../platform/disk-clock.ts';
 import type { ScanCall, ScanThere, TreeClient } from './tree-client.ts';
 
 /**
@@ -55,7 +55,7 @@ function conclude(store: ProjectStore, holder: ProjectStore | Pair, id: string, 
   for (const { path, entry, agreed = entry ?? null, made, turns } of intents) {
     if (outcomes.get(path) === true) {
       pair?.agreed.set(path, agreed);
-      if (made !== undefined) store.made.set(path, made);
+      if (made !== undefined) store.provenance.set(path, made);
       if (turns !== undefined) turned.push(turns);
     } else if (outcomes.get(path) === null) {
       doubted.add(path);
@@ -63,22 +63,22 @@ function conclude(store: ProjectStore, holder: ProjectStore | Pair, id: string, 
       pair?.agreed.set(path, null);
     }
   }
-  if (set !== undefined) store.shelf.turn(set, turned, doubted);
-  for (const map of [pair?.doubted, pair?.agreed, store.made]) map?.flush();
+  if (set !== undefined) store.shelf.updateFiles(set, turned, doubted);
+  for (const map of [pair?.doubted, pair?.agreed, store.provenance]) map?.flush();
   holder.intentions.set(id, null);
   if (holder.intentions.all.size === 0) holder.intentions.clear();
   else holder.intentions.flush();
 }
 
 /** Concludes the open intentions about the project's folder, whichever tree or set they were for. */
-export async function settleHere(store: ProjectStore): Promise<void> {
+export async function recoverHere(store: ProjectStore): Promise<void> {
   const { endpoint, intentions } = store;
   if (intentions.all.size === 0) return;
   await endpoint.finish();
   const ids = [...intentions.all.keys()];
-  const receipts = endpoint.receipts.keep(ids);
+  const receipts = endpoint.receipts.readAndPrune(ids);
   const paths = [...intentions.all.values()].flatMap(({ intents }) => intents.map(({ path }) => path));
-  await settle(store, store, { endpoint, entries: await endpoint.entriesAt(paths), receipts });
+  await recover(store, store, { endpoint, entries: await endpoint.entriesAt(paths), receipts });
 }
 
 interface Found {
@@ -89,21 +89,21 @@ interface Found {
 }
 
 /** Concludes the open intentions by the endpoint's receipts, or else by its files. */
-async function settle(store: ProjectStore, holder: ProjectStore | Pair, found: Found): Promise<void> {
+async function recover(store: ProjectStore, holder: ProjectStore | Pair, found: Found): Promise<void> {
   for (const [nth, [id, { intents, hasNoReceipt }]] of [...holder.intentions.all].entries()) {
     const receipt = hasNoReceipt ? undefined : found.receipts?.[nth];
     const outcomes = new Map<string, Outcome>();
     for (const [at, intent] of intents.entries()) {
       const mark = receipt === '' ? RECEIPT.unplaced : receipt?.[at];
       const isKnown = mark === RECEIPT.placed || mark === RECEIPT.unplaced;
-      outcomes.set(intent.path, isKnown ? mark === RECEIPT.placed : await shownByFile(store, found, intent));
+      outcomes.set(intent.path, isKnown ? mark === RECEIPT.placed : await inferPlaced(store, found, intent));
     }
     conclude(store, holder, id, outcomes);
   }
 }
 
 /** Without a receipt, the file shows whether it was placed: no if it is untouched, yes if it has the new content. */
-async function shownByFile({ contents }: ProjectStore, { endpoint, entries }: Found, intent: Intent): Promise<Outcome> {
+async function inferPlaced({ contents }: ProjectStore, { endpoint, entries }: Found, intent: Intent): Promise<Outcome> {
   const { path, seen, entry } = intent;
   const now = entries.get(path);
   const isAs = (one: MaybeEntry): boolean => seemsTheSame(now, one) || (now?.kind !== 'file' && isEquivalent(now, one));
@@ -132,7 +132,7 @@ interface Parts {
   readonly tree: TreeClient;
 }
 
-function storeNextCount(pair: Pair): Counts {
+function storeNextCount(pair: Pair): RoundCounts {
   const { count: last = null, nextCount: unconfirmed } = pair.facts;
   const number = String(Number.parseInt(last ?? '0', 10) + 1).padStart(COUNT_DIGITS, '0');
   const next = unconfirmed ?? `${number}-${randomBytes(4).toString('hex')}`;
@@ -160,7 +160,7 @@ export async function scanThere(parts: Parts, call: ScanCall, isAgain = false): 
   const isOtherCount = count !== last && count !== next;
   const isRestored = pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
   pair.update({ count, nextCount: undefined, isRestored });
-  await settle(store, pair, { endpoint: tree, entries, receipts });
+  await recover(store, pair, { endpoint: tree, entries, receipts });
   // After an unconfirmed or unexpected count, a backup could hold the same value and go unnoticed. So count once more.
   const isCounted = unconfirmed === undefined && (count === null || !isOtherCount);
   return isCounted || isAgain ? seen : scanThere(parts, call, true);
@@ -175,7 +175,7 @@ export async function scanSentAhead({ pair, tree }: Parts, call: ScanCall, nowMs
   if (nextCount !== undefined || pair.intentions.all.size > 0) return null;
   const seen = await tree.scanSentAhead(call);
   if (seen?.identity !== call.identity || seen.count !== count) return null;
-  if (seen.nowMs < nowMs - CLOCKS_APART_MS || seen.nowMs > Date.now() + CLOCKS_APART_MS) return null;
-  tree.count(storeNextCount(pair));
+  if (seen.nowMs < nowMs - CLOCK_SKEW_MS_MAX || seen.nowMs > Date.now() + CLOCK_SKEW_MS_MAX) return null;
+  tree.advanceCount(storeNextCount(pair));
   return seen;
 }

@@ -3,11 +3,11 @@
 // In a request, `installed` names the folders that are synced, and `prepared` the paths that the node installs. An
 // entry's `top` is its topmost ignored folder.
 import { bytesOfText } from '../../util/index.ts';
-import { isNamedAsInstalled, PNPM_STATE } from '../rules/sent-dependencies.ts';
+import { hasDependencyName, PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { filesOf, pathsWhere } from '../rules/round/path-states.ts';
 import type { RoundRequest } from '../thread/origin-interface.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
-import { below, folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
 import { readPnpmStates, readUvRecords } from '../endpoint/install-records.ts';
@@ -23,7 +23,7 @@ interface Parts {
 type Lists = Pick<ScanHere, 'entries' | 'excluded'>;
 
 /** Caches the filtered lists, since rounds recognise "nothing changed" by getting the same objects again. */
-const fitted = new WeakMap<
+const filtered = new WeakMap<
   Entries,
   { readonly of: ScanHere['excluded']; readonly key: string; readonly lists: Lists }
 >();
@@ -35,14 +35,14 @@ const installedIn = (here: ScanHere): string[] =>
   here.facts.dependencies.map(({ folder }) => bytesOfText(folder)).filter((folder) => here.isInstalled(folder));
 
 /** The folders of dependencies that the tree installed itself. Syncing them file by file would mix two installs. */
-function madeThere({ request, pair }: Parts, here: ScanHere, there: ScanThere): string[] {
+function installedThere({ request, pair }: Parts, here: ScanHere, there: ScanThere): string[] {
   if (request.kind === 'overwrite' || pair.facts.identities?.there !== there.identity) return [];
   return installedIn(here).filter((top) => there.entries.get(top)?.top === top && !pair.agreed.all.has(top));
 }
 
 /** Returns the scan with those dependencies moved to `excluded` that do not travel between here and this tree. */
 export function withoutUnsyncedDependencies(parts: Parts, here: ScanHere, there: ScanThere): ScanHere {
-  const unlike = madeThere(parts, here, there);
+  const unlike = installedThere(parts, here, there);
   const stays = (top: string | null): boolean =>
     top !== null && here.isInstalled(top) && (!travels(parts.request, top) || unlike.includes(top));
   return {
@@ -54,7 +54,7 @@ export function withoutUnsyncedDependencies(parts: Parts, here: ScanHere, there:
 
 function listsWithout({ entries, excluded }: Lists, folders: readonly string[]): Lists {
   if (folders.length === 0) return { entries, excluded };
-  const [key, known] = [folders.join('\0'), fitted.get(entries)];
+  const [key, known] = [folders.join('\0'), filtered.get(entries)];
   if (known?.of === excluded && known.key === key) return known.lists;
   const tops = new Set(folders);
   const isGone = (path: string): boolean => tops.has(entries.get(path)?.top ?? '');
@@ -66,7 +66,7 @@ function listsWithout({ entries, excluded }: Lists, folders: readonly string[]):
     if (!tops.has(entry.top ?? '')) lists.entries.set(path, entry);
     else if (!isGone(folderOf(path))) lists.excluded.set(path, 'dependency');
   });
-  fitted.set(entries, { of: excluded, key, lists });
+  filtered.set(entries, { of: excluded, key, lists });
   return lists;
 }
 
@@ -78,8 +78,8 @@ export async function clearOtherInstalls(parts: Parts, here: ScanHere, there: Sc
   const { request, pair, tree } = parts;
   if (request.starting.length === 0 || request.jobs.length + there.running.length > 0) return false;
   const wasSent = (why: string, top: string): boolean =>
-    why === 'dependency' && pair.agreed.get(top)?.top === top && isNamedAsInstalled(top);
-  const folders = new Set([...madeThere(parts, here, there), ...pathsWhere(there.excluded, wasSent)]);
+    why === 'dependency' && pair.agreed.get(top)?.top === top && hasDependencyName(top);
+  const folders = new Set([...installedThere(parts, here, there), ...pathsWhere(there.excluded, wasSent)]);
   if (folders.size === 0) return false;
   for (const path of pathsWhere(pair.agreed.all, (_, one) => isWithin(one, folders))) pair.agreed.set(path, null);
   pair.agreed.flush();
@@ -92,7 +92,7 @@ export function sendUvRecords({ request, tree }: Parts, here: ScanHere): Promise
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
   const tops = request.isSamePlace || !tree.speaks(4) ? [] : installedIn(here);
-  const paths = tops.map((top) => below(folderOf(top), PNPM_STATE));
+  const paths = tops.map((top) => childPath(folderOf(top), PNPM_STATE));
   const states = filesOf(here.entries, paths);
   return tree.writeUvRecords([...readUvRecords(root, caches), ...readPnpmStates(root, states)]);
 }

@@ -18,13 +18,13 @@ import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { Placed } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
-import { bringHere, expendableInRound, shelve } from './shelve-changes.ts';
+import { writeHere, expendableInRound, shelve } from './shelve-changes.ts';
 import type { Compared, RoundParts } from './compare.ts';
-import { type Situation, startOf, holdRulesOf } from './decide.ts';
+import { type Situation, firstStartMs, holdRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
-import { wordFor } from './report.ts';
+import { pluralize } from './report.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
-import { hashUnread } from './agreed-texts.ts';
+import { fillInHashes } from './agreed-texts.ts';
 
 interface Outputs {
   readonly unplaced: ReadonlyMap<string, Exclude<Placed, true>>;
@@ -50,7 +50,7 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfW
   const fetcher = new Fetcher(parts, here);
   const wanted = filesOf(there, changed);
   const postponed = new Set([
-    ...(await store.endpoint.writing(wanted.map(({ path }) => path))),
+    ...(await store.endpoint.beingWritten(wanted.map(({ path }) => path))),
     ...(await fetcher.fetch(wanted)),
   ]);
   const plan = new Map<string, MaybeEntry>();
@@ -62,7 +62,7 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfW
     else if (!waits.has(path)) plan.set(path, dated);
   }
   await shelve(parts, situation, { plan, waits, losers: [], fetcher, units: new Map(), postponed }, shelfWriter);
-  const unplaced = await bringHere(store, report, {
+  const unplaced = await writeHere(store, report, {
     plan,
     here,
     contentOf: (path) => fetcher.contentOf(path),
@@ -89,14 +89,14 @@ async function statesOf(parts: RoundParts, situation: Situation, outputs: readon
     there.set(path, entry.kind === 'file' ? { ...entry, twin: undefined } : entry);
     if (seemsTheSame(entry, here.get(path))) changed.delete(path);
   }
-  await Promise.all([hashUnread(store.endpoint, here, changed), hashUnread(tree, there, changed)]);
+  await Promise.all([fillInHashes(store.endpoint, here, changed), fillInHashes(tree, there, changed)]);
   for (const path of changed) if (hasSameContent(there.get(path), here.get(path))) changed.delete(path);
-  const sinceUs = (startOf(jobs) + scans.skewMs) * 1000;
+  const sinceUs = (firstStartMs(jobs) + scans.skewMs) * 1000;
   const isOutdated = (path: string): boolean =>
     (fileOf(there.get(path))?.timeUs ?? Infinity) < Math.min(sinceUs, timeOf(here.get(path)));
   const outdated = [...changed].filter((path) => isOutdated(path) && !isWithin(path, states.unportable));
   for (const path of outdated) changed.delete(path);
-  const isNew = `${wordFor(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
+  const isNew = `${pluralize(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
   report.notifyOf(outdated, (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`);
   const ignoredRootOf = (path: string): string => states.ignoredRootOf(path) ?? path;
   return { ...states, agreed: here, here, there, changed, ignoredRootOf, unsteady: new Set() };

@@ -2,7 +2,7 @@
 // node; a starting job learns which files it is missing. "Unportable" build folders work only on their own platform and
 // path. "Folded" names collide on a disk that ignores case. `pair` is the stored state of project and tree.
 import { formatDuration } from '../../util/index.ts';
-import { bindsProject } from '../rules/newest-products.ts';
+import { pinsProject } from '../rules/newest-products.ts';
 import { leftThereOf, newestUnportable } from '../rules/round/carried-products.ts';
 import { isSame, pathsWhere, withWholeUnits } from '../rules/round/path-states.ts';
 import { otherPlaceText, type RoundOutcome, type RoundRequest } from '../thread/origin-interface.ts';
@@ -11,8 +11,8 @@ import { PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { Compared, Scans, RoundParts } from './compare.ts';
-import { type Decided, type Situation, startOf } from './decide.ts';
-import { quoted, Report, wordFor } from './report.ts';
+import { type Decided, type Situation, firstStartMs } from './decide.ts';
+import { quoted, Report, pluralize } from './report.ts';
 
 const BUILDS_NAMED_MAX = 3;
 
@@ -28,13 +28,13 @@ export async function reportLeft(
   const ended = jobs.filter(({ stage }) => stage !== 'running');
   if (ended.length === 0) return;
 
-  const sinceMs = startOf(ended) + scans.skewMs;
+  const sinceMs = firstStartMs(ended) + scans.skewMs;
   const unlisted = pathsWhere(scans.there.excluded, (why) => why === 'ignore_file').slice(0, PATHS_PER_CALL_MAX);
-  const sums = await tree.written(unlisted, Math.floor(sinceMs));
+  const sums = await tree.countWritten(unlisted, Math.floor(sinceMs));
   const written = sums.flatMap((sum, at) => (sum.files === 0 ? [] : [{ path: unlisted[at] ?? '', ...sum }]));
   report.leftThere = [...leftThereOf(states, sinceMs * 1000, isTaken), ...written];
   const unportable = report.leftThere.map(({ path }) => path).filter((path) => states.unportable.has(path));
-  const stay = `${wordFor(unportable, 'stays', 'stay')} on ${node}, which ${otherPlaceText(request)}`;
+  const stay = `${pluralize(unportable, 'stays', 'stay')} on ${node}, which ${otherPlaceText(request)}`;
   const own =
     'each machine keeps its own build, and --out fetches files from it until the node removes the unused project';
   report.notifyOf(unportable, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
@@ -51,8 +51,8 @@ export async function reportLeft(
   report.notifyOf(unclosed, (names) => `a program on ${node} is still writing to ${names}: ${later}`);
   const excludedThereAs = (reason: string): string[] =>
     pathsWhere(scans.there.excluded, (why, path) => why === reason && !scans.here.excluded.has(path));
-  const [countless, unreadable] = [excludedThereAs('too_many'), excludedThereAs('unreadable')];
-  report.notifyOf(countless, (names) => `${names} has too many files to travel, and stayed on ${node}`);
+  const [tooMany, unreadable] = [excludedThereAs('too_many'), excludedThereAs('unreadable')];
+  report.notifyOf(tooMany, (names) => `${names} has too many files to travel, and stayed on ${node}`);
   report.notifyOf(unreadable, (names) => `${names} can't be read on ${node}, and stayed there`);
   const folded = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
   const whyFolded = 'this disk takes each for another name that is there, too';
@@ -71,14 +71,14 @@ function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): vo
   const all = pathsWhere(scans.there.excluded, (why, path) => why === 'dependency' && !isExpected(path));
   const news = all.filter((path) => !pair.onlyThere.includes(path));
   pair.onlyThere = all;
-  const only = `${wordFor(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
+  const only = `${pluralize(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
   report.notifyOf(news, (names) => `${names} ${only}: commands here need an install here`, BUILDS_NAMED_MAX);
 }
 
 /** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Later jobs go to that node. */
 export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
   const earlier = request.newerThere.filter((path) => report.leftThere.every((one) => one.path !== path));
-  // The size of the earlier products is no longer known. `files: 2` makes `bindsProject` treat each as a folder.
+  // The size of the earlier products is no longer known. `files: 2` makes `pinsProject` treat each as a folder.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
   return all.filter(({ path }) => scans.there.excluded.get(path) === 'ignore_file');
 }
@@ -88,7 +88,7 @@ export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { ther
   const isMadeThere = (why: string, path: string): boolean =>
     (why === 'ignore_file' || why === 'too_many') &&
     !states.agreed.has(path) &&
-    bindsProject({ path, files: 1, bytes: 0 });
+    pinsProject({ path, files: 1, bytes: 0 });
   const large = leftThereOf(states, Number.POSITIVE_INFINITY, () => false);
   return tree === SHARED_TREE && large.length + pathsWhere(there.excluded, isMadeThere).length > 0;
 }

@@ -8,7 +8,7 @@ import { type Chunk, CHUNK_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
-import { ContentChunks, offsetsOf } from '../files/chunker.ts';
+import { Chunker, offsetsOf } from '../files/chunker.ts';
 import type { ChunkLists } from '../files/chunk-lists.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 
@@ -110,9 +110,9 @@ export async function sendLarge(
     if (offset === undefined) sent.push(had.length === 0 ? bytes : Buffer.from(bytes));
     added += bytes.length;
   };
-  const isCut = had.length > 0 || size >= LISTED_BYTES_MIN;
+  const isChunked = had.length > 0 || size >= LISTED_BYTES_MIN;
   const addChunk = ({ hash }: Chunk, bytes: Uint8Array): void => add(bytes, offsets.get(hash));
-  const cutter = new ContentChunks(had, had.length === 0 ? undefined : addChunk);
+  const cutter = new Chunker(had, had.length === 0 ? undefined : addChunk);
   let [read, added, staged, carried, isWhole] = [0, 0, 0, 0, true];
   while (read < size && isWhole) {
     const wanted = Math.min(size - read, pieceBytesAfter(carried));
@@ -121,7 +121,7 @@ export async function sendLarge(
     isWhole = bytes.length === wanted;
     if (!isWhole) break;
     sum.update(bytes);
-    if (isCut) cutter.add(bytes);
+    if (isChunked) cutter.add(bytes);
     if (read === size) cutter.finish();
     if (had.length === 0) add(bytes);
     const isDue =
@@ -135,7 +135,7 @@ export async function sendLarge(
         onBytes(body.length);
       });
     }
-    if (slice.isOver()) await slice.pass();
+    if (slice.isOver()) await slice.pause();
   }
   await writes.end();
   if (!isWhole) return null;

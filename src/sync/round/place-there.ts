@@ -13,11 +13,11 @@ import { isSettled } from '../../platform/disk-clock.ts';
 import { hashOf } from '../files/file-content.ts';
 import { readAt } from '../../platform/descriptors.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
-import { isUnchanged, type OpenFile, type OpenPath, resumableName } from '../endpoint/folder-endpoint.ts';
+import { isUnchanged, type OpenFile, type FileOpener, resumableName } from '../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../endpoint/only-copy.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline, sendLarge } from './pipeline.ts';
 import type { Compared, RoundParts } from './compare.ts';
-import { likeOf } from './fetcher.ts';
+import { reusableOf } from './fetcher.ts';
 import { type IntendedCall, intendedCall } from './intentions.ts';
 
 /** A file that changes while it is read is read up to this many times, to get a consistent copy. */
@@ -102,7 +102,7 @@ export class Sender {
         void Promise.allSettled([call]);
         // Flushing the content store and the hash cache while the node is busy saves time at the end of the round.
         for (const stored of [store.contents, store.scanner]) stored.flush();
-        await calls.add(call, (placed) => this.#agree(intended, placings, placed));
+        await calls.add(call, (placed) => this.#recordResults(intended, placings, placed));
       }
     });
     await calls.end();
@@ -134,7 +134,7 @@ export class Sender {
         const { ino, mtimeMs, ctimeMs } = file.stat;
         const onBytes = (bytes: number): void => void (this.progress.bytes += bytes);
         const piece = { path, offset, size: offset > 0 ? size : now.size, from: store.endpoint, to: tree, onBytes };
-        const like = offset > 0 ? null : likeOf(path, now, there);
+        const like = offset > 0 ? null : reusableOf(path, now, there);
         let name = resumableName(path, offset, piece.size, ino, mtimeMs, ctimeMs);
         const isWholeFile = offset === 0 && like?.isSame !== true;
         const [begun, had] = isWholeFile
@@ -166,7 +166,7 @@ export class Sender {
   }
 
   /** Reads the small files of one call. */
-  #pack(steps: readonly Step[], open: OpenPath): { placings: Placing[]; bytes: Uint8Array } {
+  #pack(steps: readonly Step[], open: FileOpener): { placings: Placing[]; bytes: Uint8Array } {
     body ??= Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
     const placings: Placing[] = [];
     const startedMs = Date.now();
@@ -176,7 +176,9 @@ export class Sender {
       if (this.unplaced.has(path)) continue;
       const placing =
         step.staged ??
-        (needsContent(step) ? this.#with(step, open, body.subarray(used), startedMs) : this.#without(step));
+        (needsContent(step)
+          ? this.#withContent(step, open, body.subarray(used), startedMs)
+          : this.#withoutContent(step));
       if (placing === null) this.unplaced.set(path, false);
       if (placing === null) continue;
       if (typeof placing.content === 'number') used += placing.content;
@@ -187,14 +189,14 @@ export class Sender {
   }
 
   /** Makes a placing that needs no content. A hard link takes the size, time and hash that its twin had when read. */
-  #without({ path, entry, seen }: Step): Placing {
+  #withoutContent({ path, entry, seen }: Step): Placing {
     const twin = this.#twins.get(fileOf(entry)?.twin ?? '') ?? null;
     if (entry?.kind !== 'file' || twin === null) return { path, seen, entry };
     return { path, seen, entry: { ...entry, size: twin.size, timeUs: twin.timeUs, hash: twin.hash } };
   }
 
   /** Makes a placing with content, which it reads into `into`. Null if the file is unreadable or does not fit. */
-  #with(step: StepWithContent, open: OpenPath, into: Buffer, startedMs: number): Placing | null {
+  #withContent(step: StepWithContent, open: FileOpener, into: Buffer, startedMs: number): Placing | null {
     const { path, entry, seen, offset, size } = step;
     const { scanner, contents } = this.#parts.store;
     for (let reads = 1; ; reads++) {
@@ -212,7 +214,7 @@ export class Sender {
         if (!isSteady && reads < READS_MAX) continue;
         const now = { ...this.#entryNow(path, entry, file), size: bytes.length, hash: hashOf(bytes) };
         if (isSteady) scanner.note(path, now, file.stat);
-        if (now.top === undefined && contents.takesTexts && isText(bytes)) contents.keep(now.hash, bytes);
+        if (now.top === undefined && contents.acceptsTexts && isText(bytes)) contents.keep(now.hash, bytes);
         this.progress.bytes += bytes.length;
         return { path, seen, entry: now, content: bytes.length };
       } finally {
@@ -221,7 +223,7 @@ export class Sender {
     }
   }
 
-  #open(open: OpenPath, path: string): OpenFile | null {
+  #open(open: FileOpener, path: string): OpenFile | null {
     let file: OpenFile | null = null;
     try {
       file = open(path);
@@ -241,7 +243,7 @@ export class Sender {
     return { ...entry, size: stat.size, timeUs, hash: null };
   }
 
-  #agree(call: IntendedCall, placings: readonly Placing[], placed: readonly Placed[]): void {
+  #recordResults(call: IntendedCall, placings: readonly Placing[], placed: readonly Placed[]): void {
     for (const [at, { path, content, seen, isUnchecked }] of placings.entries()) {
       const result = placed[at] ?? false;
       if (result !== true) this.unplaced.set(path, result);

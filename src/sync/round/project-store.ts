@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } 
 import { join } from 'node:path';
 import { RecentMap } from '../../util/index.ts';
 import type { Rename } from '../rules/round/renames.ts';
-import type { MaybeEntry, SideName } from '../rules/round/path-states.ts';
+import type { MaybeEntry, EndpointName } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
@@ -66,7 +66,7 @@ export class ProjectStore {
   readonly chunkLists: ChunkLists;
   readonly shelf: Shelf;
   /** By path, the files here whose content came from a node. */
-  readonly made: StoredMap<Provenance>;
+  readonly provenance: StoredMap<Provenance>;
   readonly intentions: StoredMap<Intention>;
   /** The repositories of the last scan; null before the first one. */
   repositories: readonly string[] | null = null;
@@ -89,7 +89,7 @@ export class ProjectStore {
     this.contents = new ContentStore(join(folder, 'contents'));
     this.chunkLists = new ChunkLists(join(folder, 'chunks'));
     this.shelf = new Shelf(join(folder, SHELF_FILE));
-    this.made = new StoredMap(join(folder, 'made'));
+    this.provenance = new StoredMap(join(folder, 'made'));
     this.intentions = new StoredMap(join(folder, 'intentions'));
   }
 
@@ -120,8 +120,8 @@ export class ProjectStore {
       rmSync(join(this.folder, 'agreed', name), { recursive: true });
     }
     const [shelved, agreed] = [this.shelf.hashes(), this.agreedHashes()];
-    for (const [path, { hash }] of this.made.all) if (!agreed.has(hash)) this.made.set(path, null);
-    this.made.flush();
+    for (const [path, { hash }] of this.provenance.all) if (!agreed.has(hash)) this.provenance.set(path, null);
+    this.provenance.flush();
     this.contents.dropLarge((hash) => shelved.has(hash));
     this.contents.keepOnly((hash) => shelved.has(hash) || agreed.has(hash));
   }
@@ -149,7 +149,7 @@ export function identitiesIn(folder: string): string[] {
 
 export interface PairFacts {
   /** The folder and the tree for which the agreed state holds; see `Scan.identity`. */
-  readonly identities: Readonly<Record<SideName, string>> | null;
+  readonly identities: Readonly<Record<EndpointName, string>> | null;
   /** The identities of both endpoints, while their first round is unfinished. */
   readonly begun?: string | undefined;
   /** The tree's round counter, and the next value until the tree confirms it. Releases before 1.0 have none. */
@@ -161,7 +161,7 @@ export interface PairFacts {
   readonly untold?: string | undefined;
   readonly atMs: number;
   /** When a round that postponed nothing last scanned each endpoint, by that endpoint's clock. */
-  readonly sinceMs: Readonly<Record<SideName, number>>;
+  readonly sinceMs: Readonly<Record<EndpointName, number>>;
   /** When the last full round scanned the tree, by the executor's clock. */
   readonly fullSinceMs: number;
   /** The jobs of the last full round that had any. Changes that are still pending are attributed to them. */
@@ -174,8 +174,8 @@ export interface PairFacts {
   readonly rests: string | null;
   /** How many sources each round deleted here since the oldest running job began. It detects a mass deletion. */
   readonly deletions: readonly { readonly atMs: number; readonly count: number }[];
-  /** Renames that are about to be made on one endpoint. After an interruption, `settleRenames` checks each. */
-  readonly renaming?: { readonly on: SideName; readonly renames: readonly Rename[] } | undefined;
+  /** Renames that are about to be made on one endpoint. After an interruption, `recoverRenames` checks each. */
+  readonly renaming?: { readonly on: EndpointName; readonly renames: readonly Rename[] } | undefined;
   /** The folders of dependencies that the node installed in the tree. They may be deleted along with their parent. */
   readonly prepared?: readonly string[];
 }

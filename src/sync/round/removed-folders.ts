@@ -9,7 +9,7 @@ import { lstatOrNull } from '../files/byte-files.ts';
 import type { Scan } from '../scan/scan-types.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
 import type { RoundParts } from './compare.ts';
-import { type Situation, startOf } from './decide.ts';
+import { type Situation, firstStartMs } from './decide.ts';
 import { namesOfPaths, quoted } from './report.ts';
 import { RoundError } from './tree-client.ts';
 
@@ -21,9 +21,9 @@ type Lists = Pick<Scan, 'entries' | 'excluded'>;
 
 /**
  * Splits the unsynced paths in removed folders into those to delete (`going`) and those to keep (`staying`).
- * @param goes selects the paths to delete in addition to the DERIVED caches
+ * @param mayDelete selects the paths to delete in addition to the DERIVED caches
  */
-function leftovers({ entries, excluded }: Lists, plan: Plan, goes: (path: string, why: string) => boolean) {
+function leftovers({ entries, excluded }: Lists, plan: Plan, mayDelete: (path: string, why: string) => boolean) {
   const removed = new Set(
     pathsWhere(plan, (entry, path) => entry?.kind !== 'folder' && entries.get(path)?.kind === 'folder'),
   );
@@ -31,7 +31,7 @@ function leftovers({ entries, excluded }: Lists, plan: Plan, goes: (path: string
   if (removed.size === 0) return { going, staying };
   for (const [path, why] of excluded) {
     if (!isWithin(folderOf(path), removed)) continue;
-    ((why === 'cache' && DERIVED.test(path)) || goes(path, why) ? going : staying).push(path);
+    ((why === 'cache' && DERIVED.test(path)) || mayDelete(path, why) ? going : staying).push(path);
   }
   const unsynced = pathsWhere(entries, (_, path) => !plan.has(path) && removed.has(folderOf(path)));
   return { going, staying: [...staying, ...unsynced] };
@@ -41,10 +41,10 @@ function leftovers({ entries, excluded }: Lists, plan: Plan, goes: (path: string
 export async function clearRemovedHere({ store, report, request }: RoundParts, { scans, jobs }: Situation, plan: Plan) {
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
   const isOld = (path: string): boolean =>
-    (lstatOrNull(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= startOf(jobs);
-  const goes = (path: string, why: string): boolean =>
+    (lstatOrNull(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= firstStartMs(jobs);
+  const mayDelete = (path: string, why: string): boolean =>
     (why === 'cache' || why === 'dependency') && isWithin(path, cleared) && isOld(path);
-  const { going, staying } = leftovers(scans.here, plan, goes);
+  const { going, staying } = leftovers(scans.here, plan, mayDelete);
   await clearOn(store.endpoint, going, (path) => (DERIVED.test(path) ? 'remakeable' : 'unwanted'));
   const what = `a folder was deleted on ${request.nodeName}`;
   report.notifyOf(staying, (names) => `${what}, but what had not gone there is still here: ${names}`);
@@ -58,9 +58,9 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
 export async function clearRemovedThere({ tree, pair, report, request }: RoundParts, { scans }: Situation, plan: Plan) {
   const node = request.nodeName;
   const prepared = new Set([...(pair.facts.prepared ?? []), ...request.prepared]);
-  const goes = (path: string, why: string): boolean =>
+  const mayDelete = (path: string, why: string): boolean =>
     request.kind === 'overwrite' ? why !== 'special' : why === 'dependency' && prepared.has(path);
-  const { going, staying } = leftovers(scans.there, plan, goes);
+  const { going, staying } = leftovers(scans.there, plan, mayDelete);
   await clearOn(tree, going, () => (request.kind === 'overwrite' ? 'unwanted' : 'remakeable'));
   const isCurrent = (path: string): boolean => request.prepared.includes(path) || scans.there.excluded.has(path);
   pair.update({ prepared: [...prepared].filter(isCurrent) });

@@ -9,10 +9,10 @@ import {
   renamedFolders,
   renamedPath,
 } from '../rules/round/renames.ts';
-import { type MaybeEntry, fileOf, FOLDER, foldersAbove, type SideName } from '../rules/round/path-states.ts';
+import { type MaybeEntry, fileOf, FOLDER, foldersAbove, type EndpointName } from '../rules/round/path-states.ts';
 import { heldChanges } from '../rules/round/held-changes.ts';
 import { DecidedSecrets, classifySecret } from '../../commands/rules/secret-files.ts';
-import { isEnvironment } from '../rules/sent-dependencies.ts';
+import { isVirtualEnv } from '../rules/sent-dependencies.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
@@ -47,17 +47,17 @@ const canRenameThere = ({ request, tree }: RoundParts): boolean =>
   request.isMirror !== true && tree.speaks(RENAMES_PROTOCOL);
 
 /** Finds out which renames an interrupted round has made. Call it before the scans are compared. */
-export function settleRenames(parts: RoundParts, scans: Scans): void {
+export function recoverRenames(parts: RoundParts, scans: Scans): void {
   const { renaming } = parts.pair.facts;
   if (renaming === undefined) return;
   const { entries, excluded } = scans[renaming.on];
   const has = (path: string): boolean => entries.has(path) || excluded.has(path);
   // A rename that is unclear is not agreed. The files at both names then count as new, so none is deleted.
   const made = renaming.renames.filter(({ from, to }) => has(to) && !has(from));
-  agreeOn(parts, made);
+  recordRenames(parts, made);
 }
 
-async function renameOn(parts: RoundParts, on: SideName, renames: readonly Rename[]): Promise<Rename[]> {
+async function renameOn(parts: RoundParts, on: EndpointName, renames: readonly Rename[]): Promise<Rename[]> {
   const { store, tree, pair } = parts;
   if (renames.length === 0) return [];
   pair.update({ renaming: { on, renames } });
@@ -65,12 +65,12 @@ async function renameOn(parts: RoundParts, on: SideName, renames: readonly Renam
   const results =
     on === 'here' ? renameAll(store.project.root, null, 'theirs', store.scanner, renames) : await tree.rename(renames);
   const made = renames.filter((_, at) => results[at] === true);
-  agreeOn(parts, made);
+  recordRenames(parts, made);
   return made;
 }
 
 /** Renames the paths in the stored state. It can be repeated after a crash, since the old names are removed last. */
-function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void {
+function recordRenames({ store, pair }: RoundParts, renames: readonly Rename[]): void {
   const rekey = <V>(map: StoredMap<V>, valueOf = (moved: Moved<V>): V => moved.value): void => {
     const all = movedBy(renames, map.all);
     for (const moved of all) map.set(moved.to, valueOf(moved));
@@ -78,7 +78,7 @@ function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void 
     map.flush();
   };
   rekey(pair.agreed, movedEntry);
-  for (const map of [pair.doubted, pair.pending, pair.renewed, pair.arrived, store.made]) rekey<unknown>(map);
+  for (const map of [pair.doubted, pair.pending, pair.renewed, pair.arrived, store.provenance]) rekey<unknown>(map);
   pair.update({ renaming: undefined });
   pair.flush();
 }
@@ -87,14 +87,14 @@ function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void 
 export async function renameFiles(parts: RoundParts, situation: Situation, plan: ReadonlyMap<string, MaybeEntry>) {
   const { states, scans } = situation;
   // Secrets are not renamed but copied, since they have different permissions here and there.
-  const isOpen = ({ from, to }: Rename): boolean => !scans.here.secrets.has(from) && !scans.here.secrets.has(to);
-  const found = (on: SideName): Rename[] =>
-    states.lacksAgreedState ? [] : renamedFiles(states, plan, on).filter(isOpen);
+  const isNoSecret = ({ from, to }: Rename): boolean => !scans.here.secrets.has(from) && !scans.here.secrets.has(to);
+  const found = (on: EndpointName): Rename[] =>
+    states.lacksAgreedState ? [] : renamedFiles(states, plan, on).filter(isNoSecret);
   const [inward, outward] = [found('here'), canRenameThere(parts) ? found('there') : []];
   const here = await renameOn(parts, 'here', inward);
   for (const { from, to } of here) {
-    parts.report.placed(from, states.here.get(from), undefined);
-    parts.report.placed(to, undefined, plan.get(to));
+    parts.report.notePlaced(from, states.here.get(from), undefined);
+    parts.report.notePlaced(to, undefined, plan.get(to));
   }
   const there = await renameOn(parts, 'there', outward);
   const after = { ...states, here: afterRenames(states.here, here), there: afterRenames(states.there, there) };
@@ -137,7 +137,7 @@ function staysExcluded(here: ScanHere, { secrets }: ScanRequest, moved: Moved<Ex
 function withoutExposedPaths(
   parts: RoundParts,
   { states, scans }: Situation,
-  on: SideName,
+  on: EndpointName,
   found: readonly Rename[],
 ): Rename[] {
   if (found.length === 0) return [];
@@ -155,25 +155,25 @@ function withoutExposedPaths(
     if (moved.value !== 'cache' && moved.value !== 'dependency') return staysExcluded(here, parts.request.scan, moved);
     if (on === 'here') return staysIgnored(moved);
     // A Python virtual environment works at one path only, so it is not moved unless a job is running.
-    return leavesOut(here, moved.to) && !(isEnvironment(moved.from) && there.running.length === 0);
+    return leavesOut(here, moved.to) && !(isVirtualEnv(moved.from) && there.running.length === 0);
   };
-  const doubted = new Set(movedBy(found, scans[on].excluded).flatMap((moved) => (mayMove(moved) ? [] : moved.by)));
+  const rejected = new Set(movedBy(found, scans[on].excluded).flatMap((moved) => (mayMove(moved) ? [] : moved.by)));
   for (const { from, to, value, by } of movedBy(found, states[on])) {
     const isFolder = value.kind === 'folder';
     const isExposed = value.top === from && !here.entries.has(to) && here.ignoredRootOf(to, isFolder) === null;
     const isLocked = isFolder && ((value.mode ?? OWNER_READS) & OWNER_READS) !== OWNER_READS;
-    if (on === 'there' ? isExposed : isLocked) doubted.add(by);
+    if (on === 'there' ? isExposed : isLocked) rejected.add(by);
   }
   const unsent = on === 'here' ? [...withheldIn(here, states.agreed)].filter(([, why]) => why === 'unsent') : [];
-  for (const moved of movedBy(found, unsent)) if (!staysIgnored(moved)) doubted.add(moved.by);
+  for (const moved of movedBy(found, unsent)) if (!staysIgnored(moved)) rejected.add(moved.by);
   // Git's agreed state is stored by each repository's folder, so such a folder must not be renamed.
   const repositories = [...here.repositories, ...there.repositories].map((folder) => [folder, true] as const);
-  for (const { by } of movedBy(found, repositories)) doubted.add(by);
+  for (const { by } of movedBy(found, repositories)) rejected.add(by);
   return found.filter((rename) => {
     const top = states.ignoredRootOf(rename.from);
     const isAlike = states.ignoredRootOf(rename.to) === (top && renamedPath(top, rename));
     const isPlain = top === null || !(states.builds.has(top) || here.isInstalled(top));
-    return isAlike && isPlain && !doubted.has(rename) && !scans[on].excluded.has(rename.to);
+    return isAlike && isPlain && !rejected.has(rename) && !scans[on].excluded.has(rename.to);
   });
 }
 
@@ -222,17 +222,17 @@ async function bringFolders(
   const nothingElse = { waits: new Map(), losers: [], units: new Map(), fetcher: new Fetcher(parts, here) };
   await shelve(parts, situation, { ...nothingElse, plan, postponed }, shelfWriter);
   const made = new Set(await renameOn(parts, 'here', found));
-  shelfWriter.removeFromRecord(new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))));
+  shelfWriter.removeFromUndoSet(new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))));
   // Agree on the new parent folders as they are here, so that their modes there arrive as ordinary changes.
   for (const [folder, entry] of await store.endpoint.entriesAt(newAbove([...made]))) pair.agreed.set(folder, entry);
   const done = moved.filter(({ by }) => made.has(by)).sort((one, other) => (one.from < other.from ? -1 : 1));
-  for (const { from, value } of done.toReversed()) report.placed(from, value, undefined);
-  for (const { to, value } of done) report.placed(to, undefined, value);
+  for (const { from, value } of done.toReversed()) report.notePlaced(from, value, undefined);
+  for (const { to, value } of done) report.notePlaced(to, undefined, value);
   return [...made];
 }
 
 /** Marks renamed sources to get new times, if an unsynced build folder has output of an older folder of that name. */
-function forceRebuild({ pair }: RoundParts, states: Compared, on: SideName, made: readonly Rename[]): void {
+function forceRebuild({ pair }: RoundParts, states: Compared, on: EndpointName, made: readonly Rename[]): void {
   if (states.unportable.size === 0 || made.length === 0) return;
   const built = [...states[on]].filter(([, { kind, top }]) => kind === 'folder' && states.unportable.has(top ?? ''));
   const names = new Set(built.map(([path]) => nameOf(path)));

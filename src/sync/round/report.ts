@@ -1,6 +1,6 @@
-import { namesOf, ownCommand, pathWord, textOfBytes } from '../../util/index.ts';
+import { namesOf, cliCommand, pathWord, textOfBytes } from '../../util/index.ts';
 import { type MaybeEntry, isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
-import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
+import { hasDependencyName } from '../rules/sent-dependencies.ts';
 import { cappedChanges, type Changes, type LeftThere } from '../../protocol/sync/changes.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
 
@@ -17,7 +17,7 @@ export class Report {
   readonly held = new Set<string>();
   leftThere: readonly LeftThere[] = [];
   /** Why files there were not fetched, as a message. */
-  noRoom: string | null = null;
+  whyNoRoom: string | null = null;
   readonly notices = new Set<string>();
   /** See `RoundOutcome.advice`. */
   readonly advice: string[] = [];
@@ -38,7 +38,7 @@ export class Report {
   }
 
   /** Notes what was placed here. A folder is listed only if its mode has changed, or nothing in it is listed. */
-  placed(path: string, before: MaybeEntry, after: MaybeEntry): void {
+  notePlaced(path: string, before: MaybeEntry, after: MaybeEntry): void {
     const top = (after ?? before)?.top;
     if (top !== undefined) this.#placedByTop.set(top, (this.#placedByTop.get(top) ?? new Set<string>()).add(path));
     for (const list of [this.returned, this.deleted]) list.delete(path);
@@ -57,7 +57,7 @@ export class Report {
     const sorted = (paths: ReadonlySet<string>): string[] => [...paths].sort().map(textOfBytes);
     const [returned, deleted] = [new Set(this.returned), new Set(this.deleted)];
     for (const [top, paths] of this.#placedByTop) {
-      if (paths.size <= PATHS_PER_INSTALL_MAX || !isNamedAsInstalled(top)) continue;
+      if (paths.size <= PATHS_PER_INSTALL_MAX || !hasDependencyName(top)) continue;
       const isGone = paths.has(top) && [...paths].every((path) => !returned.has(path));
       for (const path of paths) for (const list of [returned, deleted]) list.delete(path);
       (isGone ? deleted : returned).add(top);
@@ -76,13 +76,13 @@ export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
   return namesOf(paths.slice(0, shownMax).map(textOfBytes), paths.length, shownMax);
 }
 
-export const quoted = (words: string): string => `\`${ownCommand(words)}\``;
+export const quoted = (words: string): string => `\`${cliCommand(words)}\``;
 
 /** The `meshwork apply` command that restores the losing versions of conflicts at these paths, or at the first few. */
-export function applyLosers(job: string, paths: readonly string[]): string {
+export function applyCommand(job: string, paths: readonly string[]): string {
   const words = paths.slice(0, ADVISED_PATHS_MAX).map((path) => pathWord(textOfBytes(path)));
   return quoted(`apply ${job} ${words.join(' ')}`);
 }
 
-export const wordFor = ({ length }: readonly unknown[], one: string, several: string): string =>
+export const pluralize = ({ length }: readonly unknown[], one: string, several: string): string =>
   length === 1 ? one : several;

@@ -11,7 +11,7 @@ import { type MaybeEntry, fileOf, isFileOrLink, isSame, isEquivalent } from '../
 import { SourceTimes } from '../rules/round/file-times.ts';
 import { changedThere, whyAllHeld, type HoldReason } from '../rules/round/held-changes.ts';
 import { fullDiskFault } from '../../platform/file-fault.ts';
-import type { Ask, RoundFault, RoundOutcome, RoundRequest } from '../thread/origin-interface.ts';
+import type { CallTree, RoundFault, RoundOutcome, RoundRequest } from '../thread/origin-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
@@ -24,7 +24,7 @@ import { bringOutputs } from './out-files.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
 import { dropToolRecords } from './drop-tool-records.ts';
 import { clearRemovedThere } from './removed-folders.ts';
-import { renameFiles, renameFolders, settleRenames } from './renaming.ts';
+import { renameFiles, renameFolders, recoverRenames } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { Sender } from './place-there.ts';
 import { ShelfWriter } from './shelf-writer.ts';
@@ -49,7 +49,7 @@ type Result = {
 export async function runRound(
   store: ProjectStore,
   request: RoundRequest,
-  ask: Ask,
+  ask: CallTree,
   onCounted?: (count: string | null) => void,
 ): Promise<RoundOutcome> {
   const pair = store.pair(request.node, request.tree);
@@ -68,7 +68,7 @@ export async function runRound(
   } catch (error) {
     fault = faultOf(error, store);
   }
-  void parts.tree.counted?.then(onCounted);
+  void parts.tree.confirmedCount?.then(onCounted);
   const { changes, notices, advice } = parts.report;
   return { ...round.result, fault, changes, notices: [...notices], advice };
 }
@@ -98,9 +98,9 @@ class Round {
   async pass(renamingsLeft = RENAMINGS_MAX): Promise<'done' | 'raced'> {
     const parts = this.#parts;
     const { request, pair, report } = parts;
-    this.#shelfWriter.endRecord();
+    this.#shelfWriter.closeUndoSet();
     const scans = await scanBoth(parts);
-    settleRenames(parts, scans);
+    recoverRenames(parts, scans);
     const { running } = scans.there;
     const jobs = request.jobs.map((job) => {
       const stage = job.stage !== 'lost' ? job.stage : running.includes(job.job) ? 'running' : 'cut';
@@ -125,7 +125,7 @@ class Round {
     // A checkout leaves untracked files alone, so those of a running job don't keep its tree on the old branch.
     const ofBranch = this.result.running.length > 0 ? git.tracked(edited) : edited;
     const isOnOtherBranch = git.isOnOtherBranch(ofBranch.length > 0);
-    if (isOnOtherBranch && request.kind === 'outward') throw new RoundError('rests', splitText(ofBranch));
+    if (isOnOtherBranch && request.kind === 'outward') throw new RoundError('rests', otherBranchText(ofBranch));
     const situation = { scans, states, jobs, verdict, isOnOtherBranch, git };
     if (renamingsLeft > 0 && (await renameFolders(parts, situation, this.#shelfWriter)))
       return this.pass(renamingsLeft - 1);
@@ -134,20 +134,20 @@ class Round {
     await shelve(parts, situation, decided, this.#shelfWriter);
     await dropToolRecords(parts, situation, decided, this.#shelfWriter);
     const isHeld = verdict === 'restored' || verdict === 'rebase' || (verdict !== null && !pair.facts.owesGit);
-    await git.before({ isHeld, isOnOtherBranch });
+    await git.beforePlacing({ isHeld, isOnOtherBranch });
     // The tree must keep the files of its commits until those commits are in their branch here.
     if (isOnOtherBranch && verdict === null && git.hasCommitsThere)
       throw new RoundError('locked', git.whyChangesStayedThere);
     const { unplaced, sent } = await this.#place(situation, decided);
     if (request.starting.length > 0) await sendUvRecords(parts, scans.here);
-    const { isSettled, hasMovedHere } = await git.after();
+    const { isSettled, hasMovedHere } = await git.afterPlacing();
     if (hasMovedHere) report.returned.add('.git');
     await removeEmptied(parts, scans.here.repositories, decided.plan);
-    this.#remember(situation, decided, sent, isSettled);
+    this.#storeState(situation, decided, sent, isSettled);
     if (request.kind === 'full') await this.#reportJobs(situation, decided, unplaced);
     if (request.starting.length > 0) Object.assign(this.result, startNoticesOf(request, situation, decided));
     await this.#finish(situation, decided, sent);
-    if (report.noRoom !== null) return 'done';
+    if (report.whyNoRoom !== null) return 'done';
     return states.unsteady.size > 0 || [...unplaced.values()].includes(false) ? 'raced' : 'done';
   }
 
@@ -155,7 +155,7 @@ class Round {
     const { store, pair } = this.#parts;
     pair.update({ atMs: this.result.atMs });
     pair.flush();
-    store.made.flush();
+    store.provenance.flush();
     store.scanner.flush();
     this.#shelfWriter.close();
     const { untold } = pair.facts;
@@ -221,11 +221,12 @@ class Round {
     const { plan, postponed } = decided;
     const { states, sent: renamed } = await renameFiles(parts, situation, plan);
     const unplaced = await placeHere(parts, { ...situation, states }, decided, this.result.atMs);
-    this.#shelfWriter.removeFromRecord(new Set(unplaced.keys()));
+    this.#shelfWriter.removeFromUndoSet(new Set(unplaced.keys()));
     for (const path of unplaced.keys()) plan.delete(path);
     const isQuiet = scans.there.running.length === 0 && this.result.running.length === 0;
     await clearRemovedThere(parts, situation, plan);
-    const withdrawn = request.starting.length === 0 ? new Map<string, Entry>() : withdrawnOf(parts, situation, isQuiet);
+    const withdrawn =
+      request.starting.length === 0 ? new Map<string, Entry>() : newlyExcluded(parts, situation, isQuiet);
     const there = withdrawn.size === 0 ? states.there : new Map([...states.there, ...withdrawn]);
     const deletions = [...withdrawn.keys()].map((path) => [path, undefined] as const);
     const all = withdrawn.size === 0 ? plan : new Map<string, MaybeEntry>([...plan, ...deletions]);
@@ -237,13 +238,13 @@ class Round {
     });
     for (const path of withdrawn.keys()) if (sender.unplaced.delete(path)) pair.agreed.set(path, null);
     for (const path of [...unplaced.keys(), ...sender.unplaced.keys()]) postponed.add(path);
-    if (request.starting.length > 0) refuseWithout(situation, sender, request.nodeName);
+    if (request.starting.length > 0) refuseIfMissing(situation, sender, request.nodeName);
     const raced = [...sender.unplaced].filter(([path, code]) => code === false && !sender.unreadable.has(path));
     return { unplaced: new Map([...raced, ...unplaced]), sent: [...renamed, ...sent] };
   }
 
   /** Stores in `pair` what later rounds must know of this one, such as its times and the changes still pending. */
-  #remember(situation: Situation, decided: Decided, sent: readonly string[], isGitSettled: boolean): void {
+  #storeState(situation: Situation, decided: Decided, sent: readonly string[], isGitSettled: boolean): void {
     const { scans, states, jobs, verdict } = situation;
     const { request, pair } = this.#parts;
     const { plan, postponed, renewed, deleted } = decided;
@@ -257,7 +258,7 @@ class Round {
     const gone = sources.filter((path) => plan.get(path) === undefined && isFileOrLink(states.there.get(path)));
     const arrived = [
       ...sources.filter((path) => plan.get(path)?.kind === 'file'),
-      ...new SourceTimes(states, plan).beside(gone),
+      ...new SourceTimes(states, plan).siblings(gone),
     ];
     for (const path of arrived) pair.arrived.set(path, atMs);
     const sinceMs = { here: scans.scannedMs, there: scans.there.nowMs };
@@ -304,7 +305,7 @@ class Round {
     const failed = [...unplaced, ...outputs.unplaced].filter(([, code]) => code !== false);
     const codes = [...new Set(failed.map(([, code]) => code))].join(', ');
     const unwritten = `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
-    if (report.noRoom !== null) this.result.missing = `it could not be brought here (${report.noRoom})`;
+    if (report.whyNoRoom !== null) this.result.missing = `it could not be brought here (${report.whyNoRoom})`;
     else this.result.missing = failed.length === 0 ? null : unwritten;
     const isTaken = (path: string): boolean => outputs.globs.matches(path);
     reportPendingGit(parts, situation);
@@ -335,7 +336,7 @@ class Round {
   }
 }
 
-function splitText(tracked: readonly string[]): string {
+function otherBranchText(tracked: readonly string[]): string {
   const what = tracked.length === 0 ? 'git has moved' : `${namesOfPaths(tracked, SPLIT_NAMES_MAX)} changed`;
   return `the two sides are on different branches, and ${what} there. Go back to that branch, or start the command anew`;
 }
@@ -355,9 +356,10 @@ function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jo
 }
 
 /** Finds files sent earlier but excluded now, to delete there before a job starts. Secrets that a job made stay. */
-function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuiet: boolean): Map<string, Entry> {
+function newlyExcluded({ store }: RoundParts, { scans, states }: Situation, isQuiet: boolean): Map<string, Entry> {
   const { agreed, there } = states;
-  const isFromHere = (path: string): boolean => (store.made.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;
+  const isFromHere = (path: string): boolean =>
+    (store.provenance.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;
   // After `npm link`, the published package must not stand in for the linked one.
   const isLinked = (path: string, why: string): boolean =>
     why === 'outward' && scans.here.isInstalled(agreed.get(path)?.top ?? '');
@@ -371,7 +373,7 @@ function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuie
 }
 
 /** @throws RoundError if a job would start without a source that can't be read here or written there */
-function refuseWithout({ states }: Situation, { unreadable, unplaced }: Sender, node: string): void {
+function refuseIfMissing({ states }: Situation, { unreadable, unplaced }: Sender, node: string): void {
   const remedy = 'or leave it out (.meshworkignore, --exclude)';
   for (const [path, code] of unreadable) {
     if (states.ignoredRootOf(path) !== null) continue;

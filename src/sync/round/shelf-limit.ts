@@ -1,21 +1,21 @@
 // Keeps a project's stored contents within `workspaces.shelf_bytes_max`. The shelf holds "sets": the changes of one
 // round, for one reason. They are kept in this order: the newest round's sets, held sets, base texts for merges, then
-// sets that only serve `undo` (`isOnlyRecord`), newer ones first. A held set has the only copy of its files. So once
+// sets that only serve `undo` (`isUndoOnly`), newer ones first. A held set has the only copy of its files. So once
 // held sets fill half of the shelf, the user is warned (the set is then `named`), and only a later command evicts it.
 import { formatSize, messageOf, systemCodeOf } from '../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { fileOf } from '../rules/round/path-states.ts';
 import type { RoundRequest, ShelfTerms } from '../thread/origin-interface.ts';
-import { hashesOf, isOnlyRecord, SETS_MAX, type ShelfSet } from '../shelf/shelf.ts';
+import { hashesOf, isUndoOnly, SETS_MAX, type ShelfSet } from '../shelf/shelf.ts';
 import type { ProjectStore } from './project-store.ts';
 import { quoted, Report } from './report.ts';
-import { removeCopies, shownPaths } from './shelf-writer.ts';
-import { hashUnread } from './agreed-texts.ts';
+import { removeConflictCopies, shownPaths } from './shelf-writer.ts';
+import { fillInHashes } from './agreed-texts.ts';
 
 /** A full store is brought down to this share of the limit, so that not every round has to rewrite its packs. */
 const SHARE_AFTER_TIDYING = 7 / 8;
 const SHARE_OF_TEXTS_MAX = 1 / 2;
-const SHARE_BEFORE_NAMING = 1 / 2;
+const SHARE_BEFORE_WARNING = 1 / 2;
 
 type Terms = ShelfTerms & Partial<Pick<RoundRequest, 'jobs' | 'batch'>>;
 
@@ -37,14 +37,14 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   const { shelfBytesMax: bytesMax, jobs = [] } = terms;
   // An open intention may be the only reference to the content that its placing replaced.
   if (store.intentions.all.size > 0) return [];
-  const hasNews = shelf.takeNews();
+  const hasChanged = shelf.takeChanged();
   const hasEnded = jobs.some(({ stage }) => stage !== 'running');
-  if (!hasNews && !(hasEnded && contents.bytes > bytesMax)) return [];
+  if (!hasChanged && !(hasEnded && contents.bytes > bytesMax)) return [];
   let shelved: ReadonlySet<string> | undefined;
   contents.dropLarge((hash) => (shelved ??= shelf.hashes()).has(hash));
   if (contents.bytes > bytesMax) await keepDifferences(store);
   const sets = shelf.all.filter(([, { isGone }]) => isGone !== true).toReversed();
-  if (contents.bytes <= bytesMax * SHARE_BEFORE_NAMING && sets.length <= SETS_MAX) return [];
+  if (contents.bytes <= bytesMax * SHARE_BEFORE_WARNING && sets.length <= SETS_MAX) return [];
   const isFull = contents.bytes > bytesMax;
   const [report, kept] = [new Report(), new Set<string>()];
   let keptBytes = 0;
@@ -56,27 +56,27 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   };
   const roomBytes = isFull ? bytesMax * SHARE_AFTER_TIDYING : bytesMax;
   const isNewest = ({ atMs }: ShelfSet): boolean => atMs === sets[0]?.[1].atMs;
-  const wasNamedBefore = ({ named }: ShelfSet): boolean =>
+  const wasWarnedOf = ({ named }: ShelfSet): boolean =>
     named !== undefined &&
     (named.batch === undefined || named.batch !== terms.batch) &&
     jobs.some(({ sinceMs }) => sinceMs > named.atMs);
-  const mayGo = (set: ShelfSet): boolean => (isOnlyRecord(set) && !isNewest(set)) || wasNamedBefore(set);
-  const isValued = ([, set]: (typeof sets)[number]): boolean => isNewest(set) || !isOnlyRecord(set);
-  const [gone, named]: [ShelfSet[], ShelfSet[]] = [[], []];
+  const mayEvict = (set: ShelfSet): boolean => (isUndoOnly(set) && !isNewest(set)) || wasWarnedOf(set);
+  const isValued = ([, set]: (typeof sets)[number]): boolean => isNewest(set) || !isUndoOnly(set);
+  const [evicted, named]: [ShelfSet[], ShelfSet[]] = [[], []];
   let count = 0;
   const decideOn = ([id, set]: (typeof sets)[number], bytesAllowed: number): void => {
     const hashes = hashesOf(set);
     const fits = keptBytes + costOf(hashes) <= bytesAllowed;
-    if (((isFull && !fits) || count >= SETS_MAX) && mayGo(set)) {
-      shelf.letGo(id);
-      removeCopies(shelf, set, terms.conflicts);
-      return void gone.push(set);
+    if (((isFull && !fits) || count >= SETS_MAX) && mayEvict(set)) {
+      shelf.evict(id);
+      removeConflictCopies(shelf, set, terms.conflicts);
+      return void evicted.push(set);
     }
     count += 1;
     // A set that alone exceeds the limit is evicted by the next command. Until then it does not count against others.
     keep(hashes, costOf(hashes) <= bytesMax);
-    const isAtRisk = !fits || count > SETS_MAX || (!isOnlyRecord(set) && keptBytes > bytesMax * SHARE_BEFORE_NAMING);
-    if (!isAtRisk || set.named !== undefined || (isOnlyRecord(set) && !isNewest(set))) return;
+    const isAtRisk = !fits || count > SETS_MAX || (!isUndoOnly(set) && keptBytes > bytesMax * SHARE_BEFORE_WARNING);
+    if (!isAtRisk || set.named !== undefined || (isUndoOnly(set) && !isNewest(set))) return;
     shelf.put({ ...set, named: { atMs: Date.now(), batch: terms.batch } }, id);
     named.push(set);
   };
@@ -85,13 +85,13 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   for (const hash of isFull ? store.agreedHashes() : [])
     if (contents.hasText(hash) && keptBytes + costOf([hash]) <= textBytesMax) keep([hash]);
   for (const one of sets.filter((each) => !isValued(each))) decideOn(one, roomBytes);
-  shelf.takeNews();
+  shelf.takeChanged();
   if (isFull) contents.keepOnly((hash) => kept.has(hash), roomBytes);
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
   const what = `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\``;
-  report.notifyOf([...new Set(gone.flatMap((set) => set.jobs))], (names) => `${what} of ${names}`, 3);
+  report.notifyOf([...new Set(evicted.flatMap((set) => set.jobs))], (names) => `${what} of ${names}`, 3);
   for (const set of named) {
-    const command = quoted(`${isOnlyRecord(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
+    const command = quoted(`${isUndoOnly(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
     const risk = `a later command may push them out: run ${command} before that if you need them, or raise the limit`;
     const text = (names: string): string =>
       `the shelf, with ${limit}, is short of room for versions of ${names}; ${risk}`;
@@ -112,7 +112,7 @@ async function keepDifferences({ shelf, contents, endpoint }: ProjectStore): Pro
       if (stored === undefined || stored.size <= TEXT_BYTES_MAX || base === undefined || !contents.has(hash)) continue;
       if (users.get(hash) !== 1 || hashes.indexOf(hash) !== hashes.lastIndexOf(hash)) continue;
       const here = await endpoint.entriesAt([path]);
-      await hashUnread(endpoint, here, [path]);
+      await fillInHashes(endpoint, here, [path]);
       if (fileOf(here.get(path))?.hash === base.hash)
         await contents.keepAsDifference(hash, await endpoint.chunks(path));
     }

@@ -2,17 +2,17 @@
 // versions that lost), or a reason to hold them (kept for `apply`). A "unit" is a build folder or a database.
 import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import type { SideName } from '../rules/round/path-states.ts';
+import type { EndpointName } from '../rules/round/path-states.ts';
 import { hasSameContent, isFileOrLink, isNewFolderMode, isEquivalent } from '../rules/round/path-states.ts';
 import { needsWarning, type HoldReason } from '../rules/round/held-changes.ts';
 import { folderOf, isProtected, nameOf } from '../../protocol/sync/tree-path.ts';
-import { pathOf } from '../files/byte-files.ts';
+import { bufferOf } from '../files/byte-files.ts';
 import { copyWithHoles } from '../files/sparse-files.ts';
-import { at, TreeFolders } from '../files/tree-folders.ts';
+import { pathIn, TreeFolders } from '../files/tree-folders.ts';
 import { type GitChange, namesOfGitChange } from '../repository/git-shelf.ts';
 import type { Shelf, ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import type { RoundParts } from './compare.ts';
-import { applyLosers, namesOfPaths, quoted, wordFor } from './report.ts';
+import { applyCommand, namesOfPaths, quoted, pluralize } from './report.ts';
 import { closing } from '../../platform/descriptors.ts';
 
 /** At most this many losing versions of a round are also copied to `conflicts/JOB`, where people can open them. */
@@ -21,7 +21,7 @@ const CONFLICT_COPIES_MAX = 1000;
 /** Puts the sets of one round on the shelf, one for each reason, and writes the notices about them. */
 export class ShelfWriter {
   /** Whose version lost the conflict at each path. `first copy`, a job beaten by its duplicate, is not reported. */
-  readonly losses = new Map<string, SideName | 'first copy'>();
+  readonly losses = new Map<string, EndpointName | 'first copy'>();
   readonly #parts: RoundParts;
   readonly #atMs: number;
   readonly #sets = new Map<ShelfSet['why'], { readonly id: string; readonly set: ShelfSet }>();
@@ -49,7 +49,7 @@ export class ShelfWriter {
   }
 
   /** Closes the set `came home`. Another pass of the round may replace the same files, and so starts a new set. */
-  endRecord(): void {
+  closeUndoSet(): void {
     const id = this.#sets.get('came home')?.id;
     if (id !== undefined) this.#parts.store.shelf.joinWithEarlier(id);
     this.#sets.delete('came home');
@@ -60,17 +60,17 @@ export class ShelfWriter {
   }
 
   /** Takes paths out of the set `came home`, because their changes could not be made after all. */
-  removeFromRecord(paths: ReadonlySet<string>): void {
+  removeFromUndoSet(paths: ReadonlySet<string>): void {
     if (paths.size === 0 || !this.#sets.has('came home')) return;
     this.#change('came home', (set) => ({ ...set, files: set.files.filter(({ path }) => !paths.has(path)) }));
   }
 
   /** Reports all conflicts and held changes. */
   close(): void {
-    this.endRecord();
+    this.closeUndoSet();
     for (const { set } of this.#sets.values()) {
       if (set.why === 'conflict') this.#reportConflicts(set);
-      else if (set.why !== 'came home') this.#reportWaiting(set, set.why);
+      else if (set.why !== 'came home') this.#reportHeld(set, set.why);
     }
   }
 
@@ -93,7 +93,7 @@ export class ShelfWriter {
     this.#sets.set(why, { id: store.shelf.put(set, known?.id), set });
   }
 
-  #reportWaiting(set: ShelfSet, why: HoldReason): void {
+  #reportHeld(set: ShelfSet, why: HoldReason): void {
     const { report, request } = this.#parts;
     const node = request.nodeName;
     const paths = shownPaths(set.files).sort((one, other) => Number(isProtected(other)) - Number(isProtected(one)));
@@ -102,8 +102,8 @@ export class ShelfWriter {
     if (names.length === 0) return;
     const apply = quoted(`apply ${set.jobs[0] ?? ''}`);
     const named = namesOfPaths(names, why === 'cut off' ? 3 : 8);
-    const count = wordFor(names, '1 change is', `${names.length} changes are`);
-    const applies = `${apply} applies ${wordFor(names, 'it', 'them')}`;
+    const count = pluralize(names, '1 change is', `${names.length} changes are`);
+    const applies = `${apply} applies ${pluralize(names, 'it', 'them')}`;
     const whyCut = request.jobs[0]?.whyCut ?? 'how it ended is not known';
     const texts: Record<HoldReason, string> = {
       'cut off': `what it changed on ${node} (${named}) is held, since ${whyCut}: ${apply} applies it here`,
@@ -140,20 +140,21 @@ export class ShelfWriter {
     const sides = new Set(lost.map(({ path }) => this.losses.get(path)));
     const stayed =
       sides.size > 1 ? 'one version' : `the version ${sides.has('here') ? `of ${request.nodeName}` : 'that was here'}`;
-    report.notify(`${what}: ${stayed} stayed, ${other}, and ${applyLosers(job, names)} takes that instead`);
+    report.notify(`${what}: ${stayed} stayed, ${other}, and ${applyCommand(job, names)} takes that instead`);
   }
 
   #writeCopies(folder: string, files: readonly ShelfFile[]): void {
     const { contents, endpoint } = this.#parts.store;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const folders = new TreeFolders(folder, null);
-    const remove = (prefix: string, name: string): void => rmSync(at(prefix, name), { recursive: true, force: true });
+    const remove = (prefix: string, name: string): void =>
+      rmSync(pathIn(prefix, name), { recursive: true, force: true });
     closing(folders, () => {
       for (const { path, after } of files) {
         const prefix = folders.make(folderOf(path), remove);
-        const [where, staged] = [at(prefix, nameOf(path)), endpoint.staged()];
+        const [where, staged] = [pathIn(prefix, nameOf(path)), endpoint.stagedPath()];
         remove(prefix, nameOf(path));
-        if (after?.kind === 'link') symlinkSync(pathOf(after.target), where);
+        if (after?.kind === 'link') symlinkSync(bufferOf(after.target), where);
         if (after?.kind !== 'file' || !contents.copyTo(after.hash ?? '', staged)) continue;
         copyWithHoles(staged, where);
         chmodSync(where, after.mode | 0o400);
@@ -163,7 +164,7 @@ export class ShelfWriter {
 }
 
 /** Removes `conflicts/JOB` once the job's last conflict set is gone. Copies from old releases have no set, and stay. */
-export function removeCopies(shelf: Shelf, { why, jobs: [job] }: ShelfSet, conflicts: string): void {
+export function removeConflictCopies(shelf: Shelf, { why, jobs: [job] }: ShelfSet, conflicts: string): void {
   if (why !== 'conflict' || job === undefined) return;
   if (shelf.of(job).every(([, set]) => set.why !== why || set.isGone))
     rmSync(join(conflicts, job), { recursive: true, force: true });

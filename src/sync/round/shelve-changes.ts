@@ -14,7 +14,7 @@ import {
   isSame,
   type MaybeEntry,
   pathsWhere,
-  type SideName,
+  type EndpointName,
   sizeOf,
   withWholeUnits,
 } from '../rules/round/path-states.ts';
@@ -29,7 +29,7 @@ import { type Decided, provenanceOf, type Situation } from './decide.ts';
 import type { Intent, ProjectStore } from './project-store.ts';
 import { clearRemovedHere } from './removed-folders.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
-import { keepHere } from './agreed-texts.ts';
+import { backUpHere } from './agreed-texts.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
@@ -53,13 +53,13 @@ export async function shelve(
     const marked = { before: before && { ...before, top }, after: after && { ...after, top } };
     return { path, ...marked, isApplied, unit: unit && { name: unit.name, kind: unit.kind } };
   };
-  const lostOn = (side: SideName): string[] =>
+  const lostOn = (side: EndpointName): string[] =>
     losers.flatMap((one) => (one.side === side && !postponed.has(one.path) ? [one.path] : []));
   const replaced = pathsWhere(plan, (planned, path) => isRecorded(parts, situation, planned, path));
   const inDatabases = replaced.filter((path) => units.get(path)?.kind === 'database');
   const recorded = new Set([...replaced, ...withWholeUnits(inDatabases, units)]);
   for (const file of filesOf(states.there, [...waits.keys(), ...lostOn('there')])) fetcher.keep(file);
-  const unkept = await keepHere(store, filesOf(states.here, new Set([...recorded, ...lostOn('here')])));
+  const unkept = await backUpHere(store, filesOf(states.here, new Set([...recorded, ...lostOn('here')])));
   for (const path of unkept) states.unsteady.add(path);
   for (const path of withWholeUnits(unkept, units)) if (plan.delete(path)) postponed.add(path);
 
@@ -109,7 +109,7 @@ function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned:
   const isBuilt = states.builds.has(top) && !isLog(path) && (planned !== undefined || sizeOf(mine) > TEXT_BYTES_MAX);
   // A file that differs from the agreed one, as one that `--out` replaces, was never on the node, so it is recorded.
   if ((isBuilt || recordOf(path) !== null) && hasSameContent(mine, pair.agreed.get(path))) return false;
-  return mine?.kind === 'link' || store.made.get(path)?.hash !== fileOf(mine)?.hash;
+  return mine?.kind === 'link' || store.provenance.get(path)?.hash !== fileOf(mine)?.hash;
 }
 
 /** Reads these paths from the node's commits. The commits come home to their branch, so only later edits are held. */
@@ -157,11 +157,11 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
     if (hasSameContent(seen, entry)) return { agreed };
     const hash = fileOf(entry)?.hash ?? null;
     // A text that was merged with a local edit still counts as made here.
-    const wasNodes = store.made.get(path)?.hash === fileOf(seen)?.hash;
+    const wasNodes = store.provenance.get(path)?.hash === fileOf(seen)?.hash;
     const isNodes = hash !== null && (hasSameContent(entry, theirs) || wasNodes);
     return { agreed, made: isNodes ? { hash, atMs, ...(request.isSecondCopy ? { isSecondCopy: true } : {}) } : null };
   };
-  return bringHere(store, report, {
+  return writeHere(store, report, {
     plan: real(plan),
     here: real(states.here),
     contentOf: (path) => fetcher.contentOf(path),
@@ -217,7 +217,7 @@ export function expendableInRound(
   const byShelf = expendableByShelf(store);
   return (path, seen) => {
     if (seen === undefined) return null;
-    const isFromNode = seen.kind === 'file' && seen.hash === store.made.get(path)?.hash;
+    const isFromNode = seen.kind === 'file' && seen.hash === store.provenance.get(path)?.hash;
     if (isFromNode || hasSameContent(seen, pair.agreed.get(path))) return 'agreed';
     if (merged.has(path)) return 'merged';
     // What the node has committed is in no set, since the shelf keeps the commits themselves.
@@ -238,7 +238,7 @@ interface PlaceHereOptions {
 }
 
 /** Writes the plan into the project's folder. @returns the paths that were not placed, as in `Sender.unplaced` */
-export async function bringHere(store: ProjectStore, report: Report, bringing: PlaceHereOptions) {
+export async function writeHere(store: ProjectStore, report: Report, bringing: PlaceHereOptions) {
   const { plan, here, contentOf, areClocksApart, whyExpendable, purpose = {} } = bringing;
   const differing = new Map([...plan].filter(([path, entry]) => !isSame(entry, here.get(path))));
   const placings = inPlacingOrder(differing).map((path): Placing => {
@@ -254,9 +254,9 @@ export async function bringHere(store: ProjectStore, report: Report, bringing: P
     const result = results[at] ?? false;
     const isOnlyDated = fileOf(entry)?.hash === null && fileOf(seen)?.mode === fileOf(entry)?.mode;
     if (result !== true) unplaced.set(path, result);
-    else if (!isEquivalent(seen, entry) && !isOnlyDated) report.placed(path, seen, entry);
+    else if (!isEquivalent(seen, entry) && !isOnlyDated) report.notePlaced(path, seen, entry);
   }
   call.conclude(placings, results);
-  store.endpoint.receipts.keep([]);
+  store.endpoint.receipts.readAndPrune([]);
   return unplaced;
 }

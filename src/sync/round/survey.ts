@@ -8,20 +8,20 @@ import { homedir } from 'node:os';
 import { posix } from 'node:path';
 import { bytesOfText, isAtOrBelow, KIB, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isCompiledSource } from '../rules/machine-code.ts';
-import { bindsProject } from '../rules/newest-products.ts';
+import { pinsProject } from '../rules/newest-products.ts';
 import type { Budget, IgnoredFileSet } from '../rules/round/carried-products.ts';
 import { ignoredFileSetsOf, setsOverBudget } from '../rules/round/carried-products.ts';
 import { isSame, pathsWhere, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
-import { type Installed, isEnvironment } from '../rules/sent-dependencies.ts';
+import { type Installed, isVirtualEnv } from '../rules/sent-dependencies.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import type { Lack, Lacks, Survey, SurveyRequest } from '../thread/origin-interface.ts';
+import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
-import { gitPlacesOf } from '../git/git-folders.ts';
+import { gitDirsOf } from '../git/git-folders.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import type { ProjectStore } from './project-store.ts';
 
@@ -47,7 +47,7 @@ interface Summary {
   readonly compiles: boolean;
   readonly installed: readonly Installed[];
   /** Caches how much of the project each node has yet to receive. The key is the agreed state with that node. */
-  readonly last: WeakMap<Entries, { readonly inputs: string; readonly lacks: Lacks }>;
+  readonly last: WeakMap<Entries, { readonly inputs: string; readonly lacks: SendCosts }>;
 }
 
 /** Scans a project before a job is placed, and works out how much each node would have to be sent. */
@@ -60,7 +60,7 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   store.repositories = snapshot.repositories;
   const root = bytesOfText(scan.project.root);
   const { builds, ignoredFolders, settings, compiles, installed, last } = summaryOf(snapshot, root);
-  const lacksOf = (agreed: Entries, revision: number, rests: string | null): Lacks => {
+  const costsOf = (agreed: Entries, revision: number, rests: string | null): SendCosts => {
     const [inputs, known] = [JSON.stringify([budget, revision, rests]), last.get(agreed)];
     if (known?.inputs === inputs) return known.lacks;
     const installedBytes = new Map(installed.map(({ folder }) => [folder, 0]));
@@ -72,8 +72,8 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
       return bytes === undefined;
     });
     const travels = (path: string): boolean => !builds.has(snapshot.entries.get(path)?.top ?? '');
-    const alike = lackOf(snapshot, agreed, changed, budget);
-    const unlike = builds.size === 0 ? alike : lackOf(snapshot, agreed, changed.filter(travels), budget);
+    const alike = costOf(snapshot, agreed, changed, budget);
+    const unlike = builds.size === 0 ? alike : costOf(snapshot, agreed, changed.filter(travels), budget);
     const lacks = { alike, unlike, installedBytes, rests };
     last.set(agreed, { inputs, lacks });
     return lacks;
@@ -92,8 +92,8 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     installed,
     builds: [...builds].map(textOfBytes),
     isBuildTreeBound: buildTree !== null && builds.has(snapshot.entries.get(bytesOfText(buildTree))?.top ?? ''),
-    cold: lacksOf(NOTHING, 0, null),
-    warm: pairs.map(({ agreed, facts }) => lacksOf(agreed.all, agreed.revision, facts.rests)),
+    cold: costsOf(NOTHING, 0, null),
+    warm: pairs.map(({ agreed, facts }) => costsOf(agreed.all, agreed.revision, facts.rests)),
   });
 }
 
@@ -120,7 +120,7 @@ function workTreesIn({ excluded, entries }: ScanHere): string[] {
 }
 
 function sharedGitOf({ root, kind, parts }: SurveyRequest['scan']['project']): Survey['sharedGit'] {
-  const places = kind === 'git' && parts === undefined ? gitPlacesOf(bytesOfText(root)) : null;
+  const places = kind === 'git' && parts === undefined ? gitDirsOf(bytesOfText(root)) : null;
   return places === null ? undefined : { folder: textOfBytes(places.shared), isLinked: places.own !== places.shared };
 }
 
@@ -143,8 +143,8 @@ function summaryOf(snapshot: ScanHere, root: string): Summary {
   const installed = [...tops].map((folder) => ({
     folder,
     hasMachineCode: builds.delete(folder),
-    needsOwnPath: isEnvironment(folder) || linked.has(folder),
-    interpreter: isEnvironment(folder) ? interpreterOf(root, folder, entries) : null,
+    needsOwnPath: isVirtualEnv(folder) || linked.has(folder),
+    interpreter: isVirtualEnv(folder) ? interpreterOf(root, folder, entries) : null,
   }));
   const settings = read
     .filter((path) => !NO_SETTINGS.test(path))
@@ -173,25 +173,25 @@ function interpreterOf(root: string, folder: string, entries: Entries): Installe
   return { path: textOfBytes(path), name: nameOf(ifThere(() => realpathSync(nativePath(path)), UNREADABLE) ?? '') };
 }
 
-function lackOf(snapshot: ScanHere, agreed: Entries, changed: readonly string[], budget: Budget | null): Lack {
+function costOf(snapshot: ScanHere, agreed: Entries, changed: readonly string[], budget: Budget | null): SendCost {
   const { entries, excluded } = snapshot;
   const ignoredRootOf = (path: string): string | null => entries.get(path)?.top ?? null;
   const fileSets = ignoredFileSetsOf({ agreed, here: entries, there: agreed, ignoredRootOf }, changed);
   const over = setsOverBudget(fileSets, budget);
   let bytes = -over.reduce((sum, fileSet) => sum + fileSet.bytes, 0);
   for (const path of changed) bytes += sizeOf(entries.get(path));
-  const countless = [...excluded].flatMap(([path, why]) => (why === 'too_many' ? [{ path, files: 2, bytes: 0 }] : []));
-  const missed = budget === null ? [] : [...countless, ...over.flatMap((fileSet) => missedOf(fileSet, entries))];
+  const tooMany = [...excluded].flatMap(([path, why]) => (why === 'too_many' ? [{ path, files: 2, bytes: 0 }] : []));
+  const missed = budget === null ? [] : [...tooMany, ...over.flatMap((fileSet) => unsentOf(fileSet, entries))];
   return { bytes: Math.max(0, bytes), missed };
 }
 
 /** What a command would miss if this set is not sent: its folder, or its largest loose file. Logs don't count. */
-function missedOf({ name, paths, bytes }: IgnoredFileSet, entries: Entries): LeftThere[] {
+function unsentOf({ name, paths, bytes }: IgnoredFileSet, entries: Entries): LeftThere[] {
   const files = paths.filter((path) => entries.get(path)?.kind === 'file');
   const all =
     name === ''
       ? files.map((path) => ({ path, files: 1, bytes: sizeOf(entries.get(path)) }))
       : [{ path: name, files: files.length, bytes }];
-  const missed = all.filter(bindsProject);
+  const missed = all.filter(pinsProject);
   return missed.sort((one, other) => other.bytes - one.bytes).slice(0, 1);
 }

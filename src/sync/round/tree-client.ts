@@ -2,18 +2,18 @@
 // the wire, a scan is called `look`, and its excluded paths `out`. A "placing" writes or deletes one path.
 import { messageOf } from '../../util/index.ts';
 import type { Rename } from '../rules/round/renames.ts';
-import type { Ask, RoundFault, RoundProgress, RoundRequest } from '../thread/origin-interface.ts';
+import type { CallTree, RoundFault, RoundProgress, RoundRequest } from '../thread/origin-interface.ts';
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import {
   answerSchema,
-  type Counts,
+  type RoundCounts,
   type Hashed,
   PATHS_PER_CALL_MAX,
   type Piece,
   type Placed,
   type Placing,
-  type ToHash,
+  type FileToHash,
   TREE_ANSWERS,
   type TreeAnswer,
   type TreeCall,
@@ -51,18 +51,18 @@ export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
 export class TreeClient implements Endpoint {
   /** The round's progress, which is reported to the daemon with each call. */
   progress: RoundProgress | null = null;
-  /** The tree's answer to `count`. The field is null until `count` is called; a lost answer resolves to null. */
-  counted: Promise<string | null> | null = null;
+  /** The tree's answer to `advanceCount`. The field is null until `advanceCount` is called; a lost answer resolves to null. */
+  confirmedCount: Promise<string | null> | null = null;
   #hasScanAhead: boolean;
   /** These came with the last scan, and save calls: file contents, and the files that nobody has open for writing. */
   #contents = new Map<string, Uint8Array>();
   #closed = new Set<string>();
-  readonly #ask: Ask;
+  readonly #ask: CallTree;
   readonly #request: RoundRequest;
   readonly #known: { list: TreeList | null };
 
   /** @param known caches the tree's file list between rounds, so that a scan need only send the difference */
-  constructor(ask: Ask, request: RoundRequest, known: { list: TreeList | null }) {
+  constructor(ask: CallTree, request: RoundRequest, known: { list: TreeList | null }) {
     this.#known = known;
     this.#ask = ask;
     this.#request = request;
@@ -77,7 +77,7 @@ export class TreeClient implements Endpoint {
   async scan(call: ScanCall): Promise<ScanThere> {
     const known = this.#known.list;
     const answer = await this.#call({ op: 'look', ...call, version: known?.version ?? null });
-    const seen = this.#take(answer, known);
+    const seen = this.#applyScan(answer, known);
     this.#known.list = new TreeList(seen.version, seen.entries, seen.excluded);
     return seen;
   }
@@ -87,28 +87,28 @@ export class TreeClient implements Endpoint {
     const known = this.#known.list;
     if (!this.#hasScanAhead || known === null) return null;
     this.#hasScanAhead = false;
-    const { value, body } = await this.#carry(new Uint8Array(0));
+    const { value, body } = await this.#exchange(new Uint8Array(0));
     const { data } = TREE_ANSWERS.look.safeParse(value);
-    return data?.question === known.questionOf(call) ? this.#take({ value: data, body }, known) : null;
+    return data?.question === known.requestHashOf(call) ? this.#applyScan({ value: data, body }, known) : null;
   }
 
   /** Advances the tree's round counter without waiting. If the answer is lost, the next round counts again. */
-  count(counts: Counts): void {
-    this.counted = this.#call({ op: 'count', counts }).then(
+  advanceCount(counts: RoundCounts): void {
+    this.confirmedCount = this.#call({ op: 'count', counts }).then(
       ({ value }) => value,
       () => null,
     );
   }
 
   /** Applies a scan's answer to the known file list, and keeps the file contents that came with it. */
-  #take({ value, body }: Answer<'look'>, known: TreeList | null): ScanThere {
+  #applyScan({ value, body }: Answer<'look'>, known: TreeList | null): ScanThere {
     const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;
-    const entries = last.changedBy(value.entries);
-    if (entries.size > MANIFEST_ENTRIES_MAX) throw this.#wrong(`more than ${MANIFEST_ENTRIES_MAX} files`);
+    const entries = last.withDifference(value.entries);
+    if (entries.size > MANIFEST_ENTRIES_MAX) throw this.#invalid(`more than ${MANIFEST_ENTRIES_MAX} files`);
     let used = 0;
     this.#contents = new Map(value.ahead?.files.map(([path, size]) => [path, body.subarray(used, (used += size))]));
     this.#closed = new Set(value.ahead?.closed);
-    if (used !== body.length) throw this.#wrong(`${body.length} bytes where ${used} were announced`);
+    if (used !== body.length) throw this.#invalid(`${body.length} bytes where ${used} were announced`);
     return { ...value, entries, excluded: value.out === null ? last.excluded : new Map(value.out) };
   }
 
@@ -121,7 +121,7 @@ export class TreeClient implements Endpoint {
     return found.length === pieces.length ? found : null;
   }
 
-  async hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]> {
+  async hash(files: readonly FileToHash[]): Promise<readonly (Hashed | null)[]> {
     const contents = this.#sentAhead(files.map((file) => ({ ...file, offset: 0 })));
     if (contents !== null) {
       return contents.map((bytes, at) => {
@@ -137,7 +137,7 @@ export class TreeClient implements Endpoint {
   }
 
   /** Returns those of the paths that a program there has open for writing. */
-  async writing(paths: readonly string[]): Promise<readonly string[]> {
+  async beingWritten(paths: readonly string[]): Promise<readonly string[]> {
     return paths.every((path) => this.#closed.has(path)) ? [] : (await this.#call({ op: 'writing', paths })).value;
   }
 
@@ -149,7 +149,7 @@ export class TreeClient implements Endpoint {
     const read = this.#oneForEach(pieces, value).map((isThere, at) =>
       isThere ? body.subarray(used, (used += pieces[at]?.size ?? 0)) : null,
     );
-    if (used !== body.length) throw this.#wrong(`${body.length} bytes where ${used} were announced`);
+    if (used !== body.length) throw this.#invalid(`${body.length} bytes where ${used} were announced`);
     return read;
   }
 
@@ -167,7 +167,7 @@ export class TreeClient implements Endpoint {
   }
 
   /** Counts the files written since `sinceMs` at and below each of these paths, which scans leave out. */
-  async written(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
+  async countWritten(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
     if (paths.length === 0) return [];
     return this.#oneForEach(paths, (await this.#call({ op: 'written', paths, sinceMs })).value);
   }
@@ -226,15 +226,15 @@ export class TreeClient implements Endpoint {
     if (this.#known.list !== null) this.#known.list.calls += 1;
     if (OUTDATING.has(call.op)) this.#contents.clear();
     const value = { project: scan.project.key, tree, call };
-    const answer = await this.#carry(encodeCallFrame({ value, body, isFar }));
+    const answer = await this.#exchange(encodeCallFrame({ value, body, isFar }));
     if (answer.fault !== undefined) throw new RoundError(answer.fault.code, answer.fault.message);
     const parsed = TREE_ANSWERS[call.op].safeParse(answer.value);
     if (parsed.success) return { value: parsed.data as TreeAnswer<C['op']>, body: answer.body };
     const [issue] = parsed.error.issues;
-    throw this.#wrong(`${call.op}: ${issue?.path.join('.') ?? ''} ${issue?.message ?? ''}`);
+    throw this.#invalid(`${call.op}: ${issue?.path.join('.') ?? ''} ${issue?.message ?? ''}`);
   }
 
-  async #carry(frame: Uint8Array): Promise<{ value?: unknown; fault?: TreeFault; body: Uint8Array }> {
+  async #exchange(frame: Uint8Array): Promise<{ value?: unknown; fault?: TreeFault; body: Uint8Array }> {
     const bytes = await this.#ask(frame, this.progress).catch((error: unknown) => {
       throw new RoundError('away', messageOf(error));
     });
@@ -243,11 +243,11 @@ export class TreeClient implements Endpoint {
   }
 
   #oneForEach<T>(asked: readonly unknown[], answers: readonly T[]): readonly T[] {
-    if (answers.length !== asked.length) throw this.#wrong(`${answers.length} answers to ${asked.length} questions`);
+    if (answers.length !== asked.length) throw this.#invalid(`${answers.length} answers to ${asked.length} questions`);
     return answers;
   }
 
-  #wrong(what: string): RoundError {
+  #invalid(what: string): RoundError {
     const { nodeName } = this.#request;
     return new RoundError('refused', `${nodeName} gave a wrong answer about the project's files (${what})`);
   }

@@ -5,11 +5,11 @@
 import { closeSync } from 'node:fs';
 import { MeshError, ok, type Result } from '../../util/index.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
-import { postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
+import { postponedPaths, blockedWhileOpen } from '../rules/round/postponed.ts';
 import { reconcile } from '../rules/round/reconcile.ts';
 import {
   type MaybeEntry,
-  BESIDE_DATABASE,
+  DATABASE_SUFFIXES,
   fileOf,
   filesOf,
   foldersAbove,
@@ -23,32 +23,32 @@ import {
 } from '../rules/round/path-states.ts';
 import { AHEAD_US_MAX, newestProduct, OLDEST_US, SourceTimes } from '../rules/round/file-times.ts';
 import { needsWarning } from '../rules/round/held-changes.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import type { Taken, TakeRequest } from '../thread/origin-interface.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import type { Unshelved, UndoRequest } from '../thread/origin-interface.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
-import { below, isWithin } from '../../protocol/sync/tree-path.ts';
+import { childPath, isWithin } from '../../protocol/sync/tree-path.ts';
 import { prepareGitChange } from '../repository/git-shelf.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
-import { bringHere, expendableByShelf } from './shelve-changes.ts';
-import { settleHere } from './intentions.ts';
+import { writeHere, expendableByShelf } from './shelve-changes.ts';
+import { recoverHere } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
 import { moveUnrecordedFiles } from './renaming.ts';
-import { applyLosers, namesOfPaths, quoted, Report } from './report.ts';
+import { applyCommand, namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelf-writer.ts';
-import { hashUnread, keepHere, mergeFile } from './agreed-texts.ts';
+import { fillInHashes, backUpHere, mergeFile } from './agreed-texts.ts';
 
-interface TakeContext extends TakeRequest {
+interface TakeContext extends UndoRequest {
   readonly store: ProjectStore;
   readonly report: Report;
   readonly isUndo: boolean;
 }
 
-export async function take(store: ProjectStore, request: TakeRequest): Promise<Result<Taken, ScanRefusal>> {
+export async function undoOrApply(store: ProjectStore, request: UndoRequest): Promise<Result<Unshelved, ScanRefusal>> {
   const { job, paths, unwarnedSinceMs = Infinity } = request;
   const [report, isUndo] = [new Report(), request.direction === 'undo'];
   const taking = { ...request, store, report, isUndo };
-  await settleHere(store);
+  await recoverHere(store);
   const sets = store.shelf.of(job);
   let isAnyDue = false;
   // A file may lose several conflicts while a shell runs. `apply` takes the last loser; the others stay on the shelf.
@@ -104,7 +104,7 @@ function reportRest(taking: TakeContext, isAnyDue: boolean): void {
     .flatMap(({ why, files }) => (why === 'conflict' && !isUndo && paths === null ? files : []))
     .filter(({ isApplied, after }) => !isApplied && isFileOrLink(after));
   const losers = [...new Set(lost.map(unitName))];
-  const how = `comes only if you name it: ${applyLosers(job, losers)}`;
+  const how = `comes only if you name it: ${applyCommand(job, losers)}`;
   report.notifyOf(losers, (names) => `${names} lost a conflict, and ${how}`);
   if (isAnyDue || isAnyGone) return;
   if (paths !== null) {
@@ -128,7 +128,7 @@ async function takeSet(
   const steps = [];
   for (const [at, { change, isApplied }] of set.git.entries()) {
     if (paths !== null || isApplied !== isUndo) continue;
-    const name = below(change.repository, '.git');
+    const name = childPath(change.repository, '.git');
     const step = await prepareGitChange(store.git, change, direction, report.notify);
     if (!step.ok) {
       report.conflicts.add(name);
@@ -151,10 +151,10 @@ async function takeSet(
 async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFile[], listed: Entries): Promise<States> {
   const paths = files.map(({ path }) => path);
   const journals = paths
-    .flatMap((path) => BESIDE_DATABASE.map((ending) => path + ending))
+    .flatMap((path) => DATABASE_SUFFIXES.map((ending) => path + ending))
     .filter((path) => listed.has(path));
   const found = await store.endpoint.entriesAt(new Set([...paths, ...paths.flatMap(foldersAbove), ...journals]));
-  await hashUnread(store.endpoint, found, found.keys());
+  await fillInHashes(store.endpoint, found, found.keys());
   const here = new Map([...listed, ...found]);
   const [agreed, there] = [new Map(here), new Map(here)];
   for (const path of journals) for (const half of [agreed, there]) half.delete(path);
@@ -192,23 +192,23 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
   const failed = new Map<string, string>();
   for (const { path, entry } of filesOf(plan, differing)) {
     const name = store.endpoint.newStagedName();
-    const isKept = await copyKept(store, path, entry.hash ?? '', store.endpoint.staged(name));
+    const isKept = await copyKept(store, path, entry.hash ?? '', store.endpoint.stagedPath(name));
     if (isKept && (await store.endpoint.hashOfStaged(name)) === entry.hash) staged.set(path, name);
     else failed.set(path, 'its copy on the shelf is damaged, or is the difference to a file that has changed');
   }
   const replaced = filesOf(here, differing);
-  const unkept = await keepHere(store, replaced);
-  const open = await store.endpoint.writing([...new Set([...replaced.map(({ path }) => path), ...units.keys()])]);
+  const unkept = await backUpHere(store, replaced);
+  const open = await store.endpoint.beingWritten([...new Set([...replaced.map(({ path }) => path), ...units.keys()])]);
   report.notifyOf(open, (names) => `a program here is writing to ${names}: try again once it is closed`);
-  const busy = stuckWhileOpen(states, reconciled, units, { here: open, there: [] }, () => false);
+  const busy = blockedWhileOpen(states, reconciled, units, { here: open, there: [] }, () => false);
   const left = postponedPaths(states, reconciled, units, [...stuck, ...failed.keys(), ...unkept, ...busy]);
   for (const path of left) plan.delete(path);
 
   const turned = new Map(
-    [...plan].map(([path, is]) => [path, turn(isUndo, path, byPath.get(path), here.get(path), is)]),
+    [...plan].map(([path, is]) => [path, newRecord(isUndo, path, byPath.get(path), here.get(path), is)]),
   );
-  const unplaced = await bringHere(store, report, {
-    plan: dated(states, plan, byPath),
+  const unplaced = await writeHere(store, report, {
+    plan: withNewTimes(states, plan, byPath),
     here,
     contentOf: (path) => ({ content: staged.get(path) }),
     areClocksApart: false,
@@ -221,7 +221,7 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
   }
   for (const file of files) if (!states.changed.has(file.path)) turned.set(file.path, { ...file, isApplied: !isUndo });
   const untaken = [...left, ...unplaced.keys()].filter((path) => byPath.has(path));
-  store.shelf.turn(id, [...turned.values()]);
+  store.shelf.updateFiles(id, [...turned.values()]);
   reportLeft(taking, states, untaken, failed);
 }
 
@@ -230,7 +230,7 @@ async function copyKept(store: ProjectStore, path: string, hash: string, to: str
   const { contents, endpoint } = store;
   if (contents.copyTo(hash, to)) return true;
   return endpoint.withFiles(async (open) => {
-    const base = ifThere(() => open(path), UNSEEN);
+    const base = ifThere(() => open(path), NO_ACCESS);
     return base !== null && contents.copyFromDifference(hash, base.fd, to).finally(() => closeSync(base.fd));
   });
 }
@@ -262,7 +262,13 @@ async function reconcileAndMerge(
 }
 
 /** The set's record of a file after `apply` or `undo`, with the versions that really were here before and after. */
-function turn(isUndo: boolean, path: string, file: ShelfFile | undefined, was: MaybeEntry, is: MaybeEntry): ShelfFile {
+function newRecord(
+  isUndo: boolean,
+  path: string,
+  file: ShelfFile | undefined,
+  was: MaybeEntry,
+  is: MaybeEntry,
+): ShelfFile {
   if (file !== undefined && isEquivalent(was, is)) return { ...file, isApplied: !isUndo };
   const top = file?.before?.top ?? file?.after?.top;
   const [before, after] = (isUndo ? [is, was] : [was, is]).map((entry) => entry && { ...entry, top });
@@ -270,7 +276,7 @@ function turn(isUndo: boolean, path: string, file: ShelfFile | undefined, was: M
 }
 
 /** Sets the plan's times: sources become newer than all products, and a build folder older than all sources. */
-function dated(
+function withNewTimes(
   states: States,
   plan: ReadonlyMap<string, MaybeEntry>,
   files: ReadonlyMap<string, ShelfFile>,
@@ -280,7 +286,7 @@ function dated(
   const newUs = Math.max(nowUs, newestProduct(states, here, nowUs + AHEAD_US_MAX) + 1);
   const result = new Map(plan);
   const gone = pathsWhere(plan, (entry, path) => entry === undefined && ignoredRootOf(path) === null);
-  const beside = new SourceTimes({ ...states, agreed: here, there: here }, result).beside(gone);
+  const beside = new SourceTimes({ ...states, agreed: here, there: here }, result).siblings(gone);
   for (const path of [...pathsWhere(plan, (entry, one) => !isEquivalent(entry, here.get(one))), ...beside]) {
     const entry = fileOf((plan.has(path) ? plan : here).get(path));
     const isBuilt = files.get(path)?.unit?.kind === 'build';

@@ -234,30 +234,30 @@ export function isDependencyFile(path: string): boolean {
 /** Whether an ignored folder holds dependencies or a build, by its name alone (see also `identifyingLockfiles`). */
 export function isDependencyFolder(path: string): boolean {
   // A quick test first, because this is asked for very many paths.
-  return FOLDER_NAMES.has(nameOf(path)) && KNOWN_BY_NAME.some((recipe) => madePart(recipe, path) !== undefined);
+  return FOLDER_NAMES.has(nameOf(path)) && KNOWN_BY_NAME.some((recipe) => matchedSuffix(recipe, path) !== undefined);
 }
 
 /** Whether a folder is the product of the project's own build, as Cargo's `target` is. No lockfile makes it again. */
 export function isBuildFolder(path: string): boolean {
-  const makers = makersOf(path);
+  const makers = recipesFor(path);
   return makers.length > 0 && makers.every(({ run, isProduct }) => run === null && isProduct);
 }
 
 /** The lockfiles beside which an ignored folder of this name counts as dependencies. */
 export function identifyingLockfiles(path: string): readonly string[] {
-  return makersOf(path).flatMap(({ onlyBesideLock, locks }) => (onlyBesideLock ? locks : []));
+  return recipesFor(path).flatMap(({ onlyBesideLock, locks }) => (onlyBesideLock ? locks : []));
 }
 
-export function isMadeFile(path: string): boolean {
-  return FOLDER_NAMES.has(nameOf(path)) && makersOf(path).some(({ makesFiles }) => makesFiles);
+export function isInstalledFile(path: string): boolean {
+  return FOLDER_NAMES.has(nameOf(path)) && recipesFor(path).some(({ makesFiles }) => makesFiles);
 }
 
 /** The recipes that can make this path, judged by its name alone. */
-export function makersOf(path: string): readonly DependencyRecipe[] {
-  return RECIPES.filter((recipe) => madePart(recipe, path) !== undefined);
+export function recipesFor(path: string): readonly DependencyRecipe[] {
+  return RECIPES.filter((recipe) => matchedSuffix(recipe, path) !== undefined);
 }
 
-export function madePart({ makes }: DependencyRecipe, path: string): string | undefined {
+export function matchedSuffix({ makes }: DependencyRecipe, path: string): string | undefined {
   return makes.find((part) => path === part || path.endsWith(`/${part}`));
 }
 
@@ -265,7 +265,7 @@ export function madePart({ makes }: DependencyRecipe, path: string): string | un
 export function recipeOf({ tool, makes }: Pick<PrepareStep, 'tool' | 'makes'>): DependencyRecipe | undefined {
   const own = RECIPES.filter((recipe) => recipe.tool === tool);
   // Recipes whose result works at one path only come later in the table, and one of them decides for the whole step.
-  return own.findLast((recipe) => makes.some((path) => madePart(recipe, path) !== undefined)) ?? own[0];
+  return own.findLast((recipe) => makes.some((path) => matchedSuffix(recipe, path) !== undefined)) ?? own[0];
 }
 
 /** Folders of other tools that a project without git leaves out, besides caches. `dist` and `build` are sent. */

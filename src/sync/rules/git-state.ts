@@ -1,5 +1,5 @@
-import { shownPath, wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
-import { allowedValues, describesDisk } from '../../protocol/sync/git-config.ts';
+import { shownPath, filePathProblem } from '../../protocol/sync/tree-path.ts';
+import { allowedValues, isDiskSetting } from '../../protocol/sync/git-config.ts';
 import { foldersAbove } from './round/path-states.ts';
 
 /**
@@ -30,10 +30,10 @@ export const NO_STATE: GitState = new Map();
 
 const OTHER_HEADS = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD'];
 const MERGE_FILES = [...OTHER_HEADS, 'MERGE_MSG', 'MERGE_MODE', 'MERGE_AUTOSTASH', 'SQUASH_MSG'];
-export const OWN_FILES = [...MERGE_FILES, 'ORIG_HEAD', 'FETCH_HEAD', 'info/sparse-checkout'];
-/** All work trees of a repository share these files, while each has its own copy of `OWN_FILES`. */
+export const WORK_TREE_FILES = [...MERGE_FILES, 'ORIG_HEAD', 'FETCH_HEAD', 'info/sparse-checkout'];
+/** All work trees of a repository share these files, while each has its own copy of `WORK_TREE_FILES`. */
 export const SHARED_FILES = ['shallow', 'info/exclude', 'info/attributes'];
-const GIT_FILES: ReadonlySet<string> = new Set([...OWN_FILES, ...SHARED_FILES].map((name) => FILE + name));
+const GIT_FILES: ReadonlySet<string> = new Set([...WORK_TREE_FILES, ...SHARED_FILES].map((name) => FILE + name));
 export const GIT_FILE_BYTES_MAX = 4 * 1024 * 1024;
 const REF_BYTES_MAX = 1024;
 const SHORT_ID_CHARS = 7;
@@ -42,14 +42,14 @@ const NAMES_OBJECTS = /^(?:stash|file:(?:[A-Z_]+_HEAD|MERGE_AUTOSTASH))$/;
 const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
 /** See git-check-ref-format(1). */
 // oxlint-disable-next-line no-control-regex -- that is what must not be there
-const WRONG_IN_REF = /[\0-\x20\x7f~^:?*[\\]|\.\.|@\{|\/[./]|\.lock(?:\/|$)|[./]$/;
+const INVALID_IN_REF = /[\0-\x20\x7f~^:?*[\\]|\.\.|@\{|\/[./]|\.lock(?:\/|$)|[./]$/;
 /** Settings that never come home: they describe the repository's format or disk, or allow missing objects. */
-const SETTING_OF_HERE =
+const LOCAL_SETTING =
   /^config:(?:core\.(?:filemode|symlinks|bare|repositoryformatversion)|extensions\..*|remote\..*\.(?:promisor|partialclonefilter))$/s;
 
 export const isRef = (key: string): boolean => key.startsWith('refs/');
 export const isIndex = (key: string): boolean => key.startsWith(INDEX);
-export const isRefName = (name: string): boolean => name.length <= REF_BYTES_MAX && !WRONG_IN_REF.test(name);
+export const isRefName = (name: string): boolean => name.length <= REF_BYTES_MAX && !INVALID_IN_REF.test(name);
 const isOfMerge = (key: string): boolean => key.startsWith(FILE) && MERGE_FILES.includes(key.slice(FILE.length));
 /** Whether git writes this key as a side effect, so that it does not count as a change. */
 export const isIncidental = (key: string): boolean =>
@@ -79,13 +79,13 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
 
 /** Whether a key is only sent from the origin to the tree. A job's change to such a key stays in the tree. */
 export const onlyGoesThere = (key: string): boolean =>
-  isRef(key) ? !REF_THAT_COMES_HOME.test(key) : key === 'excludes' || SETTING_OF_HERE.test(key);
+  isRef(key) ? !REF_THAT_COMES_HOME.test(key) : key === 'excludes' || LOCAL_SETTING.test(key);
 
 /**
  * Tells whether a setting from a node would change where git here pushes to or fetches from. A new repository and a new
  * submodule may bring their addresses, and a branch may begin or cease to follow one of the user's remotes.
  */
-export function redirects(here: GitState, key: string, value: string | null): boolean {
+export function changesRemote(here: GitState, key: string, value: string | null): boolean {
   const mine = here.get(key) ?? null;
   if (mine === value || (mine === null && isEmpty(here))) return false;
   if (/^config:branch\..*\.remote$/s.test(key)) {
@@ -115,12 +115,12 @@ export function isAcceptable(key: string, value: string | null, digits: number):
     const isWellMade =
       (value?.split(',') ?? []).every((text) => STAGE.test(text)) && stages.every(({ id }) => isObject(id));
     const isInOrder = /^(?:0|1?2?3?)$/.test(stages.map(({ stage }) => stage).join(''));
-    return isWellMade && isInOrder && wrongWithFilePath(key.slice(INDEX.length)) === null;
+    return isWellMade && isInOrder && filePathProblem(key.slice(INDEX.length)) === null;
   }
   if (key.startsWith(CONFIG)) {
     const [name, values] = [key.slice(CONFIG.length), value ?? 'x'];
     const allowed = allowedValues(values.split('\0').map((one) => ({ key: name, value: one })));
-    return !describesDisk(name) && allowed.get(name)?.join('\0') === values;
+    return !isDiskSetting(name) && allowed.get(name)?.join('\0') === values;
   }
   if (key === SHALLOW) return linesOf(value).every(isObject);
   if (key === 'stash' ? !linesOf(value).every((line) => STASH_LINE.test(line)) : !GIT_FILES.has(key)) return false;
@@ -196,7 +196,7 @@ export interface GitStates {
 export const isOfHistory = (key: string): boolean => key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES);
 
 /** Whether the endpoints work on different branches, so that the node's files don't belong in the folder here. */
-export function areSplit({ agreed, here, there }: GitStates, sourcesChangedThere: boolean): boolean {
+export function areOnOtherBranches({ agreed, here, there }: GitStates, sourcesChangedThere: boolean): boolean {
   if (agreed.size === 0 || here.get('HEAD') === there.get('HEAD')) return false;
   const hasMoved = (state: GitState): boolean =>
     deltaOf(agreed, state).some(([key]) => isOfHistory(key) || isIndex(key));
@@ -210,10 +210,10 @@ export function withoutUncommitted({ agreed, there }: GitStates, lastCommit: Git
   );
 }
 
-/** Refs of the node that can't keep their names here. `keepApart` stores them under other names. */
-type Aside = [ref: string, value: string][];
+/** Refs of the node that can't keep their names here. `storeDisplaced` stores them under other names. */
+type Displaced = [ref: string, value: string][];
 
-interface Reconciling extends GitStates {
+interface GitInputs extends GitStates {
   readonly nodeName: string;
   /** The endpoints are on different branches, so HEAD, the index and a merge under way stay as they are here. */
   readonly isOnOtherBranch: boolean;
@@ -227,10 +227,10 @@ interface Reconciling extends GitStates {
 }
 
 /** Merges the node's changes of git's state with those here. Returns the delta to apply to the repository here. */
-export async function reconcileGit(given: Reconciling): Promise<GitDelta> {
+export async function reconcileGit(given: GitInputs): Promise<GitDelta> {
   const { agreed, here, there, isOnOtherBranch } = given;
   const decided = new Map<string, string | null>();
-  const aside: Aside = [];
+  const aside: Displaced = [];
   for (const [key, value] of deltaOf(agreed, there)) {
     const mine = here.get(key) ?? null;
     if (mine === value || key === SHALLOW || (agreed.size === 0 && isIndex(key))) continue;
@@ -243,7 +243,7 @@ export async function reconcileGit(given: Reconciling): Promise<GitDelta> {
   if (isLeft && branchOf(there) === null && ![...there].some(([key, value]) => isRef(key) && value === head)) {
     aside.push([`${BRANCHES}detached`, head]);
   }
-  keepApart(given, decided, aside);
+  storeDisplaced(given, decided, aside);
   if (agreed.size > 0) return [...decided];
   // Without an agreed state it is unknown who staged what, so the index follows the endpoint whose HEAD wins.
   const commit = commitOf(withDelta(here, [...decided]));
@@ -252,7 +252,7 @@ export async function reconcileGit(given: Reconciling): Promise<GitDelta> {
 }
 
 /** Returns the value that a key gets here. A ref of the node that can't have its own name here is added to `aside`. */
-async function decide(given: Reconciling, key: string, theirs: string | null, aside: Aside): Promise<string | null> {
+async function decide(given: GitInputs, key: string, theirs: string | null, aside: Displaced): Promise<string | null> {
   const [old, mine] = [given.agreed.get(key) ?? null, given.here.get(key) ?? null];
   if (given.taken.has(key)) {
     if (theirs !== null) aside.push([key, theirs]);
@@ -288,7 +288,7 @@ export function clashesWith(paths: readonly string[]): (path: string) => boolean
 }
 
 /** Stores the node's refs that can't have their own names here as `NAME.NODE`. */
-function keepApart(given: Reconciling, decided: Map<string, string | null>, aside: Aside): void {
+function storeDisplaced(given: GitInputs, decided: Map<string, string | null>, aside: Displaced): void {
   const { here, there, nodeName } = given;
   if (aside.length === 0 && ![...decided.keys()].some(isRef)) return;
   const clashes = clashesWith([...here.keys()].filter((key) => isRef(key) && decided.get(key) !== null));

@@ -43,11 +43,15 @@ function addFile(root: Folder, { path, weight }: Weighed): void {
   }
 }
 
-export const grouped = (count: number): string => count.toLocaleString('en-US');
-const mib = (bytes: number): string => `${grouped(Math.ceil(bytes / MIB))} MiB`;
+export const formatCount = (count: number): string => count.toLocaleString('en-US');
+const mib = (bytes: number): string => `${formatCount(Math.ceil(bytes / MIB))} MiB`;
 
 const LIMITS = {
-  files_max: { ofAll: (count: number): string => `${grouped(count)} files`, ofMax: grouped, ofFolder: grouped },
+  files_max: {
+    ofAll: (count: number): string => `${formatCount(count)} files`,
+    ofMax: formatCount,
+    ofFolder: formatCount,
+  },
   project_bytes_max: { ofAll: mib, ofMax: mib, ofFolder: formatSize },
 };
 

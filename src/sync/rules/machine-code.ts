@@ -40,7 +40,7 @@ const GENERATED =
   /^(?:# CMAKE generated file|# CMake generated Testfile|# Install script for directory: |(?:#.*\n){0,3}#.* Generated from \S+ by configure\.)/;
 
 /** Whether a file with these first bytes works only at the place where it was made. */
-export const isBoundContent = (head: string): boolean => isMachineCode(head) || GENERATED.test(head);
+export const isUnportableContent = (head: string): boolean => isMachineCode(head) || GENERATED.test(head);
 
 /** Whether a build tool notes absolute paths or its platform in a file of this name. */
 export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);

@@ -4,15 +4,15 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { isCacheName } from './tool-caches.ts';
 
 /** Temporary files, and files that tools write for themselves. The next command needs none of them. */
-const PASSING_FILE = /^\.|~$|\.(?:log|tmp|temp|bak|swp|pid|cache|tsbuildinfo)(?:\.\d+)?$/i;
-const PASSING_FOLDERS: ReadonlySet<string> = new Set(['log', 'logs', 'tmp', 'temp', '.nyc_output', '.idea', '.vscode']);
+const SCRATCH_FILE = /^\.|~$|\.(?:log|tmp|temp|bak|swp|pid|cache|tsbuildinfo)(?:\.\d+)?$/i;
+const SCRATCH_FOLDERS: ReadonlySet<string> = new Set(['log', 'logs', 'tmp', 'temp', '.nyc_output', '.idea', '.vscode']);
 
 /** Whether a product that stayed on a node ties the project's next jobs to that node. Logs and caches don't. */
-export function bindsProject({ path, files }: LeftThere): boolean {
+export function pinsProject({ path, files }: LeftThere): boolean {
   const name = nameOf(path);
-  if (PASSING_FOLDERS.has(name.toLowerCase()) || isCacheName(name)) return false;
+  if (SCRATCH_FOLDERS.has(name.toLowerCase()) || isCacheName(name)) return false;
   // Only a folder has several files.
-  return files > 1 || !PASSING_FILE.test(name);
+  return files > 1 || !SCRATCH_FILE.test(name);
 }
 
 /** Whether a path is one of the products, or lies in one. All paths are relative to the root. */

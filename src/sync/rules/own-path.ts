@@ -37,7 +37,7 @@ export function shownFolders(
 const PROGRAMS = /^\/(?:bin|lib\w*|opt|sbin|usr)\//;
 
 /** Whether a symbolic link's absolute target (bytes) works on other nodes: it is in PROGRAMS, or in the project. */
-export const meansTheSame = (target: string, root: string): boolean =>
+export const isPortableTarget = (target: string, root: string): boolean =>
   !target.split('/').includes('..') && (PROGRAMS.test(target) || target === root || target.startsWith(`${root}/`));
 
 /** The characters that may surround a path in a text. An option's letter may precede it, as in `-I/home/ann/app`. */
@@ -45,7 +45,7 @@ const BEFORE = String.raw`(^|[^\w./-]|(?<![\w./-])-[A-Za-z])`;
 const AFTER = String.raw`(?=$|/|[^\w.-])`;
 
 /** Replaces the origin's path `root` in a text by the tree's path, for executors that can't provide a view. */
-export function translated(text: string, root: string, tree: string): string {
+export function replaceRoot(text: string, root: string, tree: string): string {
   if (!text.includes(root)) return text;
   const named = new RegExp(`${BEFORE}${root.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`)}${AFTER}`, 'g');
   return text.replaceAll(named, (_, before: string) => before + tree);
@@ -65,7 +65,7 @@ const NEEDS_NO_QUOTES = /^[\w./@+-]+$/;
  * Expands `~` and `$HOME` as the submitter's shell would, where they lead to one of these paths. The command then finds
  * the project without a view, and its builds record the project's own path. Doubtful cases are left unchanged.
  */
-export function withHomeSpelledOut(line: string, home: string, paths: readonly string[]): string {
+export function withHomeExpanded(line: string, home: string, paths: readonly string[]): string {
   const rests = NEEDS_NO_QUOTES.test(home) ? paths.flatMap((path) => belowHome(path, home) ?? []) : [];
   let [spelled, done, quote] = ['', 0, ''];
   for (const { 0: part, index } of rests.length === 0 ? [] : line.matchAll(LINE_PARTS)) {
@@ -90,4 +90,4 @@ const BUILD_TREE = /(?:^|\/)(?:CMakeCache\.txt|config\.status|meson-private\/cor
 export const needsOwnPath = (path: string, target: string | null, root: string): boolean =>
   BUILD_TREE.test(path) || (target !== null && `${target}/`.startsWith(`${root}/`));
 
-export const namesPath = (text: string, root: string): boolean => translated(text, root, '') !== text;
+export const mentionsPath = (text: string, root: string): boolean => replaceRoot(text, root, '') !== text;

@@ -17,21 +17,21 @@ export interface Difference {
 }
 
 /** The lenient comparison. Install scripts write per-machine files, so only their count or machine code matters. */
-function isAlike(here: InstalledPackage, there: InstalledPackage): boolean {
+function isRoughlySame(here: InstalledPackage, there: InstalledPackage): boolean {
   if (here.script === undefined && here.kind !== 'generated') return here.hash === there.hash;
   if (here.is_native || there.is_native) return here.is_native === there.is_native;
   return here.kind === 'generated' ? here.hash === there.hash : here.files === there.files;
 }
 
 /** The strict comparison, in which any change counts. */
-export const isUntouched = (here: InstalledPackage, there: InstalledPackage): boolean =>
+export const isIdentical = (here: InstalledPackage, there: InstalledPackage): boolean =>
   here.hash === there.hash && here.is_native === there.is_native;
 
 const keyOf = ({ name, version }: InstalledPackage): string => `${name}\0${version}`;
 const byKey = (packages: Packages): Map<string, InstalledPackage> => new Map(packages.map((one) => [keyOf(one), one]));
 
 /** Compares the packages here and there, except platform-specific ones. Generated and linked ones come first. */
-export function differencesOf(here: Packages, there: Packages, areSame = isAlike): Difference[] {
+export function differencesOf(here: Packages, there: Packages, areSame = isRoughlySame): Difference[] {
   const [ours, theirs] = [byKey(here), byKey(there)];
   const onlyThere = new Map(there.filter((one) => !ours.has(keyOf(one))).map((one) => [one.name, one]));
   const found: Difference[] = [];
@@ -71,8 +71,8 @@ export function differencesText(differences: readonly Difference[]): string {
 const wordsOf = (words: readonly string[]): string => [...new Set(words.map(textOfBytes))].map(quoteWord).join(' ');
 
 /** The shell line that brings a fresh install nearer to the one here; null if there is none. */
-export function amendingLine({ tool, makes }: PrepareStep, here: Packages, there: Packages): string | null {
-  if (tool === 'python3') return pipLine(makes[0]?.split('/').at(-1) ?? '.venv', differencesOf(here, there));
+export function fixUpCommand({ tool, makes }: PrepareStep, here: Packages, there: Packages): string | null {
+  if (tool === 'python3') return pipCommand(makes[0]?.split('/').at(-1) ?? '.venv', differencesOf(here, there));
   const names = wordsOf(skippedScripts(here, there));
   if (names === '') return null;
   if (tool === 'npm') return `npm rebuild --ignore-scripts=false --dangerously-allow-all-scripts ${names}`;
@@ -93,7 +93,7 @@ function skippedScripts(here: Packages, there: Packages): string[] {
   const isRicher = ({ one, other }: (typeof pairs)[number]): boolean =>
     !other.is_native && (one.is_native === true || (one.files ?? 0) > (other.files ?? 0));
   const haveRun =
-    pairs.some(({ one, other }) => one.is_native === true || !isUntouched(one, other)) ||
+    pairs.some(({ one, other }) => one.is_native === true || !isIdentical(one, other)) ||
     here.some((one) => one.kind === 'generated' && !theirs.has(keyOf(one)));
   return pairs.filter((pair) => isRicher(pair) || (haveRun && pair.one.script === 'runs')).map(({ one }) => one.name);
 }
@@ -102,7 +102,7 @@ function skippedScripts(here: Packages, there: Packages): string[] {
  * Builds the pip command that installs the origin's versions, which requirements need not pin. A package that they
  * don't name is not fetched: the origin's may be from another index, and a stranger may own its name in the public one.
  */
-function pipLine(environment: string, differences: readonly Difference[]): string | null {
+function pipCommand(environment: string, differences: readonly Difference[]): string | null {
   const wanted = differences.flatMap(({ name, here, there }) => {
     if (here?.kind === 'link') return here.version === '' ? [] : [`--editable=${here.version}`];
     if (here === undefined || there === undefined || here.hash !== '' || here.version === '') return [];

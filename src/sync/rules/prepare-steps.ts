@@ -1,10 +1,10 @@
 // Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a project's dependencies.
 import { err, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { PREPARE_INPUTS_MAX, PREPARE_STEPS_MAX, type PrepareStep } from '../../protocol/sync/tree-session.ts';
-import { type Typed, walkCommand } from '../../commands/rules/command-walk.ts';
+import { type TypedParts, walkCommand } from '../../commands/rules/command-walk.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
-import { below, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { type DependencyRecipe, madePart, makersOf, recipeOf } from './dependency-recipes.ts';
+import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import { type DependencyRecipe, matchedSuffix, recipesFor, recipeOf } from './dependency-recipes.ts';
 
 /** The dependencies of a project at its origin. Paths are bytes, relative to the root. */
 export interface DependencyFacts {
@@ -39,7 +39,7 @@ export function prepareSteps(
   settings: PrepareSettings,
 ): Result<readonly PrepareStep[], PrepareRefusal> {
   if (settings.run === false) return ok([]);
-  if (settings.run !== null) return ok([ownStep(settings.run, facts, settings)]);
+  if (settings.run !== null) return ok([configuredStep(settings.run, facts, settings)]);
   const files = namesByFolder(facts.files);
   const steps = new Map<string, PrepareStep>();
   const unknown: string[] = [];
@@ -60,9 +60,9 @@ export function prepareSteps(
 }
 
 /** Leaves out the steps that the command itself begins with, such as `npm ci`. `folder` is its directory. */
-export function withoutOwnInstall(
+export function withoutTypedInstall(
   steps: readonly PrepareStep[],
-  { invocations: [first] }: Typed,
+  { invocations: [first] }: TypedParts,
   folder: string,
 ): readonly PrepareStep[] {
   if (first === undefined || !first.onPath) return steps;
@@ -82,12 +82,12 @@ function namesByFolder(files: readonly string[]): Names {
 }
 
 /** Whether the folder may be missing at the executor if no lockfile shows how to make it. */
-const isProduct = (folder: string): boolean => makersOf(folder).some((recipe) => recipe.isProduct);
+const isProduct = (folder: string): boolean => recipesFor(folder).some((recipe) => recipe.isProduct);
 
 /** The step that makes a folder, by a lockfile beside it or above; null if none shows how. */
 function stepFor(folder: string, files: Names, { used, lists }: DependencyFacts): PrepareStep | null {
-  const makers = makersOf(folder);
-  const part = makers[0] && madePart(makers[0], folder);
+  const makers = recipesFor(folder);
+  const part = makers[0] && matchedSuffix(makers[0], folder);
   if (part === undefined) return null;
   const beside = folder.slice(0, -part.length - 1);
   for (let lockFolder = beside; ; lockFolder = folderOf(lockFolder)) {
@@ -127,18 +127,18 @@ function stepOf(
     names.filter((name) => (typeof input === 'string' ? name === input : input.test(name))),
   );
   // The list is not sent. Its hash becomes part of an input's name, so executors of any release notice a change.
-  const listed = listHash === undefined ? [] : [`${below(folder, list)}#${listHash}`];
+  const listed = listHash === undefined ? [] : [`${childPath(folder, list)}#${listHash}`];
   return {
     folder: lockFolder,
     run: typeof run === 'string' ? run : run(nameOf(folder), names),
     tool,
-    inputs: [...decisive.map((name) => below(lockFolder, name)), ...listed],
+    inputs: [...decisive.map((name) => childPath(lockFolder, name)), ...listed],
     makes: [folder],
   };
 }
 
 /** The step for `[prepare] run` of the project's settings. */
-function ownStep(lines: readonly string[], facts: DependencyFacts, settings: PrepareSettings): PrepareStep {
+function configuredStep(lines: readonly string[], facts: DependencyFacts, settings: PrepareSettings): PrepareStep {
   const run = lines.length === 1 ? (lines[0] ?? '') : ['set -e', ...lines].join('\n');
   const walk = walkCommand({ kind: 'line', line: run }, { scripts: () => null });
   const makes = settings.makes.length > 0 ? settings.makes : facts.folders.filter((folder) => !isProduct(folder));

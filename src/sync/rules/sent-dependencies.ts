@@ -1,7 +1,7 @@
 import { escapeControls, managedVersions } from '../../util/index.ts';
-import { below, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
-import { isBuildFolder, makersOf, RECIPES } from './dependency-recipes.ts';
+import { isBuildFolder, recipesFor, RECIPES } from './dependency-recipes.ts';
 
 /** Decides which dependencies are sent to a node as installed here. The node installs the rest. Paths are bytes. */
 
@@ -29,7 +29,7 @@ export interface Receiver {
 export const BEST_RECEIVER: Receiver = { isOwnPath: true, toolsHere: {}, toolsThere: {}, programs: null };
 
 /** Which dependencies travel to one node. */
-export interface Passage {
+export interface SendingPlan {
   /** Folders of dependencies with these names travel, also those that a command makes there. */
   readonly names: readonly string[];
   /** The folders here that don't travel, whatever their names. */
@@ -41,65 +41,65 @@ export interface Passage {
 const NAMES = [...new Set(RECIPES.flatMap(({ makes, makesFiles }) => (makesFiles ? [] : makes)))];
 
 /** Whether a topmost ignored folder holds dependencies, as far as its name tells. */
-export const isNamedAsInstalled = (top: string): boolean => makersOf(top).length > 0 && !isBuildFolder(top);
+export const hasDependencyName = (top: string): boolean => recipesFor(top).length > 0 && !isBuildFolder(top);
 
 /** Only the folder's name is checked. */
-export const isEnvironment = (folder: string): boolean => makersOf(folder).some(({ copy }) => copy === 'is removed');
+export const isVirtualEnv = (folder: string): boolean => recipesFor(folder).some(({ copy }) => copy === 'is removed');
 
 /**
  * Chooses the dependency folders to send to a node. If one of an install's folders won't work there, none is sent.
  * @param folders all dependencies here, listed or not @param lockfiles as in `DependencyFacts.files`
  * @param receiver is null for a node that gets none
  */
-export function passageOf(
+export function sendingPlanOf(
   folders: readonly string[],
   installed: readonly Installed[],
   lockfiles: readonly string[],
   receiver: Receiver | null,
-): Passage {
+): SendingPlan {
   const all = folders.filter((folder) => !isBuildFolder(folder));
   if (receiver === null) return { names: [], staying: folders, reasons: [] };
-  const checked = installed.map((one) => ({ folder: one.folder, why: whyNotAt(receiver, one) }));
+  const checked = installed.map((one) => ({ folder: one.folder, why: whyUnfit(receiver, one) }));
   const working = new Set(checked.flatMap(({ folder, why }) => (why === null ? folder : [])));
   const reasons = checked.flatMap(({ folder, why }) => (why === null ? [] : `${shownPath(folder)} ${why}`));
   const locks = new Set(lockfiles);
-  const remade = new Set(all.filter((folder) => !working.has(folder)).map((folder) => installOf(folder, locks)));
-  const staying = all.filter((folder) => remade.has(installOf(folder, locks)));
+  const remade = new Set(all.filter((folder) => !working.has(folder)).map((folder) => installKeyOf(folder, locks)));
+  const staying = all.filter((folder) => remade.has(installKeyOf(folder, locks)));
   const sent = all.filter((folder) => !staying.includes(folder));
   // A folder that a command makes there has unknown contents, and a new environment would lack its interpreter here.
-  const isWelcome = (made: string): boolean =>
+  const mayTravel = (made: string): boolean =>
     !isBuildFolder(made) &&
-    !isEnvironment(made) &&
-    unlikeRuntime(receiver, made) === undefined &&
-    !staying.some((folder) => makersOf(folder).some((recipe) => makersOf(made).includes(recipe)));
-  return { names: [...new Set([...sent, ...NAMES.filter(isWelcome)].map(nameOf))].sort(), staying, reasons };
+    !isVirtualEnv(made) &&
+    differingRuntime(receiver, made) === undefined &&
+    !staying.some((folder) => recipesFor(folder).some((recipe) => recipesFor(made).includes(recipe)));
+  return { names: [...new Set([...sent, ...NAMES.filter(mayTravel)].map(nameOf))].sort(), staying, reasons };
 }
 
-function whyNotAt(receiver: Receiver, { folder, hasMachineCode, needsOwnPath, interpreter }: Installed): string | null {
+function whyUnfit(receiver: Receiver, { folder, hasMachineCode, needsOwnPath, interpreter }: Installed): string | null {
   const { isOwnPath, programs } = receiver;
   if (needsOwnPath && !isOwnPath) return 'works at its own path only, and that node shows the project at another';
   if (interpreter !== null && programs !== null && programs[interpreter.path] !== interpreter.name)
     return `runs on ${escapeControls(interpreter.path)}, which that node lacks, or has in another version`;
-  const other = hasMachineCode ? unlikeRuntime(receiver, folder) : undefined;
+  const other = hasMachineCode ? differingRuntime(receiver, folder) : undefined;
   return other === undefined ? null : `holds machine code, and that node has another version of ${other}`;
 }
 
 /** Names a runtime that differs there. `ldd` gives the C library: 1.x is musl, 2.x glibc, which runs older builds. */
-function unlikeRuntime({ toolsHere, toolsThere }: Receiver, folder: string): string | undefined {
+function differingRuntime({ toolsHere, toolsThere }: Receiver, folder: string): string | undefined {
   const [here, there] = [toolsHere, toolsThere].map(({ ldd }) => (ldd ? ldd.split('.').map(Number) : null));
   if (here && there && (here[0] !== there[0] || (here[1] ?? 0) > (there[1] ?? 0))) return 'the C library';
   // An environment has an interpreter of its own.
-  const runtimes = isEnvironment(folder) ? [] : makersOf(folder).flatMap(({ runtime }) => runtime ?? []);
+  const runtimes = isVirtualEnv(folder) ? [] : recipesFor(folder).flatMap(({ runtime }) => runtime ?? []);
   const offered = (tool: string): string[] => [toolsThere[tool] ?? '', ...managedVersions(toolsThere, tool)];
   return runtimes.find((tool) => !offered(tool).some((version) => compatible(tool, toolsHere[tool] ?? '', version)));
 }
 
 /** Returns a key for the install that makes a folder. All packages of an npm-style workspace share one install. */
-function installOf(folder: string, lockfiles: ReadonlySet<string>): string {
-  const locks = makersOf(folder).flatMap((recipe) => (recipe.isForAllBelow ? recipe.locks : []));
+function installKeyOf(folder: string, lockfiles: ReadonlySet<string>): string {
+  const locks = recipesFor(folder).flatMap((recipe) => (recipe.isForAllBelow ? recipe.locks : []));
   for (let at = folder; at !== '';) {
     at = folderOf(at);
-    if (locks.some((lock) => lockfiles.has(below(at, lock)))) return `${at}/`;
+    if (locks.some((lock) => lockfiles.has(childPath(at, lock)))) return `${at}/`;
   }
   return folder;
 }
@@ -121,5 +121,5 @@ export const editableFolderOf = (directUrl: string): string | undefined =>
 export const PNPM_STATE = 'node_modules/.pnpm-workspace-state-v1.json';
 
 /** Records of uv and pnpm that must not travel. pnpm's names its store, and a foreign one makes `install` fail. */
-export const isOfOneMachine = (path: string): boolean =>
+export const isMachineSpecific = (path: string): boolean =>
   isUvRecord(path) || path.endsWith('node_modules/.modules.yaml');

@@ -11,16 +11,16 @@ const HARMLESS = new RegExp(
     deps libs vite next nuxt svelte-kit parcel-cache (?:ts)?buildinfo nyc_output hypothesis (?:pytest|mypy|ruff)_cache
     (?:git|meshwork|docker|npm|prettier|eslint)ignore env(?:\.(?:example|sample|template))? terraform\.lock\.hcl`)})$`,
 );
-const STEERING_ENDING = new RegExp(
+const CONFIG_ENDING = new RegExp(
   String.raw`\.(?:${anyOf(`json[c5]? toml ya?ml ini cfg conf xml properties plist hcl nix kdl cmake mk gradle kts
     (?:ba|z|k|c|fi)?sh nu ps1 bat cmd [cm]?[jt]sx? py rb pl php lua vim el r md[cx]? markdown rst prompt`)})$`,
 );
-const STEERING_NAME = /(?:rc|rules|init|config|profile|settings|ignore|attributes|versions?)(?:[.-]local)?$/;
-const STEERING_FOLDER = /(?:hooks|rules|prompts|instructions|skills|commands|agents|scripts)\//;
+const CONFIG_NAME = /(?:rc|rules|init|config|profile|settings|ignore|attributes|versions?)(?:[.-]local)?$/;
+const CONFIG_FOLDER = /(?:hooks|rules|prompts|instructions|skills|commands|agents|scripts)\//;
 const IN_DATA_FOLDER = /^\.(?:data|cache|te?mp|out(?:put)?|results?|reports?|logs?)\/[^.]+\.(?:json|xml|txt)$/;
 const DATA_NAME = /stamp|\.(?:log|[ct]sv|jsonl|ndjson|out|lock|sum|pid|done|d)$/;
 /** A line that begins a script, a section, an object, an option or a setting. */
-const STEERING_LINE =
+const CONFIG_LINE =
   /^[ \t]*(?:#!|\[[A-Za-z][^\n]*\][ \t\r]*$|[{(]|--?[a-z]|(?:export |set )?[A-Za-z][\w.-]* ?(?:=|:\s))/m;
 
 /** Returns the path in lower case, from its first part that begins with a dot and is not HARMLESS; null if none. */
@@ -35,9 +35,9 @@ export function fromDotName(path: string): string | null {
 export function classifyToolConfig(path: string): 'steers' | 'content' | 'plain' {
   const rest = fromDotName(path);
   if (rest === null || IN_DATA_FOLDER.test(rest)) return 'plain';
-  if (STEERING_ENDING.test(rest)) return 'steers';
+  if (CONFIG_ENDING.test(rest)) return 'steers';
   if (DATA_NAME.test(rest)) return 'plain';
-  return STEERING_NAME.test(rest) || STEERING_FOLDER.test(rest) ? 'steers' : 'content';
+  return CONFIG_NAME.test(rest) || CONFIG_FOLDER.test(rest) ? 'steers' : 'content';
 }
 
-export const readsLikeSettings = (text: string): boolean => !text.includes('\0') && STEERING_LINE.test(text);
+export const readsLikeSettings = (text: string): boolean => !text.includes('\0') && CONFIG_LINE.test(text);

@@ -49,7 +49,7 @@ const otherSpelling = (name: string): string =>
   name.replaceAll(/[a-z]/gi, (letter) => (letter < 'a' ? letter.toLowerCase() : letter.toUpperCase()));
 
 /** Whether the disk ignores case. It looks up an existing name in another case, or else makes a file to test with. */
-export function foldsNamesIn(folder: string): boolean {
+export function ignoresCaseIn(folder: string): boolean {
   const names = listNames(folder);
   const probe = temporaryName('spelling', folder);
   const file = nativePath(`${folder}/${probe}`);

@@ -2,15 +2,15 @@
 // (inode, size, times) is the same. A round that reads or writes a file passes its hash to `note`, for later scans. An
 // entry's `top` is its topmost ignored folder, and its `twin` the first path of the same hard-linked file.
 import { openSync, readSync, type Stats } from 'node:fs';
-import { HEAD_BYTES, isBoundContent, isBuildState } from '../rules/machine-code.ts';
+import { HEAD_BYTES, isUnportableContent, isBuildState } from '../rules/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { nativePath } from '../files/byte-files.ts';
-import { mayBeSince } from '../../platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
 import { HashCache, type CachedFile } from './hash-cache.ts';
-import { isAlike, SnapshotMap } from './snapshot-map.ts';
+import { isShallowEqual, SnapshotMap } from './snapshot-map.ts';
 import { closing } from '../../platform/descriptors.ts';
 import { READ_FLAGS } from '../files/file-content.ts';
 
@@ -43,7 +43,7 @@ export class FileEntries {
   hasNewLink = false;
   readonly #root: string;
   readonly #all: ReadonlyMap<string, ScannedPath>;
-  readonly #memory: HashCache;
+  readonly #hashCache: HashCache;
   /** The inodes of the files that have several hard links. */
   readonly #linked = new Map<ScannedPath, string>();
   readonly #ignoredRoots = new Map<string, { readonly files: Set<ScannedPath>; built: ScannedPath | undefined }>();
@@ -52,7 +52,7 @@ export class FileEntries {
   readonly #rewritten = new Set<string>();
   #noted: string[] = [];
   /** Hashes of files read in the clock tick of their last change. A write may have followed, so a scan drops them. */
-  readonly #doubted = new Map<string, string>();
+  readonly #racyHashes = new Map<string, string>();
   #scanMs = Date.now();
   /** Files that were written in one tick share their time, so its microseconds are found out once. */
   #lastTime = { mtimeMs: 0, timeUs: 0 };
@@ -61,30 +61,30 @@ export class FileEntries {
   constructor(root: string, memory: string, all: ReadonlyMap<string, ScannedPath>) {
     this.#root = root;
     this.#all = all;
-    this.#memory = new HashCache(memory);
+    this.#hashCache = new HashCache(memory);
   }
 
   /** Begins a scan, and applies the hashes that rounds noted. @returns the noted paths that have to be checked again */
   begin(scanMs: number): string[] {
     const noted = this.#noted;
     this.#noted = [];
-    this.#doubted.clear();
+    this.#racyHashes.clear();
     this.#scanMs = scanMs;
     this.#lastTime = { mtimeMs: 0, timeUs: 0 };
     this.hasNewLink = false;
     return noted.filter((path) => {
       const seen = this.#all.get(path);
       if (seen?.entry?.kind !== 'file') return true;
-      const known = this.#remembered(path, seen);
+      const known = this.#cached(path, seen);
       if (known !== null) this.set(seen, entryOf(seen.size, seen.entry.mode, known.timeUs, known.hash, seen.entry));
       return known === null;
     });
   }
 
   /** Makes a file's entry. @param isInstalled it is a dependency, whose hard links only save room and are ignored */
-  see(seen: ScannedPath, stat: Stats, top: string | undefined, isInstalled: boolean): void {
+  update(seen: ScannedPath, stat: Stats, top: string | undefined, isInstalled: boolean): void {
     const { path } = seen;
-    const known = this.#memory.get(path);
+    const known = this.#hashCache.get(path);
     // The cached time stays valid after chmod or a new hard link, which change only the ctime.
     const timeUs = known?.mtimeMs === stat.mtimeMs && known.ino === stat.ino ? known.timeUs : this.#timeOf(path, stat);
     const hash = known !== null && isSameStamp(known, stat) ? known.hash : null;
@@ -122,7 +122,7 @@ export class FileEntries {
     }
     for (const top of this.#changedRoots) await this.#findBuilt(top, slice);
     this.#changedRoots.clear();
-    if (this.#noted.length === 0) this.#memory.forgetOthers(this.#all);
+    if (this.#noted.length === 0) this.#hashCache.forgetOthers(this.#all);
     for (const path of this.#rewritten) if (!this.#all.has(path)) this.#rewritten.delete(path);
   }
 
@@ -131,10 +131,11 @@ export class FileEntries {
     const { mtimeMs, ctimeMs } = stat;
     // If the file's time is older than its reading, any write gives it a new one; only on a disk that stores whole
     // seconds is there time to write and to set that old time again.
-    const isDoubted = mayBeSince(ctimeMs, readMs) && (mayBeSince(mtimeMs, readMs) || ctimeMs % 1000 === 0);
-    if (isDoubted) this.#doubted.set(path, hash);
-    this.#trackRewrite(path, stat, this.#memory.get(path));
-    this.#memory.set(path, stat, timeUs, isDoubted ? null : hash, this.#remembered(path, stat)?.isCode ?? null);
+    const isDoubted =
+      mayHaveChangedSince(ctimeMs, readMs) && (mayHaveChangedSince(mtimeMs, readMs) || ctimeMs % 1000 === 0);
+    if (isDoubted) this.#racyHashes.set(path, hash);
+    this.#trackRewrite(path, stat, this.#hashCache.get(path));
+    this.#hashCache.set(path, stat, timeUs, isDoubted ? null : hash, this.#cached(path, stat)?.isCode ?? null);
     this.#noted.push(path);
   }
 
@@ -146,15 +147,15 @@ export class FileEntries {
     if (!stat.isFile()) return entry?.kind === 'link' && isSameStamp(seen, stat) ? entry : null;
     const file = entry?.kind === 'file' ? entry : null;
     const mode = stat.mode & MODE_MASK;
-    const known = this.#remembered(path, stat);
-    const hash = known?.hash ?? this.#doubted.get(path);
+    const known = this.#cached(path, stat);
+    const hash = known?.hash ?? this.#racyHashes.get(path);
     if (known === null || hash === undefined) return file?.mode === mode && isSameStamp(seen, stat) ? file : null;
     const noted = entryOf(stat.size, mode, known.timeUs, hash, file ?? { top: ignoredRootOf(path) ?? undefined });
-    return isAlike(noted, file) ? file : noted;
+    return isShallowEqual(noted, file) ? file : noted;
   }
 
   flush(): void {
-    this.#memory.flush();
+    this.#hashCache.flush();
   }
 
   /**
@@ -164,14 +165,14 @@ export class FileEntries {
   #trackRewrite(path: string, stat: Stats, known: Stamp | null): true | undefined {
     if (known?.ino !== stat.ino || stat.birthtimeMs > known.ctimeMs) this.#rewritten.delete(path);
     else if (known.mtimeMs !== stat.mtimeMs || known.size !== stat.size) {
-      if (isBoundContent(headOf(`${this.#root}/${path}`))) this.#rewritten.delete(path);
+      if (isUnportableContent(headOf(`${this.#root}/${path}`))) this.#rewritten.delete(path);
       else this.#rewritten.add(path);
     }
     return this.#rewritten.has(path) || undefined;
   }
 
-  #remembered(path: string, stamp: Stamp): CachedFile | null {
-    const known = this.#memory.get(path);
+  #cached(path: string, stamp: Stamp): CachedFile | null {
+    const known = this.#hashCache.get(path);
     return isSameStamp(known, stamp) ? known : null;
   }
 
@@ -196,11 +197,11 @@ export class FileEntries {
     if (built === undefined || !files.has(built) || !(isBuildState(built.path) || this.#isCode(built))) {
       if (built?.entry?.top === top) this.#setFlag(built, 'isBuilt', undefined);
       // The checks that need no open file come first.
-      group.built = [...files].find((one) => this.#remembered(one.path, one)?.isCode || isBuildState(one.path));
+      group.built = [...files].find((one) => this.#cached(one.path, one)?.isCode || isBuildState(one.path));
       for (const file of files) {
         if (group.built !== undefined) break;
-        if (this.#remembered(file.path, file)?.isCode === false) continue;
-        if (slice.isOver()) await slice.pass();
+        if (this.#cached(file.path, file)?.isCode === false) continue;
+        if (slice.isOver()) await slice.pause();
         if (this.#isCode(file)) group.built = file;
       }
     }
@@ -210,11 +211,11 @@ export class FileEntries {
   #isCode(seen: ScannedPath): boolean {
     const { path, entry } = seen;
     if (entry?.kind !== 'file' || entry.size === 0) return false;
-    const known = this.#remembered(path, seen);
+    const known = this.#cached(path, seen);
     if (known !== null && known.isCode !== null) return known.isCode;
-    const isCode = isBoundContent(headOf(`${this.#root}/${path}`));
+    const isCode = isUnportableContent(headOf(`${this.#root}/${path}`));
     const { timeUs, hash } = known ?? entry;
-    if (!mayBeSince(seen.ctimeMs, this.#scanMs)) this.#memory.set(path, seen, timeUs, hash, isCode);
+    if (!mayHaveChangedSince(seen.ctimeMs, this.#scanMs)) this.#hashCache.set(path, seen, timeUs, hash, isCode);
     return isCode;
   }
 }

@@ -1,9 +1,9 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { systemCodeOf } from '../../util/index.ts';
-import { UNSEEN } from '../../platform/if-there.ts';
+import { NO_ACCESS } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { below, nameOf } from '../../protocol/sync/tree-path.ts';
+import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readByteText } from '../files/byte-files.ts';
 
 /** After more events, everything counts as changed. Linux drops events beyond 16,384, and Node.js does not say so. */
@@ -22,7 +22,7 @@ export class FolderWatch {
   readonly #watchers = new Map<string, FSWatcher>();
   #reported = new Set<string>(['']);
   #reportsBefore = reportsOfThread;
-  #isEnded = false;
+  #isStopped = false;
 
   constructor(root: string) {
     this.#root = root;
@@ -35,19 +35,19 @@ export class FolderWatch {
   add(folder: string, isNew: boolean): boolean {
     const recursive = system.watchesRecursively;
     const before = this.#watchers.get(folder);
-    if (this.#isEnded || (recursive && folder !== '') || (before !== undefined && !isNew)) return false;
+    if (this.#isStopped || (recursive && folder !== '') || (before !== undefined && !isNew)) return false;
     try {
       const options = { persistent: false, recursive, encoding: 'latin1' } as const;
       const watcher = watch(nativePath(`${this.#root}/${folder}`), options, (_, name) => this.#report(folder, name));
-      watcher.on('error', () => this.end());
+      watcher.on('error', () => this.stop());
       this.#watchers.set(folder, watcher);
       before?.close();
-      if (before === undefined && ++watchesOfThread > WATCHES_MAX) this.end();
+      if (before === undefined && ++watchesOfThread > WATCHES_MAX) this.stop();
     } catch (error) {
       if (systemCodeOf(error) === '') throw error;
       // If a missing or unreadable folder comes back, the watch of its parent reports that.
-      if (UNSEEN.includes(systemCodeOf(error)) && folder !== '') this.remove(folder);
-      else this.end();
+      if (NO_ACCESS.includes(systemCodeOf(error)) && folder !== '') this.remove(folder);
+      else this.stop();
     }
     return true;
   }
@@ -61,19 +61,19 @@ export class FolderWatch {
   }
 
   /** Returns the paths at or below which something changed since the last call; '' (the root) if events may be lost. */
-  async take(): Promise<ReadonlySet<string>> {
+  async takeChanges(): Promise<ReadonlySet<string>> {
     // Between two `setImmediate` callbacks the event loop polls for I/O, which delivers the pending events.
     await setImmediate();
     await setImmediate();
     const reported = this.#reported;
-    if (this.#isEnded || reportsOfThread - this.#reportsBefore > REPORTS_MAX) reported.add('');
+    if (this.#isStopped || reportsOfThread - this.#reportsBefore > REPORTS_MAX) reported.add('');
     this.#reported = new Set();
     this.#reportsBefore = reportsOfThread;
     return reported;
   }
 
-  end(): void {
-    this.#isEnded = true;
+  stop(): void {
+    this.#isStopped = true;
     for (const folder of this.#watchers.keys()) this.remove(folder);
   }
 
@@ -82,8 +82,8 @@ export class FolderWatch {
     reportsOfThread += 1;
     if (this.#reported.size > REPORTS_MAX) return;
     // An event for the watched folder itself has its own name, or none. Only the root has no parent watch to report it.
-    const isOwn = name === null || name === '' || (folder === '' && name === nameOf(this.#root));
-    if (isOwn) this.#reported.add(folder);
-    else if (!isTemporary(name)) this.#reported.add(below(folder, name));
+    const isFolderItself = name === null || name === '' || (folder === '' && name === nameOf(this.#root));
+    if (isFolderItself) this.#reported.add(folder);
+    else if (!isTemporary(name)) this.#reported.add(childPath(folder, name));
   }
 }

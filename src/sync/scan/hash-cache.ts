@@ -26,7 +26,7 @@ export interface CachedFile extends Stamp {
  */
 export class HashCache {
   readonly #file: string;
-  readonly #newest = new Map<string, number>();
+  readonly #rowByPath = new Map<string, number>();
   #numbers: number[] = [];
   /** The path and the hash of each row. */
   #texts: string[] = [];
@@ -44,7 +44,7 @@ export class HashCache {
       const end = textAt + rest.readUInt32LE(4);
       const texts = end > rest.length ? [''] : rest.toString('latin1', textAt, end).split('\0');
       if (texts.length !== 2 * rows) break;
-      for (let row = 0; row < rows; row++) this.#newest.set(texts[2 * row] ?? '', this.#rowsInFile++);
+      for (let row = 0; row < rows; row++) this.#rowByPath.set(texts[2 * row] ?? '', this.#rowsInFile++);
       this.#texts.push(...texts);
       this.#numbers.push(...new Float64Array(new Uint8Array(rest.subarray(HEADER_BYTES, textAt)).buffer));
       rest = rest.subarray(end);
@@ -53,7 +53,7 @@ export class HashCache {
   }
 
   get(path: string): CachedFile | null {
-    const row = this.#newest.get(path);
+    const row = this.#rowByPath.get(path);
     if (row === undefined) return null;
     const numbers = this.#numbers;
     const at = row * NUMBERS_PER_ROW;
@@ -69,15 +69,15 @@ export class HashCache {
   }
 
   set(path: string, stamp: Stamp, timeUs: number, hash: string | null, isCode: boolean | null): void {
-    this.#newest.set(path, this.#texts.length / 2);
+    this.#rowByPath.set(path, this.#texts.length / 2);
     this.#numbers.push(stamp.ino, stamp.size, stamp.mtimeMs, stamp.ctimeMs, timeUs, Number(isCode ?? -1));
     this.#texts.push(path, hash ?? '');
   }
 
   /** Forgets the paths that are not in `present`, but only once they clearly outnumber those that are. */
   forgetOthers(present: ReadonlyMap<string, unknown>): void {
-    if (this.#newest.size <= 2 * present.size + OUTDATED_MIN) return;
-    for (const path of this.#newest.keys()) if (!present.has(path)) this.#newest.delete(path);
+    if (this.#rowByPath.size <= 2 * present.size + OUTDATED_MIN) return;
+    for (const path of this.#rowByPath.keys()) if (!present.has(path)) this.#rowByPath.delete(path);
   }
 
   /** @throws the system's error, such as for a full disk. The rows are then written by the next call */
@@ -85,17 +85,17 @@ export class HashCache {
     const rows = this.#texts.length / 2;
     if (rows === this.#rowsInFile) return;
     if (this.#rowsInFile === 0) mkdirSync(dirname(this.#file), { recursive: true, mode: 0o700 });
-    const isWhole = this.#isTorn || rows > 2 * this.#newest.size + OUTDATED_MIN;
-    if (isWhole) this.#dropOutdated();
+    const mustRewrite = this.#isTorn || rows > 2 * this.#rowByPath.size + OUTDATED_MIN;
+    if (mustRewrite) this.#dropOutdated();
     this.#isTorn = true;
-    if (isWhole) replaceFile(this.#file, this.#unwritten());
+    if (mustRewrite) replaceFile(this.#file, this.#unwritten());
     else appendFileSync(this.#file, this.#unwritten(), { mode: 0o600 });
     this.#isTorn = false;
     this.#rowsInFile = this.#texts.length / 2;
   }
 
   #dropOutdated(): void {
-    const kept = [...this.#newest.keys()].map((path) => [path, this.get(path)] as const);
+    const kept = [...this.#rowByPath.keys()].map((path) => [path, this.get(path)] as const);
     [this.#numbers, this.#texts, this.#rowsInFile] = [[], [], 0];
     for (const [path, one] of kept) if (one !== null) this.set(path, one, one.timeUs, one.hash, one.isCode);
   }

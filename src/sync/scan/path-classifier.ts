@@ -2,27 +2,27 @@
 // `build`), or excluded with a reason (a cache, or a match of `.meshworkignore`). A `Scope` has the rules of one
 // folder; `enter` makes the scope of a subfolder. The "parts" of a project are its root, or the folders that `--sync`
 // joins. Dependencies are "installed" if their files are listed, and "prepared" if the node installs them itself.
-import { isUtf8, unifiedText } from '../../util/index.ts';
+import { isUtf8, normalisedText } from '../../util/index.ts';
 import {
   excludesBeside,
   isBuildFolder,
   isDependencyFolder,
-  isMadeFile,
+  isInstalledFile,
   MADE_FOLDER_MARKS,
   PLAIN_EXCLUDES,
   PLAIN_IGNORED,
   RECIPES,
   identifyingLockfiles,
 } from '../rules/dependency-recipes.ts';
-import { isOfOneMachine } from '../rules/sent-dependencies.ts';
+import { isMachineSpecific } from '../rules/sent-dependencies.ts';
 import { isCacheName, isSelfChecking } from '../rules/tool-caches.ts';
 import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
-import { below, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
-import { isAlike } from './snapshot-map.ts';
+import { isShallowEqual } from './snapshot-map.ts';
 import { isTracked, PathSet, type Repository, type Scope, tracksBelow } from './path-set.ts';
 
 export const IGNORE_FILE = '.meshworkignore';
@@ -68,7 +68,7 @@ export interface OwnRules {
 type ClassifierRules = Omit<TreeRules, 'repositories' | 'tracked'>;
 
 /** What the origin asks of a scan of its tree, besides the rules. */
-export interface Asked {
+export interface TreeScanOptions {
   /** The globs of `--out`, from the root. What they match is listed even within dependencies and caches. */
   readonly outputs: readonly string[];
   /** The paths that the node installs itself, as bytes. They are excluded as dependencies. */
@@ -78,7 +78,7 @@ export interface Asked {
 }
 
 const SOURCE: Verdict = { excluded: null, top: null, ignored: null, isDependency: false };
-const OPEN: FolderVerdict = {
+const ENTERED: FolderVerdict = {
   ...SOURCE,
   isEntered: true,
   mayInclude: true,
@@ -86,7 +86,7 @@ const OPEN: FolderVerdict = {
   isInstalled: false,
   overrules: false,
 };
-const NO_PART: FolderVerdict = { ...OPEN, excluded: 'ignore_file', isEntered: false };
+const NO_PART: FolderVerdict = { ...ENTERED, excluded: 'ignore_file', isEntered: false };
 
 export const patternsOf = (lines: readonly string[]): Patterns | null =>
   lines.length === 0 ? null : new Patterns().add('', lines.join('\n'));
@@ -125,7 +125,7 @@ export class PathClassifier {
   readonly #installed: readonly string[] | null;
 
   /** @param asked is given for a tree on an executor, and absent for the user's own folder */
-  constructor(root: string, rules: ClassifierRules, asked?: Asked) {
+  constructor(root: string, rules: ClassifierRules, asked?: TreeScanOptions) {
     this.rules = rules;
     this.#root = root;
     this.#exclude = patternsOf(rules.exclude);
@@ -160,30 +160,32 @@ export class PathClassifier {
     const ignored = tracked ? null : ignoredRoot(scope, path, false);
     const byExclude = this.#whyExcluded(scope, path, false);
     const isIncluded = this.#isIncluded(scope, path, false);
-    const isLeft = !isIncluded && leavesOut(scope.meshworkignore, scope, path, false);
-    const isLitter = !tracked && FINDER_FILE.test(path);
+    const isLeftOut = !isIncluded && leavesOut(scope.meshworkignore, scope, path, false);
+    const isJunk = !tracked && FINDER_FILE.test(path);
     // Nearly all files end here, without a new object.
-    const isOrdinary = ignored === null && scope.excluded === null && !isLink && !isLitter && !this.#prepared.has(path);
-    if ((tracked || isOrdinary) && byExclude === null && !isLeft) return SOURCE;
-    const isMade = (ignored !== null || isLeft) && isMadeFile(path);
+    const isOrdinary = ignored === null && scope.excluded === null && !isLink && !isJunk && !this.#prepared.has(path);
+    if ((tracked || isOrdinary) && byExclude === null && !isLeftOut) return SOURCE;
+    const isMade = (ignored !== null || isLeftOut) && isInstalledFile(path);
     const isMadeThere = !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
     const isDependency = isMadeThere && scope.ignored === null && scope.excluded === null;
     const facts = { ignored, isDependency };
     const verdict = (excluded: ExclusionReason | null, top = ignored): Verdict => ({ ...facts, excluded, top });
     if (byExclude !== null) return verdict(byExclude);
     if (!tracked && this.#sent.has(path, false)) return { ...SOURCE, ignored };
-    if (isLitter) return verdict('cache');
-    if (isIncluded || (scope.isSent && !isLeft)) return verdict(null, null);
+    if (isJunk) return verdict('cache');
+    if (isIncluded || (scope.isSent && !isLeftOut)) return verdict(null, null);
     const excluded =
-      scope.excluded ?? this.#whyExcludedByRules(scope, path, false, isDependency, ignored !== null, isLeft);
+      scope.excluded ?? this.#whyExcludedByRules(scope, path, false, isDependency, ignored !== null, isLeftOut);
     const isOutput = mayBeOutput(excluded) && !this.#outputs.isEmpty && this.#outputs.matches(path);
-    return isOutput || isMadeAgain(excluded) ? verdict(isOutput ? null : excluded, ignored ?? path) : verdict(excluded);
+    return isOutput || isRemade(excluded) ? verdict(isOutput ? null : excluded, ignored ?? path) : verdict(excluded);
   }
 
-  /** Classifies a folder by its path and, once it has been listed, by what `#shownBy` found in it. */
+  /** Classifies a folder by its path and, once it has been listed, by what `#byContents` found in it. */
   folder(scope: Scope, path: string, shown: 'ignored' | ExclusionReason | null = null): FolderVerdict {
     if (scope.isAboveParts) {
-      return path === '' || this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`)) ? OPEN : NO_PART;
+      return path === '' || this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`))
+        ? ENTERED
+        : NO_PART;
     }
     const isSubmodule = isTracked(scope, path, true);
     const byGit = isSubmodule ? null : (ignoredRoot(scope, path, true) ?? (shown === 'ignored' ? path : null));
@@ -191,31 +193,31 @@ export class PathClassifier {
     const byExclude = this.#whyExcluded(scope, path, true);
     const isIncluded = byExclude === null && this.#isIncluded(scope, path, true);
     const isNamed = leavesOut(scope.meshworkignore, scope, path, true);
-    const isLeft = !isIncluded && (marked !== null || isNamed);
+    const isLeftOut = !isIncluded && (marked !== null || isNamed);
     // Only a folder that git or the project's rules set apart from the sources can hold dependencies, or be decided on.
-    const isApart = byGit !== null || (scope.repository === null && (isLeft || byExclude !== null));
+    const isApart = byGit !== null || (scope.repository === null && (isLeftOut || byExclude !== null));
     const isTopmost = scope.ignored === null && scope.excluded === null;
     const isDependency = isApart && isTopmost && !isIncluded && (isDependencyFolder(path) || this.#hasLockBeside(path));
     const isDecided = isApart && !scope.isInDependency && this.#sent.has(path, true);
-    const isSent = (isDecided || (scope.isSent && !isLeft)) && !isDependencyFolder(path);
-    const isSource = isIncluded || isSent || (isSubmodule && !isLeft);
-    const isMadeThere = isDependency && (isLeft || !isBuildFolder(path));
-    const isListed = isDependency && !isSource && !isNamed && !isBuildFolder(path) && this.#lists(path);
+    const isSent = (isDecided || (scope.isSent && !isLeftOut)) && !isDependencyFolder(path);
+    const isSource = isIncluded || isSent || (isSubmodule && !isLeftOut);
+    const isMadeThere = isDependency && (isLeftOut || !isBuildFolder(path));
+    const isListed = isDependency && !isSource && !isNamed && !isBuildFolder(path) && this.#listsFilesOf(path);
     const whyExcludedByRules = (): ExclusionReason | null =>
-      this.#whyExcludedByRules(scope, path, true, isMadeThere, byGit !== null, isLeft);
+      this.#whyExcludedByRules(scope, path, true, isMadeThere, byGit !== null, isLeftOut);
     const excluded = byExclude ?? (isSource || isListed ? null : (scope.excluded ?? marked ?? whyExcludedByRules()));
-    const ignored = byGit ?? (isListed || isMadeAgain(excluded) ? path : null);
+    const ignored = byGit ?? (isListed || isRemade(excluded) ? path : null);
     const isInstalled = isListed || scope.isInstalled;
     const mayInclude =
       (excluded === null && !isInstalled) ||
       (scope.mayInclude && this.#mayIncludeBelow(path, scope.repository !== null && ignored === null));
     const hasExceptions = (): boolean =>
       this.#sent.hasBelow(path) ||
-      (!isLeft && tracksBelow(scope, path)) ||
+      (!isLeftOut && tracksBelow(scope, path)) ||
       (mayBeOutput(excluded) && this.#outputs.mayMatchBelow(path));
     const isEntered = byExclude === null && (excluded === null || mayInclude || hasExceptions());
     const top = isSource ? null : ignored;
-    const overrules = isSent && isLeft;
+    const overrules = isSent && isLeftOut;
     return { excluded, top, ignored, isDependency, isEntered, mayInclude, isSent, isInstalled, overrules };
   }
 
@@ -231,7 +233,7 @@ export class PathClassifier {
     if (scope.isAboveParts && part === undefined) return { verdict: first, inner: scope };
     // Ignore files within packages don't count.
     const ruled = first.isInstalled ? scope : withRules(scope, path, own, part === 'plain', before);
-    const shown = part === undefined && first.ignored === null ? this.#shownBy(ruled, path, own) : null;
+    const shown = part === undefined && first.ignored === null ? this.#byContents(ruled, path, own) : null;
     const classified = shown === null ? first : this.folder(scope, path, shown);
     const verdict = own.fault === null ? classified : { ...classified, excluded: own.fault };
     const inner: Scope = {
@@ -244,7 +246,7 @@ export class PathClassifier {
       isInDependency: scope.isInDependency || (verdict.ignored !== null && isDependencyFolder(path)),
       isInstalled: verdict.isInstalled && verdict.excluded === null,
     };
-    return { verdict, inner: [scope, before].find((one) => isAlike(one, inner)) ?? inner };
+    return { verdict, inner: [scope, before].find((one) => isShallowEqual(one, inner)) ?? inner };
   }
 
   /** Finds the scope in any folder, even a missing one. @param known the scopes of folders with rules of their own */
@@ -262,14 +264,18 @@ export class PathClassifier {
   }
 
   /** Detects from a folder's contents that git ignores all of it, or that a tool's marker file lies in it. */
-  #shownBy(inner: Scope, path: string, { names, gitignore, repository }: OwnRules): 'ignored' | ExclusionReason | null {
+  #byContents(
+    inner: Scope,
+    path: string,
+    { names, gitignore, repository }: OwnRules,
+  ): 'ignored' | ExclusionReason | null {
     if (inner.repository === null) {
       const mark = MADE_FOLDER_MARKS.find((name) => names.includes(name));
       return mark === undefined ? null : mark === 'CACHEDIR.TAG' && !isDependencyFolder(path) ? 'cache' : 'dependency';
     }
     if (repository !== null || names.length === 0 || (gitignore === '' && !isDependencyFolder(path))) return null;
     for (const name of names) {
-      const child = below(path, name);
+      const child = childPath(path, name);
       if (isTracked(inner, child, false) || ignoredRoot(inner, child, true) === null) return null;
       if (ignoredRoot(inner, child, false) === null && lstatOrNull(`${this.#root}/${child}`)?.isDirectory() !== true)
         return null;
@@ -277,7 +283,7 @@ export class PathClassifier {
     return tracksBelow(inner, path) ? null : 'ignored';
   }
 
-  #lists(dependencies: string): boolean {
+  #listsFilesOf(dependencies: string): boolean {
     return !this.#prepared.has(dependencies) && this.#installed?.includes(nameOf(dependencies)) !== false;
   }
 
@@ -292,16 +298,16 @@ export class PathClassifier {
     isFolder: boolean,
     isDependency: boolean,
     isIgnored: boolean,
-    isLeft: boolean,
+    isLeftOut: boolean,
   ): ExclusionReason | null {
     if (isDependency || this.#prepared.has(path)) return 'dependency';
-    if (nameOf(path) === PNPM_STORE || (scope.isInstalled && isOfOneMachine(path))) return 'cache';
+    if (nameOf(path) === PNPM_STORE || (scope.isInstalled && isMachineSpecific(path))) return 'cache';
     // Tools keep their caches at the top of dependencies. Further down, such a name is part of a package.
     const mayBeCache = !scope.isInstalled || folderOf(path) === scope.ignored || path.endsWith('/__pycache__');
     const isCache = this.rules.sendsCaches === true ? isSelfChecking : isCacheName;
-    if ((isIgnored || isLeft) && mayBeCache && isCache(path)) return 'cache';
+    if ((isIgnored || isLeftOut) && mayBeCache && isCache(path)) return 'cache';
     if (isIgnored && this.#ofThisPlatform?.match(path, isFolder) === true) return 'dependency';
-    return isLeft ? 'ignore_file' : null;
+    return isLeftOut ? 'ignore_file' : null;
   }
 
   #isIncluded(scope: Scope, path: string, isFolder: boolean): boolean {
@@ -326,13 +332,13 @@ export class PathClassifier {
   }
 
   #hasLockBeside(folder: string): boolean {
-    const locks = identifyingLockfiles(folder).map((lock) => below(folderOf(folder), lock));
+    const locks = identifyingLockfiles(folder).map((lock) => childPath(folderOf(folder), lock));
     return locks.some((lock) => lstatOrNull(`${this.#root}/${lock}`) !== null);
   }
 }
 
-const isMadeAgain = (excluded: ExclusionReason | null): boolean => excluded === 'dependency' || excluded === 'cache';
-const mayBeOutput = (excluded: ExclusionReason | null): boolean => isMadeAgain(excluded) || excluded === 'ignore_file';
+const isRemade = (excluded: ExclusionReason | null): boolean => excluded === 'dependency' || excluded === 'cache';
+const mayBeOutput = (excluded: ExclusionReason | null): boolean => isRemade(excluded) || excluded === 'ignore_file';
 
 /** Whether the patterns exclude a path. In dependencies they must name that folder: `dist/` would break packages. */
 function leavesOut(patterns: Patterns | null, scope: Scope, path: string, isFolder: boolean): boolean {
@@ -345,7 +351,7 @@ const ignoredRoot = (scope: Scope, path: string, isFolder: boolean): string | nu
   scope.ignored ?? (scope.gitignore?.match(path, isFolder) === true ? path : null);
 
 /** Whether a tracked path must be sent in `TreeRules.tracked`, since the executor would not take it for a source. */
-export const needsIndex = (scope: Scope, path: string, isFolder: boolean): boolean =>
+export const mustListAsTracked = (scope: Scope, path: string, isFolder: boolean): boolean =>
   ignoredRoot(scope, path, isFolder) !== null || FINDER_FILE.test(path) || isDependencyFolder(path);
 
 /** Adds a folder's ignore files to the scope around it. */
@@ -354,7 +360,7 @@ function withRules(scope: Scope, folder: string, own: OwnRules, isPlainTop: bool
   const hasFiles = own.gitignore !== '' || own.meshworkignore !== '';
   const beside = repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => own.names.includes(name)) : [];
   if (own.repository === null && !hasFiles && beside.length === 0 && !scope.isAboveParts) return scope;
-  const text = unifiedText(own.meshworkignore);
+  const text = normalisedText(own.meshworkignore);
   const takenBack = text.replaceAll(/^[^!\n].*\n?/gm, '');
   const ofGit =
     repository === null
@@ -372,6 +378,6 @@ function withRules(scope: Scope, folder: string, own: OwnRules, isPlainTop: bool
     gitignore: Patterns.below(outerGitignore, folder, ofGit, before?.gitignore, repository?.foldsCase),
     meshworkignore: Patterns.below(scope.meshworkignore, folder, ofProject, before?.meshworkignore),
     unclear:
-      line === 0 ? scope.unclear : `${shownPath(below(folder, IGNORE_FILE))}, line ${line}, is not saved as UTF-8`,
+      line === 0 ? scope.unclear : `${shownPath(childPath(folder, IGNORE_FILE))}, line ${line}, is not saved as UTF-8`,
   };
 }

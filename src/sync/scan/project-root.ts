@@ -73,7 +73,7 @@ function whyForbidden(folder: string, homes: ReadonlySet<string>): string | null
 
 function projectRootAbove(start: string, homes: ReadonlySet<string>): string | null {
   if (insideGitFolder(start)) return null;
-  const folders = upwards(start, homes);
+  const folders = withAncestors(start, homes);
   const isInGit = folders.some(isGitTop);
   const marks = isInGit ? ['.meshwork.toml'] : ['.meshwork.toml', '.meshworkignore'];
   const isMarked = (folder: string): boolean =>
@@ -82,11 +82,11 @@ function projectRootAbove(start: string, homes: ReadonlySet<string>): string | n
 }
 
 /** The folder and those above it, up to the first that can't be a project. */
-const upwards = (folder: string, homes: ReadonlySet<string>): string[] =>
-  whyForbidden(folder, homes) === null ? [folder, ...upwards(dirname(folder), homes)] : [];
+const withAncestors = (folder: string, homes: ReadonlySet<string>): string[] =>
+  whyForbidden(folder, homes) === null ? [folder, ...withAncestors(dirname(folder), homes)] : [];
 
 function projectAt(root: string, homes: ReadonlySet<string>): Project {
-  return { root, key: keyOf(root), kind: upwards(root, homes).some(isGitTop) ? 'git' : 'plain' };
+  return { root, key: keyOf(root), kind: withAncestors(root, homes).some(isGitTop) ? 'git' : 'plain' };
 }
 
 const keyOf = (name: string): string => createHash('sha256').update(name).digest('hex').slice(0, KEY_CHARS);

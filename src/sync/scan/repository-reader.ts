@@ -6,14 +6,14 @@ import { dirname, isAbsolute } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { err, escapeControls, isUtf8, ok, type Result, textOfBytes, type Variables } from '../../util/index.ts';
 import { type GitSetting, parseGitConfigList } from '../../protocol/sync/git-config.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import { below, shownPath } from '../../protocol/sync/tree-path.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
 import { statOrNull, readByteText, readIgnoreFile, resolveLinks } from '../files/byte-files.ts';
-import { mayBeSince } from '../../platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import { createGit, type Git } from '../git/run-git.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
 import { readGitIndex, trustedTrackedPaths } from '../git/index-file.ts';
-import { type GitPlaces, gitPlacesOf, TABLES_LIST } from '../git/git-folders.ts';
+import { type GitDirs, gitDirsOf, TABLES_LIST } from '../git/git-folders.ts';
 import { Patterns, patternsBelow } from '../patterns/ignore-matcher.ts';
 import { GitFiles } from '../repository/git-files.ts';
 import { SettingsFiles } from '../repository/state-reader.ts';
@@ -34,13 +34,13 @@ class InputStamps {
   add(file: string): string {
     const stat = statOrNull(file);
     this.#stamps.set(file, stat);
-    if (stat !== null && mayBeSince(stat.ctimeMs, this.#beganMs) && stat.ctimeMs < Date.now() + RETRY_MS)
+    if (stat !== null && mayHaveChangedSince(stat.ctimeMs, this.#beganMs) && stat.ctimeMs < Date.now() + RETRY_MS)
       this.#untilMs = 0;
     return file;
   }
 
   /** Makes the result expire after a while, since reading it failed. */
-  expire(): void {
+  expireLater(): void {
     this.#untilMs = Math.min(this.#untilMs, Date.now() + RETRY_MS);
   }
 
@@ -56,7 +56,7 @@ class InputStamps {
 /** The work tree in which a folder lies. `names` lead from its top down to that folder. */
 interface WorkTree {
   readonly top: string;
-  readonly places: GitPlaces;
+  readonly places: GitDirs;
   readonly names: readonly string[];
 }
 
@@ -94,7 +94,7 @@ export class RepositoryReader {
   /** Returns null if the folder is neither the top of a work tree nor the project's own folder. */
   async read(isProjectFolder: boolean): Promise<Repository | null> {
     const tree = workTreeOf(this.#absolute, isProjectFolder);
-    if (tree === null) return isProjectFolder ? this.#keep({}) : null;
+    if (tree === null) return isProjectFolder ? this.#reuseIfSame({}) : null;
     if (!isDeepStrictEqual(tree, this.#settings?.tree) || this.#settings?.inputs.areSame() !== true) {
       this.#inputs = null;
       this.#settings = await settingsOf(tree, this.#env);
@@ -114,13 +114,13 @@ export class RepositoryReader {
     const excludes = rules.flatMap(([depth, text]) => patternsBelow(text, tree.names.slice(depth))).join('\n');
     if (hasWorkTreeElsewhere(tree, all)) {
       const why = 'the work tree of its repository is another folder (core.worktree)';
-      return this.#keep({ excludes, notices: [`${without(why)}, and .git stays here`] });
+      return this.#reuseIfSame({ excludes, notices: [`${without(why)}, and .git stays here`] });
     }
     const tracked = await trackedIn(settings, inputs);
     const paths = tracked.ok ? tracked.value : [];
     if (paths.length === 0 && isIgnoredByOuterFiles(tree, rules)) {
       const why = 'its folder is ignored by the repository around it';
-      return this.#keep({ notices: [`${without(why)}, and .git stays here`] });
+      return this.#reuseIfSame({ notices: [`${without(why)}, and .git stays here`] });
     }
     const isPartial = all.some(({ key }) => /^(?:extensions\.partialclone|remote\..*\.promisor)$/i.test(key));
     const isTop = tree.names.length === 0;
@@ -131,15 +131,15 @@ export class RepositoryReader {
       syncsGit && isPartial && `${name} is a partial clone: objects that are missing here are missing there`,
     ].filter((notice) => notice !== false);
     const filters = syncsGit ? filtersInUse(all, this.#absolute, paths) : [];
-    if (syncsGit) inputs.add(below(this.#absolute, '.gitattributes'));
+    if (syncsGit) inputs.add(childPath(this.#absolute, '.gitattributes'));
     const recurring = isTop ? (filters.length === 0 ? [] : [filterNotice(filters)]) : [noticeOfSubfolder(tree.top)];
     const foldsCase = TRUE.test(valueOf(all, 'core.ignorecase') ?? '');
-    const fromRoot = this.#folder === '' ? paths : paths.map((path) => below(this.#folder, path));
-    return this.#keep({ excludes, foldsCase, syncsGit, notices, recurring }, fromRoot);
+    const fromRoot = this.#folder === '' ? paths : paths.map((path) => childPath(this.#folder, path));
+    return this.#reuseIfSame({ excludes, foldsCase, syncsGit, notices, recurring }, fromRoot);
   }
 
   /** Reuses the previous object if nothing differs. Git often rewrites its index without changing any path in it. */
-  #keep(found: Partial<Repository>, paths: readonly string[] = []): Repository {
+  #reuseIfSame(found: Partial<Repository>, paths: readonly string[] = []): Repository {
     const next = { ...NO_GIT, folder: this.#folder, ...found };
     const last = this.#last;
     if (last !== null && isDeepStrictEqual({ ...last, tracked: last.tracked.paths }, { ...next, tracked: paths }))
@@ -151,7 +151,7 @@ export class RepositoryReader {
 
 function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
   for (let top = folder; ; top = dirname(top)) {
-    const places = gitPlacesOf(top);
+    const places = gitDirsOf(top);
     if (places !== null) return { top, places, names: folder.slice(top.length).match(/[^/]+/g) ?? [] };
     if (!mayLieAbove || top === dirname(top)) return null;
   }
@@ -164,7 +164,7 @@ const valueOf = (settings: readonly GitSetting[], wanted: string): string | unde
 async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
   const { top, places } = tree;
   const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
-  const made = isUtf8(top) ? ifThere(() => createGit(textOfBytes(top), env), UNSEEN) : null;
+  const made = isUtf8(top) ? ifThere(() => createGit(textOfBytes(top), env), NO_ACCESS) : null;
   const git: Git = made ?? { env, run: () => Promise.resolve(err(why)) };
   const inputs = new InputStamps();
   const reader = new SettingsFiles(top, places, new GitFiles(null, true), env);
@@ -172,7 +172,7 @@ async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
   if (written.some(({ key }) => key.startsWith('includeif.onbranch:')))
     for (const name of ['HEAD', TABLES_LIST]) inputs.add(`${places.own}/${name}`);
   const listed = await git.run(['config', '--list', '-z', '--includes']);
-  if (!listed.ok) inputs.expire();
+  if (!listed.ok) inputs.expireLater();
   const all = listed.ok ? parseGitConfigList(listed.value.stdout.toString('latin1')) : written;
   const excludesFile = reader.excludesFiles(all).at(-1) ?? '';
   return { tree, git, all, excludesFile, failure: listed.ok ? null : listed.error, inputs };
@@ -202,7 +202,7 @@ function hasWorkTreeElsewhere({ top, places: { own, shared } }: WorkTree, settin
   const named = valueOf(settings, 'core.worktree');
   // git-config(1): core.worktree is about the main work tree only.
   if (named === undefined || own !== shared) return false;
-  return resolveLinks(isAbsolute(named) ? named : below(own, named)) !== resolveLinks(top);
+  return resolveLinks(isAbsolute(named) ? named : childPath(own, named)) !== resolveLinks(top);
 }
 
 /** The tracked paths, relative to the folder, without doubtful ones that a node added. Submodules end with a slash. */
@@ -212,7 +212,7 @@ async function trackedIn({ tree, all, git }: Settings, inputs: InputStamps): Pro
   inputs.add(`${places.own}/index`);
   const index = await readGitIndex(places.own, git, format);
   if (!index.ok) {
-    inputs.expire();
+    inputs.expireLater();
     return index;
   }
   const paths = trustedTrackedPaths(index.value, top, places, (file) => inputs.add(file));

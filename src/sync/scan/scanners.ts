@@ -11,17 +11,17 @@ import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import { gitPlacesOf } from '../git/git-folders.ts';
-import { foldsNamesIn, identityOf } from './disk-facts.ts';
+import { gitDirsOf } from '../git/git-folders.ts';
+import { ignoresCaseIn, identityOf } from './disk-facts.ts';
 import type { HashedFile } from './file-entries.ts';
 import { FolderWatch } from './folder-watch.ts';
 import { SecretFilter } from './secret-filter.ts';
-import { type Asked, PathClassifier, type Verdict } from './path-classifier.ts';
+import { type TreeScanOptions, PathClassifier, type Verdict } from './path-classifier.ts';
 import type { Scan, ScanDepth, ScanHere } from './scan-types.ts';
 import { RepositoryReader } from './repository-reader.ts';
 import { NO_GIT, PathSet, type Repository, type Scope } from './path-set.ts';
 import { syncedRepositories, factsOfEntries, refusalOfSize, summaryOf } from './summaries.ts';
-import { type ScanRules, type Walked, Walker } from './walker.ts';
+import { type ScanRules, type WalkResult, Walker } from './walker.ts';
 
 /** File watchers miss some changes. So a thorough scan is repeated after this many times its own duration. */
 const TRUSTED_FOR_DURATIONS = 100;
@@ -29,7 +29,7 @@ const TRUSTED_MS_MIN = 5000;
 /** Installed dependencies are checked in full again after this time, whatever the file watcher reports. */
 const INSTALLED_TRUSTED_MS = 10 * 60_000;
 
-export interface RulesThere extends Asked {
+export interface RulesThere extends TreeScanOptions {
   readonly rules: TreeRules;
   readonly filesMax: number;
 }
@@ -41,7 +41,7 @@ interface ScannerOptions {
   readonly memory: string;
 }
 
-function lastOf<A extends readonly unknown[], R>(make: (...args: A) => R, isSame = Object.is): (...args: A) => R {
+function memoizeLast<A extends readonly unknown[], R>(make: (...args: A) => R, isSame = Object.is): (...args: A) => R {
   let last: { readonly args: A; readonly result: R } | null = null;
   return (...args) => {
     const result = last?.args.every((arg, at) => isSame(arg, args[at])) === true ? last.result : make(...args);
@@ -51,7 +51,7 @@ function lastOf<A extends readonly unknown[], R>(make: (...args: A) => R, isSame
 }
 
 /** Lets the origin add its facts to a scan, or refuse it. */
-type Complete<Seen> = (scan: Scan, rules: PathClassifier, walked: Walked, scopeIn: ScopeIn) => Scanned<Seen>;
+type FinishScan<Seen> = (scan: Scan, rules: PathClassifier, walked: WalkResult, scopeIn: ScopeIn) => Scanned<Seen>;
 type ScopeIn = (folder: string) => Scope;
 type Scanned<Seen> = Result<Seen, ScanRefusal>;
 
@@ -62,12 +62,12 @@ type Scanned<Seen> = Result<Seen, ScanRefusal>;
 export class Scanner<Rules, Seen extends Scan> {
   readonly #root: string;
   readonly #scanRulesOf: (rules: Rules) => ScanRules;
-  readonly #complete: Complete<Seen>;
+  readonly #finishScan: FinishScan<Seen>;
   readonly #walker: Walker;
-  readonly #foldsNames = lastOf((_identity: string) => foldsNamesIn(this.#root));
-  readonly #refusalOfSize = lastOf(refusalOfSize);
-  readonly #syncedRepositories = lastOf(syncedRepositories);
-  readonly #scopeFinder = lastOf((classifier: PathClassifier, scopes: Walked['scopes']) =>
+  readonly #foldsNames = memoizeLast((_identity: string) => ignoresCaseIn(this.#root));
+  readonly #refusalOfSize = memoizeLast(refusalOfSize);
+  readonly #syncedRepositories = memoizeLast(syncedRepositories);
+  readonly #scopeFinder = memoizeLast((classifier: PathClassifier, scopes: WalkResult['scopes']) =>
     classifier.scopeFinder(scopes),
   );
   #ignoredRootOf: (path: string) => string | null = () => null;
@@ -77,17 +77,17 @@ export class Scanner<Rules, Seen extends Scan> {
   #trustedUntilMs = 0;
   #installedTrustedUntilMs = 0;
 
-  constructor({ root, memory }: ScannerOptions, scanRulesOf: (rules: Rules) => ScanRules, complete: Complete<Seen>) {
+  constructor({ root, memory }: ScannerOptions, scanRulesOf: (rules: Rules) => ScanRules, complete: FinishScan<Seen>) {
     this.#root = bytesOfText(root);
     // While the rules are equal, the classifier and its scopes stay the same objects, so nothing is classified again.
-    this.#scanRulesOf = lastOf(scanRulesOf, isDeepStrictEqual);
-    this.#complete = complete;
+    this.#scanRulesOf = memoizeLast(scanRulesOf, isDeepStrictEqual);
+    this.#finishScan = complete;
     this.#walker = new Walker(this.#root, memory);
   }
 
   /** One scan at a time; others wait. @returns `no_project` if the root is missing or can't be read */
   scan(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
-    return this.#queue.take('', () => this.#scanNow(rules, depth));
+    return this.#queue.run('', () => this.#scanNow(rules, depth));
   }
 
   /** The entry of the last scan or note, if `stat` shows that the file has not changed since; else null. */
@@ -113,8 +113,8 @@ export class Scanner<Rules, Seen extends Scan> {
   }
 
   /** After this call, the next scan checks every file. */
-  rest(): void {
-    this.#watch?.end();
+  stopWatching(): void {
+    this.#watch?.stop();
     this.#watch = null;
   }
 
@@ -125,12 +125,12 @@ export class Scanner<Rules, Seen extends Scan> {
     const hasReports = system.watchesRecursively ? depth === 'hinted' : depth !== 'thorough';
     if (depth !== 'thorough') this.#watch ??= new FolderWatch(this.#root);
     const watch = this.#watch;
-    const taken = (await watch?.take()) ?? new Set<string>();
+    const taken = (await watch?.takeChanges()) ?? new Set<string>();
     const beganMs = performance.now();
     const root = lstatOrNull(this.#root);
     if (root?.isDirectory() !== true) {
-      this.rest();
-      return err(gone(this.#root));
+      this.stopWatching();
+      return err(missingFolder(this.#root));
     }
     const identity = identityOf(root);
     // The root's own path, '', stands for "anything may have changed".
@@ -147,7 +147,7 @@ export class Scanner<Rules, Seen extends Scan> {
     if (!trusts) this.#trustedUntilMs = endMs + Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
     if (!trustsInstalled) this.#installedTrustedUntilMs = endMs + INSTALLED_TRUSTED_MS;
     // A root that was moved away during the walk would look as if its files were deleted.
-    if (lstatOrNull(this.#root)?.ino !== root.ino) return err(gone(this.#root));
+    if (lstatOrNull(this.#root)?.ino !== root.ino) return err(missingFolder(this.#root));
     const { entries, excluded, scopes } = walked;
     const refusal = this.#refusalOfSize(entries, scanRules.filesMax, scanRules.bytesMax);
     if (refusal !== null) return err(refusal);
@@ -156,11 +156,11 @@ export class Scanner<Rules, Seen extends Scan> {
     this.#ignoredRootOf = (path) => classifier.file(scopeIn(folderOf(path)), path, false).top;
     const repositories = this.#syncedRepositories(classifier, scopes);
     const scan = { identity, entries, excluded, repositories, foldsNames: this.#foldsNames(identity) };
-    return this.#complete(scan, classifier, walked, scopeIn);
+    return this.#finishScan(scan, classifier, walked, scopeIn);
   }
 }
 
-const gone = (folder: string): ScanRefusal => ({
+const missingFolder = (folder: string): ScanRefusal => ({
   code: 'no_project',
   message: `${textOfBytes(folder)} is not there any more; nothing was sent.`,
 });
@@ -171,14 +171,14 @@ export function scannerHere(
 ): Scanner<ScanRequest, ScanHere> {
   const root = bytesOfText(options.root);
   const readers = new Map<string, RepositoryReader>();
-  const steadyRules = lastOf((rules: TreeRules) => rules, isDeepStrictEqual);
-  const [ofEntries, summary] = [lastOf(factsOfEntries), lastOf(summaryOf)];
+  const steadyRules = memoizeLast((rules: TreeRules) => rules, isDeepStrictEqual);
+  const [ofEntries, summary] = [memoizeLast(factsOfEntries), memoizeLast(summaryOf)];
   const scanRulesOf = (request: ScanRequest): ScanRules => scanRulesHere(root, request, readers, options.env);
   return new Scanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, scopeIn) => {
     for (const folder of readers.keys()) if (!scopes.has(folder)) readers.delete(folder);
     const { parts } = classifier.rules;
     const missing = parts.find(({ folder }) => folder !== '' && scan.entries.get(folder)?.kind !== 'folder');
-    if (missing !== undefined) return err(gone(`${root}/${missing.folder}`));
+    if (missing !== undefined) return err(missingFolder(`${root}/${missing.folder}`));
     const unclear = [...scopes.values()].find((scope) => scope.unclear !== null)?.unclear;
     if (unclear !== undefined) {
       const message = `${unclear}, so it is not clear what stays here; nothing was sent. Save that file as UTF-8.`;
@@ -237,7 +237,7 @@ function scanRulesHere(
     return reader.read(isProjectFolder);
   };
   const isOtherWorkTree = (folder: string): boolean => {
-    const places = classifier.kindOfPart(folder) === undefined ? gitPlacesOf(`${root}/${folder}`) : null;
+    const places = classifier.kindOfPart(folder) === undefined ? gitDirsOf(`${root}/${folder}`) : null;
     if (places === null || places.own === places.shared) return false;
     return classifier.rules.parts.some((part) => readers.get(part.folder)?.sharedGit === places.shared);
   };
@@ -256,7 +256,7 @@ function scanRulesThere(root: string, { rules, filesMax, ...asked }: RulesThere)
   const sent = new Map(rules.repositories.map((repository) => [repository.folder, repository]));
   const known = new Map<string, Repository>();
   const repositoryAt = (folder: string, hasDotGit: boolean): Repository | null => {
-    const syncsGit = hasDotGit && gitPlacesOf(`${root}/${folder}`) !== null;
+    const syncsGit = hasDotGit && gitDirsOf(`${root}/${folder}`) !== null;
     if (!syncsGit && !sent.has(folder)) return null;
     if (known.get(folder)?.syncsGit !== syncsGit)
       known.set(folder, { ...NO_GIT, folder, ...sent.get(folder), tracked, syncsGit });

@@ -4,7 +4,7 @@
 import { posix } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
-import { meansTheSame } from '../rules/own-path.ts';
+import { isPortableTarget } from '../rules/own-path.ts';
 import { type DecidedSecrets, holdsSecret, classifySecret, mayHoldLogin } from '../../commands/rules/secret-files.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
@@ -27,7 +27,7 @@ export type Remark =
   | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
   | { readonly notice: string; readonly isOutward?: true };
 
-export interface Outcome extends Pick<Verdict, 'excluded' | 'top'> {
+export interface FilterResult extends Pick<Verdict, 'excluded' | 'top'> {
   readonly remark?: Remark;
 }
 
@@ -35,8 +35,8 @@ export interface Outcome extends Pick<Verdict, 'excluded' | 'top'> {
 export class SecretFilter {
   readonly #decided: DecidedSecrets;
   readonly #root: string;
-  readonly #typed: ReadonlySet<string>;
-  readonly #asIs: Patterns | null;
+  readonly #typedIncludes: ReadonlySet<string>;
+  readonly #shippedIgnored: Patterns | null;
   /** The absolute paths of the project's folders, each with a slash at its end. */
   readonly #parts: readonly string[];
 
@@ -44,12 +44,12 @@ export class SecretFilter {
     this.#root = root;
     this.#parts = (project.parts ?? [{ folder: '' }]).map(({ folder }) => posix.join(root, bytesOfText(folder), '/'));
     this.#decided = decided;
-    this.#typed = new Set(typedInclude.map((pattern) => bytesOfText(pattern).replace(/^\//, '')));
-    this.#asIs = patternsOf(ship.ignored.map(bytesOfText));
+    this.#typedIncludes = new Set(typedInclude.map((pattern) => bytesOfText(pattern).replace(/^\//, '')));
+    this.#shippedIgnored = patternsOf(ship.ignored.map(bytesOfText));
   }
 
   /** Decides whether a file or link that the ignore rules classified is sent. @param target is null unless a link */
-  check(scope: Scope, path: string, verdict: Verdict, target: string | null): Outcome {
+  check(scope: Scope, path: string, verdict: Verdict, target: string | null): FilterResult {
     const outcome = this.#checkSecret(scope, path, verdict);
     if (outcome.excluded !== null) return outcome;
     if (target === null)
@@ -57,7 +57,7 @@ export class SecretFilter {
     // A package that is a link to elsewhere on this machine would lead to other files on a node.
     const works = scope.isInstalled
       ? !this.#leadsOut(path, target) || INTERPRETER.test(path.slice(scope.ignored?.length))
-      : isPortableLink(path as TreePath, target) || meansTheSame(target, this.#root);
+      : isPortableLink(path as TreePath, target) || isPortableTarget(target, this.#root);
     if (works) return outcome;
     const notice = `The link ${shownPath(path)} is not sent: it leads out of the project, to ${shownPath(target)}.`;
     return { excluded: 'outward', top: null, remark: { notice, isOutward: true } };
@@ -68,7 +68,7 @@ export class SecretFilter {
     return !this.#parts.some((part) => end.startsWith(part));
   }
 
-  #checkEditable(path: string, outcome: Outcome): Outcome {
+  #checkEditable(path: string, outcome: FilterResult): FilterResult {
     const text = readByteText(`${this.#root}/${path}`) ?? '';
     const target = codeFoldersIn(path, text).find((folder) => this.#leadsOut(path, folder));
     if (target === undefined) return outcome;
@@ -76,16 +76,16 @@ export class SecretFilter {
     return { ...outcome, remark: { notice, isOutward: true } };
   }
 
-  #checkSecret(scope: Scope, path: string, verdict: Verdict): Outcome {
+  #checkSecret(scope: Scope, path: string, verdict: Verdict): FilterResult {
     if (verdict.excluded !== null) {
       const isSecret =
         verdict.excluded === 'ignore_file' && !scope.isAboveParts && classifySecret(path, true) === 'secret';
       return isSecret ? { excluded: 'secret', top: null } : verdict;
     }
-    const own = this.#decided.ofName(path);
-    const decision = own ?? this.#decided.ofFolders(path);
+    const byName = this.#decided.ofName(path);
+    const decision = byName ?? this.#decided.ofFolders(path);
     if (isTracked(scope, path, false)) {
-      const isDecided = own !== null || (decision === 'skip' && this.#isSecret(path, true));
+      const isDecided = byName !== null || (decision === 'skip' && this.#isSecret(path, true));
       if (!isDecided) return verdict;
       return decision === 'skip'
         ? { excluded: 'secret', top: null, remark: 'decided' }
@@ -93,9 +93,9 @@ export class SecretFilter {
     }
     // Packages ship test keys and certificates, which are no secrets. A user's settings (`pip.conf`) lie at the top.
     const isOfPackage = scope.isInstalled && folderOf(path) !== scope.ignored && !mayHoldLogin(path);
-    if (own === null && decision !== 'skip' && isOfPackage) return verdict;
-    if (own === null && !this.#isSecret(path, verdict.ignored !== null)) return verdict;
-    if (decision === 'send' || (decision === null && this.#typed.has(path)))
+    if (byName === null && decision !== 'skip' && isOfPackage) return verdict;
+    if (byName === null && !this.#isSecret(path, verdict.ignored !== null)) return verdict;
+    if (decision === 'send' || (decision === null && this.#typedIncludes.has(path)))
       return { excluded: null, top: null, remark: 'sent' };
     const withheld = { excluded: 'secret', top: null } as const;
     const isInside = verdict.top === null ? this.#isInSentDependencies(path) : verdict.top !== path;
@@ -104,7 +104,7 @@ export class SecretFilter {
   }
 
   #isInSentDependencies(path: string): boolean {
-    if (this.#asIs?.match(path, false) !== true) return false;
+    if (this.#shippedIgnored?.match(path, false) !== true) return false;
     for (let at = folderOf(path); at !== ''; at = folderOf(at))
       if (isDependencyFolder(at) || identifyingLockfiles(at).length > 0) return true;
     return false;

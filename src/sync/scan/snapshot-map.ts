@@ -1,4 +1,4 @@
-export function isAlike<V>(one: V, other: V): boolean {
+export function isShallowEqual<V>(one: V, other: V): boolean {
   if (one === other) return true;
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false;
   for (const key in one) if (one[key] !== other[key]) return false;
@@ -14,7 +14,7 @@ export class SnapshotMap<V> {
   /** Null deletes the path. @returns the value that the next snapshot will have */
   set<Value extends V | null>(path: string, value: Value): Value {
     const last = this.#last.get(path) ?? null;
-    const isSame = isAlike<V | null>(last, value);
+    const isSame = isShallowEqual<V | null>(last, value);
     if (value === null && !isSame) this.#deleted.add(path);
     else if (this.#deleted.size > 0) this.#deleted.delete(path);
     if (value !== null && !isSame) this.#changed.set(path, value);

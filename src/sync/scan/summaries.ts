@@ -7,21 +7,21 @@ import { whyTooLarge } from '../rules/largest-folders.ts';
 import { needsOwnPath } from '../rules/own-path.ts';
 import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
-import { below, folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
-import { charsOf, RULED_PATHS_CHARS_MAX, RULED_REPOSITORIES_MAX } from '../../protocol/sync/tree-rules.ts';
+import { charsOf, RULE_PATHS_CHARS_MAX, RULE_REPOSITORIES_MAX } from '../../protocol/sync/tree-rules.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Remark } from './secret-filter.ts';
-import { type PathClassifier, needsIndex } from './path-classifier.ts';
+import { type PathClassifier, mustListAsTracked } from './path-classifier.ts';
 import type { Repository } from './path-set.ts';
-import type { Walked } from './walker.ts';
+import type { WalkResult } from './walker.ts';
 import { pathsWhere, sizeOf } from '../rules/round/path-states.ts';
 
 const NOTICES_MAX = 16;
 const OUTWARD_MAX = 16;
 const WITHHELD_INSIDE_MAX = 1024;
 
-type Scopes = Walked['scopes'];
+type Scopes = WalkResult['scopes'];
 
 const repositoriesIn = (scopes: Scopes): Repository[] =>
   [...scopes]
@@ -32,7 +32,7 @@ const repositoriesIn = (scopes: Scopes): Repository[] =>
 export function syncedRepositories(classifier: PathClassifier, scopes: Scopes): string[] {
   const travels = ({ folder, syncsGit }: Repository): boolean => {
     const scope = scopes.get(folder);
-    return syncsGit && scope?.excluded === null && !classifier.leavesOutGit(scope, below(folder, '.git'));
+    return syncsGit && scope?.excluded === null && !classifier.leavesOutGit(scope, childPath(folder, '.git'));
   };
   return (classifier.rules.git ? repositoriesIn(scopes) : []).filter(travels).map(({ folder }) => folder);
 }
@@ -72,7 +72,7 @@ function trackedIn(classifier: PathClassifier, repositories: readonly Repository
     const path = isSubmodule ? named.slice(0, -1) : named;
     const scope = scopeIn(folderOf(path));
     if (!isSubmodule && classifier.leavesOutTracked(scope, path)) leftOut += 1;
-    else if (needsIndex(scope, path, isSubmodule)) tracked.push(named);
+    else if (mustListAsTracked(scope, path, isSubmodule)) tracked.push(named);
   }
   const recurring = classifier.rules.git ? repositories.flatMap((repository) => repository.recurring) : [];
   const files = leftOut === 1 ? '1 tracked file' : `${leftOut} tracked files`;
@@ -80,7 +80,7 @@ function trackedIn(classifier: PathClassifier, repositories: readonly Repository
   return { tracked, recurring: [...new Set(recurring)].slice(0, NOTICES_MAX) };
 }
 
-function fitting<T>(items: readonly T[], charsMax: number, textOf: (item: T) => string): T[] {
+function cutToFit<T>(items: readonly T[], charsMax: number, textOf: (item: T) => string): T[] {
   let chars = 0;
   return items.filter((item) => (chars += charsOf([textOf(item)])) <= charsMax);
 }
@@ -92,7 +92,7 @@ interface Summary {
 }
 
 /** Sums up a scan for the user and the executor. It does not depend on the entries, so it is seldom made anew. */
-export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: Walked['remarks']): Summary {
+export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: WalkResult['remarks']): Summary {
   const found = repositoriesIn(scopes);
   const { tracked, recurring } = trackedIn(classifier, found, scopes);
   const sorted = [...remarks].toSorted(([one], [other]) => (one < other ? -1 : 1));
@@ -107,9 +107,9 @@ export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: W
   const repositories = found.map(({ folder, excludes, foldsCase }) => ({ folder, excludes, foldsCase }));
   const treeRules: TreeRules = {
     ...classifier.rules,
-    repositories: fitting(repositories, RULES_CHARS_MAX, ({ excludes }) => excludes).slice(0, RULED_REPOSITORIES_MAX),
-    tracked: fitting(tracked, RULED_PATHS_CHARS_MAX, String),
-    sent: fitting(sent, RULED_PATHS_CHARS_MAX, String),
+    repositories: cutToFit(repositories, RULES_CHARS_MAX, ({ excludes }) => excludes).slice(0, RULE_REPOSITORIES_MAX),
+    tracked: cutToFit(tracked, RULE_PATHS_CHARS_MAX, String),
+    sent: cutToFit(sent, RULE_PATHS_CHARS_MAX, String),
   };
   const isCut =
     treeRules.repositories.length < found.length ||

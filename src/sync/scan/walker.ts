@@ -6,24 +6,24 @@ import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
-import { workspaceTrail } from '../../platform/thread-position.ts';
+import { syncThreadPosition } from '../../platform/thread-position.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import { type Entries, type Entry, FOLDER_MODE_BITS, type ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
-import { below, folderOf, nameOf, shownPath, wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, nameOf, shownPath, filePathProblem } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
-import { isSettled, mayBeSince } from '../../platform/disk-clock.ts';
+import { isSettled, mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import { isLocked, isUnlockedForNow, OWNER_READS, unlock } from '../files/folder-modes.ts';
-import { freshStat, isOnOwnDisk } from '../files/fresh-stat.ts';
+import { freshStat, isOnLocalDisk } from '../files/fresh-stat.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { isSameStamp } from './disk-facts.ts';
 import { FileEntries, type ScannedPath } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
-import type { SecretFilter, Outcome, Remark } from './secret-filter.ts';
+import type { SecretFilter, FilterResult, Remark } from './secret-filter.ts';
 import type { FolderVerdict, PathClassifier, OwnRules, Verdict } from './path-classifier.ts';
 import { IGNORE_FILE } from './path-classifier.ts';
-import { isAlike, SnapshotMap } from './snapshot-map.ts';
+import { isShallowEqual, SnapshotMap } from './snapshot-map.ts';
 import { type Repository, type Scope, tracksBelow } from './path-set.ts';
 
 /** An ignored folder with more files is left out as a whole. */
@@ -32,12 +32,12 @@ const IGNORED_FILES_MAX = 200_000;
 const RETRY_DURATIONS = 100;
 const RETRY_MS_MIN = 30_000;
 /** The walk goes on to this multiple of the limit for sources, so that the refusal can name the largest folders. */
-const BEYOND_LIMIT = 4;
+const OVERSHOOT_FACTOR = 4;
 /** File watchers miss writes through mmap(2), so a file is checked by every scan for this long after each change. */
 const RECHECKED_MS = 5000;
 /** Checking the time slice costs as much as an `lstat`, so it is done once for this many names. */
 const NAMES_PER_SLICE_CHECK = 64;
-const GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
+const MISSING_CODES: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
 /** Whether a folder of such a name holds dependencies depends on the files beside it. */
 const KNOWN_BY_LOCK_FILE = new Set(
   RECIPES.flatMap(({ onlyBesideLock, makes }) => (onlyBesideLock ? makes.map(nameOf) : [])),
@@ -60,7 +60,7 @@ export interface ScanRules {
   readonly isOtherWorkTree?: (folder: string) => boolean;
 }
 
-export interface Walked {
+export interface WalkResult {
   readonly entries: Entries;
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
   readonly remarks: ReadonlyMap<string, Remark>;
@@ -104,10 +104,10 @@ interface Inherited {
 }
 
 /** Where the file watcher is trusted to have reported every change. */
-export type Trusted = 'everywhere' | 'in dependencies' | 'nowhere';
+export type WatcherTrust = 'everywhere' | 'in dependencies' | 'nowhere';
 
 interface Walk extends ScanRules {
-  readonly trusted: Trusted;
+  readonly trusted: WatcherTrust;
   readonly watch: FolderWatch | null;
   readonly reported: ReadonlySet<string>;
   readonly scanMs: number;
@@ -132,7 +132,7 @@ export class Walker {
   /** The folders here that a round has locked. A folder that the user has locked is never entered. */
   readonly #lockedByRounds: StoredMap<true>;
   /** If this is set, the remembered items are incomplete. */
-  #isBroken = false;
+  #wasAborted = false;
 
   constructor(root: string, memory: string) {
     this.#root = root;
@@ -156,12 +156,12 @@ export class Walker {
     root: Stats,
     watch: FolderWatch | null,
     reported: ReadonlySet<string>,
-    trusted: Trusted,
-  ): Promise<Walked | ScanRefusal> {
+    trusted: WatcherTrust,
+  ): Promise<WalkResult | ScanRefusal> {
     const scanMs = Date.now();
     const top = this.#itemAt('');
-    if (this.#isBroken) this.#clear(top, watch);
-    this.#isBroken = true;
+    if (this.#wasAborted) this.#clear(top, watch);
+    this.#wasAborted = true;
     // A path that no scan has seen yet is found anyway when its folder is checked.
     const noted = this.files.begin(scanMs).map((path) => (this.#items.has(path) ? path : folderOf(path)));
     const suspects = new Set<string>();
@@ -172,12 +172,12 @@ export class Walker {
     const found = { names: 0, sources: 0, refusal: null };
     const walk: Walk = { ...scanRules, trusted, watch, reported, scanMs, slice: new TimeSlice(), suspects, ...found };
     const inherited: Inherited = { trusts, isReported: false, tally: null };
-    await this.#seeFolder(walk, top, root, scanRules.classifier.outermost, inherited);
-    if (trusts && this.files.hasNewLink && !isOver(walk))
-      await this.#seeFolder(walk, top, root, scanRules.classifier.outermost, { ...inherited, trusts: false });
+    await this.#visitFolder(walk, top, root, scanRules.classifier.outermost, inherited);
+    if (trusts && this.files.hasNewLink && !mustStop(walk))
+      await this.#visitFolder(walk, top, root, scanRules.classifier.outermost, { ...inherited, trusts: false });
     if (walk.refusal !== null) return walk.refusal;
     await this.files.finish(walk.slice);
-    this.#isBroken = isOver(walk);
+    this.#wasAborted = mustStop(walk);
     largestWalk = Math.max(largestWalk, this.#items.size);
     return {
       entries: this.files.entries.snapshot(),
@@ -205,7 +205,7 @@ export class Walker {
     return item;
   }
 
-  async #seeFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
+  async #visitFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
     const { path } = item;
     const isLockedByRound = this.#lockedByRounds.all.has(path);
     // The user has unlocked the folder, so forget that a round locked it. A later lock is then the user's own.
@@ -213,31 +213,31 @@ export class Walker {
     const mustUnlock = (walk.secretFilter === null || isLockedByRound) && isLocked(stat, OWNER_READS);
     const relock = mustUnlock ? unlock(this.#nativeOf(item), stat, OWNER_READS) : null;
     try {
-      await this.#seeOpenFolder(walk, item, stat, scope, inherited);
+      await this.#visitOpenFolder(walk, item, stat, scope, inherited);
     } finally {
       relock?.();
     }
   }
 
-  async #seeOpenFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
+  async #visitOpenFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
     const { path } = item;
     const { classifier } = walk;
     const first = classifier.folder(scope, path);
     if (item.folder === null || !first.isEntered) this.#clear(item, walk.watch);
     item.scope = scope;
     if (KNOWN_BY_LOCK_FILE.has(nameOf(path))) this.#alwaysChecked.set(path, 0);
-    if (!first.isEntered) return this.#settle(item, first, first.isDependency);
-    if (this.#refuseName(item)) return;
+    if (!first.isEntered) return this.#setResult(item, first, first.isDependency);
+    if (this.#excludeBadName(item)) return;
     item.folder ??= { names: NO_NAMES, matched: NO_NAMES, children: [], ignoredFiles: 0, inner: null, fault: null };
     const { folder } = item;
     const isReported = inherited.isReported || walk.reported.has(path);
     // On network disks and FUSE, neither the file watcher nor a folder's time shows that its names have changed.
-    const areTimesReliable = this.#touch(item, (native) => isOnOwnDisk(native, stat));
-    if (!areTimesReliable) walk.watch?.end();
-    const isWatchNew = this.#touch(item, () => walk.watch?.add(path, isReported)) === true;
+    const areTimesReliable = this.#traced(item, (native) => isOnLocalDisk(native, stat));
+    if (!areTimesReliable) walk.watch?.stop();
+    const isWatchNew = this.#traced(item, () => walk.watch?.add(path, isReported)) === true;
     if (isWatchNew || !areTimesReliable || !isSameStamp(item, stat)) {
       // The names are read without their types, since some file systems have none in their listings.
-      const names = orCode(() => this.#touch(item, (native) => readdirSync(native, 'latin1')));
+      const names = orCode(() => this.#traced(item, (native) => readdirSync(native, 'latin1')));
       if (typeof names === 'string') return this.#fail(walk, item, scope, inherited, names, first);
       folder.names = names.filter((name) => !isTemporary(name));
       setStamp(item, stat);
@@ -246,12 +246,12 @@ export class Walker {
     if (folder.names.includes('.git') && walk.isOtherWorkTree?.(path) === true) {
       this.#clear(item, walk.watch);
       this.#alwaysChecked.set(path, 0);
-      return this.#settle(item, { excluded: 'work_tree', top: null });
+      return this.#setResult(item, { excluded: 'work_tree', top: null });
     }
     const own = await this.#ownRules(walk, path, folder, scope, first);
     const around = { scope, ino: stat.ino, names: own.names.length, rules: own.meshworkignore };
     const known = folder.fault;
-    if (known !== null && !(walk.scanMs < known.untilMs && isAlike(known.around, around) && known.holds()))
+    if (known !== null && !(walk.scanMs < known.untilMs && isShallowEqual(known.around, around) && known.holds()))
       folder.fault = null;
     // The loop runs twice if the first pass finds that an ignored folder must be left out as a whole.
     for (let fault = folder.fault?.reason ?? null; ; fault = folder.fault.reason) {
@@ -262,9 +262,9 @@ export class Walker {
       const trusts = (inherited.trusts || beginsTrust) && !isReported && !isWatchNew;
       const tally = verdict.ignored === path && fault === null ? { files: 0, fault: null as Fault | null } : null;
       this.#matchChildren(walk, item, folder, verdict.isEntered ? folder.names : NO_NAMES);
-      await this.#seeChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? inherited.tally });
+      await this.#visitChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? inherited.tally });
       if (fault !== null) this.#alwaysChecked.set(path, 0);
-      if (tally === null || tally.fault === null) return this.#closeFolder(item, folder, verdict, stat);
+      if (tally === null || tally.fault === null) return this.#finishFolder(item, folder, verdict, stat);
       const waitMs = Math.max(RETRY_MS_MIN, RETRY_DURATIONS * (Date.now() - walk.scanMs));
       folder.fault = { ...tally.fault, around, untilMs: walk.scanMs + waitMs };
     }
@@ -277,7 +277,7 @@ export class Walker {
     // Nothing in `.git` is watched.
     if (repository !== null || (isOpen && names.includes('.git'))) this.#alwaysChecked.set(path, 0);
     const textOf = (name: string): string =>
-      names.includes(name) ? readIgnoreFile(`${this.#root}/${below(path, name)}`) : '';
+      names.includes(name) ? readIgnoreFile(`${this.#root}/${childPath(path, name)}`) : '';
     const gitignore = isOpen ? textOf('.gitignore') : '';
     const meshworkignore = isRuled ? textOf(IGNORE_FILE) : '';
     return { names, gitignore, meshworkignore, repository, fault: null };
@@ -287,21 +287,21 @@ export class Walker {
     if (folder.matched === names) return;
     const before = folder.children;
     folder.matched = names;
-    folder.children = names.filter((name) => name !== '.git').map((name) => this.#itemAt(below(path, name)));
+    folder.children = names.filter((name) => name !== '.git').map((name) => this.#itemAt(childPath(path, name)));
     const staying = new Set(before.length === 0 ? [] : folder.children);
     for (const child of before) if (!staying.has(child)) this.#remove(child, walk.watch);
   }
 
-  async #seeChildren(walk: Walk, folder: Folder, scope: Scope, inherited: Inherited): Promise<void> {
+  async #visitChildren(walk: Walk, folder: Folder, scope: Scope, inherited: Inherited): Promise<void> {
     const { tally } = inherited;
     for (const item of folder.children) {
       const filesBefore = tally?.files ?? 0;
       if (!inherited.trusts || item.scope !== scope || walk.suspects.has(item.path)) {
-        if (++walk.names % NAMES_PER_SLICE_CHECK === 0 && walk.slice.isOver()) await walk.slice.pass();
-        const stat = this.#seeUnlessFolder(walk, item, scope, inherited);
-        if (stat !== null) await this.#seeFolder(walk, item, stat, scope, inherited);
+        if (++walk.names % NAMES_PER_SLICE_CHECK === 0 && walk.slice.isOver()) await walk.slice.pause();
+        const stat = this.#visitUnlessFolder(walk, item, scope, inherited);
+        if (stat !== null) await this.#visitFolder(walk, item, stat, scope, inherited);
       }
-      if (isOver(walk)) return;
+      if (mustStop(walk)) return;
       if (tally === null) continue;
       tally.files = filesBefore + ignoredFilesOf(item);
       if (tally.files > IGNORED_FILES_MAX) tally.fault ??= { reason: 'too_many', holds: () => true };
@@ -311,12 +311,12 @@ export class Walker {
   }
 
   /** Checks an item and updates its entry. For a folder it only returns the stat, and the caller descends. */
-  #seeUnlessFolder(walk: Walk, item: Item, scope: Scope, inherited: Inherited): Stats | null {
+  #visitUnlessFolder(walk: Walk, item: Item, scope: Scope, inherited: Inherited): Stats | null {
     try {
-      const stat = this.#touch(item, freshStat);
+      const stat = this.#traced(item, freshStat);
       if (stat?.isDirectory() === true) return stat;
       if (stat === undefined) this.#clear(item, walk.watch);
-      else if (item.scope !== scope || !isSameStamp(item, stat)) this.#seeFile(walk, item, stat, scope);
+      else if (item.scope !== scope || !isSameStamp(item, stat)) this.#visitFile(walk, item, stat, scope);
       if (isSource(item)) walk.sources += 1;
     } catch (error) {
       const code = systemCodeOf(error);
@@ -326,7 +326,7 @@ export class Walker {
     return null;
   }
 
-  #seeFile(walk: Walk, item: Item, stat: Stats, scope: Scope): void {
+  #visitFile(walk: Walk, item: Item, stat: Stats, scope: Scope): void {
     const { path } = item;
     const isFile = stat.isFile();
     const target = !isFile && stat.isSymbolicLink() ? readlinkSync(this.#nativeOf(item), 'latin1') : null;
@@ -336,14 +336,14 @@ export class Walker {
       ? special(path, scope, verdict)
       : (walk.secretFilter?.check(scope, path, verdict, target) ?? verdict);
     if (item.folder !== null || !isFile || outcome.excluded !== null) this.#clear(item, walk.watch);
-    if (outcome.excluded !== null || !this.#refuseName(item)) this.#settle(item, outcome, verdict.isDependency);
+    if (outcome.excluded !== null || !this.#excludeBadName(item)) this.#setResult(item, outcome, verdict.isDependency);
     const { top } = outcome;
-    if (item.excluded === null && target === null) this.files.see(item, stat, top ?? undefined, scope.isInstalled);
+    if (item.excluded === null && target === null) this.files.update(item, stat, top ?? undefined, scope.isInstalled);
     if (item.excluded === null && target !== null)
       this.files.set(item, { kind: 'link', target, ...(top !== null && { top }) });
     setStamp(item, stat);
     // Classify it again next time if a link's target matters, or if a change in this clock tick could go unseen.
-    const isOpen = (target !== null && dependsOnTarget(path)) || mayBeSince(stat.ctimeMs, walk.scanMs);
+    const isOpen = (target !== null && dependsOnTarget(path)) || mayHaveChangedSince(stat.ctimeMs, walk.scanMs);
     item.scope = isOpen ? null : scope;
     const untilMs =
       stat.nlink > 1 && !scope.isInstalled ? Infinity : Math.min(stat.mtimeMs, stat.ctimeMs) + RECHECKED_MS;
@@ -351,7 +351,7 @@ export class Walker {
     else this.#alwaysChecked.delete(path);
   }
 
-  #closeFolder(item: Item, folder: Folder, verdict: FolderVerdict, stat: Stats): void {
+  #finishFolder(item: Item, folder: Folder, verdict: FolderVerdict, stat: Stats): void {
     const { children, names } = folder;
     const isBare = children.every(({ entry }) => entry === null);
     const excluded = isBare ? verdict.excluded : null;
@@ -359,7 +359,7 @@ export class Walker {
     const top = children.some(isSource) ? null : verdict.top;
     // If a folder is excluded as a whole, its contents are not listed one by one.
     for (const child of children) this.#excluded.set(child.path, excluded === null ? child.excluded : null);
-    this.#settle(item, { excluded, top }, verdict.isDependency);
+    this.#setResult(item, { excluded, top }, verdict.isDependency);
     folder.ignoredFiles = children.reduce((sum, child) => sum + ignoredFilesOf(child), 0);
     const isHollow = isBare && names.length > 0;
     const mode = stat.mode & FOLDER_MODE_BITS;
@@ -368,7 +368,7 @@ export class Walker {
   }
 
   /** Records whether the item is excluded, and the remark from which notices about it are made. */
-  #settle(item: Item, { excluded, remark }: Outcome, isDependency = false): void {
+  #setResult(item: Item, { excluded, remark }: FilterResult, isDependency = false): void {
     item.excluded = excluded;
     this.#remarks.set(item.path, isDependency ? 'dependency' : (remark ?? null));
   }
@@ -378,16 +378,16 @@ export class Walker {
   }
 
   /** Makes a file system call, and notes the path first, so that the daemon can name it if a dead mount hangs. */
-  #touch<T>({ path }: Item, call: (native: string | Buffer) => T): T {
+  #traced<T>({ path }: Item, call: (native: string | Buffer) => T): T {
     const whole = path === '' ? this.#root : `${this.#root}/${path}`;
-    return workspaceTrail.touching(whole, () => call(nativePath(whole)));
+    return syncThreadPosition.touching(whole, () => call(nativePath(whole)));
   }
 
-  #refuseName(item: Item): boolean {
-    const wrong = item.path === '' ? null : wrongWithFilePath(item.path);
-    if (wrong === null) return false;
-    const remark = { notice: `left out: ${shownPath(item.path)} ${wrong}` };
-    this.#settle(item, { excluded: 'special', top: null, remark });
+  #excludeBadName(item: Item): boolean {
+    const problem = item.path === '' ? null : filePathProblem(item.path);
+    if (problem === null) return false;
+    const remark = { notice: `left out: ${shownPath(item.path)} ${problem}` };
+    this.#setResult(item, { excluded: 'special', top: null, remark });
     return true;
   }
 
@@ -404,14 +404,14 @@ export class Walker {
       code !== 'ENAMETOOLONG' &&
       (isListing ? tracksBelow(scope, path) : verdict.excluded === null && verdict.top === null);
     if (path === '' || (isListing && scope.isAboveParts)) {
-      const message = `${shownPath(below(this.#root, path))} cannot be read (${code}); nothing was sent.`;
+      const message = `${shownPath(childPath(this.#root, path))} cannot be read (${code}); nothing was sent.`;
       walk.refusal = { code: 'no_project', message };
-    } else if (GONE.has(code)) return;
+    } else if (MISSING_CODES.has(code)) return;
     else if (isNeeded && walk.secretFilter !== null) walk.refusal = unreadable(path, code);
-    else if (verdict.excluded !== null) this.#settle(item, verdict, verdict.isDependency);
-    else if (verdict.top === null) this.#settle(item, { excluded: 'unreadable', top: null, remark: { notice } });
+    else if (verdict.excluded !== null) this.#setResult(item, verdict, verdict.isDependency);
+    else if (verdict.top === null) this.#setResult(item, { excluded: 'unreadable', top: null, remark: { notice } });
     else {
-      this.#settle(item, { excluded: 'unreadable', top: null }, verdict.isDependency);
+      this.#setResult(item, { excluded: 'unreadable', top: null }, verdict.isDependency);
       const holds = (): boolean => orCode(() => (isListing ? readdirSync(native) : lstatSync(native))) === code;
       if (tally !== null) tally.fault ??= { reason: 'unreadable', holds };
     }
@@ -456,11 +456,11 @@ const isSource = ({ entry }: Item): boolean => entry !== null && entry.top === u
 
 const ignoredFilesOf = ({ folder, entry }: Item): number => folder?.ignoredFiles ?? (entry?.top === undefined ? 0 : 1);
 
-const isOver = (walk: Walk): boolean => walk.refusal !== null || walk.sources > walk.filesMax * BEYOND_LIMIT;
+const mustStop = (walk: Walk): boolean => walk.refusal !== null || walk.sources > walk.filesMax * OVERSHOOT_FACTOR;
 
 const dependsOnTarget = (link: string): boolean => isDependencyFolder(link) || classifySecret(link, true) === 'content';
 
-function special(path: string, scope: Scope, verdict: Verdict): Outcome {
+function special(path: string, scope: Scope, verdict: Verdict): FilterResult {
   if (verdict.excluded !== null) return verdict;
   if (nameOf(path) !== '.gitignore' || scope.repository === null) return { excluded: 'special', top: null };
   const repository = scope.repository.folder === '' ? 'the repository' : shownPath(scope.repository.folder);

@@ -20,7 +20,7 @@ const COPY = 'copy';
 const DIFFERENCE = '.difference';
 const LARGE = /^([0-9a-f]{64})(?:\.difference)?$/;
 
-type Place = readonly [pack: number, offset: number, size: number];
+type PackLocation = readonly [pack: number, offset: number, size: number];
 
 /**
  * Stores file contents by their hash: agreed texts, which merges need, and all versions that the shelf refers to. Small
@@ -28,7 +28,7 @@ type Place = readonly [pack: number, offset: number, size: number];
  */
 export class ContentStore {
   readonly #folder: string;
-  readonly #index: StoredMap<Place>;
+  readonly #index: StoredMap<PackLocation>;
   readonly #packBytes = new Map<number, number>();
   /** The room that each large content takes, by the name of its file. */
   readonly #largeBytes = new Map<string, number>();
@@ -77,7 +77,7 @@ export class ContentStore {
   }
 
   /** Like `keep`, for what may become the only copy. It verifies a stored copy, which a power cut may have damaged. */
-  keepSurely(hash: string, bytes: Uint8Array): void {
+  keepVerified(hash: string, bytes: Uint8Array): void {
     if (this.read(hash) === null) this.#add(hash, bytes);
     else this.#unsynced.add(this.#pathOf(this.#index.get(hash)?.[0] ?? this.#pack));
   }
@@ -87,7 +87,7 @@ export class ContentStore {
   }
 
   /** Whether there is room for texts that nothing but a later merge needs. */
-  get takesTexts(): boolean {
+  get acceptsTexts(): boolean {
     return this.#packBytes.size * PACK_BYTES_MAX < TEXTS_BYTES_MAX;
   }
 
@@ -98,7 +98,7 @@ export class ContentStore {
     copyWithHoles(from, temporary, constants.COPYFILE_FICLONE);
     const isSound = hasThatHash();
     if (isSound) flushPath(temporary);
-    if (isSound) this.#nameCopy(hash);
+    if (isSound) this.#commitCopy(hash);
     else rmSync(temporary);
     return isSound;
   }
@@ -106,7 +106,7 @@ export class ContentStore {
   /** Replaces a large content by its difference to a file with these chunks, if that is much smaller. */
   async keepAsDifference(hash: string, base: readonly Chunk[]): Promise<void> {
     if (!(await writeDifference(join(this.#folder, hash), base, join(this.#folder, COPY)))) return;
-    this.#nameCopy(hash + DIFFERENCE);
+    this.#commitCopy(hash + DIFFERENCE);
     this.#dropLargeFile(hash);
   }
 
@@ -117,7 +117,7 @@ export class ContentStore {
     return isKept;
   }
 
-  #nameCopy(name: string): void {
+  #commitCopy(name: string): void {
     renameSync(join(this.#folder, COPY), join(this.#folder, name));
     this.#noteLarge(name);
   }
@@ -132,12 +132,12 @@ export class ContentStore {
     this.#largeBytes.delete(name);
   }
 
-  /** Writes the pending contents. @param isNeeded also fsync them, since one may be the user's only copy */
-  flush(isNeeded = false): void {
+  /** Writes the pending contents. @param mustSync also fsync them, since one may be the user's only copy */
+  flush(mustSync = false): void {
     const contents = this.#unwritten;
     this.#unwritten = new Map();
     if (contents.size > 0) this.#write(contents);
-    if (!isNeeded || this.#unsynced.size === 0) return;
+    if (!mustSync || this.#unsynced.size === 0) return;
     for (const file of [...this.#unsynced, join(this.#folder, 'index')]) ifThere(() => flushPath(file));
     this.#unsynced.clear();
   }

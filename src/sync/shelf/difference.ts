@@ -1,7 +1,7 @@
 import { fstatSync, fsyncSync, openSync } from 'node:fs';
 import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
-import { ContentChunks, offsetsOf } from '../files/chunker.ts';
-import { hashing } from '../files/file-content.ts';
+import { Chunker, offsetsOf } from '../files/chunker.ts';
+import { hashSteps } from '../files/file-content.ts';
 import { closingAsync, readAt, writeWhole } from '../../platform/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -17,9 +17,9 @@ const NOT_IN_BASE = -1;
 /** Writes the difference of `whole` to `base`. @returns false, writing nothing, if over half of the file is new */
 export async function writeDifference(whole: string, base: readonly Chunk[], to: string): Promise<boolean> {
   const offsets = offsetsOf(base);
-  const [from, cutter, slice] = [openSync(whole, 'r'), new ContentChunks(base), new TimeSlice()];
+  const [from, cutter, slice] = [openSync(whole, 'r'), new Chunker(base), new TimeSlice()];
   return closingAsync(from, async () => {
-    await slice.runInSlices(hashing(from, cutter.add));
+    await slice.runInSlices(hashSteps(from, cutter.add));
     const chunks = cutter.finish();
     const ownBytes = chunks.reduce((sum, { hash, size }) => sum + (offsets.has(hash) ? 0 : size), 0);
     if (ownBytes * 2 > fstatSync(from).size) return false;
@@ -30,7 +30,7 @@ export async function writeDifference(whole: string, base: readonly Chunk[], to:
         header.writeDoubleLE(offsets.get(hash) ?? NOT_IN_BASE, header.writeUInt32LE(size));
         writeWhole(fd, offsets.has(hash) ? header : Buffer.concat([header, readAt(from, at, size)]));
         at += size;
-        if (slice.isOver()) await slice.pass();
+        if (slice.isOver()) await slice.pause();
       }
       fsyncSync(fd);
     });
@@ -51,7 +51,7 @@ export async function applyDifference(difference: string, baseFd: number, to: st
       writeWithHoles(fd, bytes, written);
       written += size;
       if (offset === NOT_IN_BASE) read += size;
-      if (slice.isOver()) await slice.pass();
+      if (slice.isOver()) await slice.pause();
     }
   };
   return closingAsync(from, () => closingAsync(openSync(to, 'w', 0o600), write));

@@ -44,7 +44,7 @@ export class Shelf {
   /** The key is a number that grows with each set. */
   readonly #sets: StoredMap<ShelfSet>;
   #lastId = 0;
-  #hasNews = true;
+  #hasChanged = true;
 
   constructor(path: string) {
     this.#sets = new StoredMap(path);
@@ -64,7 +64,7 @@ export class Shelf {
   /** Writes a set to the disk. An empty one is removed. @returns its id */
   put(set: ShelfSet | null, id = String(++this.#lastId)): string {
     const isEmpty = set === null || (set.files.length + set.git.length === 0 && set.isGone !== true);
-    this.#hasNews = true;
+    this.#hasChanged = true;
     const before = this.#sets.get(id);
     this.#sets.set(id, isEmpty ? null : set);
     try {
@@ -79,7 +79,7 @@ export class Shelf {
   }
 
   /** Updates a set after `apply` or `undo`: `turned` replaces its records by path. New paths are added. */
-  turn(id: string, turned: readonly ShelfFile[], doubted: ReadonlySet<string> = new Set()): void {
+  updateFiles(id: string, turned: readonly ShelfFile[], doubted: ReadonlySet<string> = new Set()): void {
     const set = this.#sets.get(id);
     if (set === undefined || set.isGone === true || turned.length + doubted.size === 0) return;
     const byPath = new Map(turned.map((file) => [file.path, file]));
@@ -107,9 +107,9 @@ export class Shelf {
   }
 
   /** Whether a set may have changed since the last call. */
-  takeNews(): boolean {
-    const hadNews = this.#hasNews;
-    this.#hasNews = false;
+  takeChanged(): boolean {
+    const hadNews = this.#hasChanged;
+    this.#hasChanged = false;
     return hadNews;
   }
 
@@ -118,27 +118,26 @@ export class Shelf {
   }
 
   /** Drops a set's changes. A marker stays so that `undo` and `apply` can say so, unless there are too many markers. */
-  letGo(id: string): void {
+  evict(id: string): void {
     const set = this.#sets.get(id);
-    if (set !== undefined) this.put(this.#sets.all.size > 2 * SETS_MAX ? null : goneOf(set), id);
+    if (set !== undefined) this.put(this.#sets.all.size > 2 * SETS_MAX ? null : tombstoneOf(set), id);
   }
 
   /** Drops the sets older than `momentMs`, and the markers of those twice as old. @returns all of these sets */
-  letGoBefore(momentMs: number, nowMs: number): ShelfSet[] {
+  evictBefore(momentMs: number, nowMs: number): ShelfSet[] {
     const old = this.all.filter(([, { atMs }]) => atMs < momentMs);
     for (const [id, set] of old) {
       if (set.atMs < 2 * momentMs - nowMs) this.put(null, id);
-      else if (set.isGone !== true) this.put(goneOf(set), id);
+      else if (set.isGone !== true) this.put(tombstoneOf(set), id);
     }
     return old.map(([, set]) => set);
   }
 }
 
-const goneOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
+const tombstoneOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
 
 /** Whether all of the set is applied here, so that only `undo` needs it. */
-export const isOnlyRecord = ({ files, git }: ShelfSet): boolean =>
-  [...files, ...git].every(({ isApplied }) => isApplied);
+export const isUndoOnly = ({ files, git }: ShelfSet): boolean => [...files, ...git].every(({ isApplied }) => isApplied);
 
 /** The contents that a set needs: each file's version that is not in the project, and for merges the other if small. */
 export function hashesOf({ files }: ShelfSet): Set<string> {

@@ -101,7 +101,7 @@ export interface SiblingTree {
   readonly isInUse: boolean;
 }
 
-export interface KeptTree {
+export interface TreeSummary {
   readonly name: string;
   readonly origin: NodeId;
   readonly root: string;
@@ -134,7 +134,7 @@ export interface InstallRequest {
   readonly env: Readonly<Record<string, string>>;
 }
 
-export interface ReadPackage {
+export interface ScannedPackage {
   readonly found: InstalledPackage;
   /** `changedMs` is when the package's folder last changed, and `times` a hash of the times of its files. */
   readonly changedMs: number;
@@ -145,14 +145,14 @@ export interface ReadPackage {
   readonly wants: readonly string[];
 }
 /** The packages that the last read of an install found, by their paths. The next read uses them as a cache. */
-export type PackageMemory = readonly (readonly [string, ReadPackage])[];
+export type PackageCache = readonly (readonly [string, ScannedPackage])[];
 
-export interface ReadInstall {
+export interface ScannedInstall {
   readonly packages: InstalledPackage[];
   /** The step's line, with the options that make it install the same elsewhere. */
   readonly run: string;
   /** `print` hashes the packages and patches; `changed` also covers the inputs' times. Both are '' for a tree. */
   readonly print: string;
   readonly changed: string;
-  readonly memory: PackageMemory;
+  readonly memory: PackageCache;
 }

@@ -1,16 +1,16 @@
 import type { AttemptKey, NodeId, Result } from '../../util/index.ts';
 import { attemptName, err, KeyedQueue, MeshError, messageOf, ok } from '../../util/index.ts';
-import type { KeptTree, OpenedTree, OldJob, OpenRequest, SiblingTree, TreeRefusal } from './executor-interface.ts';
+import type { TreeSummary, OpenedTree, OldJob, OpenRequest, SiblingTree, TreeRefusal } from './executor-interface.ts';
 import type { ChangePack } from '../../protocol/sync/changes.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';
-import { type LastLook, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
+import { type FinalScan, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { readInstall } from '../packages/read-install.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { digestsOf } from '../trees/digests.ts';
 import { TreeQuota } from '../trees/tree-quota.ts';
-import { type EarlierUse, type Served, TreeServer } from '../trees/tree-server.ts';
+import { type LegacyState, type Served, TreeServer } from '../trees/tree-server.ts';
 import type { Tree } from '../trees/tree.ts';
 import { TreeRegistry, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
 
@@ -34,7 +34,7 @@ export class ExecutorOperations {
   protected readonly settings: ThreadSettings;
   protected readonly trees: TreeRegistry;
   protected readonly room: TreeQuota;
-  protected readonly earlier: EarlierUse = { newerIn: () => Promise.resolve(null), forget: () => undefined };
+  protected readonly earlier: LegacyState = { newerIn: () => Promise.resolve(null), forget: () => undefined };
   /** The least recently used comes first. */
   readonly #served = new Map<Tree, TreeServer>();
   /** Serialises the work on each tree. */
@@ -43,7 +43,7 @@ export class ExecutorOperations {
   constructor(settings: ThreadSettings) {
     this.settings = settings;
     this.trees = new TreeRegistry(settings.folder, settings.user);
-    this.trees.onRemove = (tree) => this.#rest(tree);
+    this.trees.onRemove = (tree) => this.#closeServer(tree);
     this.room = new TreeQuota(this.trees, settings.quotaBytes);
   }
 
@@ -52,7 +52,7 @@ export class ExecutorOperations {
     // The origin's first call follows its request at once, and must find the shared tree.
     const { origin, project, isPrivate } = request;
     if (isPrivate) return this.#open(request);
-    return this.queue.take(`${origin}/${project}/${SHARED_TREE}`, () => this.#open(request));
+    return this.queue.run(`${origin}/${project}/${SHARED_TREE}`, () => this.#open(request));
   }
 
   async #open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
@@ -69,7 +69,7 @@ export class ExecutorOperations {
     if (tree === null)
       return err({ code: 'busy', message: `there are ${TREES_PER_PROJECT_MAX} copies of this project there` });
     const blocked = this.trees.blockedAt(tree);
-    if (blocked === null) return ok(opened(tree, attemptName(request)));
+    if (blocked === null) return ok(openedTreeOf(tree, attemptName(request)));
     tree.release(attemptName(request));
     const remedy = 'it needs chmod o+x, or another MESHWORK_HOME';
     const message = `the user that jobs run as there cannot pass through ${blocked}: ${remedy}`;
@@ -85,34 +85,34 @@ export class ExecutorOperations {
       const { data, error } = addressedCallSchema.safeParse(decoded.value);
       if (data === undefined)
         return err({ code: 'refused', message: `a call is not understood there: ${error.issues[0]?.message ?? ''}` });
-      return this.#inTurn(`${origin}/${data.project}/${data.tree}`, (server) => server.serve(data.call, decoded.body));
+      return this.#enqueue(`${origin}/${data.project}/${data.tree}`, (server) => server.serve(data.call, decoded.body));
     };
     return frameOf(await answer().catch(faultOf), isFar);
   }
 
   /** Scans a tree right after its command ended, which saves the origin a call (`last_look`). @param id from `open` */
-  async scanAhead(id: string, look: LastLook, isFar: boolean): Promise<Uint8Array> {
-    const scanned = this.#inTurn(id.slice(0, id.lastIndexOf('/')), (server) => server.scanAhead(look));
+  async scanAhead(id: string, look: FinalScan, isFar: boolean): Promise<Uint8Array> {
+    const scanned = this.#enqueue(id.slice(0, id.lastIndexOf('/')), (server) => server.scanAhead(look));
     return frameOf(await scanned.catch(faultOf), isFar);
   }
 
-  #inTurn(id: string, work: (server: TreeServer) => Promise<Answer>): Promise<Answer> {
-    return this.queue.take(id, async () => {
+  #enqueue(id: string, work: (server: TreeServer) => Promise<Answer>): Promise<Answer> {
+    return this.queue.run(id, async () => {
       const tree = this.trees.find(id);
       if (tree === null) return err({ code: 'gone', message: 'the tree of the project there is gone' });
-      return work(this.#servedOf(tree));
+      return work(this.#serverOf(tree));
     });
   }
 
   /** Whether the tree was newly created, and no round has scanned it yet. */
-  async isUnseen(id: string): Promise<boolean> {
-    return this.treeOf(id).isUnseen;
+  async isUnscanned(id: string): Promise<boolean> {
+    return this.treeOf(id).isUnscanned;
   }
 
   /** Notes that the command may run from now on. `reopen` gives `note` back. `returns`: changes are to go home. */
   async begin(id: string, note: string, returns: boolean): Promise<void> {
     // This waits in the tree's queue, since a call that is writing files assumes that no command runs.
-    await this.queue.take(this.treeOf(id).id, async () => this.treeOf(id).begin(attemptOf(id), note, returns));
+    await this.queue.run(this.treeOf(id).id, async () => this.treeOf(id).begin(attemptOf(id), note, returns));
   }
 
   /** Hashes the parts of these files that affect an install; null for missing ones. Paths are relative to the root. */
@@ -152,7 +152,7 @@ export class ExecutorOperations {
   async reopen(key: AttemptKey): Promise<(OpenedTree & { readonly note: string | null }) | null> {
     const attempt = attemptName(key);
     const tree = this.trees.all().find(({ leases }) => leases.has(attempt));
-    return tree === undefined ? null : { ...opened(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
+    return tree === undefined ? null : { ...openedTreeOf(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
   }
 
   /** Releases the trees that an earlier daemon left open, except for those of `attempts`. */
@@ -163,8 +163,8 @@ export class ExecutorOperations {
     }
   }
 
-  async list(): Promise<{ readonly workspaces: readonly KeptTree[] }> {
-    const workspaces: KeptTree[] = [];
+  async list(): Promise<{ readonly workspaces: readonly TreeSummary[] }> {
+    const workspaces: TreeSummary[] = [];
     for (const { origin, name, root, trees } of this.#projects()) {
       let bytes = 0;
       for (const tree of trees) bytes += await this.room.bytesOf(tree);
@@ -189,7 +189,7 @@ export class ExecutorOperations {
     for (const { origin, name, trees } of this.#projects()) {
       if ((of !== undefined && of !== origin) || names?.includes(name) === false) continue;
       // A command returns before the last call of its round has been carried out.
-      for (const tree of trees) if (tree.leases.size === 0) await this.queue.take(tree.id, async () => undefined);
+      for (const tree of trees) if (tree.leases.size === 0) await this.queue.run(tree.id, async () => undefined);
       if (trees.some((tree) => tree.leases.size > 0 || (!isMeant && !tree.isSpare))) continue;
       for (const tree of trees) bytes += await this.room.remove(tree);
       removed.push(name);
@@ -227,18 +227,18 @@ export class ExecutorOperations {
     return tree;
   }
 
-  #servedOf(tree: Tree): TreeServer {
+  #serverOf(tree: Tree): TreeServer {
     const around = { trees: this.trees, room: this.room, env: this.settings.env, earlier: this.earlier };
     const served = this.#served.get(tree) ?? new TreeServer(tree, around);
     this.#served.delete(tree);
     this.#served.set(tree, served);
     const idle = [...this.#served.keys()].filter(({ leases }) => leases.size === 0);
-    for (const other of idle.slice(0, -IDLE_SERVED_MAX)) this.#rest(other);
+    for (const other of idle.slice(0, -IDLE_SERVED_MAX)) this.#closeServer(other);
     return served;
   }
 
-  #rest(tree: Tree): void {
-    this.#served.get(tree)?.scanner.rest();
+  #closeServer(tree: Tree): void {
+    this.#served.get(tree)?.scanner.stopWatching();
     this.#served.delete(tree);
   }
 }
@@ -255,7 +255,7 @@ function frameOf(answer: Answer, isFar: boolean): Uint8Array {
 }
 
 /** The id of an opened tree consists of the tree's id and the attempt's name. */
-const opened = ({ id, root, name }: Tree, attempt: string): OpenedTree => ({
+const openedTreeOf = ({ id, root, name }: Tree, attempt: string): OpenedTree => ({
   id: `${id}/${attempt}`,
   tree: root,
   name,

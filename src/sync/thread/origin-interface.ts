@@ -4,7 +4,7 @@ import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobInTree } from '../rules/round/held-changes.ts';
 import type { Installed } from '../rules/sent-dependencies.ts';
 import type { Changes, LeftThere } from '../../protocol/sync/changes.ts';
-import type { Wanted, WsFailure } from '../../protocol/sync/tree-session.ts';
+import type { WantedFiles, WsFailure } from '../../protocol/sync/tree-session.ts';
 import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './executor-interface.ts';
 
 export interface SurveyRequest {
@@ -19,14 +19,14 @@ export interface SurveyRequest {
 }
 
 /** What would have to be sent to a node. */
-export interface Lack {
+export interface SendCost {
   readonly bytes: number;
   /** Ignored files beyond the budget that a command may miss. Paths are bytes. */
   readonly missed: readonly LeftThere[];
 }
 
 /** `alike` is for a node with this platform and path, and `unlike` for one that gets no build folders. */
-export interface Lacks extends Readonly<Record<'alike' | 'unlike', Lack>> {
+export interface SendCosts extends Readonly<Record<'alike' | 'unlike', SendCost>> {
   /** The additional bytes to send for each of the `installed` folders. */
   readonly installedBytes: ReadonlyMap<string, number>;
   /** A message that says why rounds with the node's tree are paused; null if they are not. */
@@ -55,8 +55,8 @@ export interface Survey extends ProjectFacts {
   /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
   readonly isBuildTreeBound: boolean;
   /** What must be sent to a node without a tree (`cold`), and to each of the request's `warm` nodes. */
-  readonly cold: Lacks;
-  readonly warm: readonly Lacks[];
+  readonly cold: SendCosts;
+  readonly warm: readonly SendCosts[];
 }
 
 export interface RoundProgress {
@@ -70,7 +70,7 @@ export interface RoundProgress {
  * Sends a call to the tree's node, and returns its answer. It rejects if the node is unreachable. An empty call fetches
  * the answer that `RoundRequest.hasScanAhead` announces.
  */
-export type Ask = (call: Uint8Array, progress: RoundProgress | null) => Promise<Uint8Array>;
+export type CallTree = (call: Uint8Array, progress: RoundProgress | null) => Promise<Uint8Array>;
 
 /** A job that has run in the tree since its last full round. */
 export interface RoundJob extends Omit<JobInTree, 'stage'> {
@@ -121,7 +121,7 @@ export const otherPlaceText = ({ isOtherPlatform }: TreeTerms): string =>
   isOtherPlatform === true ? 'has another platform' : 'has the project at another path';
 
 /** Which changed files would come home, so that the node may send them before it is asked. */
-export const wantedAhead = ({ budget, isSamePlace }: TreeTerms): Wanted =>
+export const wantedAhead = ({ budget, isSamePlace }: TreeTerms): WantedFiles =>
   budget === null ? 'sources' : isSamePlace ? 'all' : 'portable';
 
 export interface ShelfTerms {
@@ -196,7 +196,7 @@ export interface ShelvedJob {
   readonly project: Project;
 }
 
-export interface TakeRequest {
+export interface UndoRequest {
   readonly shelf?: ShelfTerms;
   readonly scan: ScanRequest;
   readonly job: string;
@@ -209,7 +209,7 @@ export interface TakeRequest {
   readonly followsRound?: boolean;
 }
 
-export interface Taken {
+export interface Unshelved {
   /** `conflicts` is what stays on the shelf, since it was changed here meanwhile. */
   readonly changes: Changes;
   readonly notices: readonly string[];

@@ -5,14 +5,14 @@ import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-socket.ts';
 import type {
-  Ask,
+  CallTree,
   RoundOutcome,
   RoundRequest,
   ShelvedJob,
   Survey,
   SurveyRequest,
-  Taken,
-  TakeRequest,
+  Unshelved,
+  UndoRequest,
 } from './origin-interface.ts';
 import type { Project, ScanRefusal, ScanRequest } from './executor-interface.ts';
 import { KEY_CHARS_SHOWN } from './executor-operations.ts';
@@ -20,15 +20,15 @@ import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 import { findProject, homeFolders } from '../scan/project-root.ts';
 import { diffOf } from '../round/diff.ts';
-import { confirmCount, settleHere } from '../round/intentions.ts';
+import { confirmCount, recoverHere } from '../round/intentions.ts';
 import { identitiesIn, PROJECT_FILE, ProjectStore, SHELF_FILE } from '../round/project-store.ts';
 import { quoted } from '../round/report.ts';
 import { runRound } from '../round/round.ts';
 import { keepWithinLimit } from '../round/shelf-limit.ts';
-import { removeCopies } from '../round/shelf-writer.ts';
+import { removeConflictCopies } from '../round/shelf-writer.ts';
 import { survey } from '../round/survey.ts';
-import { take } from '../round/undo-and-apply.ts';
-import { isOnlyRecord, Shelf, type ShelfSet } from '../shelf/shelf.ts';
+import { undoOrApply } from '../round/undo-and-apply.ts';
+import { isUndoOnly, Shelf, type ShelfSet } from '../shelf/shelf.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
@@ -62,18 +62,18 @@ export class OriginOperations {
 
   /** Scans a project, for the choice of a node. No content is read or sent. */
   survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
-    return this.#reading(request.scan.project, (store) =>
-      survey(store, { ...request, scan: this.#withSent(request.scan) }),
+    return this.#readStore(request.scan.project, (store) =>
+      survey(store, { ...request, scan: this.#withSentSecrets(request.scan) }),
     );
   }
 
-  /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project never overlap. */
-  round(request: RoundRequest, ask: Ask): Promise<RoundOutcome> {
+  /** Runs one round between a project and a tree. Rounds, `undoOrApply` and `sweepProjects` of a project never overlap. */
+  round(request: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
     return this.enqueue(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
-      if (request.isRetry === true) store.git.lastMs.clear();
+      if (request.isRetry === true) store.git.lastEventMs.clear();
       const onCounted = (count: string | null): void => this.#confirm(request, count);
-      const outcome = await runRound(store, { ...request, scan: this.#withSent(request.scan) }, ask, onCounted);
+      const outcome = await runRound(store, { ...request, scan: this.#withSentSecrets(request.scan) }, ask, onCounted);
       return keepWithinLimit(store, request, outcome);
     });
   }
@@ -82,15 +82,15 @@ export class OriginOperations {
   #confirm({ scan: { project }, node, tree }: RoundRequest, count: string | null): void {
     const confirm = async (): Promise<void> => {
       if (this.#stores.get(project.key)?.store.project.root !== project.root) return;
-      await this.#using(project, (store) => confirmCount(store.pair(node, tree), count));
+      await this.#withStore(project, (store) => confirmCount(store.pair(node, tree), count));
     };
-    void Promise.allSettled([this.#queue.take(project.key, confirm)]);
+    void Promise.allSettled([this.#queue.run(project.key, confirm)]);
   }
 
   /** Applies or undoes what the shelf holds of a job. */
-  take(request: TakeRequest): Promise<Result<Taken, ScanRefusal>> {
+  take(request: UndoRequest): Promise<Result<Unshelved, ScanRefusal>> {
     return this.enqueue(request.scan.project, async (store) => {
-      const taken = await take(store, request);
+      const taken = await undoOrApply(store, request);
       if (!taken.ok || request.shelf === undefined) return taken;
       return ok(await keepWithinLimit(store, request.shelf, taken.value));
     });
@@ -98,7 +98,7 @@ export class OriginOperations {
 
   /** Lists a job's changes on the shelf, for `meshwork diff`. @param offset the index of the first file to list */
   diff({ job, project }: ShelvedJob, offset: number): Promise<DiffReport> {
-    return this.#reading(project, (store) => diffOf(store, job, offset));
+    return this.#readStore(project, (store) => diffOf(store, job, offset));
   }
 
   /** Finds the stored projects whose folder was renamed and holds `cwd` now. They get that root, and keep their key. */
@@ -155,10 +155,10 @@ export class OriginOperations {
       const bytesBefore = await this.#bytesOf(project);
       await this.enqueue(project, async (store) => {
         const { shelf, contents } = store;
-        if (existsSync(project.root)) await settleHere(store);
+        if (existsSync(project.root)) await recoverHere(store);
         const going = shelf.all.filter(([, set]) => set.isGone !== true && (names !== null || !isWaiting(set)));
-        for (const [id] of going) shelf.letGo(id);
-        for (const [, set] of going) removeCopies(shelf, set, conflicts);
+        for (const [id] of going) shelf.evict(id);
+        for (const [, set] of going) removeConflictCopies(shelf, set, conflicts);
         const [shelved, agreed] = [shelf.hashes(), names === null ? store.agreedHashes() : null];
         contents.keepOnly((hash) => shelved.has(hash) || (agreed?.has(hash) === true && contents.hasText(hash)), 0);
         const isEmptied = !shelf.all.some(([, set]) => isWaiting(set));
@@ -187,7 +187,7 @@ export class OriginOperations {
 
   /** Removes all that is stored about a project, its shelf and its mirrors included. */
   forgetProject(project: Project): Promise<void> {
-    return this.#queue.take(project.key, async () => {
+    return this.#queue.run(project.key, async () => {
       this.#drop(project.key);
       for (const folder of this.#foldersOf(project)) rmSync(folder, { recursive: true, force: true });
     });
@@ -199,8 +199,8 @@ export class OriginOperations {
     for (const project of this.#projects()) {
       await this.enqueue(project, (store) => {
         const nowMs = Date.now();
-        const old = store.shelf.letGoBefore(nowMs - shelfDays * DAY_MS, nowMs);
-        for (const set of old) removeCopies(store.shelf, set, conflicts);
+        const old = store.shelf.evictBefore(nowMs - shelfDays * DAY_MS, nowMs);
+        for (const set of old) removeConflictCopies(store.shelf, set, conflicts);
         const jobs = new Set(old.flatMap((set) => (set.isGone ? [] : set.jobs)));
         if (jobs.size > 0) lines.push(`${project.root}: ${[...jobs].join(' ')}`);
         store.sweep(nowMs - stateDays * DAY_MS);
@@ -215,19 +215,19 @@ export class OriginOperations {
 
   /** Runs work that changes a project's folder or what is stored about it, when all earlier such work has ended. */
   enqueue<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
-    return this.#queue.take(project.key, () => this.#using(project, work));
+    return this.#queue.run(project.key, () => this.#withStore(project, work));
   }
 
   /** Runs read-only work at once. It is queued only if the project's root has changed and the store must reopen. */
-  #reading<T>(project: Project, work: (store: ProjectStore) => Promise<T>): Promise<T> {
-    return this.#hasOtherRoot(project) ? this.enqueue(project, work) : this.#using(project, work);
+  #readStore<T>(project: Project, work: (store: ProjectStore) => Promise<T>): Promise<T> {
+    return this.#hasOtherRoot(project) ? this.enqueue(project, work) : this.#withStore(project, work);
   }
 
   #hasOtherRoot({ key, root }: Project): boolean {
     return (this.#stores.get(key)?.store.project.root ?? root) !== root;
   }
 
-  async #using<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
+  async #withStore<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
     const { key } = project;
     if (this.#hasOtherRoot(project)) this.#drop(key);
     if (this.#stores.get(key)?.users === 0 && this.#stores.get(key)?.store.isGone === true) this.#drop(key);
@@ -248,12 +248,12 @@ export class OriginOperations {
   }
 
   #drop(key: string): void {
-    this.#stores.get(key)?.store.scanner.rest();
+    this.#stores.get(key)?.store.scanner.stopWatching();
     this.#stores.delete(key);
   }
 
   /** If a command from another node itself runs `meshwork run`, secrets that were sent with it may travel on. */
-  #withSent(scan: ScanRequest): ScanRequest {
+  #withSentSecrets(scan: ScanRequest): ScanRequest {
     return { ...scan, secrets: { ...sentSecrets(this.#settings.folder, scan.project.root), ...scan.secrets } };
   }
 
@@ -273,7 +273,7 @@ export class OriginOperations {
 const nameOf = ({ root, key }: Project): string => `${basename(root)}-${key.slice(0, KEY_CHARS_SHOWN)}`;
 
 /** Whether a set waits for `apply`. Changes that came home and were undone don't: the user has rejected them. */
-const isWaiting = (set: ShelfSet): boolean => set.why !== 'came home' && !isOnlyRecord(set);
+const isWaiting = (set: ShelfSet): boolean => set.why !== 'came home' && !isUndoOnly(set);
 
 const changesFiles = ({ why, jobs, files, git }: ShelfSet): boolean =>
   why !== 'no job' &&

@@ -1,10 +1,10 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { type Logger, MeshError, messageOf, MS_PER_SECOND, namedOwnHome } from '../../util/index.ts';
-import { pause, within } from '../../platform/pause.ts';
+import { type Logger, MeshError, messageOf, MS_PER_SECOND, getCommandHome } from '../../util/index.ts';
+import { pause, waitUpTo } from '../../platform/pause.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { workspaceTrail } from '../../platform/thread-position.ts';
+import { syncThreadPosition } from '../../platform/thread-position.ts';
 import { holdingThread } from '../../platform/user-files.ts';
 import type { ProjectFiles } from './origin-operations.ts';
 import type { ExecutorFiles } from './executor-operations.ts';
@@ -65,7 +65,7 @@ export class SyncThread<MoreFiles = object> {
     const removing = async (): Promise<unknown> =>
       ifThere(() => readdirSync(join(folder, GIT_LEFTOVERS_FOLDER)))?.length && this.#call('started', []);
     const failed = (error: unknown): void => log.warn('locks of git were not removed', { error: messageOf(error) });
-    await within(removing().catch(failed), LOCKS_WAIT_MS_MAX);
+    await waitUpTo(removing().catch(failed), LOCKS_WAIT_MS_MAX);
   }
 
   /** Rejects all open calls with `internal` and ends the thread, within two seconds. */
@@ -98,10 +98,10 @@ export class SyncThread<MoreFiles = object> {
   #launch(): Running {
     const { workerUrl, log, heapMb = HEAP_MB_MAX, idleMs = IDLE_MS } = this.#options;
     const { folder, home, env, user, quotaBytes } = this.#options;
-    const trail = workspaceTrail.renew();
+    const trail = syncThreadPosition.renew();
     const worker = new Worker(workerUrl, {
       name: 'workspace',
-      workerData: { folder, home, env, user, quotaBytes, namedHome: namedOwnHome(), trail } satisfies ThreadSettings,
+      workerData: { folder, home, env, user, quotaBytes, namedHome: getCommandHome(), trail } satisfies ThreadSettings,
       resourceLimits: { maxOldGenerationSizeMb: heapMb, maxYoungGenerationSizeMb: YOUNG_HEAP_MB_MAX },
       stdout: true,
       stderr: true,
@@ -131,8 +131,8 @@ export class SyncThread<MoreFiles = object> {
     return running;
   }
 
-  /** Asks the thread to stop between two steps, and terminates it if it has not after `patienceMs`. */
-  async #end(reason: string, patienceMs = STOP_MS_MAX): Promise<void> {
+  /** Asks the thread to stop between two steps, and terminates it if it has not after `graceMs`. */
+  async #end(reason: string, graceMs = STOP_MS_MAX): Promise<void> {
     if (this.#running === null) return;
     const { worker, calls } = this.#running;
     this.#running = null;
@@ -141,8 +141,8 @@ export class SyncThread<MoreFiles = object> {
     const exited = new AbortController();
     worker.once('exit', () => exited.abort());
     worker.postMessage({ t: 'stop' }, []);
-    await pause(patienceMs, exited.signal);
+    await pause(graceMs, exited.signal);
     // A thread that hangs in a system call, as on a dead mount, can't be terminated, so this wait is limited.
-    await within(holdingThread(worker.terminate()), STOP_MS_MAX);
+    await waitUpTo(holdingThread(worker.terminate()), STOP_MS_MAX);
   }
 }

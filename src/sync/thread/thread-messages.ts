@@ -60,7 +60,7 @@ export class ThreadCalls {
 
   async #answer({ id, op, args: plain, callback }: Extract<ThreadMessage, { t: 'call' }>): Promise<void> {
     const args = plain.map((arg, at) => (at === callback ? (...given: unknown[]) => this.call(id, given) : arg));
-    const called = typeof op === 'string' ? this.#run : this.#open.aboutOf(op);
+    const called = typeof op === 'string' ? this.#run : this.#open.contextOf(op);
     if (typeof called !== 'function') return;
     try {
       const value: unknown = await Reflect.apply(called, null, typeof op === 'string' ? [op, args] : args);
@@ -102,8 +102,8 @@ export interface ThreadSettings {
   readonly user: { readonly uid: number; readonly gid: number } | null;
   /** Limit for the trees of one origin. */
   readonly quotaBytes: number;
-  /** The thread passes this to `nameOwnHome`, so that commands in its notices name the daemon's home. */
+  /** The thread passes this to `setCommandHome`, so that commands in its notices name the daemon's home. */
   readonly namedHome?: string | null;
-  /** Shared memory in which the thread notes the path that it is accessing, in case it hangs (`workspaceTrail`). */
+  /** Shared memory in which the thread notes the path that it is accessing, in case it hangs (`syncThreadPosition`). */
   readonly trail?: SharedArrayBuffer;
 }

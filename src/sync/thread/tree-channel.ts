@@ -26,7 +26,7 @@ export interface TreeLink {
 
 const HEAD_BYTES = 8;
 /** The interval of the executor's keep-alive frames, and of the origin's check for silence. */
-const SIGN_MS = 400;
+const KEEPALIVE_MS = 400;
 /** A call fails after this time even if the executor keeps sending signs of life. */
 const CALL_MS_MAX = 10 * 60_000;
 /** An executor reads no further calls while so many are open, or while they and unsent answers have so many bytes. */
@@ -67,21 +67,21 @@ export class TreeChannel {
   readonly #down: IncomingStream;
   #lastNumber = 0;
   #writtenBytes = 0;
-  #heardAtMs = 0;
+  #activeAtMs = 0;
   /** A call has timed out, and the executor has sent nothing since. */
   #isSilent = false;
   #isClosed = false;
-  #watch: NodeJS.Timeout | null = null;
+  #silenceTimer: NodeJS.Timeout | null = null;
 
   constructor(link: TreeLink) {
     const { mux } = link;
     const reader = new FrameReader(CALL_FRAMES);
     // A stream of a closed link is aborted while it is opened.
     const onAbort = (): void => queueMicrotask(() => this.#close());
-    this.#up = mux.openOutgoing(mux.nextId(), 0, { onAbort, onSent: () => (this.#heardAtMs = nowMs()) });
+    this.#up = mux.openOutgoing(mux.nextId(), 0, { onAbort, onSent: () => (this.#activeAtMs = nowMs()) });
     this.#down = mux.openIncoming(mux.nextId(), STREAM_CREDIT_BYTES_MAX, {
       onData: (chunk) => {
-        [this.#heardAtMs, this.#isSilent] = [nowMs(), false];
+        [this.#activeAtMs, this.#isSilent] = [nowMs(), false];
         const malformed = reader.push(chunk, ({ number }, bytes) => this.#onAnswer(number, bytes));
         if (malformed === null) this.#down.consumed(chunk.length);
         else this.#close();
@@ -132,7 +132,7 @@ export class TreeChannel {
 
   async #answerTo(number: number, patienceMs: number, endsAt: number): Promise<Uint8Array> {
     if (this.#isClosed) throw new MeshError('job_unreachable', 'the link is down');
-    this.#watch ??= setInterval(() => this.#giveUpSilent(), SIGN_MS).unref();
+    this.#silenceTimer ??= setInterval(() => this.#failTimedOut(), KEEPALIVE_MS).unref();
     const answer = await this.#calls.wait(number, { sentAtMs: nowMs(), patienceMs, endsAt });
     if (!answer.ok) throw new MeshError('job_unreachable', answer.error);
     return answer.value;
@@ -141,20 +141,20 @@ export class TreeChannel {
   /** An answer frees the call's buffer for reuse. One that comes before the call is fully sent could leak data. */
   #onAnswer(number: number, bytes: Uint8Array): void {
     for (const expected of this.#expected.values()) if (expected.number === number) expected.answer = bytes;
-    if ((this.#calls.aboutOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
+    if ((this.#calls.contextOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
     else this.#calls.settle(number, ok(bytes));
   }
 
-  #giveUpSilent(): void {
+  #failTimedOut(): void {
     for (const [number, { sentAtMs, patienceMs }] of this.#calls.entries()) {
-      const isSilent = nowMs() - Math.max(sentAtMs, this.#heardAtMs) > patienceMs;
+      const isSilent = nowMs() - Math.max(sentAtMs, this.#activeAtMs) > patienceMs;
       if (!isSilent && nowMs() - sentAtMs <= CALL_MS_MAX) continue;
       this.#isSilent ||= isSilent;
       this.#calls.settle(number, err(`it has not answered for ${formatDuration(isSilent ? patienceMs : CALL_MS_MAX)}`));
     }
-    if (this.#calls.size > 0 || this.#watch === null) return;
-    clearInterval(this.#watch);
-    this.#watch = null;
+    if (this.#calls.size > 0 || this.#silenceTimer === null) return;
+    clearInterval(this.#silenceTimer);
+    this.#silenceTimer = null;
   }
 
   #close(): void {
@@ -188,21 +188,21 @@ export function serveChannel(
   };
   const reader = new FrameReader(CALL_FRAMES);
   const open = { calls: 0, bytes: 0, unconsumed: 0 };
-  let sign: NodeJS.Timeout | undefined;
+  let keepAlive: NodeJS.Timeout | undefined;
   const close = (): void => {
-    clearInterval(sign);
+    clearInterval(keepAlive);
     noteRead(Number.POSITIVE_INFINITY);
     incoming.abort();
     outgoing.abort();
   };
-  const readOn = (): void => {
+  const resumeReading = (): void => {
     if (open.calls >= OPEN_CALLS_MAX || open.bytes + outgoing.queuedBytes >= OPEN_BYTES_MAX) return;
     incoming.consumed(open.unconsumed);
     open.unconsumed = 0;
   };
   const answer = async (number: number, bytes: number, answering: Promise<Uint8Array>): Promise<void> => {
     [open.calls, open.bytes] = [open.calls + 1, open.bytes + bytes];
-    if (open.calls === 1) sign = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), SIGN_MS);
+    if (open.calls === 1) keepAlive = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), KEEPALIVE_MS);
     try {
       writeFrame(outgoing, number, await answering);
     } catch (error) {
@@ -210,11 +210,14 @@ export function serveChannel(
       close();
     }
     [open.calls, open.bytes] = [open.calls - 1, open.bytes - bytes];
-    if (open.calls === 0) clearInterval(sign);
-    readOn();
+    if (open.calls === 0) clearInterval(keepAlive);
+    resumeReading();
   };
   const onAbort = (): void => queueMicrotask(close);
-  const outgoing = mux.openOutgoing(down, STREAM_CREDIT_BYTES_MAX, { onAbort, onSent: () => queueMicrotask(readOn) });
+  const outgoing = mux.openOutgoing(down, STREAM_CREDIT_BYTES_MAX, {
+    onAbort,
+    onSent: () => queueMicrotask(resumeReading),
+  });
   const incoming = mux.openIncoming(up, 0, {
     onData: (chunk) => {
       open.unconsumed += chunk.length;
@@ -224,7 +227,7 @@ export function serveChannel(
         else close();
         noteRead(number);
       });
-      if (malformed === null) readOn();
+      if (malformed === null) resumeReading();
       else close();
     },
     onEnd: onAbort,

@@ -1,11 +1,11 @@
 import { lstatSync, readdirSync, statfsSync } from 'node:fs';
 import { DAY_MS, formatSize, MIB, type NodeId } from '../../util/index.ts';
-import { keptFolderOf } from '../../commands/rules/environment/server-tools.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import type { TreeFault } from '../../protocol/sync/tree-calls.ts';
-import { below } from '../../protocol/sync/tree-path.ts';
-import { at, TreeFolders } from '../files/tree-folders.ts';
+import { childPath } from '../../protocol/sync/tree-path.ts';
+import { pathIn, TreeFolders } from '../files/tree-folders.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { Tree } from './tree.ts';
@@ -84,7 +84,7 @@ export class TreeQuota {
   /** The size of a tree, measured anew if it may have changed. */
   async bytesOf(tree: Tree): Promise<number> {
     if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0) return tree.record.bytes;
-    const bytes = (await folderBytes(tree.root)) + (await folderBytes(keptFolderOf(tree.root)));
+    const bytes = (await folderBytes(tree.root)) + (await folderBytes(serverFolderOf(tree.root)));
     tree.update({ bytes, measuredMs: Date.now() });
     try {
       if (this.#trees.find(tree.id) === tree) tree.save();
@@ -96,11 +96,12 @@ export class TreeQuota {
 
   /** Removes spare trees, longest unused first, except `kept`. @returns the bytes left of `bytesMax`, maybe negative */
   async #shrink(origin: NodeId, bytesMax: number, kept: Tree | null): Promise<number> {
-    const rest = (): number => this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
-    if (rest() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
+    const bytesLeft = (): number =>
+      this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
+    if (bytesLeft() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
     const spare = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
-    for (const tree of spare) if (rest() < 0 && tree !== kept && tree.isSpare) await this.remove(tree);
-    return rest();
+    for (const tree of spare) if (bytesLeft() < 0 && tree !== kept && tree.isSpare) await this.remove(tree);
+    return bytesLeft();
   }
 }
 
@@ -118,13 +119,13 @@ export async function folderBytes(root: string): Promise<number> {
   await closingAsync(folders, async () => {
     const waiting = [''];
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
-      if (slice.isOver()) await slice.pass();
+      if (slice.isOver()) await slice.pause();
       const prefix = folders.enter(folder) ?? '';
-      const names = prefix === '' ? null : ifThere(() => readdirSync(at(prefix, ''), 'latin1'), UNSEEN);
+      const names = prefix === '' ? null : ifThere(() => readdirSync(pathIn(prefix, ''), 'latin1'), NO_ACCESS);
       for (const name of names ?? []) {
-        const stat = ifThere(() => lstatSync(at(prefix, name)), UNSEEN);
+        const stat = ifThere(() => lstatSync(pathIn(prefix, name)), NO_ACCESS);
         if (stat?.isDirectory() !== true) bytes += stat?.size ?? 0;
-        else if (folder.length <= TREE_PATH_BYTES_MAX) waiting.push(below(folder, name));
+        else if (folder.length <= TREE_PATH_BYTES_MAX) waiting.push(childPath(folder, name));
       }
     }
   });

@@ -2,13 +2,13 @@ import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, readdirSync, rm
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { attemptName, bytesOfText, isNodeId, KeyedQueue, type NodeId } from '../../util/index.ts';
-import { keptFolderOf } from '../../commands/rules/environment/server-tools.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { restorePlainPath } from '../../platform/plain-path.ts';
 import type { OpenRequest } from '../thread/executor-interface.ts';
 import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../protocol/sync/tree-session.ts';
 import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
-import { handOver, ownerFor, Remover, type TreeOwner } from '../files/tree-folders.ts';
+import { chownAll, ownerFor, Remover, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
 
@@ -107,7 +107,7 @@ export class TreeRegistry {
     moveToTrash(folder, [name]);
     const record = { folder: folderNameOf(label), usedMs: Date.now(), bytes: 0, measuredMs: 0 };
     const tree = new Tree(folder, { origin, project, name }, record);
-    tree.isUnseen = true;
+    tree.isUnscanned = true;
     tree.save();
     this.#known.set(tree.id, tree);
     return tree;
@@ -115,8 +115,8 @@ export class TreeRegistry {
 
   /** Makes the tree's folder if it is missing. A symbolic link or file that a job put in its place is removed first. */
   makeRoot(tree: Tree): void {
-    const { holder, root } = tree;
-    for (const folder of [holder, root]) {
+    const { parentFolder, root } = tree;
+    for (const folder of [parentFolder, root]) {
       const stat = lstatSync(folder, { throwIfNoEntry: false });
       // The root's mode does not travel, so no round would ever unlock it.
       if (stat?.isDirectory() === true && isLocked(stat, OWNER_ALL)) chmodSync(folder, OWNER_ALL);
@@ -124,18 +124,18 @@ export class TreeRegistry {
       if (stat !== undefined) rmSync(folder);
       mkdirSync(folder, { mode: PRIVATE_FOLDER_MODE });
     }
-    this.#followAccount(tree);
+    this.#updateOwner(tree);
     if (this.owner === null) return;
-    chmodSync(holder, TRAVERSABLE_FOLDER_MODE);
+    chmodSync(parentFolder, TRAVERSABLE_FOLDER_MODE);
     chownSync(root, this.owner.uid, this.owner.gid);
   }
 
   /** After `exec.user` was set, changed or removed, gives the tree to the account that commands run as now. */
-  #followAccount(tree: Tree): void {
+  #updateOwner(tree: Tree): void {
     const account = this.owner === null ? undefined : `${this.owner.uid}:${this.owner.gid}`;
     if (account === tree.record.account) return;
-    const to = this.owner ?? ownerFor(statSync(tree.holder));
-    if (to !== null) for (const folder of [keptFolderOf(tree.root), tree.root]) handOver(Buffer.from(folder), to);
+    const to = this.owner ?? ownerFor(statSync(tree.parentFolder));
+    if (to !== null) for (const folder of [serverFolderOf(tree.root), tree.root]) chownAll(Buffer.from(folder), to);
     // A command of the earlier account may still make files.
     if (tree.running.length > 0) return;
     tree.update({ account });
@@ -143,8 +143,8 @@ export class TreeRegistry {
   }
 
   /** Finds a folder above the tree that the account of commands can't pass through; null if there is none. */
-  blockedAt({ holder }: Tree): string | null {
-    for (let folder = holder; this.owner !== null; folder = dirname(folder)) {
+  blockedAt({ parentFolder }: Tree): string | null {
+    for (let folder = parentFolder; this.owner !== null; folder = dirname(folder)) {
       const stat = statSync(folder);
       if ((stat.mode & (stat.uid === this.owner.uid ? 0o100 : OTHERS_MAY_PASS)) === 0) return folder;
       if (folder === dirname(folder)) break;
@@ -170,7 +170,7 @@ export class TreeRegistry {
     const folder = this.#folderOf(origin, project);
     const trash = join(folder, 'trash');
     moveToTrash(folder, names);
-    await this.#emptying.take(folder, async () => {
+    await this.#emptying.run(folder, async () => {
       if (namesIn(trash).length > 0) await new Remover(trash, 'kept').emptyInSlices(new TimeSlice());
       if (treeNamesIn(folder).length > 0 || namesIn(trash).length > 0) return;
       rmSync(folder, { recursive: true, force: true });
@@ -223,4 +223,4 @@ function folderNameOf(label: string): string {
 
 const treeNamesIn = (folder: string): string[] =>
   namesIn(folder).filter((name) => treeNameSchema.safeParse(name).success);
-const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), UNSEEN) ?? [];
+const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), NO_ACCESS) ?? [];

@@ -1,14 +1,14 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { bytesOfText, err, type JobId, KIB, ok, type Result, unreachable } from '../../util/index.ts';
-import { mayBeSince } from '../../platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import type { FilesAhead, TreeAnswer, TreeCall, TreeCallOf, TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { AHEAD_BYTES_MAX, AHEAD_FILE_BYTES_MAX, PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
-import type { LastLook, Wanted } from '../../protocol/sync/tree-session.ts';
+import type { FinalScan, WantedFiles } from '../../protocol/sync/tree-session.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import { unlockForGood } from '../files/folder-modes.ts';
+import { unlockPermanently } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { Scan } from '../scan/scan-types.ts';
 import { type Scanner, scannerThere, type RulesThere } from '../scan/scanners.ts';
@@ -33,15 +33,15 @@ export interface Served {
 }
 
 /** What is known of a tree from when its origin or this node spoke an older protocol. */
-export interface EarlierUse {
+export interface LegacyState {
   /** Returns the paths of the entries that the origin does not have; null if that is unknown. */
   newerIn(tree: Tree, entries: Entries): Promise<string[] | null>;
   /** Call this once a round has brought everything home. */
   forget(tree: Tree): void;
 }
 
-export interface Surroundings {
-  readonly earlier: EarlierUse;
+export interface ServerContext {
+  readonly earlier: LegacyState;
   readonly trees: TreeRegistry;
   readonly room: TreeQuota;
   readonly env: Readonly<Record<string, string>>;
@@ -52,26 +52,26 @@ export class TreeServer {
   readonly scanner: Scanner<RulesThere, Scan>;
   readonly endpoint: FolderEndpoint;
   readonly #tree: Tree;
-  readonly #around: Surroundings;
+  readonly #context: ServerContext;
   readonly #git: GitEndpoint;
   /** The list of files that was last sent to the origin. */
   #sentList: TreeList | null = null;
   #repositories: readonly string[] = [];
-  #lastLook: TreeCallOf<'look'> | null = null;
+  #lastScanCall: TreeCallOf<'look'> | null = null;
   /** A round has begun to write, and has not finished. A scan would remove its staged files. */
   #isWriting = false;
   /** These files were sent too soon after a write to trust their hashes, so `#finish` hashes them again. */
   #sentTooNew: readonly File[] = [];
 
-  constructor(tree: Tree, around: Surroundings) {
+  constructor(tree: Tree, context: ServerContext) {
     const { root, meta } = tree;
     this.#tree = tree;
-    this.#around = around;
+    this.#context = context;
     this.scanner = scannerThere({ root, memory: join(meta, 'look') });
     const isQuiet = (): boolean => tree.running.length === 0;
-    const { owner } = around.trees;
+    const { owner } = context.trees;
     this.endpoint = new FolderEndpoint({ side: 'there', root, own: meta, memory: this.scanner, owner, isQuiet });
-    this.#git = new GitEndpoint({ root, scratch: join(meta, 'git'), env: around.env, side: 'there' });
+    this.#git = new GitEndpoint({ root, scratch: join(meta, 'git'), env: context.env, side: 'there' });
   }
 
   /** Carries out one call of the origin. The caller must not let calls for the same tree overlap. */
@@ -82,18 +82,18 @@ export class TreeServer {
     if (call.op === 'stage' || call.op === 'place') this.#isWriting = true;
     else if (call.op === 'look' || call.op === 'finish') this.#isWriting = false;
     const bytes = bytesWrittenBy(call, body);
-    const fault = bytes === 0 ? null : await this.#around.room.reserve(this.#tree, bytes);
+    const fault = bytes === 0 ? null : await this.#context.room.reserve(this.#tree, bytes);
     if (fault !== null) return err(fault);
     switch (call.op) {
       case 'look':
-        this.#lastLook = call;
+        this.#lastScanCall = call;
         return this.#scan(call);
       case 'count':
         return plain(countRound(this.#tree.meta, call.counts));
       case 'hash':
         return plain(await endpoint.hash(call.files));
       case 'writing':
-        return plain(await endpoint.writing(call.paths));
+        return plain(await endpoint.beingWritten(call.paths));
       case 'read': {
         const pieces = await endpoint.read(call.pieces);
         const value = pieces.map((piece) => piece !== null);
@@ -108,7 +108,7 @@ export class TreeServer {
       case 'staged':
         return plain(await endpoint.stagedBytes(call.name));
       case 'written':
-        return plain(await endpoint.written(call.paths, call.sinceMs));
+        return plain(await endpoint.countWritten(call.paths, call.sinceMs));
       case 'clear':
         await endpoint.clear(call.paths);
         return plain(null);
@@ -121,7 +121,7 @@ export class TreeServer {
         return plain(placed);
       }
       case 'rename':
-        return plain(renameAll(this.#tree.root, this.#around.trees.owner, 'ours', this.scanner, call.renames));
+        return plain(renameAll(this.#tree.root, this.#context.trees.owner, 'ours', this.scanner, call.renames));
       case 'uv':
         await writeUvRecords(bytesOfText(this.#tree.root), endpoint, call.records);
         return plain(null);
@@ -139,13 +139,13 @@ export class TreeServer {
    * Repeats the last scan for the round after a job, before it is asked for. The origin may ignore the answer, so this
    * changes neither the file list that both nodes keep, nor the round counter, nor the receipts of placed files.
    */
-  async scanAhead({ outputs, wanted }: LastLook): Promise<Result<Served, TreeFault>> {
-    const [last, list] = [this.#lastLook, this.#sentList];
+  async scanAhead({ outputs, wanted }: FinalScan): Promise<Result<Served, TreeFault>> {
+    const [last, list] = [this.#lastScanCall, this.#sentList];
     if (last?.counts === undefined || list === null || this.#isWriting || this.#tree.running.length > 0)
       return ok({ value: null, body: NO_BYTES });
     const counts = { last: last.counts.next, next: last.counts.next };
     const call = { ...last, outputs, wanted, counts, depth: 'thorough', version: list.version } as const;
-    return this.#scan(call, list.questionOf(call));
+    return this.#scan(call, list.requestHashOf(call));
   }
 
   /** Scans the tree. @param question only for an unrequested scan: a hash of the call that it anticipates */
@@ -153,13 +153,13 @@ export class TreeServer {
     const tree = this.#tree;
     const nowMs = Date.now();
     const { running, isUnsettled } = tree;
-    tree.isUnseen = false;
-    this.#around.trees.makeRoot(tree);
+    tree.isUnscanned = false;
+    this.#context.trees.makeRoot(tree);
     await this.endpoint.finish();
     const known = [...new Set([...call.repositories, ...this.#repositories])];
     // After `chmod -R a-w .`, git would fail in this tree for ever.
     for (const top of known.flatMap((folder) => this.#git.repositories.pathOfFolder(folder) ?? []))
-      await unlockForGood(`${top}/.git`, new TimeSlice());
+      await unlockPermanently(`${top}/.git`, new TimeSlice());
     if (isUnsettled && running.length === 0) this.#git.removeDeadLocks(known);
     const before = this.#git.fingerprints(known);
     const { rules, outputs, prepared, installed, depth } = call;
@@ -176,7 +176,7 @@ export class TreeServer {
     const difference = sentList?.differenceTo(entries) ?? [];
     const mayBeOpen = depth === 'thorough' || running.length > 0;
     const files = call.wanted && (await filesAhead(this.endpoint, { entries, difference }, call.wanted, mayBeOpen));
-    if (files) this.#sentTooNew = files.sent.filter(({ timeUs }) => mayBeSince(timeUs / 1000, nowMs));
+    if (files) this.#sentTooNew = files.sent.filter(({ timeUs }) => mayHaveChangedSince(timeUs / 1000, nowMs));
     const value: TreeAnswer<'look'> = {
       identity,
       version,
@@ -190,9 +190,9 @@ export class TreeServer {
       nowMs,
       running: running.map((attempt) => attempt.split('.')[0] as JobId),
       isUnsettled,
-      newer: identity === call.identity || !isAsked ? [] : await this.#changedSinceRest(entries),
+      newer: identity === call.identity || !isAsked ? [] : await this.#changedSinceSync(entries),
       count: call.counts && countRound(tree.meta, call.counts),
-      receipts: isAsked ? this.endpoint.receipts.keep(call.open ?? []) : [],
+      receipts: isAsked ? this.endpoint.receipts.readAndPrune(call.open ?? []) : [],
       ahead: files?.ahead,
       question,
     };
@@ -200,16 +200,16 @@ export class TreeServer {
   }
 
   /** The paths that changed since the tree was last settled. A folder counts if an entry in it was added or removed. */
-  async #changedSinceRest(entries: Entries): Promise<string[]> {
-    const known = await this.#around.earlier.newerIn(this.#tree, entries);
+  async #changedSinceSync(entries: Entries): Promise<string[]> {
+    const known = await this.#context.earlier.newerIn(this.#tree, entries);
     if (known !== null) return known;
-    const { restedMs } = this.#tree;
+    const { settledMs } = this.#tree;
     const root = bytesOfText(this.#tree.root);
-    if (restedMs === Number.POSITIVE_INFINITY) return [];
+    if (settledMs === Number.POSITIVE_INFINITY) return [];
     const isNewer = ([path, entry]: readonly [string, Entry]): boolean => {
       const changedMs = lstatOrNull(`${root}/${path}`)?.ctimeMs ?? 0;
       // Within one tick of the disk's clock, only a file that a round has placed or read is known to be older.
-      return changedMs > restedMs || (changedMs === restedMs && entry.kind === 'file' && entry.hash === null);
+      return changedMs > settledMs || (changedMs === settledMs && entry.kind === 'file' && entry.hash === null);
     };
     return [...entries].filter(isNewer).map(([path]) => path);
   }
@@ -226,7 +226,7 @@ export class TreeServer {
       tree.update({ holdsOnlyCopies });
       tree.save();
       tree.settle();
-      this.#around.earlier.forget(tree);
+      this.#context.earlier.forget(tree);
     }
     tree.update({ usedMs: Date.now() });
     tree.save();
@@ -256,7 +256,7 @@ const fits = (files: readonly File[]): boolean =>
 async function filesAhead(
   endpoint: FolderEndpoint,
   { entries, difference }: { readonly entries: Entries; readonly difference: Difference },
-  wanted: Wanted,
+  wanted: WantedFiles,
   mayBeOpen: boolean,
 ): Promise<{ readonly ahead: FilesAhead; readonly body: Uint8Array; readonly sent: readonly File[] }> {
   // A file with a hash was in an earlier round already.
@@ -281,7 +281,7 @@ async function filesAhead(
   // A build folder counts as open if any of its files is.
   const asked = [...new Set([...sources, ...beside.filter(({ top }) => !builds.has(top))].map(({ path }) => path))];
   const checked = mayBeOpen && asked.length <= PATHS_PER_CALL_MAX ? asked : [];
-  const open = new Set(checked.length === 0 ? [] : await endpoint.writing(checked));
+  const open = new Set(checked.length === 0 ? [] : await endpoint.beingWritten(checked));
   const ahead: FilesAhead = {
     files: sent.map(({ path, bytes }) => [path, bytes.length]),
     closed: checked.filter((path) => !open.has(path)),

@@ -3,9 +3,9 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, s
 import { join } from 'node:path';
 import { z } from 'zod';
 import { attemptName, isJobId, type NodeId, parseJson } from '../../util/index.ts';
-import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
-import { type Counts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';
+import { type RoundCounts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';
 
 export const PRIVATE_FOLDER_MODE = 0o700;
 const LEASE = 'lease-';
@@ -47,22 +47,22 @@ export class Tree {
   readonly origin: NodeId;
   readonly project: string;
   readonly name: string;
-  /** `holder` is the folder `NAME` that contains the tree's root, and `meta` the folder `NAME.slot` of its records. */
-  readonly holder: string;
+  /** `parentFolder` is the folder `NAME` that contains the tree's root, and `meta` the folder `NAME.slot` of its records. */
+  readonly parentFolder: string;
   readonly meta: string;
   /** This thread has made the tree, and no round has scanned it since. */
-  isUnseen = false;
+  isUnscanned = false;
   #record: TreeRecord;
   /** The commands that use the tree, by the names of their attempts. */
   readonly #leases = new Map<string, Lease>();
 
   constructor(projectFolder: string, key: Pick<Tree, 'origin' | 'project' | 'name'>, record: TreeRecord) {
     ({ origin: this.origin, project: this.project, name: this.name } = key);
-    this.holder = join(projectFolder, key.name);
-    this.meta = `${this.holder}.slot`;
+    this.parentFolder = join(projectFolder, key.name);
+    this.meta = `${this.parentFolder}.slot`;
     this.#record = record;
     if (record.lease) this.#leases.set(attemptName(record.lease), { hasBegun: true, note: null });
-    for (const file of ifThere(() => readdirSync(this.meta), UNSEEN) ?? []) {
+    for (const file of ifThere(() => readdirSync(this.meta), NO_ACCESS) ?? []) {
       const attempt = LEASE_FILE.exec(file)?.[1];
       if (attempt === undefined) continue;
       const lease = readRecord(join(this.meta, LEASE + attempt), leaseSchema);
@@ -80,7 +80,7 @@ export class Tree {
   }
 
   get root(): string {
-    return join(this.holder, this.#record.folder);
+    return join(this.parentFolder, this.#record.folder);
   }
 
   get record(): TreeRecord {
@@ -114,7 +114,7 @@ export class Tree {
 
   /** Notes that a command may run from now on. If it `returns` its changes, the tree is kept until they are home. */
   begin(attempt: string, note: string, returns: boolean): void {
-    if (!this.isUnsettled) this.#touchRested();
+    if (!this.isUnsettled) this.#touchSettled();
     if (returns && !this.isUnsettled) {
       writeFileSync(this.#unsettled, '');
       this.save();
@@ -145,12 +145,12 @@ export class Tree {
 
   /** Notes that the origin has all changes that jobs made in the tree. */
   settle(): void {
-    this.#touchRested();
+    this.#touchSettled();
     rmSync(this.#unsettled, { force: true });
   }
 
   /** When the tree was last in sync. The origin has every file that has not changed since then. */
-  get restedMs(): number {
+  get settledMs(): number {
     const rested = statSync(join(this.meta, 'rested'), { throwIfNoEntry: false })?.mtimeMs;
     return rested ?? (this.isUnsettled || this.running.length > 0 ? 0 : Number.POSITIVE_INFINITY);
   }
@@ -170,8 +170,8 @@ export class Tree {
     return join(this.meta, 'uncollected');
   }
 
-  /** Advances `restedMs`, unless the tree has files that exist nowhere else: these must keep counting as new. */
-  #touchRested(): void {
+  /** Advances `settledMs`, unless the tree has files that exist nowhere else: these must keep counting as new. */
+  #touchSettled(): void {
     if (this.#record.holdsOnlyCopies === true) return;
     writeFileSync(join(this.meta, 'rested'), '');
   }
@@ -191,7 +191,7 @@ export function replaceRecord(path: string, content: string | Uint8Array): void 
 
 /** Returns null if the record is missing or damaged. A crash in `replaceRecord` may leave only the temporary file. */
 export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
-  const read = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'), UNSEEN);
+  const read = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);
   return schema.safeParse(parseJson(read(path) ?? read(temporaryOf(path)) ?? 'null')).data ?? null;
 }
 
@@ -200,7 +200,7 @@ export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
  * node was restored from a backup, and the counter stays unchanged until the origin has noticed that and adopted it.
  * @returns the tree's count now; null if it has none, and the disk has no room for one
  */
-export function countRound(meta: string, { last, next }: Counts): string | null {
+export function countRound(meta: string, { last, next }: RoundCounts): string | null {
   const file = join(meta, 'rounds');
   const own = roundCountSchema.safeParse(ifThere(() => readFileSync(file, 'utf8'))).data ?? null;
   if (own !== null && last !== null && own !== last) return own;

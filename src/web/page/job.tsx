@@ -7,7 +7,7 @@ import type { JobPort, JobRecord } from '../../protocol/job-record.ts';
 import { mapFields, RESULT_FIELDS, type ResultType } from '../../protocol/result-fields.ts';
 import { Output } from './output.tsx';
 import { clockText, linkTo, Message, Paragraph, Sign, tookText } from './parts.tsx';
-import { ask, POLL_MS, useRepeated } from './server.tsx';
+import { callApi, POLL_MS, usePolling } from './server.tsx';
 import type { DiffFile, DiffReport } from '../../protocol/control-socket.ts';
 
 const PATCH_LINES_MAX = 2000;
@@ -21,7 +21,7 @@ const STATES: Readonly<Record<DiffFile['state'], string>> = {
 
 const AGENTS = new Map(Object.entries({ claude: 'Claude Code', codex: 'Codex', mcp: 'an MCP client' }));
 
-function askerOf({ session = '', origin, batch }: JobRecord): string {
+function submitterOf({ session = '', origin, batch }: JobRecord): string {
   const [kind = ''] = session.split(':');
   const agent = AGENTS.get(kind);
   if (agent !== undefined) return `an agent (${agent}) at ${origin}`;
@@ -58,7 +58,7 @@ function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
   const wholeMs = steps.reduce((sum, [, ms]) => sum + ms, 0);
   const facts = [
     ['Project', record.project ?? record.cwd],
-    ['Asked by', `${askerOf(record)}, ${clockText(record.submitted_ms, Date.now())}`],
+    ['Asked by', `${submitterOf(record)}, ${clockText(record.submitted_ms, Date.now())}`],
     ...Object.values(
       mapFields(RESULT_FIELDS, ({ label, type }, name) => [label, factText(type, record[name])] as const),
     ),
@@ -171,14 +171,14 @@ function useJob(id: string, self: string) {
   const [diff, setDiff] = useState<DiffReport | null>(null);
   const [round, setRound] = useState(0);
   const diffReason = useRef('');
-  const fault = useRepeated(async () => {
-    const answer = await ask('job', { job: id });
+  const fault = usePolling(async () => {
+    const answer = await callApi('job', { job: id });
     setInfo(answer);
     const { state, notices, origin_id: origin, executed_on_id: node } = answer.record;
     // The diff costs too much to fetch at every poll. A new conflict or held change always comes with a notice.
     const reason = JSON.stringify([round, state, notices]);
     if (origin === self && node !== null && node !== self && reason !== diffReason.current) {
-      setDiff(await ask('diff', { job: id }));
+      setDiff(await callApi('diff', { job: id }));
       diffReason.current = reason;
     }
     return state === 'finished' ? null : POLL_MS;
@@ -253,7 +253,7 @@ const onFirstClick =
     void (clicks <= 1 && act());
 
 /** Asks to confirm "Run again". That button must not act at once, since it replaces "Cancel" when a job ends. */
-function Question({ record, run }: { readonly record: JobRecord; readonly run: () => unknown }): JSX.Element {
+function ConfirmRerun({ record, run }: { readonly record: JobRecord; readonly run: () => unknown }): JSX.Element {
   const { command, again, executed_on: node } = record;
   return (
     <div class="box question">
@@ -284,14 +284,14 @@ interface ButtonsProps {
 
 function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps): JSX.Element {
   // The messages from the last action; null while the server carries one out.
-  const [said, setSaid] = useState<readonly string[] | null>([]);
+  const [messages, setMessages] = useState<readonly string[] | null>([]);
   const [isAsking, setAsking] = useState(false);
   const act = async (action: Act['action'], more: { readonly path?: string } = {}): Promise<void> => {
-    setSaid(null);
+    setMessages(null);
     setAsking(false);
     const failed = (error: unknown) => ({ job: record.job, lines: [messageOf(error)] });
-    const { job, lines } = await ask('act', { job: record.job, action, seen: digest, ...more }).catch(failed);
-    setSaid(lines);
+    const { job, lines } = await callApi('act', { job: record.job, action, seen: digest, ...more }).catch(failed);
+    setMessages(lines);
     if (job === record.job) onDone();
     else location.hash = linkTo({ id: job });
   };
@@ -314,7 +314,7 @@ function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps
               <button
                 key={action}
                 title={help}
-                disabled={said === null}
+                disabled={messages === null}
                 onClick={onFirstClick(() => (action === 'again' ? setAsking(!isAsking) : act(action)))}
               >
                 {label}
@@ -325,7 +325,7 @@ function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps
       {[...losers].slice(0, LOSERS_SHOWN_MAX).map((path) => (
         <p key={path}>
           <button
-            disabled={said === null}
+            disabled={messages === null}
             onClick={onFirstClick(() => act('apply', { path: `${diff?.root}/${path}` }))}
           >
             Take the version that lost
@@ -333,9 +333,9 @@ function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps
           <code>{path}</code>
         </p>
       ))}
-      {isAsking && <Question record={record} run={() => act('again')} />}
+      {isAsking && <ConfirmRerun record={record} run={() => act('again')} />}
       <div role="status">
-        {said?.map((line) => (
+        {messages?.map((line) => (
           <Paragraph text={line} />
         ))}
       </div>

@@ -17,18 +17,18 @@ import {
   tookText,
   Paragraph,
 } from './parts.tsx';
-import { ask, useRepeated } from './server.tsx';
+import { callApi, usePolling } from './server.tsx';
 import type { Check } from '../../protocol/doctor.ts';
 
 /** The parts of the page that are lists: the queue, all jobs, the work done elsewhere, and health. */
 
 const WAITING_SHOWN_MAX = 6;
 const BLOCKERS_SHOWN_MAX = 3;
-const GAINS_SHOWN_MAX = 30;
+const TIMES_SHOWN_MAX = 30;
 /** The height of a row must match parts.css. Only the rows in sight, and a few around them, are in the document. */
 const ROW_PX = 44;
-const ROWS_IN_SIGHT = 10;
-const ROWS_AROUND = 8;
+const VISIBLE_ROWS = 10;
+const OVERSCAN_ROWS = 8;
 
 export function Queue({ mesh, unfinished }: { readonly mesh: Mesh; readonly unfinished: readonly Row[] }): JSX.Element {
   const waiting = unfinished
@@ -75,8 +75,8 @@ export interface Filter {
 const KEY_STEPS: Readonly<Record<string, number>> = {
   ArrowDown: 1,
   ArrowUp: -1,
-  PageDown: ROWS_IN_SIGHT,
-  PageUp: -ROWS_IN_SIGHT,
+  PageDown: VISIBLE_ROWS,
+  PageUp: -VISIBLE_ROWS,
   End: Number.POSITIVE_INFINITY,
   Home: Number.NEGATIVE_INFINITY,
 };
@@ -95,7 +95,7 @@ function useScrolling(rows: readonly Row[]) {
     const to = Math.max(0, Math.min(rows.length - 1, at + (step ?? 0)));
     if (step === undefined || rows[to] === undefined) return;
     event.preventDefault();
-    const shown = Math.max(to - ROWS_IN_SIGHT + 1, Math.min(first, to));
+    const shown = Math.max(to - VISIBLE_ROWS + 1, Math.min(first, to));
     ref.current?.scrollTo(0, shown * ROW_PX);
     setFirst(shown);
     setWanted({ link: linkTo(rows[to]) });
@@ -158,7 +158,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
   const toggle = (id: string): void =>
     setOpen(new Set(open.has(id) ? [...open].filter((one) => one !== id) : [...open, id]));
   const { first, handlers } = useScrolling(found);
-  const from = Math.max(0, Math.min(first, found.length - ROWS_IN_SIGHT) - ROWS_AROUND);
+  const from = Math.max(0, Math.min(first, found.length - VISIBLE_ROWS) - OVERSCAN_ROWS);
   const tools = (
     <div class="tools">
       <span class="dim" role="status">
@@ -178,7 +178,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
     <Section id="jobs" title="Jobs" tools={tools}>
       <div
         class="box job-list"
-        style={inPixels({ maxHeight: ROWS_IN_SIGHT * ROW_PX })}
+        style={inPixels({ maxHeight: VISIBLE_ROWS * ROW_PX })}
         tabIndex={0}
         role="group"
         aria-label="List of jobs: up and down choose one"
@@ -191,7 +191,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
           />
         )}
         <div style={inPixels({ height: found.length * ROW_PX, paddingTop: from * ROW_PX })}>
-          {found.slice(from, from + ROWS_IN_SIGHT + 2 * ROWS_AROUND).map((row) => (
+          {found.slice(from, from + VISIBLE_ROWS + 2 * OVERSCAN_ROWS).map((row) => (
             <JobRow key={row.id} row={row} nowMs={mesh.nowMs} onOpen={() => toggle(row.id)} />
           ))}
         </div>
@@ -200,7 +200,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
   );
 }
 
-export function Gains({ rows }: { readonly rows: readonly Row[] }): JSX.Element {
+export function OffloadedTimes({ rows }: { readonly rows: readonly Row[] }): JSX.Element {
   const gains = useMemo(() => offloadedTimesOf(rows), [rows]);
   const most = Math.max(1, ...gains.map(({ ms }) => ms));
   return (
@@ -218,7 +218,7 @@ export function Gains({ rows }: { readonly rows: readonly Row[] }): JSX.Element 
         </p>
         <table class="gains">
           <tbody>
-            {gains.slice(0, GAINS_SHOWN_MAX).map(({ day, project, jobs, ms }, at) => (
+            {gains.slice(0, TIMES_SHOWN_MAX).map(({ day, project, jobs, ms }, at) => (
               <tr>
                 <th scope="row">{day === gains[at - 1]?.day ? '' : day}</th>
                 <td title={project}>{nameOfFolder(project)}</td>
@@ -253,8 +253,8 @@ const Finding = ({ check: { ok, node, name, found, remedy } }: { readonly check:
 export function Health({ changed }: { readonly changed: string }): JSX.Element {
   const [checks, setChecks] = useState<readonly Check[] | null>(null);
   const [round, setRound] = useState(0);
-  const fault = useRepeated(async () => {
-    setChecks((await ask('health', {})).checks);
+  const fault = usePolling(async () => {
+    setChecks((await callApi('health', {})).checks);
     return null;
   }, [round, changed]);
   const again = (): void => {

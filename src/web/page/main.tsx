@@ -4,11 +4,11 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { namesOf, HOUR_MS } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
 import { Job } from './job.tsx';
-import { type Filter, Gains, Health, Jobs, Queue } from './lists.tsx';
+import { type Filter, OffloadedTimes, Health, Jobs, Queue } from './lists.tsx';
 import { isWork, type Mesh, NO_MESH, withChanges, failuresOf } from './mesh.ts';
 import { Now, stateOf } from './now.tsx';
 import { counted, Paragraph, clockText, JobLink } from './parts.tsx';
-import { ask, POLL_MS, useRepeated } from './server.tsx';
+import { callApi, POLL_MS, usePolling } from './server.tsx';
 import { TimeLine } from './time-line.tsx';
 // oxlint-disable-next-line import/no-unassigned-import -- The build makes page.css of it.
 import './page.css';
@@ -84,8 +84,8 @@ function Page(): JSX.Element {
   const [filter, setFilter] = useState<Filter>({ text: '' });
   const latest = useRef(mesh);
   useEffect(() => window.addEventListener('hashchange', () => setJob(jobInAddress())), []);
-  const lost = useRepeated(async () => {
-    const changes = await ask('changes', { version: latest.current.version });
+  const lost = usePolling(async () => {
+    const changes = await callApi('changes', { version: latest.current.version });
     setMesh((latest.current = withChanges(latest.current, changes, Date.now())));
     return changes.hasMore ? 0 : POLL_MS;
   }, []);
@@ -122,7 +122,7 @@ function Page(): JSX.Element {
           <Queue mesh={mesh} unfinished={unfinished} />
           <Jobs mesh={mesh} filter={filter} setFilter={setFilter} />
           <div class="pair">
-            <Gains rows={mesh.rows} />
+            <OffloadedTimes rows={mesh.rows} />
             <Health changed={`${reached} ${fault === null}`} />
           </div>
         </main>

@@ -1,12 +1,12 @@
 // The page's state: it merges the server's updates into a `Mesh`, and derives from it what the lists show.
-import type { Changes, Result, Row } from '../api-types.ts';
+import type { MeshUpdate, Result, Row } from '../api-types.ts';
 import { append } from '../../util/index.ts';
 
 /** The most jobs that the page keeps. The server has the same limit (`feed.ts`). */
 const ROWS_MAX = 20_000;
 
 /** All that the page knows of the mesh. */
-export interface Mesh extends Omit<Changes, 'rows' | 'gone' | 'hasMore' | 'isNew'> {
+export interface Mesh extends Omit<MeshUpdate, 'rows' | 'gone' | 'hasMore' | 'isNew'> {
   /** Unfinished jobs first, then the newest. It is the same list for as long as no job changes. */
   readonly rows: readonly Row[];
   readonly nowMs: number;
@@ -26,7 +26,7 @@ export const NO_MESH: Mesh = {
 
 const rankOf = ({ endMs, result }: Row): number => (endMs !== null ? 2 : result === 'waiting' ? 1 : 0);
 
-export function withChanges(mesh: Mesh, { rows: changed, gone, isNew, ...reported }: Changes, nowMs: number): Mesh {
+export function withChanges(mesh: Mesh, { rows: changed, gone, isNew, ...reported }: MeshUpdate, nowMs: number): Mesh {
   const before = isNew ? NO_MESH : mesh;
   const replaced = new Set([...gone, ...changed.map(({ id }) => id)]);
   const rows =

@@ -5,7 +5,7 @@ import { messageOf } from '../../util/index.ts';
 import type { Machine, Requests, Row } from '../api-types.ts';
 import { isWork, type Mesh } from './mesh.ts';
 import { clockText, Copyable, JobLink, Section, tookText, Paragraph } from './parts.tsx';
-import { ask } from './server.tsx';
+import { callApi } from './server.tsx';
 import type { LoadSample } from '../../protocol/job-query.ts';
 
 const HOUR_S = 3600;
@@ -104,7 +104,7 @@ function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
 
 function Invitation({ name }: { readonly name: string }): JSX.Element {
   const [made, setMade] = useState<Requests['invite'][1] | string | null>(null);
-  const invite = async (): Promise<void> => setMade(await ask('invite', {}).catch(messageOf));
+  const invite = async (): Promise<void> => setMade(await callApi('invite', {}).catch(messageOf));
   return (
     <div class="invitation" aria-live="polite">
       <button onClick={invite}>Invite</button>

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { escapeControls } from '../../util/index.ts';
 import { Paragraph } from './parts.tsx';
-import { ask, POLL_MS, useRepeated } from './server.tsx';
+import { callApi, POLL_MS, usePolling } from './server.tsx';
 
 const OUTPUT_CHARS_MAX = 100_000;
 /** The box follows new output, unless the reader has scrolled further up than this. */
@@ -38,9 +38,9 @@ export function Output({ job }: { readonly job: string }): JSX.Element {
   const reading = useRef<{ readonly decoder: TextDecoder; offset?: number }>({ decoder: new TextDecoder() });
   const box = useRef<HTMLPreElement>(null);
   const follows = useRef(true);
-  const fault = useRepeated(async () => {
+  const fault = usePolling(async () => {
     const { decoder, offset } = reading.current;
-    const read = await ask('output', { job, ...(offset === undefined ? {} : { offset }) });
+    const read = await callApi('output', { job, ...(offset === undefined ? {} : { offset }) });
     reading.current.offset = read.nextOffset;
     const bytes = Uint8Array.from(atob(read.base64), (char) => char.charCodeAt(0));
     const more = decoder.decode(bytes, { stream: true });

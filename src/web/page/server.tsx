@@ -18,7 +18,7 @@ if (given !== '') {
 }
 
 /** Sends a request to the server of `meshwork ui`. @throws Error with a message that can be shown to the user */
-export async function ask<Name extends keyof Requests>(
+export async function callApi<Name extends keyof Requests>(
   name: Name,
   question: Requests[Name][0],
 ): Promise<Requests[Name][1]> {
@@ -36,7 +36,7 @@ export async function ask<Name extends keyof Requests>(
  * @param step resolves with the pause before the next one, or with null if there is none
  * @returns why the last step has failed; null if it has not
  */
-export function useRepeated(step: () => Promise<number | null>, again: readonly unknown[]): string | null {
+export function usePolling(step: () => Promise<number | null>, again: readonly unknown[]): string | null {
   const [fault, setFault] = useState<string | null>(null);
   useEffect(() => {
     let isOver = false;

@@ -10,7 +10,7 @@ import { clockText, counted, dayText, inPixels, linkTo, Section, Sign, SIGNS, to
 const SPAN_MS_MIN = 500;
 const SPAN_MS_MAX = 14 * DAY_MS;
 /** Until the user zooms, the time line shows the shortest of these spans that covers all jobs of the last 6 hours. */
-const FITTING_MS = [1, 2, 5, 10, 20, 30, 60, 120, 180, 360].map((minutes) => minutes * 60_000);
+const AUTO_SPANS_MS = [1, 2, 5, 10, 20, 30, 60, 120, 180, 360].map((minutes) => minutes * 60_000);
 const TRACK_PX = 24;
 const LABEL_PX_MIN = 44;
 const GROUP_LABEL_PX = 120;
@@ -30,15 +30,15 @@ const spanOf = (ms: number, toMs: number, nowMs: number): Span => ({
   ...(toMs < nowMs ? { toMs } : {}),
 });
 
-function fittingMs({ rows, nowMs }: Mesh): number {
-  const longest = Math.max(...FITTING_MS);
+function autoSpanMs({ rows, nowMs }: Mesh): number {
+  const longest = Math.max(...AUTO_SPANS_MS);
   const ages = rows.map(({ submittedMs }) => nowMs - submittedMs).filter((ms) => ms <= longest);
   const ageMs = ages.reduce((most, ms) => Math.max(most, ms), 0);
-  return FITTING_MS.find((ms) => ms > ageMs) ?? longest;
+  return AUTO_SPANS_MS.find((ms) => ms > ageMs) ?? longest;
 }
 
 /** The props that all lanes and bars get: the visible range, and a function that zooms in on some jobs. */
-interface Zoomed {
+interface ViewProps {
   readonly view: View;
   readonly zoomTo: (rows: readonly Row[]) => void;
 }
@@ -71,7 +71,7 @@ function JobBar({ row, view, left, top, width }: JobBarProps): JSX.Element {
 }
 
 /** Draws a bar with one job or several, and left of it the time for which the first job waited. */
-function AnyBar({ bar, view, zoomTo }: Zoomed & { readonly bar: Bar }): JSX.Element {
+function AnyBar({ bar, view, zoomTo }: ViewProps & { readonly bar: Bar }): JSX.Element {
   const { rows, track, waitsFrom, left, right } = bar;
   const [first] = rows;
   const top = track * TRACK_PX;
@@ -117,7 +117,7 @@ function AnyBar({ bar, view, zoomTo }: Zoomed & { readonly bar: Bar }): JSX.Elem
   );
 }
 
-function Lane({ name, rows, ...shown }: Zoomed & Pick<Mesh, 'rows'> & { readonly name: string }): JSX.Element {
+function Lane({ name, rows, ...shown }: ViewProps & Pick<Mesh, 'rows'> & { readonly name: string }): JSX.Element {
   const bars = barsOf(rows, shown.view);
   const height = TRACK_PX * (1 + bars.reduce((most, { track }) => Math.max(most, track), 0));
   return (
@@ -149,7 +149,7 @@ function Axis({ view }: { readonly view: View }): JSX.Element {
   );
 }
 
-function Lanes({ rows, machines, view, zoomTo }: Zoomed & Pick<Mesh, 'rows' | 'machines'>): JSX.Element {
+function Lanes({ rows, machines, view, zoomTo }: ViewProps & Pick<Mesh, 'rows' | 'machines'>): JSX.Element {
   const names = machines.map(({ id, name }) => `${id} ${name}`).join();
   return useMemo(() => {
     const byNode = new Map<string | null, Row[]>();
@@ -186,7 +186,7 @@ function focusNextBar(event: KeyboardEvent, step: 1 | -1): void {
   next.focus();
 }
 
-function useMoving(view: View, setSpan: (span: Span) => void, axis: { readonly current: HTMLElement | null }) {
+function usePanZoom(view: View, setSpan: (span: Span) => void, axis: { readonly current: HTMLElement | null }) {
   const drag = useRef<{ readonly x: number; readonly toMs: number; hasMoved: boolean } | null>(null);
   const { fromMs, toMs, widthPx, nowMs } = view;
   const spanMs = toMs - fromMs;
@@ -270,13 +270,13 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
   const axis = useRef<HTMLDivElement>(null);
   const widthPx = useWidth(axis);
   const { rows, machines } = mesh;
-  const ms = chosen?.ms ?? fittingMs(mesh);
+  const ms = chosen?.ms ?? autoSpanMs(mesh);
   // The present time is rounded to whole pixels, so that the lanes are laid out again only when that is visible.
   const pixelMs = ms / Math.max(1, widthPx);
   const nowMs = Math.ceil(mesh.nowMs / pixelMs) * pixelMs;
   const toMs = chosen?.toMs ?? nowMs;
   const view = { fromMs: toMs - ms, toMs, widthPx, nowMs };
-  const { zoom, handlers } = useMoving(view, setSpan, axis);
+  const { zoom, handlers } = usePanZoom(view, setSpan, axis);
   const zoomTo = (some: readonly Row[]): void => {
     const [fromMs, endMs] = [Math.min(...some.map(beginOf)), Math.max(...some.map((row) => row.endMs ?? nowMs))];
     const span = spanOf((endMs - fromMs) * 1.2, endMs + (endMs - fromMs) * 0.1, nowMs);

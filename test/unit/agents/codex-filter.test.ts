@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { array, constantFrom, sample } from 'fast-check';
 import { expect, it } from 'vitest';
-import { SAME_AS } from '../../../src/settings/rules/command-pattern.ts';
+import { ALIASES } from '../../../src/settings/rules/command-pattern.ts';
 import { defaultClassPatterns } from '../../../src/commands/rules/default-class-patterns.ts';
 import { codexFilter } from '../../../src/agents/codex-filter.ts';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
@@ -51,7 +51,7 @@ it('matches no pattern while IFS has a wildcard, which bash 3.2 would take for a
 
 it.runIf(thorough)('no command of the table of heavy programs is passed over, by any of its names', () => {
   const heavy = defaultClassPatterns.heavy.map((pattern) => pattern.replace(/ \$$/, ''));
-  const others = [...SAME_AS].flatMap(([other, name]) =>
+  const others = [...ALIASES].flatMap(([other, name]) =>
     heavy.filter((line) => line.split(' ')[0] === name).map((line) => line.replace(name, other)),
   );
   expect(missed([...heavy, ...others, ...COMMAND_TABLE.map(({ line }) => line)])).toEqual([]);

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { nameOwnHome } from '../../../src/util/meshwork-command.ts';
-import { DAEMON_DOWN, executorDown } from '../../../src/jobs/rules/node-away-text.ts';
+import { setCommandHome } from '../../../src/util/meshwork-command.ts';
+import { DAEMON_DOWN, executorDownText } from '../../../src/jobs/rules/node-away-text.ts';
 import { partTitle } from '../../../src/jobs/rules/part-title.ts';
 import { runObjectOf } from '../../../src/jobs/rules/run-object.ts';
 import { summaryOf } from '../../../src/cli/run/run-report.ts';
@@ -33,7 +33,7 @@ const ended = (facts: Partial<JobRecord>): JobRecord =>
 const lost = (message: string): JobRecord =>
   ended({ reason: 'lost', return_code: null, error: { code: 'lost', message } });
 
-afterEach(() => nameOwnHome(null));
+afterEach(() => setCommandHome(null));
 
 describe('a job in a word or two', () => {
   test.each<[Partial<JobRecord>, string]>([
@@ -46,7 +46,7 @@ describe('a job in a word or two', () => {
     [ended({ reason: 'timeout', return_code: null }), 'timeout'],
     [ended({ reason: 'unknown', return_code: null }), 'unknown'],
     [lost(DAEMON_DOWN), 'node went down'],
-    [lost(executorDown('laptop')), 'node went down'],
+    [lost(executorDownText('laptop')), 'node went down'],
     [lost('its client did not come back'), 'lost'],
   ])('%#', (facts, words) => {
     expect(stateText(record(facts))).toBe(words);
@@ -107,7 +107,7 @@ describe('the table of jobs', () => {
   });
 
   test('says how to see the others at a node whose home is elsewhere', () => {
-    nameOwnHome('/srv/second');
+    setCommandHome('/srv/second');
     expect(jobsView({ jobs: [], more: 3, notices: [] }, NOW_MS, null, false)).toContain(
       '`meshwork jobs --all --home /srv/second`',
     );

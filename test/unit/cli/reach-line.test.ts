@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { WaitLine } from '../../../src/cli/progress-bar.ts';
-import { ReachLine } from '../../../src/cli/run/live-notices.ts';
+import { LinkReporter } from '../../../src/cli/run/live-notices.ts';
 
 const away = (inMs: number) => ({ node: 'laptop', fate: 'ends', in_ms: inMs }) as const;
 const lost = (seconds: number): string =>
@@ -11,7 +11,7 @@ afterEach(() => void vi.useRealTimers());
 
 test('a terminal is told at once, and once for all jobs of a batch', () => {
   const lines: string[] = [];
-  const line = new ReachLine((text) => lines.push(text), true);
+  const line = new LinkReporter((text) => lines.push(text), true);
   for (const news of [away(58_000), away(57_990), null, null]) line.note('laptop', news);
   expect(lines).toEqual([lost(58), 'laptop is back']);
 });
@@ -29,7 +29,7 @@ test('no transfer is said to go on while its node is unreachable', () => {
 
 test('a pipe is told nothing of a hiccup, and of a longer loss with the time that is left by then', () => {
   const lines: string[] = [];
-  const line = new ReachLine((text) => lines.push(text), false);
+  const line = new LinkReporter((text) => lines.push(text), false);
   line.note('laptop', away(58_000));
   vi.advanceTimersByTime(2000);
   line.note('laptop', null);

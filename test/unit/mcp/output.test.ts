@@ -31,7 +31,7 @@ describe('an output capture', () => {
     const capture = new OutputCapture(100, () => files.create('job.stdout'));
     const bytes = Buffer.from(Array.from({ length: 1000 }, (_, at) => `line ${at} \u001b é\n`).join(''));
     for (let at = 0; at < bytes.byteLength; at += 7) capture.push(bytes.subarray(at, at + 7));
-    const whole = capture.keepWhole();
+    const whole = capture.saveToFile();
     capture.close();
     expect(whole?.truncated).toBe(false);
     expect(readFileSync(whole?.path ?? '').equals(bytes)).toBe(true);
@@ -46,8 +46,8 @@ describe('an output capture', () => {
     const files = new OutputFiles(join(temporary(), 'outputs'));
     const capture = new OutputCapture(100, () => files.create('job.stdout'));
     capture.push(Buffer.from('short'));
-    const path = capture.keepWhole()?.path ?? '';
-    expect(capture.keepWhole()?.path).toBe(path);
+    const path = capture.saveToFile()?.path ?? '';
+    expect(capture.saveToFile()?.path).toBe(path);
     capture.close();
     expect(readFileSync(path, 'utf8')).toBe('short');
   });
@@ -57,7 +57,7 @@ describe('an output capture', () => {
       throw new Error('no space left');
     });
     capture.push(Buffer.from('123456789'));
-    expect(capture.keepWhole()).toBeNull();
+    expect(capture.saveToFile()).toBeNull();
     expect(capture.fileError).toBe('no space left');
     expect(capture.text()).toEqual({ head: '12', tail: '89' });
   });

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { refusalReport } from '../../../src/client/run-reports.ts';
 import { OutputFiles } from '../../../src/mcp/output-capture.ts';
 import { meshworkFailed, RESULT_CHARS_MAX, runDocument } from '../../../src/mcp/run-report.ts';
-import { shownDeep } from '../../../src/mcp/shown-text.ts';
+import { escapeDeep } from '../../../src/mcp/shown-text.ts';
 import { MeshError } from '../../../src/util/errors.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
@@ -68,7 +68,7 @@ describe('the run object of a tool', () => {
         const fields = { notices, route: message, executed_on: 'desk\u001b', error: { code: 'refused', message } };
         const document = runDocument(outcomeOf(fields, { stdout, stderr }));
         expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-        expect(JSON.stringify(document)).toBe(JSON.stringify(shownDeep(document)));
+        expect(JSON.stringify(document)).toBe(JSON.stringify(escapeDeep(document)));
       }),
       { seed: 11, numRuns: 30 },
     );

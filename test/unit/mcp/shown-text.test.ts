@@ -1,14 +1,14 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { clip, fitText, prefixWithin, jsonChars, shown, shownDeep, textChars } from '../../../src/mcp/shown-text.ts';
+import { clip, fitText, prefixWithin, jsonChars, escaped, escapeDeep, textChars } from '../../../src/mcp/shown-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 
 const anyText = fc.string({ unit: anyCharacter, maxLength: 400 });
 
 describe('what a model reads', () => {
   it('shows control characters and escape sequences, and keeps lines and columns', () => {
-    expect(shown('a\u001b[31mred\r\n\tb\u0007\u009b\u202e')).toBe('a\\u001b[31mred\\u000d\n\tb\\u0007\\u009b\\u202e');
-    expect(shownDeep({ 'k\u001b': ['\u0000', 1, null, { deep: '\u001b' }] })).toEqual({
+    expect(escaped('a\u001b[31mred\r\n\tb\u0007\u009b\u202e')).toBe('a\\u001b[31mred\\u000d\n\tb\\u0007\\u009b\\u202e');
+    expect(escapeDeep({ 'k\u001b': ['\u0000', 1, null, { deep: '\u001b' }] })).toEqual({
       'k\\u001b': ['\\u0000', 1, null, { deep: '\\u001b' }],
     });
   });
@@ -33,7 +33,7 @@ describe('what a model reads', () => {
       fc.property(anyText, fc.option(anyText), fc.integer({ min: -5, max: 300 }), (head, tail, room) => {
         const { text, cut } = fitText(head, tail, '[cut]', room);
         expect(jsonChars(text) - 2).toBeLessThanOrEqual(Math.max(0, room));
-        if (!cut) expect(text).toBe(shown(head));
+        if (!cut) expect(text).toBe(escaped(head));
       }),
       { seed: 7 },
     );

@@ -115,7 +115,7 @@ describe('a repository with linked work trees', () => {
     const linked = join(root, 'linked');
     repository(project, { linked });
     const directory = new WorkingDirectory(home, home);
-    directory.follow(Promise.resolve([pathToFileURL(project).href]));
+    directory.setClientRoots(Promise.resolve([pathToFileURL(project).href]));
     expect(await directory.resolve(undefined, []).then(ok, (error: MeshError) => err(error))).toMatchObject({
       ok: false,
       error: { code: 'worktree_ambiguous' },

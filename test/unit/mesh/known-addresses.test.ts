@@ -50,7 +50,7 @@ test('the end of a tunnel is forgotten once the tunnel is, and all else stays', 
   book.forget(NODE, tunnel);
   expect(book.addressesOf(NODE)).toEqual([at(1)]);
   book.linked(NODE, '203.0.113.1:40000', true);
-  expect(book.whereLinked(NODE, [tunnel])).toEqual([]);
+  expect(book.atLastLinkedHost(NODE, [tunnel])).toEqual([]);
 });
 
 describe('the addresses where a last link may have stood', () => {
@@ -60,11 +60,11 @@ describe('the addresses where a last link may have stood', () => {
   test('are all before the first link, then those at its host, whatever their port', () => {
     const book = new KnownAddresses();
     book.dialWorked(NODE, home);
-    expect(book.whereLinked(NODE, all)).toEqual(all);
+    expect(book.atLastLinkedHost(NODE, all)).toEqual(all);
     book.linked(NODE, '203.0.113.1:40000', false);
-    expect(book.whereLinked(NODE, all)).toEqual([at(1, 1000), at(1, 2000)]);
+    expect(book.atLastLinkedHost(NODE, all)).toEqual([at(1, 1000), at(1, 2000)]);
     book.linked(NODE, '198.51.100.7:40000', false);
-    expect(book.whereLinked(NODE, all)).toEqual([]);
+    expect(book.atLastLinkedHost(NODE, all)).toEqual([]);
   });
 
   test('have the host that was dialled where a name or a forwarded port leads to another', () => {
@@ -72,28 +72,28 @@ describe('the addresses where a last link may have stood', () => {
     const named = { host: 'laptop.example', port: 5000 };
     book.dialWorked(NODE, named);
     book.linked(NODE, '203.0.113.1:5000', true);
-    expect(book.whereLinked(NODE, [...all, named])).toEqual([at(1, 1000), at(1, 2000), named]);
+    expect(book.atLastLinkedHost(NODE, [...all, named])).toEqual([at(1, 1000), at(1, 2000), named]);
   });
 
   test('are the way through ssh alone where the link went that way', () => {
     const book = new KnownAddresses();
     const way = { host: '203.0.113.1', port: 0, ssh: true } as const;
     book.linked(NODE, '203.0.113.1:40000', false);
-    expect(book.whereLinked(NODE, [...all, way])).toEqual([at(1, 1000), at(1, 2000)]);
+    expect(book.atLastLinkedHost(NODE, [...all, way])).toEqual([at(1, 1000), at(1, 2000)]);
     book.dialWorked(NODE, way);
     book.linked(NODE, 'ssh://203.0.113.1', true);
-    expect(book.whereLinked(NODE, [...all, way])).toEqual([way]);
+    expect(book.atLastLinkedHost(NODE, [...all, way])).toEqual([way]);
   });
 
   test('are none once this machine is in another network, where others have the same addresses', () => {
     let own = '192.168.1.7';
     const book = new KnownAddresses(() => own);
     book.linked(NODE, '192.168.1.20:40000', false);
-    expect(book.whereLinked(NODE, all)).toEqual([home]);
+    expect(book.atLastLinkedHost(NODE, all)).toEqual([home]);
     own = '10.0.0.7';
-    expect(book.whereLinked(NODE, all)).toEqual([]);
+    expect(book.atLastLinkedHost(NODE, all)).toEqual([]);
     own = '192.168.1.7';
-    expect(book.whereLinked(NODE, all)).toEqual([home]);
+    expect(book.atLastLinkedHost(NODE, all)).toEqual([home]);
   });
 });
 

@@ -233,7 +233,7 @@ describe('the link table', () => {
     await until(() => expect(dials.length).toBeGreaterThanOrEqual(2));
     expect(events).toEqual([]);
     failures = [REFUSED, REFUSED];
-    table.hurry();
+    table.dialAllNow();
     await until(() => expect(events).toContain('refused by b'));
     table.stop('test');
   });
@@ -258,7 +258,7 @@ describe('the link table', () => {
     await rounds(2);
     expect(events.filter((event) => event.startsWith('refused'))).toEqual([]);
     failures = known(other, REFUSED, silent);
-    table.hurry();
+    table.dialAllNow();
     await until(() => expect(events).toContain('refused by b'));
     table.stop('test');
   });
@@ -287,7 +287,7 @@ describe('the link table', () => {
     const { table, events, dials } = newTable(A, () => Promise.resolve(ok(self)));
     table.wantStatic(AT_B);
     await until(() => expect(self.closedWith).toBe('this is the same node'));
-    table.hurry();
+    table.dialAllNow();
     await settled();
     expect([events, dials.length]).toEqual([[], 1]);
     table.accept(pairOfLinks(A, A).atListener);

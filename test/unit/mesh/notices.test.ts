@@ -3,7 +3,7 @@ import type { NodeId } from '../../../src/util/ids.ts';
 import type { TrustSet } from '../../../src/mesh/rules/trust/trust-set.ts';
 import type { Role } from '../../../src/protocol/trust.ts';
 import { requireAdmin, secondAdminAdvice } from '../../../src/mesh/require-admin.ts';
-import { meshNotices, termNotice } from '../../../src/mesh/mesh.ts';
+import { meshNotices, expiryNotice } from '../../../src/mesh/mesh.ts';
 
 const said = (...members: readonly (readonly Role[])[]): string => {
   const entries = members.map((roles, at) => [
@@ -27,7 +27,7 @@ test('says when the membership of this node ends, or has ended', () => {
   const saidAt = (day: number, expiresWallMs: number | null, isRevoked = false, says?: string): string | null => {
     const members = day > 90 || isRevoked ? new Map() : new Map([[self, { expiresWallMs }]]);
     const trust = { members, revoked: new Set(isRevoked ? [self] : []) } as unknown as TrustSet;
-    return termNotice(trust, self, day * DAY_MS, says);
+    return expiryNotice(trust, self, day * DAY_MS, says);
   };
   expect([saidAt(1, null), saidAt(45, 90 * DAY_MS)]).toEqual([null, null]);
   expect(saidAt(88, 90 * DAY_MS)).toMatch(/member until 1970-04-01; admins that it is linked with renew that/);

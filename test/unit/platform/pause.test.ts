@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest';
-import { within } from '../../../src/platform/pause.ts';
+import { waitUpTo } from '../../../src/platform/pause.ts';
 
 it('does not give up because this process stood still for longer than the limit', async () => {
   let isAnswered = false;
   // The answer needs another turn of the event loop after the stall, as one that waits in a socket does.
   const answer = new Promise((resolve) => setTimeout(() => setImmediate(resolve), 1)).then(() => (isAnswered = true));
-  const waited = within(answer, 20);
+  const waited = waitUpTo(answer, 20);
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
   await waited;
   expect(isAnswered).toBe(true);
 });
 
 it('gives up on what never comes', async () => {
-  await expect(within(new Promise(() => undefined), 20)).resolves.toBeUndefined();
+  await expect(waitUpTo(new Promise(() => undefined), 20)).resolves.toBeUndefined();
 });

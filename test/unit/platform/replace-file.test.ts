@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { replaceFile, replaceFileMeanwhile } from '../../../src/platform/replace-file.ts';
+import { replaceFile, replaceFileAsync } from '../../../src/platform/replace-file.ts';
 
 let folder = '';
 beforeEach(() => {
@@ -13,7 +13,7 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 it.each([
   ['at once', (path: string, content: string) => replaceFile(path, content)],
   ['forced to the disk', (path: string, content: string) => replaceFile(path, content, { flush: true })],
-  ['meanwhile', replaceFileMeanwhile],
+  ['meanwhile', replaceFileAsync],
 ])('puts a private file in place whole, or leaves all as it was: %s', async (_how, replace) => {
   const path = join(folder, 'file');
   await replace(path, 'a first, longer text');

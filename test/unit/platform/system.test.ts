@@ -27,11 +27,9 @@ describe.each([
     const { child, pid } = sleeper();
     const row = system.process(pid) ?? expect.unreachable();
     expect(row).toMatchObject({ pid, ppid: process.pid, pgid: pid, sid: pid });
-    expect([system.runsSince(pid, row.startTag), system.runsSince(pid, '1'), system.mayLive(row)]).toEqual([
-      true,
-      false,
-      true,
-    ]);
+    expect([system.isStillRunning(pid, row.startTag), system.isStillRunning(pid, '1'), system.mayBeAlive(row)]).toEqual(
+      [true, false, true],
+    );
     const { rows, bytesOf } = await system.processes();
     expect(rows).toContainEqual(row);
     expect([bytesOf(process.pid) > 2 ** 20, bytesOf(2 ** 30)]).toEqual([true, 0]);
@@ -39,7 +37,7 @@ describe.each([
     expect(system.ownCommandLines()).toContainEqual({ pid, line: expect.stringMatching(/^sleep 98764/) });
     child.kill('SIGKILL');
     await once(child, 'exit');
-    expect([system.process(pid), system.mayLive(row), system.commandLineOf(pid)]).toEqual([null, false, '']);
+    expect([system.process(pid), system.mayBeAlive(row), system.commandLineOf(pid)]).toEqual([null, false, '']);
     expect((await system.processes()).rows).not.toContainEqual(row);
   });
 
@@ -66,7 +64,7 @@ describe.each([
       path: join(root, name),
       stat: statSync(join(root, name)),
     }));
-    expect(system.openForWriting(files)).toEqual(files.slice(0, 1));
+    expect(system.filesBeingWritten(files)).toEqual(files.slice(0, 1));
   });
 
   it('finds the ports that something listens on now', async () => {
@@ -97,7 +95,7 @@ describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
     mac.set({ timezone: 'PST8' });
     const otherSecond = local.replace(/\d(?= \d{4}$)/, (digit) => String((Number(digit) + 1) % 10));
     const tags = [tag, local, otherSecond, `${local} UTC`];
-    expect(tags.map((written) => system.runsSince(process.pid, written))).toEqual([true, true, false, false]);
+    expect(tags.map((written) => system.isStillRunning(process.pid, written))).toEqual([true, true, false, false]);
   });
 
   it('takes no process for dead because ps fails', () => {
@@ -109,14 +107,16 @@ describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
     (line) => {
       const path = join(folder(), 'lsof');
       writeScript(path, line);
-      expect(() => new Macos(() => path).openForWriting([{ path, stat: statSync(path) }])).toThrow(/lsof has failed/);
+      expect(() => new Macos(() => path).filesBeingWritten([{ path, stat: statSync(path) }])).toThrow(
+        /lsof has failed/,
+      );
     },
   );
 
   it('does not count it as a failure of lsof that a file is gone', () => {
     const path = join(folder(), 'lsof');
     writeScript(path, 'echo "lsof: status error on x: No such file or directory" >&2; exit 1');
-    expect(new Macos(() => path).openForWriting([{ path, stat: statSync(path) }])).toEqual([]);
+    expect(new Macos(() => path).filesBeingWritten([{ path, stat: statSync(path) }])).toEqual([]);
   });
 
   it('tells when it runs on battery', async () => {

@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { tellIfBlocked, userFiles } from '../../../src/platform/user-files.ts';
+import { reportIfBlocked, userFiles } from '../../../src/platform/user-files.ts';
 
 describe('work that hangs while a folder does not answer', () => {
   let answer: () => void;
@@ -21,7 +21,7 @@ describe('work that hangs while a folder does not answer', () => {
   function begin(folder: string, touched: string | null): string[] {
     const told: string[] = [];
     const work = () => (touched === null ? answered : userFiles.access(touched));
-    void tellIfBlocked(work, folder, (text) => told.push(text.replace(/^waits for |,.*/g, '')));
+    void reportIfBlocked(work, folder, (text) => told.push(text.replace(/^waits for |,.*/g, '')));
     return told;
   }
 

@@ -30,7 +30,7 @@ it('admits no connection to a port that the job has closed, even if its origin h
 it('leads a connection back for a job that still runs once its account is known', async () => {
   const [node, first, last] = ['origin' as NodeId, 'first' as JobId, 'last' as JobId];
   const tunnels = new Tunnels({ log, link: () => null, admit: () => null });
-  const lead = vi.spyOn(tunnels, 'lead').mockImplementation((socket) => void socket.destroy());
+  const lead = vi.spyOn(tunnels, 'forward').mockImplementation((socket) => void socket.destroy());
   const ports = new ExecutorPorts(
     { log, running: () => [], config: { exec: { mode: 'shell', deny: [] } }, user: null },
     tunnels,
@@ -47,10 +47,10 @@ it('leads a connection back for a job that still runs once its account is known'
       await once(server, 'listening');
       ({ port } = server.address() as AddressInfo);
       await once(server.close(), 'close');
-      return ports.leadBack(node, first, [port]);
+      return ports.openBackPorts(node, first, [port]);
     })
     .toEqual([]);
-  await ports.leadBack(node, last, [port]);
+  await ports.openBackPorts(node, last, [port]);
   const client = connect(port, '127.0.0.1');
   const connected = once(client, 'connect');
   vi.spyOn(system, 'ownConnections').mockImplementation(async () => {

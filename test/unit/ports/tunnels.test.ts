@@ -63,8 +63,8 @@ async function rig(
     for (const side of sides) side.linkUp(NODE);
   };
   relink();
-  const here = await listen((socket) => sides[0]?.lead(socket, { node: NODE, job: JOB, port: there }));
-  onTestFinished(() => sides.forEach((side) => side.cutAll()));
+  const here = await listen((socket) => sides[0]?.forward(socket, { node: NODE, job: JOB, port: there }));
+  onTestFinished(() => sides.forEach((side) => side.resetAll()));
   return {
     sides,
     there,
@@ -147,7 +147,7 @@ it('new streams for a connection that is not read add nothing to what waits for 
   const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
   await once(socket, 'connect');
   socket.cork();
-  const tunnel = new Tunnel(socket, TUNNEL_WINDOW_BYTES, { tellDone: () => undefined, onClosed: () => undefined });
+  const tunnel = new Tunnel(socket, TUNNEL_WINDOW_BYTES, { sendDone: () => undefined, onClosed: () => undefined });
   onTestFinished(() => void socket.destroy());
   const mux = new StreamMux(() => undefined, 'first');
   const theirs = new StreamMux((head, bytes) => mux.receive(Buffer.concat([head, bytes ?? Buffer.of()])), 'second');
@@ -171,7 +171,15 @@ it('the origin ends connections to its server after the last job that names it, 
   withFakeTimeouts();
   const jobs = [JOB, 'other' as JobId];
   for (const job of jobs)
-    origin.watch({ job, attempt: 1, node: NODE, name: 'peer', comeHere: false, back: [there], tell: () => undefined });
+    origin.watch({
+      job,
+      attempt: 1,
+      node: NODE,
+      name: 'peer',
+      comeHere: false,
+      back: [there],
+      notify: () => undefined,
+    });
   const streamsAfter = (job: JobId): number | undefined => {
     origin.forget(job);
     vi.advanceTimersByTime(60_000);
@@ -195,7 +203,7 @@ it('half-closed connections give way at the limit, those of the port that has mo
   onTestFinished(() => kept.forEach((socket) => socket.destroy()));
   const { dial, sides, streamsOpen } = await rig(keep);
   const slow = await listen(keep);
-  const here = await listen((socket) => sides[0]?.lead(socket, { node: NODE, job: JOB, port: slow }));
+  const here = await listen((socket) => sides[0]?.forward(socket, { node: NODE, job: JOB, port: slow }));
   const answer = buffer(connect({ port: here, host: '127.0.0.1', allowHalfOpen: true }).end());
   await expect.poll(() => ends).toBe(1);
   for (let clients = 53; clients <= 530; clients += 53) {

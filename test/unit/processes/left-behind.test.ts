@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { afterEach, expect, it } from 'vitest';
 import { system } from '../../../src/platform/system/this-system.ts';
-import { leftBehind, type ProcessTree } from '../../../src/processes/process-tree.ts';
+import { findLeftovers, type ProcessTree } from '../../../src/processes/process-tree.ts';
 
 const started: ChildProcess[] = [];
 afterEach(() => {
@@ -20,6 +20,6 @@ it.skipIf(process.platform !== 'linux')(
       return found.filter((row) => row !== null);
     };
     const hunt: Pick<ProcessTree, 'scan'> = { scan };
-    expect((await leftBehind(hunt, leader, 0)).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
+    expect((await findLeftovers(hunt, leader, 0)).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
   },
 );

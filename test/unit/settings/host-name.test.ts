@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { keepName } from '../../../src/settings/host-name.ts';
+import { saveName } from '../../../src/settings/host-name.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -15,6 +15,6 @@ it.each([
 ])('keeps the name in settings with %s', (_what, before, after) => {
   const file = join(folder(), 'config.toml');
   if (before !== null) writeFileSync(file, before);
-  keepName(file, 'new');
+  saveName(file, 'new');
   expect(readFileSync(file, 'utf8')).toBe(after);
 });

@@ -407,7 +407,7 @@ const CASES: readonly (readonly [string, BuildProject, Sequence])[] = [
 
 const views = new PathViews({ user: null, madeList: '/dev/null', log: silentLogger });
 await views.probe();
-const hasNoViews = lacksViews(views.trouble);
+const hasNoViews = lacksViews(views.problem);
 const temporaryFolder = temporaryFolders();
 
 describe('a project in several folders is as one folder', () => {

@@ -2,7 +2,7 @@ import { mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readInstall } from '../../../src/sync/packages/read-install.ts';
-import { amendingLine, differencesOf, differencesText } from '../../../src/sync/rules/package-differences.ts';
+import { fixUpCommand, differencesOf, differencesText } from '../../../src/sync/rules/package-differences.ts';
 import type { PrepareStep } from '../../../src/protocol/sync/tree-session.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
@@ -140,7 +140,7 @@ describe('install scripts', () => {
     ['10.0.0', bare, '12.0.0', undefined],
     ['10.0.0', built, '10.0.0', undefined],
   ])('of npm %s here are made up for if they have run (%#)', async (npm, files, npmThere, names) => {
-    const line = amendingLine(NPM, (await read(files, NPM, npm)).packages, (await read(bare, NPM, npmThere)).packages);
+    const line = fixUpCommand(NPM, (await read(files, NPM, npm)).packages, (await read(bare, NPM, npmThere)).packages);
     expect(line?.split('scripts ').at(-1)).toBe(names);
   });
 });
@@ -182,7 +182,7 @@ describe('virtual environments', () => {
       ...dist('app-1', editable('/project/app')),
       ...dist('far-1', editable('/far')),
     };
-    const line = amendingLine(
+    const line = fixUpCommand(
       PIP,
       (await read(here, PIP)).packages,
       (await read({ ...dist('a-2'), ...dist('new-1') }, PIP)).packages,

@@ -1,7 +1,7 @@
 import { statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { mayBeSince } from '../../../src/platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../../src/platform/disk-clock.ts';
 import type { TreeCall } from '../../../src/protocol/sync/tree-calls.ts';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
@@ -18,7 +18,8 @@ it('does not ask for the hash of a file that a command wrote in its last moment,
   const made = join(tree, 'made');
   mesh.link = async (call, serve) => {
     if (opOf(call) === 'look') writeFileSync(made, 'made\n');
-    if (opOf(call) === 'finish') await expect.poll(() => mayBeSince(statSync(made).ctimeMs, Date.now())).toBe(false);
+    if (opOf(call) === 'finish')
+      await expect.poll(() => mayHaveChangedSince(statSync(made).ctimeMs, Date.now())).toBe(false);
     return serve(call);
   };
   await end();

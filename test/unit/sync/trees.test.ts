@@ -46,10 +46,10 @@ it('knows that no round has seen a tree that was made anew', async () => {
   await executor.close(first.id);
   restart();
   const kept = await open(false);
-  expect(await executor.isUnseen(kept.id)).toBe(false);
+  expect(await executor.isUnscanned(kept.id)).toBe(false);
   await executor.close(kept.id);
   await executor.sweep(-1);
-  expect(await executor.isUnseen((await open(false)).id)).toBe(true);
+  expect(await executor.isUnscanned((await open(false)).id)).toBe(true);
 });
 
 it('leaves nothing of trees that two callers remove at once, even if a job has put a link in the place of one', async () => {

@@ -22,11 +22,11 @@ const WITH_SCHEME = new RegExp(
   String.raw`(?<![a-z0-9])([a-z][a-z0-9]{0,15})(?:\+[a-z0-9]{1,15})?:\/\/(?:[^\s/@]{0,256}@)?${LOCALHOST}(?![\w.:-])`,
   'gi',
 );
-const UNUSUAL = /\b127\.(?!0\.0\.1\b)\d+\.\d+\.\d/;
+const OTHER_LOOPBACK = /\b127\.(?!0\.0\.1\b)\d+\.\d+\.\d/;
 const ONLY_HOST = new RegExp(String.raw`^(?:${LOCALHOST}|::1)$`, 'i');
 
 /** Default ports of services, by URL scheme or by the beginning of a variable's name such as `PGHOST`. */
-const USUAL_PORTS: readonly (readonly [RegExp, number])[] = [
+const DEFAULT_PORTS: readonly (readonly [RegExp, number])[] = [
   [/^(?:pg|postgres|postgresql)/i, 5432],
   [/^(?:mysql|mariadb)/i, 3306],
   [/^(?:redis|rediss|valkey)/i, 6379],
@@ -85,17 +85,17 @@ export function localPortsInFile(file: string, text: string): NamedPort[] {
 }
 
 function namedBy(by: string, text: string, ports: readonly number[]): NamedPort[] {
-  const isUsual = ports.length === 0 || !UNUSUAL.test(text);
+  const isUsual = ports.length === 0 || !OTHER_LOOPBACK.test(text);
   return [...new Set(ports)].map((port) => ({ by, port, isUsual }));
 }
 
-const usualPort = (name: string): number[] =>
-  USUAL_PORTS.flatMap(([pattern, port]) => (pattern.test(name) ? port : [])).slice(0, 1);
+const defaultPort = (name: string): number[] =>
+  DEFAULT_PORTS.flatMap(([pattern, port]) => (pattern.test(name) ? port : [])).slice(0, 1);
 
 /** Ports of this machine in a value. A URL without a port has the usual one of its scheme. */
 function localPortsIn(value: string): number[] {
   const given = [...value.matchAll(WITH_PORT)].map(([, port]) => Number(port));
-  const usual = [...value.matchAll(WITH_SCHEME)].flatMap(([, scheme = '']) => usualPort(scheme));
+  const usual = [...value.matchAll(WITH_SCHEME)].flatMap(([, scheme = '']) => defaultPort(scheme));
   return [...given, ...usual];
 }
 
@@ -103,5 +103,5 @@ function localPortsIn(value: string): number[] {
 function portOfHost(variable: string, variables: ClientEnvironment): number[] {
   if (!/host$/i.test(variable)) return [];
   const given = variables[variable.replace(/HOST$/, 'PORT').replace(/host$/, 'port').replace(/Host$/, 'Port')];
-  return given !== undefined && /^\d{1,5}$/.test(given) ? [Number(given)] : usualPort(variable);
+  return given !== undefined && /^\d{1,5}$/.test(given) ? [Number(given)] : defaultPort(variable);
 }

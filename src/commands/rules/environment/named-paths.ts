@@ -26,16 +26,16 @@ export function findOutsidePath(value: string, { roots, topNames }: PathContext)
     // The root may hold characters that end a path elsewhere, such as a space, so it is compared as a whole.
     const isAtRoot = (root: string): boolean =>
       value.startsWith(root, index) && ENDS_PATH.test(value.charAt(index + root.length));
-    if (!leadsUp(path) && roots.some(isAtRoot)) isInProject = true;
-    else if (topNames.has(path.split('/')[1] ?? '') && (leadsUp(path) || !isSystemPath(path)))
+    if (!hasDotDot(path) && roots.some(isAtRoot)) isInProject = true;
+    else if (topNames.has(path.split('/')[1] ?? '') && (hasDotDot(path) || !isSystemPath(path)))
       return { outside: path, isInProject };
   }
   return { outside: null, isInProject };
 }
 
-const leadsUp = (path: string): boolean => /\/\.\.(?:\/|$)/.test(path);
+const hasDotDot = (path: string): boolean => /\/\.\.(?:\/|$)/.test(path);
 
-export function translated(value: string, roots: readonly string[], tree: string): string {
+export function translatePaths(value: string, roots: readonly string[], tree: string): string {
   const names = roots
     .filter((root) => root !== tree)
     .map((root) => root.replaceAll(/[\\^$.*+?()[\]{}|/]/g, String.raw`\$&`));

@@ -1,5 +1,5 @@
 // Decides which of the submitter's environment variables are sent to another node, and explains what was left out.
-import { namesOf, ownCommand } from '../../../util/index.ts';
+import { namesOf, cliCommand } from '../../../util/index.ts';
 import { functionIn } from '../../../protocol/inherited-variables.ts';
 import { withoutServers } from './server-tools.ts';
 import {
@@ -15,14 +15,14 @@ import {
 import { isSystemPath } from '../system-paths.ts';
 import type { SecretDecision } from '../secret-files.ts';
 import { isProxy, isProxyOnThisMachine } from './local-ports.ts';
-import { findOutsidePath, type OutsidePath, type PathContext, translated } from './named-paths.ts';
+import { findOutsidePath, type OutsidePath, type PathContext, translatePaths } from './named-paths.ts';
 import {
   describesMachine,
   fitsOnePlatform,
   isAgentCredential,
-  keepsTools,
+  namesToolFolder,
   looksSecret,
-  mayBeChosen,
+  mayBeUserSet,
 } from './variable-tables.ts';
 
 /** Limit for names and values together, in characters. They share a message with the command. */
@@ -59,7 +59,7 @@ export interface PassedOn {
 }
 
 /** Chooses which variables of a submitter go to another node (docs/cli.md, "Environment of a command"). */
-export function passOn(submitter: Submitter): PassedOn {
+export function filterEnv(submitter: Submitter): PassedOn {
   const { login, named, decisions, roots } = submitter;
   const variables = withoutServers(submitter.variables);
   const everywhere: Record<string, string> = { ...named };
@@ -79,7 +79,7 @@ export function passOn(submitter: Submitter): PassedOn {
     const isOfLogin = login[name] === value && !(hasOwnProxy && /^no_proxy$/i.test(name));
     if (decision === 'skip' || (decision === undefined && isOfLogin)) continue;
     if (decision === undefined && (describesMachine(name) || isProxyOnThisMachine(name, value))) {
-      if (isProxy(name) || (mayBeChosen(name) && findOutsidePath(value, submitter).isInProject)) ofMachine.push(name);
+      if (isProxy(name) || (mayBeUserSet(name) && findOutsidePath(value, submitter).isInProject)) ofMachine.push(name);
       continue;
     }
     if (decision === undefined && looksSecret(name, value)) {
@@ -91,11 +91,11 @@ export function passOn(submitter: Submitter): PassedOn {
       continue;
     }
     if (decision === undefined && submitter.isOtherPlatform && fitsOnePlatform(name, value)) {
-      if (!keepsTools(name)) ofPlatform.push(name);
+      if (!namesToolFolder(name)) ofPlatform.push(name);
       continue;
     }
     const sent = withoutOutsidePaths(name, value, submitter);
-    if (sent.outside !== null && !keepsTools(name)) outside.push({ name, path: sent.outside });
+    if (sent.outside !== null && !namesToolFolder(name)) outside.push({ name, path: sent.outside });
     if (sent.value === null) continue;
     const chars = name.length + sent.value.length;
     if (namesLeft <= 0 || chars > charsLeft) {
@@ -113,10 +113,10 @@ export function passOn(submitter: Submitter): PassedOn {
 type SentValue = OutsidePath & { readonly value: string | null };
 
 /** Removes entries outside project and system folders from a path list. Other values are sent whole or not at all. */
-function withoutOutsidePaths(name: string, value: string, ground: PathContext): SentValue {
-  const whole = findOutsidePath(value, ground);
+function withoutOutsidePaths(name: string, value: string, context: PathContext): SentValue {
+  const whole = findOutsidePath(value, context);
   if (!isPathList(name, value)) return { value: whole.outside === null ? value : null, ...whole };
-  const checked = value.split(':').map((entry) => ({ entry, ...findOutsidePath(entry, ground) }));
+  const checked = value.split(':').map((entry) => ({ entry, ...findOutsidePath(entry, context) }));
   const kept = checked.filter((entry) => entry.outside === null);
   const isEmpty = kept.every(({ entry }) => entry === '') && kept.length < checked.length;
   return {
@@ -152,7 +152,7 @@ export function variablesThere(
   { roots, everywhere, inProject, path }: PassedOn,
   tree: string | null,
 ): Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first'> {
-  const there = (value: string): string => (tree === null ? value : translated(value, roots, tree));
+  const there = (value: string): string => (tree === null ? value : translatePaths(value, roots, tree));
   const moved = Object.entries(inProject).map(([name, value]) => [name, there(value)]);
   const all: [string, string][] = Object.entries({ ...everywhere, ...Object.fromEntries(moved) });
   const odd = all.filter(([name]) => !ENV_NAME.test(name));
@@ -192,14 +192,14 @@ export function noticesOf(
     names.length === 0 ? [] : [`variables not sent, since ${why}: ${brief(names, shownMax)}${remedy}`];
   const shortened = `variables sent without their entries outside the project: ${brief(placesOf(true))}; ${option} sends one whole`;
   const plain = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
-  const consent = `; \`${ownCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command`;
+  const consent = `; \`${cliCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command`;
   const foreign = 'they are for the toolchain of this platform and the command ran on another';
   return {
     notices: [
       ...notSent('they name places outside the project', placesOf(false)),
       ...(placesOf(true).length === 0 ? [] : [shortened]),
       ...notSent('they are too long or too many', tooMuch, ''),
-      ...notSent('each node has its own', ofMachine.filter(mayBeChosen)),
+      ...notSent('each node has its own', ofMachine.filter(mayBeUserSet)),
     ],
     onFailure: [
       ...notSent('they are named like secrets', secrets, plain.length === 0 ? undefined : consent),

@@ -77,14 +77,14 @@ const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
 };
 const TOOLS = Object.values(SERVER_TOOLS);
 
-export const SERVER_SIGNS: readonly string[] = TOOLS.flatMap(({ sign }) => sign ?? []);
+export const SERVER_MARKERS: readonly string[] = TOOLS.flatMap(({ sign }) => sign ?? []);
 export const SERVER_VARIABLES = TOOLS.flatMap(({ variables = {} }) => Object.entries(variables));
 export const APPENDED_WORDS = TOOLS.flatMap(({ appended = {} }) => Object.entries(appended));
 export const LINES_BEFORE = TOOLS.flatMap(({ before }) => before ?? []);
 export const SERVER_WRAPPERS = TOOLS.flatMap(({ wrapper }) => wrapper ?? []);
 
 /** The folder beside a tree in which its servers keep what is large or worth keeping. */
-export const keptFolderOf = (tree: string): string => tree.replace(/[^/]*$/, (name) => `.${name}.servers`);
+export const serverFolderOf = (tree: string): string => tree.replace(/[^/]*$/, (name) => `.${name}.servers`);
 
 export interface ServerPlaces {
   readonly own: string;
@@ -112,4 +112,4 @@ export function withoutServers(variables: Readonly<Record<string, string>>): Rec
 /** These programs pass mount paths to a daemon, which runs outside of every view. */
 export const CONTAINER_CLIENTS = 'docker docker-compose nerdctl podman podman-compose'.split(' ');
 /** These programs switch to other user ids, but a view that a non-root account made maps only that account's id. */
-export const NEED_ACCOUNTS = 'sudo doas su pkexec podman podman-compose buildah'.split(' ');
+export const USER_SWITCHERS = 'sudo doas su pkexec podman podman-compose buildah'.split(' ');

@@ -66,8 +66,8 @@ const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
 
 export const describesMachine = matcherOf(MACHINE_OR_SESSION);
 /** Machine-specific variables that a user may set for one command. A value inside the project suggests that. */
-export const mayBeChosen = matcherOf('*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME');
-export const keepsTools = matcherOf(TOOL_PLACES);
+export const mayBeUserSet = matcherOf('*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME');
+export const namesToolFolder = matcherOf(TOOL_PLACES);
 
 /** Rust targets for WebAssembly and bare metal. If one were not sent, the node would silently build for itself. */
 const NO_PLATFORM = /^(?:wasm\d+[\w-]*|[\w.-]+-none(?:-\w+)?)$/;

@@ -1,6 +1,6 @@
 // Compares versions (docs/placement.md) as tools print them: `v20.11.1`, `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
-import { toolOfPlugin } from '../../../util/index.ts';
-import { lookup } from '../../../settings/rules/command-pattern.ts';
+import { familyOfPlugin } from '../../../util/index.ts';
+import { lookupTable } from '../../../settings/rules/command-pattern.ts';
 import { byNames } from '../word-lists.ts';
 
 /** Only the major versions of these are compared, because their minor releases promise to be compatible. */
@@ -52,7 +52,7 @@ const PIN_FILE_CHARS_MAX = 65_536;
 const PINS_MAX = 64;
 
 /** A pin of the first tool holds for the second, too. */
-const ALSO_PINNED = lookup({ rustc: 'cargo', python: 'python3' });
+const ALSO_PINNED = lookupTable({ rustc: 'cargo', python: 'python3' });
 
 /**
  * The versions a project pins, as prefixes by tool: `{node: '20.11', rustc: '1.79.0', cargo: '1.79.0'}`. `lts/iron`
@@ -84,7 +84,7 @@ function misePins(text: string): Pin[] {
 /** In `nodejs 20.11.1 18.0.0` the first version counts. The others are fallbacks. */
 function asdfPins(line: string): Pin[] {
   const [plugin = '', version = ''] = line.replace(/#.*/, '').trim().split(/\s+/);
-  return plugin === '' || version === '' ? [] : pinsOf(toolOfPlugin(plugin), version);
+  return plugin === '' || version === '' ? [] : pinsOf(familyOfPlugin(plugin), version);
 }
 
 const firstLine = (text: string): string =>
@@ -96,7 +96,7 @@ const firstLine = (text: string): string =>
 const prefix = (version: string): string | null => /^v?(\d+(?:\.\d+)*)/.exec(version)?.[1] ?? null;
 
 /** Names of Node.js long-term releases: nodejs.org/en/about/previous-releases. */
-const NODE_LTS: ReadonlyMap<string, string> = lookup({
+const NODE_LTS: ReadonlyMap<string, string> = lookupTable({
   argon: '4',
   boron: '6',
   carbon: '8',

@@ -20,13 +20,13 @@ export interface ToolReads {
   readonly settings?: readonly UserSettings[];
   /** Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`. */
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
-  readonly outputs?: readonly Choice[];
+  readonly outputs?: readonly ToolOption[];
   /** The compilers and wrappers of compilers that the tool runs. */
-  readonly programs?: readonly Choice[];
+  readonly programs?: readonly ToolOption[];
 }
 
 /** A value that a tool takes from an option, else a variable, else the nearest settings file, else the user's file. */
-export interface Choice {
+export interface ToolOption {
   /** The choice counts only if the words of the call, joined by spaces, match. */
   readonly when?: RegExp;
   /** The choice counts only if the project has one of these files, in the tool's folder or above. */
@@ -133,17 +133,17 @@ const quoted = (key: string): RegExp =>
   );
 /** Finds a line `key=value` or `key: value`. */
 const plain = (key: string): RegExp => new RegExp(String.raw`^[ \t]*${key}[ \t]*[=:][ \t]*(\S.*)`, 'gm');
-const each = (names: string, more: Choice = {}): Choice[] =>
+const each = (names: string, more: ToolOption = {}): ToolOption[] =>
   names.split(' ').map((variables) => ({ ...more, variables }));
 
 /** The variables that name a program to makefiles, and to scripts that run `$CC`. */
-export const COMPILERS: readonly Choice[] = each('CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG');
+export const COMPILERS: readonly ToolOption[] = each('CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG');
 const INSTALLS = /(?:^| )(?:--|un|--target=)?install(?![a-z])/;
 
 const CARGO_BUILDS =
   /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/;
 const CARGO_FILES = { when: CARGO_BUILDS, files: '.cargo/config.toml .cargo/config', user: CARGO_SETTINGS };
-const CARGO_OUTPUTS: readonly Choice[] = [
+const CARGO_OUTPUTS: readonly ToolOption[] = [
   {
     ...CARGO_FILES,
     option: /--target-dir\b|\bbuild\.target-dir\b/,
@@ -160,7 +160,7 @@ const CARGO_OUTPUTS: readonly Choice[] = [
     otherwise: '${CARGO_HOME:-~/.cargo}/bin',
   },
 ];
-const CARGO_PROGRAMS: readonly Choice[] = [
+const CARGO_PROGRAMS: readonly ToolOption[] = [
   ...['rustc', 'rustc-wrapper', 'rustc-workspace-wrapper'].map((key) => {
     const name = key.toUpperCase().replaceAll('-', '_');
     return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: quoted(key) };
@@ -198,7 +198,7 @@ function presetFolder(text: string, words: string): string[] {
 const MAVEN_INPUTS = /<(resources|testResources|filesets|configuration)>[^]*?(?:<\/\1>|$)/g;
 /** Folders named in this element lie within an archive or an image. */
 const MAVEN_ARCHIVE = /<assembly>[^]*?(?:<\/assembly>|$)/g;
-const TSC_FILES: Choice = {
+const TSC_FILES: ToolOption = {
   when: /^(?!.*--noEmit(?! false))/,
   files: 'tsconfig.json',
   fileOption: /(?:^| )(?:-p|--project|-b|--build)[ =]([^-\s]\S*)/,

@@ -1,14 +1,14 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { MeshError } from '../../../util/index.ts';
-import type { Ask, RoundOutcome, RoundRequest } from '../../../sync/thread/origin-interface.ts';
+import type { CallTree, RoundOutcome, RoundRequest } from '../../../sync/thread/origin-interface.ts';
 import type { Project } from '../../../sync/thread/executor-interface.ts';
 import type { ManifestHash } from '../../../protocol/sync/manifest.ts';
 import type { ProjectStore } from '../../../sync/round/project-store.ts';
 import { runRound } from '../../../sync/round/round.ts';
 import { keepWithinLimit } from '../../../sync/round/shelf-limit.ts';
 import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
-import { ChangePackFile, MalformedPack, Unpacking } from './unpack.ts';
+import { ChangePackFile, MalformedPack, PackApplier } from './unpack.ts';
 import { isGitState, Mirror, type MirrorSettings, removeOlder, SentStore } from './mirror.ts';
 import { type MirrorParts, offerOf } from './offer.ts';
 import type { FetchedPack, FilledMirror, MirrorKey, OnPack, OnProgress } from '../../thread-interface.ts';
@@ -18,11 +18,11 @@ import { decodeWant, type FileEntry, type Manifest, objectsOf } from '../../pack
 import { closingAsync, readAt } from '../../../platform/descriptors.ts';
 import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
-import { pathOf } from '../../../sync/files/byte-files.ts';
+import { bufferOf } from '../../../sync/files/byte-files.ts';
 import { hashOf, openRegular } from '../../../sync/files/file-content.ts';
 import { batchesOf } from '../../../sync/round/pipeline.ts';
 
-type InTurn = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) => Promise<T>;
+type Enqueue = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) => Promise<T>;
 
 export type MirrorFiles = Pick<MirrorOperations, keyof MirrorOperations>;
 
@@ -32,13 +32,13 @@ export type MirrorFiles = Pick<MirrorOperations, keyof MirrorOperations>;
  */
 export class MirrorOperations {
   readonly #settings: MirrorSettings;
-  readonly #inTurn: InTurn;
+  readonly #enqueue: Enqueue;
   readonly #manifests: SentStore;
   readonly #gitStates: SentStore;
 
-  constructor(settings: MirrorSettings, inTurn: InTurn) {
+  constructor(settings: MirrorSettings, enqueue: Enqueue) {
     this.#settings = settings;
-    this.#inTurn = inTurn;
+    this.#enqueue = enqueue;
     this.#manifests = new SentStore(settings.folder, 'sent');
     this.#gitStates = new SentStore(settings.folder, 'sent-content');
   }
@@ -91,7 +91,7 @@ export class MirrorOperations {
   #withMirror<T>(given: RoundRequest, work: (parts: MirrorParts) => Promise<T>): Promise<T> {
     const { project, secrets } = given.scan;
     const scan = { ...given.scan, secrets: { ...sentSecrets(this.#settings.folder, project.root), ...secrets } };
-    return this.#inTurn(project, async (store) => {
+    return this.#enqueue(project, async (store) => {
       const mirror = new Mirror(this.#settings, given);
       const stores = { manifests: this.#manifests, gitStates: this.#gitStates };
       return work({ request: { ...given, scan }, store, mirror, ...stores }).finally(() => mirror.close());
@@ -104,7 +104,7 @@ async function unpack(parts: MirrorParts, pack: FetchedPack, base: Manifest): Pr
   try {
     return await closingAsync(openSync(pack.path, 'r'), async (fd) => {
       const file = await ChangePackFile.check(fd, pack.sha256, parts.request.bytesMax);
-      return new Unpacking(parts, file, pack, base).run();
+      return new PackApplier(parts, file, pack, base).run();
     });
   } catch (error) {
     // A power cut may have damaged the pack. Deleting it makes the next try fetch it again.
@@ -119,7 +119,7 @@ async function roundOf(
   onProgress?: OnProgress,
 ): Promise<RoundOutcome> {
   const { request, store, mirror } = parts;
-  const ask: Ask = async (call, progress) => {
+  const ask: CallTree = async (call, progress) => {
     if (progress !== null) await onProgress?.(progress);
     return mirror.answer(call);
   };
@@ -143,7 +143,7 @@ function* wantedOf(mirror: Mirror, entry: FileEntry, wanted: Set<string>): Gener
   const objects = entry.chunks ?? [entry];
   if (!objects.some(({ hash }) => wanted.has(hash))) return;
   const state = isGitState(entry.path) ? mirror.gitState(entry.path) : null;
-  const fd = openRegular(pathOf(`${mirror.top}/${entry.path}`))?.fd ?? null;
+  const fd = openRegular(bufferOf(`${mirror.top}/${entry.path}`))?.fd ?? null;
   try {
     let offset = 0;
     for (const { hash, size } of objects) {

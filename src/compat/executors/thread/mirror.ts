@@ -102,17 +102,17 @@ export class Mirror {
     const content = readBytes(`${this.top}/${path}`, GIT_INDEX_BYTES_MAX);
     const inside = splitAtGit(path)?.inside;
     if (content !== null && inside === 'index') return normalisedIndex(content) ?? content;
-    return content !== null && inside === 'config' ? plainConfig(content) : content;
+    return content !== null && inside === 'config' ? safeConfig(content) : content;
   }
 
   async close(): Promise<void> {
-    this.served.scanner.rest();
+    this.served.scanner.stopWatching();
     await this.served.endpoint.finish();
     this.served.scanner.flush();
   }
 }
 
-export const plainConfig = (content: Buffer): Buffer =>
+export const safeConfig = (content: Buffer): Buffer =>
   Buffer.from(sanitiseGitConfig(content.toString('latin1')), 'latin1');
 
 /** Whether a path in `.git` holds state, such as a ref or the index, and no objects. */

@@ -1,5 +1,5 @@
 import { brotliCompressSync, constants } from 'node:zlib';
-import { MeshError, unifiedText } from '../../../util/index.ts';
+import { MeshError, normalisedText } from '../../../util/index.ts';
 import { excludesBeside, PLAIN_EXCLUDES, PLAIN_IGNORED } from '../../../sync/rules/dependency-recipes.ts';
 import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
 import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
@@ -8,7 +8,7 @@ import { encodeManifest, type ManifestEntry, sortEntries } from '../../packs/man
 import type { ManifestHash, ObjectHash, TreePath } from '../../../protocol/sync/manifest.ts';
 import { MANIFEST_ENTRIES_MAX, WHOLE_FILE_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
 import {
-  below,
+  childPath,
   folderOf,
   isAbsoluteLink,
   isPortableLink,
@@ -16,14 +16,14 @@ import {
   isWithin,
   nameOf,
   shownPath,
-  wrongWithPath,
+  treePathProblem,
 } from '../../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../../protocol/sync/tree-rules.ts';
 import type { IgnoreRules } from '../../../protocol/sync/tree-session.ts';
 import { IGNORED_APART_MAX, RULE_FILES_MAX, RULES_CHARS_MAX } from '../../../protocol/sync/tree-session.ts';
-import { listFolder, lstatOrNull, pathOf, readIgnoreFile } from '../../../sync/files/byte-files.ts';
-import { ContentChunks } from '../../../sync/files/chunker.ts';
-import { hashing, openRegular } from '../../../sync/files/file-content.ts';
+import { listFolder, lstatOrNull, bufferOf, readIgnoreFile } from '../../../sync/files/byte-files.ts';
+import { Chunker } from '../../../sync/files/chunker.ts';
+import { hashSteps, openRegular } from '../../../sync/files/file-content.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { IGNORE_FILE } from '../../../sync/scan/path-classifier.ts';
 import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
@@ -53,9 +53,9 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   const asked = { rules, outputs: [], prepared: request.prepared, filesMax: MANIFEST_ENTRIES_MAX };
   const there = await mirror.served.scanner.scan(asked, 'thorough');
   if (!there.ok) throw new MeshError('io', there.error.message);
-  const apart = apartOf(request, store.pair(request.node, request.tree).agreed.all, here.value, there.value);
+  const apart = unsentOf(request, store.pair(request.node, request.tree).agreed.all, here.value, there.value);
   const left = new Set([...apart, ...here.value.excluded.keys()]);
-  const lister = new Lister(parts);
+  const lister = new ManifestBuilder(parts);
   for (const [path, entry] of there.value.entries) {
     const at = { path: path as TreePath };
     if (isWithin(path, left) || (request.budget === null && entry.top !== undefined)) continue;
@@ -65,7 +65,7 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
       lister.entries.push({ kind: 'link', ...at, target: entry.target });
   }
   for (const repository of there.value.repositories.filter((one) => here.value.repositories.includes(one)))
-    await lister.addGit(below(repository, '.git'));
+    await lister.addGit(childPath(repository, '.git'));
   const entries = lister.finish().filter(({ path }) => protocol > 1 || !isStashLog(path));
   const encoded = encodeManifest({ entries });
   return {
@@ -79,7 +79,7 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
 }
 
 /** The ignored paths that the round did not copy to the mirror: they are too large, or work only at their own path. */
-function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: ScanHere, there: Scan): Set<string> {
+function unsentOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: ScanHere, there: Scan): Set<string> {
   const apart = new Set(newerThere);
   for (const side of budget === null ? [] : [here, there]) {
     for (const [path, { top }] of side.entries) {
@@ -107,7 +107,7 @@ function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRul
   const all: IgnoreRules = [
     ...plainParts.map(({ folder }) => own(folder, PLAIN_IGNORED + PLAIN_EXCLUDES)),
     ...besideRecipes.map((path) => own(folderOf(path), excludesBeside(nameOf(path)) ?? '')),
-    ...ignoreFiles.map((path) => own(folderOf(path), unifiedText(readIgnoreFile(`${top}/${path}`)))),
+    ...ignoreFiles.map((path) => own(folderOf(path), normalisedText(readIgnoreFile(`${top}/${path}`)))),
     own('', rules.exclude.join('\n')),
   ];
   const ofGit = rules.repositories.map(({ folder, excludes: text }) => ({ folder, text, source: 'exclude' as const }));
@@ -117,7 +117,7 @@ function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRul
     .filter(({ text }) => (chars += text.length) <= RULES_CHARS_MAX);
 }
 
-class Lister {
+class ManifestBuilder {
   readonly entries: ManifestEntry[] = [];
   readonly #parts: MirrorParts;
   readonly #slice = new TimeSlice();
@@ -132,28 +132,28 @@ class Lister {
     const gone = (): MeshError => new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
     if (stat === null) throw gone();
     const file = { kind: 'file', path, mode, mtimeMs } as const;
-    if (this.#slice.isOver()) await this.#slice.pass();
+    if (this.#slice.isOver()) await this.#slice.pause();
     if (hash !== null && stat.size <= WHOLE_FILE_BYTES_MAX)
       return void this.entries.push({ ...file, size: stat.size, hash: hash as ObjectHash, chunks: null });
-    const open = openRegular(pathOf(where));
+    const open = openRegular(bufferOf(where));
     if (open === null) throw gone();
-    const chunker = open.stat.size > WHOLE_FILE_BYTES_MAX ? new ContentChunks() : null;
-    const content = await closingAsync(open, () => this.#slice.runInSlices(hashing(open.fd, chunker?.add)));
+    const chunker = open.stat.size > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
+    const content = await closingAsync(open, () => this.#slice.runInSlices(hashSteps(open.fd, chunker?.add)));
     this.entries.push({ ...file, ...content, chunks: chunker?.finish() ?? null });
   }
 
   async addGit(folder: string): Promise<void> {
     const { mirror, gitStates } = this.#parts;
     for (const { name, kind } of listFolder(`${mirror.top}/${folder}`) ?? []) {
-      const path = below(folder, name) as TreePath;
+      const path = childPath(folder, name) as TreePath;
       if (kind === 'folder' && GIT_FOLDER.test(path)) this.entries.push({ kind, path });
       if (kind === 'folder') await this.addGit(path);
-      if (kind !== 'file' || wrongWithPath(path) !== null) continue;
+      if (kind !== 'file' || treePathProblem(path) !== null) continue;
       const mtimeMs = Math.floor(lstatOrNull(`${mirror.top}/${path}`)?.mtimeMs ?? 0);
       const state = isGitState(path) ? mirror.gitState(path) : null;
       if (state === null) await this.addFile(path, GIT_FILE_MODE, mtimeMs, null);
       else {
-        const chunker = state.length > WHOLE_FILE_BYTES_MAX ? new ContentChunks() : null;
+        const chunker = state.length > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
         chunker?.add(state);
         const [hash, chunks] = [gitStates.keep(state) as ObjectHash, chunker?.finish() ?? null];
         this.entries.push({ kind, path, mode: GIT_FILE_MODE, mtimeMs, size: state.length, hash, chunks });

@@ -8,21 +8,21 @@ import { fileOf, foldersAbove } from '../../../sync/rules/round/path-states.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import type { Entry, FileEntry as AgreedFile } from '../../../protocol/sync/file-entry.ts';
 import {
-  below,
+  childPath,
   folderOf,
   isProtected,
   isWithin,
   nameOf,
   shownPath,
   STASH_LOG,
-  wrongWithFilePath,
-  wrongWithPath,
+  filePathProblem,
+  treePathProblem,
 } from '../../../protocol/sync/tree-path.ts';
-import { pathOf } from '../../../sync/files/byte-files.ts';
-import { hashing, hashOf, readRegular, secondsOf } from '../../../sync/files/file-content.ts';
+import { bufferOf } from '../../../sync/files/byte-files.ts';
+import { hashSteps, hashOf, readRegular, secondsOf } from '../../../sync/files/file-content.ts';
 import { closing, closingAsync, readAt, writeWhole } from '../../../platform/descriptors.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
-import { at, TreeFolders } from '../../../sync/files/tree-folders.ts';
+import { pathIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { splitAtGit } from '../../../sync/git/git-folders.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
@@ -30,7 +30,7 @@ import { AgreedStates } from '../../../sync/repository/agreed-states.ts';
 import { describeFailure } from '../../../sync/repository/failure.ts';
 import type { Pair } from '../../../sync/round/project-store.ts';
 import { namesOfPaths } from '../../../sync/round/report.ts';
-import { GIT_FILE_MODE, isGitState, plainConfig } from './mirror.ts';
+import { GIT_FILE_MODE, isGitState, safeConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
 import type { FetchedPack } from '../../thread-interface.ts';
 import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-codec.ts';
@@ -64,7 +64,7 @@ export class ChangePackFile {
   /** Validates a pack. @param bytesMax limits the unpacked size, as files may share objects @throws MalformedPack */
   static async check(fd: number, sha256: string, bytesMax: number): Promise<ChangePackFile> {
     const turn = new TimeSlice();
-    if ((await turn.runInSlices(hashing(fd))).hash !== sha256)
+    if ((await turn.runInSlices(hashSteps(fd))).hash !== sha256)
       throw new MalformedPack('it has another hash than was announced');
     const listBytes = valueOf(decodeChangeHead(readAt(fd, 0, CHANGE_HEAD_BYTES)));
     const pack = new ChangePackFile(fd, valueOf(decodeChangeList(readAt(fd, CHANGE_HEAD_BYTES, listBytes))));
@@ -129,7 +129,7 @@ const STASH_REF = 'refs/stash';
  * agreed state of each path in the pack is first reset to what the job started with. The next round then sees edits
  * made in the project meanwhile as changes, and merges or keeps them.
  */
-export class Unpacking {
+export class PackApplier {
   readonly #notices: string[] = [];
   readonly #parts: MirrorParts;
   readonly #pack: ChangePackFile;
@@ -161,10 +161,10 @@ export class Unpacking {
     const [changed, deleted] = [list.changed.filter(({ path }) => isDue(path)), list.deleted.filter(isDue)];
     await closingAsync(this.#folders, async () => {
       this.#removeOldOutputs();
-      const files = changed.filter(({ path }) => isFile(path));
-      await this.#takeFiles(files, deleted.filter(isFile));
-      const ofGit = changed.filter(({ path }) => !isFile(path));
-      await this.#takeGit(ofGit, deleted.filter(isOfGit));
+      const files = changed.filter(({ path }) => isProjectPath(path));
+      await this.#applyFiles(files, deleted.filter(isProjectPath));
+      const ofGit = changed.filter(({ path }) => !isProjectPath(path));
+      await this.#applyGit(ofGit, deleted.filter(isOfGit));
     });
     return this.#notices;
   }
@@ -180,7 +180,7 @@ export class Unpacking {
     }
   }
 
-  async #takeFiles(all: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
+  async #applyFiles(all: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
     const { agreed } = this.#pair;
     const changed = all.filter((entry) => !this.#isBeginningOfReported(entry));
     const following = new Set<string>([
@@ -194,7 +194,7 @@ export class Unpacking {
       isWithin(path, replacing) || (above.has(path) && kind !== 'folder') ? [path] : [],
     );
     // The agreed state is stored before the files are written. Otherwise a crash could make an edit here look agreed.
-    for (const path of new Set([...paths, ...inTheWay])) if (!following.has(path)) this.#setBack(path);
+    for (const path of new Set([...paths, ...inTheWay])) if (!following.has(path)) this.#resetAgreed(path);
     agreed.flush();
     for (const path of inTheWay) if (above.has(path)) this.#remove(path);
     for (const path of deleted) this.#remove(path);
@@ -203,9 +203,9 @@ export class Unpacking {
     const earlier = new Set(this.#pack.list.earlier);
     for (const entry of changed) {
       const keepsTime = this.#terms.isShared || earlier.has(entry.path);
-      if (this.#slice.isOver()) await this.#slice.pass();
+      if (this.#slice.isOver()) await this.#slice.pause();
       if (entry.kind === 'folder') this.#makeFolder(entry.path);
-      else if (entry.kind === 'link') symlinkSync(pathOf(entry.target), this.#cleared(entry.path));
+      else if (entry.kind === 'link') symlinkSync(bufferOf(entry.target), this.#clearPath(entry.path));
       else this.#write(entry.path, this.#pack.partsOf(entry), entry.mode, keepsTime ? entry.mtimeMs : null);
       if (entry.kind !== 'folder')
         this.#reported.set(entry.path, this.#terms.isShared && entry.kind === 'file' ? entry.hash : '');
@@ -214,7 +214,7 @@ export class Unpacking {
     this.#reported.flush();
   }
 
-  #setBack(path: string): void {
+  #resetAgreed(path: string): void {
     const { agreed } = this.#pair;
     const [now, sent] = [agreed.get(path), this.#base.get(path)];
     const top = now?.top === undefined ? {} : { top: now.top };
@@ -230,65 +230,65 @@ export class Unpacking {
    */
   #reportedAt(path: string): AgreedFile | null {
     const [now, sent] = [fileOf(this.#pair.agreed.get(path)), this.#base.get(path)];
-    const isTold = this.#terms.isShared && now !== undefined && this.#reported.get(path) === now.hash;
-    return isTold && (sent?.kind !== 'file' || sent.hash !== now.hash) ? now : null;
+    const isReported = this.#terms.isShared && now !== undefined && this.#reported.get(path) === now.hash;
+    return isReported && (sent?.kind !== 'file' || sent.hash !== now.hash) ? now : null;
   }
 
   /** Whether the file begins with what another job has sent. A merge would duplicate those lines. */
   #continuesReported(entry: ManifestEntry): boolean {
-    const told = this.#reportedAt(entry.path);
-    if (told === null || entry.kind !== 'file' || entry.size < told.size) return false;
+    const reported = this.#reportedAt(entry.path);
+    if (reported === null || entry.kind !== 'file' || entry.size < reported.size) return false;
     const hash = createHash('sha256');
-    let left = told.size;
+    let left = reported.size;
     for (const part of this.#pack.partsOf(entry)) {
       hash.update(part.subarray(0, left));
       left -= Math.min(left, part.length);
     }
-    return hash.digest('hex') === told.hash;
+    return hash.digest('hex') === reported.hash;
   }
 
   /** Whether the file is a prefix of what another job has sent, as when a later job's pack came first. */
   #isBeginningOfReported(entry: ManifestEntry): boolean {
-    const told = this.#reportedAt(entry.path);
-    if (told === null || entry.kind !== 'file' || entry.size === 0 || entry.size >= told.size) return false;
+    const reported = this.#reportedAt(entry.path);
+    if (reported === null || entry.kind !== 'file' || entry.size === 0 || entry.size >= reported.size) return false;
     const where = this.#folders.find(entry.path);
     const content = where && readRegular(where, TEXT_BYTES_MAX);
     return content !== null && hashOf(content.subarray(0, entry.size)) === entry.hash;
   }
 
   /** Applies changes to `.git`. Git runs in the mirror, so only refs, objects, index and harmless settings pass. */
-  async #takeGit(changed: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
+  async #applyGit(changed: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
     const isNews = (entry: ManifestEntry): boolean => {
       const sent = this.#base.get(entry.path);
       return entry.kind !== 'folder' && (sent === undefined || !isSameContent(entry, sent));
     };
-    const files = changed.filter((entry): entry is FileEntry => entry.kind === 'file' && isTaken(entry.path));
-    const refused = changed.filter(isNews).filter(({ path }) => !isTaken(path) && !GIT_NOISE.test(insideOf(path)));
+    const files = changed.filter((entry): entry is FileEntry => entry.kind === 'file' && isAccepted(entry.path));
+    const refused = changed.filter(isNews).filter(({ path }) => !isAccepted(path) && !GIT_NOISE.test(insideOf(path)));
     const rule = 'of .git only commits, refs, the index and harmless settings come back';
     if (refused.length > 0)
       this.#notices.push(`${rule}, so this did not: ${namesOfPaths(refused.map(({ path }) => path))}`);
     // Git objects are never deleted or replaced: other jobs may need them, and the round verifies those it copies.
-    const gone = deleted.filter((path) => isTaken(path) && isGitState(path));
+    const gone = deleted.filter((path) => isAccepted(path) && isGitState(path));
     for (const file of files.filter(({ path }) => !isGitState(path) && this.#statAt(path) === undefined)) {
-      if (this.#slice.isOver()) await this.#slice.pass();
+      if (this.#slice.isOver()) await this.#slice.pause();
       this.#write(file.path, this.#pack.partsOf(file));
     }
     const states = files.filter(({ path }) => isGitState(path));
     const repositoryOf = (path: string): string => splitAtGit(path)?.repository ?? '';
     const paths = [...gone, ...states.map(({ path }) => path)];
     for (const repository of new Set(paths.map(repositoryOf))) {
-      const dotGit = below(repository, '.git');
+      const dotGit = childPath(repository, '.git');
       if (gone.includes(`${dotGit}/HEAD`)) {
-        this.#cleared(dotGit, 'if there');
+        this.#clearPath(dotGit, 'if there');
         continue;
       }
       const isOwn = (path: string): boolean => repositoryOf(path) === repository;
       for (const folder of ['objects', 'refs']) this.#makeFolder(`${dotGit}/${folder}`);
-      const unknown = await this.#setGitBack(repository, [`${dotGit}/HEAD`, ...paths.filter(isOwn)]);
+      const unknown = await this.#resetGitState(repository, [`${dotGit}/HEAD`, ...paths.filter(isOwn)]);
       for (const path of gone.filter(isOwn))
         if (insideOf(path) !== STASH_REF || this.#hasStashLog(dotGit)) this.#remove(path);
       for (const file of states.filter(({ path }) => isOwn(path) && !unknown.has(path)))
-        this.#takeGitState(file, dotGit);
+        this.#applyGitState(file, dotGit);
     }
   }
 
@@ -296,7 +296,7 @@ export class Unpacking {
    * Resets git's state files in the mirror, and their agreed state, to what the job was sent.
    * @returns the paths that can't be reset, so that the job's change to them can't be told from one made here
    */
-  async #setGitBack(repository: string, paths: readonly string[]): Promise<ReadonlySet<string>> {
+  async #resetGitState(repository: string, paths: readonly string[]): Promise<ReadonlySet<string>> {
     const { mirror, gitStates } = this.#parts;
     const unknown = new Set<string>();
     const olds = [...new Set(paths)].flatMap((path) => {
@@ -335,7 +335,7 @@ export class Unpacking {
     return typeof read === 'object' ? read.state : null;
   }
 
-  #takeGitState(file: FileEntry, dotGit: string): void {
+  #applyGitState(file: FileEntry, dotGit: string): void {
     const { mirror } = this.#parts;
     const { path } = file;
     const inside = insideOf(path);
@@ -349,13 +349,13 @@ export class Unpacking {
       const keys = refusedKeys(parseGitConfig(text)).filter((key) => key !== 'core.logallrefupdates');
       const rule = 'only harmless settings of git come back: if you need it, change this';
       if (keys.length > 0) this.#notices.push(`${rule} in ${shownPath(path)}: ${namesOfPaths(keys)}`);
-      return this.#write(path, [plainConfig(content)]);
+      return this.#write(path, [safeConfig(content)]);
     }
     this.#write(path, [content]);
     const [log, id] = [`${dotGit}/${STASH_LOG}`, text.trim()];
     if (this.#hasStashLog(dotGit) || textOf(log).includes(` ${id} `)) return;
     const line = `${'0'.repeat(id.length)} ${id} meshwork <meshwork@localhost> ${Math.floor(Date.now() / 1000)} +0000\tWIP\n`;
-    this.#write(log, [pathOf(textOf(log) + line)]);
+    this.#write(log, [bufferOf(textOf(log) + line)]);
   }
 
   /** Nodes of the first release neither get nor send the list of stashes, only the newest one. */
@@ -372,7 +372,7 @@ export class Unpacking {
   /** Removes a path. A folder is removed only if it is empty, since it may hold files that the job never saw. */
   #remove(path: string): void {
     if (this.#statAt(path)?.isDirectory() === true) this.#removeIfEmpty(path);
-    else this.#cleared(path, 'if there');
+    else this.#clearPath(path, 'if there');
   }
 
   #removeIfEmpty(path: string): void {
@@ -381,20 +381,20 @@ export class Unpacking {
   }
 
   #makeFolder(path: string): string {
-    return this.#folders.make(path, (prefix, name) => rmSync(at(prefix, name)));
+    return this.#folders.make(path, (prefix, name) => rmSync(pathIn(prefix, name)));
   }
 
   /** Removes whatever is at the path, following no symbolic link. @returns the path to use for file system calls */
-  #cleared(path: string, how: 'making folders' | 'if there' = 'making folders'): Buffer {
+  #clearPath(path: string, how: 'making folders' | 'if there' = 'making folders'): Buffer {
     const prefix = how === 'if there' ? this.#folders.enter(folderOf(path)) : this.#makeFolder(folderOf(path));
-    const where = at(prefix ?? '', nameOf(path));
+    const where = pathIn(prefix ?? '', nameOf(path));
     if (prefix !== null) rmSync(where, { recursive: true, force: true });
     return where;
   }
 
   /** Replaces a file. The default mode is that of files in `.git`. @param mtimeMs null means now */
   #write(path: string, parts: Iterable<Uint8Array>, mode = GIT_FILE_MODE, mtimeMs: number | null = null): void {
-    closing(openSync(this.#cleared(path), 'wx', 0o600), (fd) => {
+    closing(openSync(this.#clearPath(path), 'wx', 0o600), (fd) => {
       for (const part of parts) writeWhole(fd, part);
       fchmodSync(fd, mode | OWNER_READS);
       if (mtimeMs !== null && mtimeMs < Date.now()) futimesSync(fd, secondsOf(mtimeMs), secondsOf(mtimeMs));
@@ -402,13 +402,13 @@ export class Unpacking {
   }
 }
 
-const isFile = (path: string): boolean => wrongWithFilePath(path) === null;
-const isOfGit = (path: string): boolean => !isFile(path);
+const isProjectPath = (path: string): boolean => filePathProblem(path) === null;
+const isOfGit = (path: string): boolean => !isProjectPath(path);
 const insideOf = (path: string): string => splitAtGit(path)?.inside ?? '';
 
-function isTaken(path: string): boolean {
+function isAccepted(path: string): boolean {
   const inside = insideOf(path);
-  if (wrongWithPath(path) !== null || inside.split('/').includes('.git')) return false;
+  if (treePathProblem(path) !== null || inside.split('/').includes('.git')) return false;
   return (
     IN_CAPITALS.test(inside) || /^(?:packed-refs|shallow|index|config|(?:refs|objects|info|logs)\/.+)$/s.test(inside)
   );

@@ -5,9 +5,9 @@ import { isToolCache } from '../../../sync/rules/tool-caches.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import { mayBeSince } from '../../../platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../../platform/disk-clock.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
-import { fitsStamp, FOLDER, GONE, type Ledger, type Row, stampOf } from './tree-state.ts';
+import { fitsStamp, FOLDER, DELETED, type Ledger, type Row, stampOf } from './tree-state.ts';
 import { type Found, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
 
 /** Files of `.git` that are not sent: temporary files, reflogs (except the stash's), and `info/refs` of `git gc`. */
@@ -51,7 +51,7 @@ export class TreeChanges {
     const known = foldersAboveAll(Array.from(rows.all.keys(), (path) => `${path}/`));
     const skipped: string[] = [];
     const found = await this.#walk('', (folder) => {
-      const isSkipped = !known.has(folder) && this.#staysAnyway(folder, true) && !this.#outputs.mayMatchBelow(folder);
+      const isSkipped = !known.has(folder) && this.#isNeverSent(folder, true) && !this.#outputs.mayMatchBelow(folder);
       if (isSkipped) skipped.push(folder);
       return !isSkipped;
     });
@@ -64,10 +64,10 @@ export class TreeChanges {
     );
     const products = new Map<string, Found[]>();
     for (const one of found) {
-      if (this.#reader.turn.isOver()) await this.#reader.turn.pass();
-      if (await this.#differs(one)) this.#sort(one, moved.has(identityOf(one.stat)), products);
+      if (this.#reader.timeSlice.isOver()) await this.#reader.timeSlice.pause();
+      if (await this.#differs(one)) this.#classify(one, moved.has(identityOf(one.stat)), products);
     }
-    this.#choose(products);
+    this.#spendBudget(products);
     if (this.#job.outputs.length > 0) this.unmatched = this.#outputs.unmatchedBy(found.map(({ path }) => path));
     // If a moved file does not go home under its new name, the origin keeps it under the old one.
     const inside = await Promise.all((moved.size === 0 ? [] : skipped).map((folder) => this.#walk(folder, () => true)));
@@ -75,7 +75,7 @@ export class TreeChanges {
     const staying = [...found, ...inside.flat()].filter(({ path }) => !going.has(path) && !rows.all.has(path));
     const kept = new Set(staying.map(({ stat }) => moved.get(identityOf(stat))));
     this.deleted = this.deleted.filter((path) => !kept.has(path) && !going.has(path));
-    this.#leaveOutTidying();
+    this.#dropHousekeeping();
   }
 
   #walk(top: string, enters: (folder: string) => boolean): Promise<Found[]> {
@@ -94,7 +94,7 @@ export class TreeChanges {
     if (this.#unreadable.has('')) return;
     const isFolder = new Map(found.map(({ path, stat }) => [path, stat.isDirectory()]));
     for (const [path, row] of this.#ledger.rows.all) {
-      if (isWithin(path, this.#unreadable) || skipped.has(path) || (row.content === GONE && !this.#isOwn(row)))
+      if (isWithin(path, this.#unreadable) || skipped.has(path) || (row.content === DELETED && !this.#isOwn(row)))
         continue;
       if (isFolder.get(path) !== (row.content === FOLDER)) this.deleted.push(path);
     }
@@ -109,7 +109,7 @@ export class TreeChanges {
       if (row !== undefined) this.problems.push(`${shownPath(path)} is no file or link there any more`);
       return false;
     }
-    if (row === undefined || row.content === GONE || this.#isOwn(row)) return true;
+    if (row === undefined || row.content === DELETED || this.#isOwn(row)) return true;
     if (stat.isFile() && fitsStamp(row.stamp, stat)) return false;
     if ((await this.#reader.contentAt(path, stat, row)) !== row.content) return true;
     if (!stat.isFile()) return false;
@@ -120,27 +120,27 @@ export class TreeChanges {
   }
 
   /** Whether a path is an ignored dependency or tool cache. These are neither sent back nor reported as left behind. */
-  #staysAnyway(path: string, isFolder: boolean): boolean {
+  #isNeverSent(path: string, isFolder: boolean): boolean {
     return this.#reader.ignoredRootOf(path, isFolder) !== null && (isToolCache(path) || isWithin(path, this.#prepared));
   }
 
   /** Adds a changed path to `changed`, or to `products` (by `ignoredRootOf`) if it is ignored and needs budget. */
-  #sort(one: Found, isMoved: boolean, products: Map<string, Found[]>): void {
+  #classify(one: Found, isMoved: boolean, products: Map<string, Found[]>): void {
     const { path, stat, isEmpty } = one;
     const top = this.#reader.ignoredRootOf(path, isEmpty);
-    const isSent = (this.#ledger.rows.get(path)?.content ?? GONE) !== GONE;
-    const isNews = isSent || isMoved || mayBeSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
+    const isSent = (this.#ledger.rows.get(path)?.content ?? DELETED) !== DELETED;
+    const isNews = isSent || isMoved || mayHaveChangedSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
     const isOutput = !isEmpty && this.#outputs.matches(path);
     if (top === null || isOutput || (isSent && this.#job.bring === null)) {
       this.changed.push(one);
       if (top !== null && !isNews) this.earlier.add(path);
-    } else if (isNews && (isSent || !this.#staysAnyway(path, isEmpty))) {
+    } else if (isNews && (isSent || !this.#isNeverSent(path, isEmpty))) {
       append(products, top, one);
     }
   }
 
   /** Spends the budget for ignored files: each folder is sent whole or not at all, fewest changed bytes first. */
-  #choose(products: ReadonlyMap<string, readonly Found[]>): void {
+  #spendBudget(products: ReadonlyMap<string, readonly Found[]>): void {
     const { bring } = this.#job;
     const budget = { files: bring?.filesMax ?? -1, bytes: bring?.bytesMax ?? -1 };
     const groups = [...products].map(([top, all]) => {
@@ -164,7 +164,7 @@ export class TreeChanges {
   }
 
   /** Drops git's housekeeping: deleted objects, emptied folders, and new objects if nothing else in `.git` changed. */
-  #leaveOutTidying(): void {
+  #dropHousekeeping(): void {
     const made = new Set(this.changed.flatMap(({ path }) => (this.#ledger.rows.all.has(path) ? [] : [path])));
     // Git takes a folder for a repository only if it has `objects` and `refs`, which are empty in a new one.
     const news = this.changed.filter(

@@ -17,11 +17,11 @@ import {
 import { type FileEntry, type ManifestEntry, MTIME_MS_MAX, sortEntries } from '../../packs/manifest-codec.ts';
 import type { Chunk, ObjectHash, TreePath } from '../../../protocol/sync/manifest.ts';
 import { CHUNK_BYTES_MAX, MANIFEST_ENTRIES_MAX, WHOLE_FILE_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
-import { parseChangedPath, shownPath, wrongWithKind } from '../../../protocol/sync/tree-path.ts';
+import { parseChangedPath, shownPath, kindProblem } from '../../../protocol/sync/tree-path.ts';
 import { isSettled } from '../../../platform/disk-clock.ts';
 import { hashOf, isDiskFull, openRegular, withReadable } from '../../../sync/files/file-content.ts';
 import { TreeChanges } from './changes.ts';
-import { fitsStamp, GONE, type Ledger, type Row } from './tree-state.ts';
+import { fitsStamp, DELETED, type Ledger, type Row } from './tree-state.ts';
 import { rowOf } from './plan.ts';
 import { type Found, isInGit, TreeReader } from './tree-reader.ts';
 import { closingAsync, readAt, writeWhole } from '../../../platform/descriptors.ts';
@@ -33,7 +33,7 @@ import { PRIVATE_FOLDER_MODE } from '../../../sync/trees/tree.ts';
 const EARLIER_MAX = 16;
 const PROBLEMS_SHOWN_MAX = 5;
 
-interface Collecting {
+interface CollectRequest {
   readonly ledger: Ledger;
   readonly job: OldJob;
   readonly attempt: string;
@@ -43,13 +43,13 @@ interface Collecting {
 }
 
 /** Writes a tree's changes into a change pack, and records them in the ledger so that no other job resends them. */
-export const collectTree = (collecting: Collecting): Promise<ChangePack> =>
+export const collectTree = (collecting: CollectRequest): Promise<ChangePack> =>
   closingAsync(new TreeReader(collecting.ledger.tree.root, collecting.job), (reader) =>
     closingAsync(new PackWriter(collecting.pack), (writer) => new Collector(collecting, reader, writer).collect()),
   );
 
 class Collector {
-  readonly #collecting: Collecting;
+  readonly #collecting: CollectRequest;
   readonly #reader: TreeReader;
   readonly #writer: PackWriter;
   readonly #changes: TreeChanges;
@@ -59,7 +59,7 @@ class Collector {
   /** Files were left for a later pack. */
   #hasPending = false;
 
-  constructor(collecting: Collecting, reader: TreeReader, writer: PackWriter) {
+  constructor(collecting: CollectRequest, reader: TreeReader, writer: PackWriter) {
     const { ledger, job, attempt } = collecting;
     [this.#collecting, this.#reader, this.#writer] = [collecting, reader, writer];
     this.#changes = new TreeChanges(ledger, reader, job, attempt);
@@ -81,11 +81,11 @@ class Collector {
     const written = changed.length + deleted.length === 0 ? {} : await this.#writer.finish(list);
     // In a shared tree it is unknown which job changed what. So the jobs that still run send the changed sources.
     const othersBring = isCut && this.#isShared;
-    for (const path of deleted) this.#reported.set(path, { content: GONE });
+    for (const path of deleted) this.#reported.set(path, { content: DELETED });
     for (const [path, row] of this.#reported) {
       if (othersBring && this.#reader.ignoredRootOf(path, false) === null) continue;
       const before = ledger.rows.get(path);
-      const contents = [before?.content ?? GONE, ...(before?.earlier ?? [])].slice(0, EARLIER_MAX);
+      const contents = [before?.content ?? DELETED, ...(before?.earlier ?? [])].slice(0, EARLIER_MAX);
       ledger.rows.set(path, { ...row, by: attempt, earlier: contents });
     }
     const { manifest, leftMs, awaited } = ledger.facts;
@@ -109,7 +109,7 @@ class Collector {
     const root = bytesOfText(this.#collecting.ledger.tree.root);
     const regular = changed.filter(({ stat }) => stat.isFile());
     const files = regular.map((found) => ({ found, path: `${root}/${found.path}`, stat: found.stat }));
-    const open = new Set(system.openForWriting(files).map(({ found }) => found));
+    const open = new Set(system.filesBeingWritten(files).map(({ found }) => found));
     return changed.filter((found) => !open.has(found));
   }
 
@@ -119,7 +119,7 @@ class Collector {
     if (!parsed.ok) return void problems.push(parsed.error);
     const path = parsed.value;
     const kind = stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : 'link';
-    const wrong = wrongWithKind(path, kind) ?? (stat.size > FILE_BYTES_MAX ? 'is too large' : null);
+    const wrong = kindProblem(path, kind) ?? (stat.size > FILE_BYTES_MAX ? 'is too large' : null);
     if (wrong !== null) return void problems.push(`${shownPath(path)} ${wrong}: it stays there`);
     const startedMs = Date.now();
     let entry: ManifestEntry | null = null;
@@ -239,7 +239,7 @@ class PackWriter {
         sum.update(bytes);
         chunks.push({ hash, size: bytes.length });
         if (this.#addObject(hash, bytes)) added.push(hash);
-        if (reader.turn.isOver()) await reader.turn.pass();
+        if (reader.timeSlice.isOver()) await reader.timeSlice.pause();
       }
       const now = fstatSync(open.fd);
       if (now.size !== stat.size || now.mtimeMs !== stat.mtimeMs || now.ino !== stat.ino) return null;
@@ -264,7 +264,7 @@ class PackWriter {
         const bytes = readAt(this.#objects, at, Math.min(CHUNK_BYTES_MAX, this.#bytes - at));
         writeWhole(fd, bytes);
         sum.update(bytes);
-        if (turn.isOver()) await turn.pass();
+        if (turn.isOver()) await turn.pause();
       }
       fsyncSync(fd);
       renameSync(`${this.#file}.tmp`, this.#file);

@@ -1,12 +1,12 @@
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import { manifestHashSchema } from '../../../protocol/sync/manifest.ts';
 import { ignoreRulesSchema } from '../../../protocol/sync/tree-session.ts';
 import { readRecord, type Tree } from '../../../sync/trees/tree.ts';
-import { contentOf, GONE, type HashedManifest, type Ledger, readManifest, type Stamp } from './tree-state.ts';
+import { contentOf, DELETED, type HashedManifest, type Ledger, readManifest, type Stamp } from './tree-state.ts';
 
 /** Reads the record files that an executor of the first or second release left beside a tree before its upgrade. */
 
@@ -15,15 +15,15 @@ const RECORD_FILE = /^(?:manifest-[0-9a-f]{64}|state|told|clock|scratch)(?:\.tmp
 const STATE = { headBytes: 64, hashAt: 8, hashEnd: 40, timeAt: 48, rowBytes: 40, fieldBytes: 8 } as const;
 
 const slotSchema = z.object({ manifest: manifestHashSchema, rules: ignoreRulesSchema, isGit: z.boolean() });
-const toldFileSchema = z.object({
+const reportedFileSchema = z.object({
   path: z.string(),
   hash: z.string(),
   stamp: z.tuple([z.number(), z.number(), z.number(), z.number()]),
   by: z.string(),
   earlier: z.array(z.string()).default([]),
 });
-const toldSchema = z.object({
-  files: z.array(toldFileSchema).default([]),
+const reportedSchema = z.object({
+  files: z.array(reportedFileSchema).default([]),
   deletedBy: z.record(z.string(), z.string()).default({}),
   ownNewestMs: z.number().default(0),
 });
@@ -57,20 +57,20 @@ export function takeOverEarlierRecords(ledger: Ledger): void {
     const file = entry.kind === 'file' ? { mode: entry.mode, stamp: stampIn(state, at) } : {};
     rows.set(entry.path, { content: contentOf(entry), ...file });
   }
-  const told = readRecord(join(tree.meta, 'told'), toldSchema);
-  const before = (path: string): string[] => [rows.get(path)?.content ?? GONE];
-  for (const { path, hash: content, stamp, by, earlier } of told?.files ?? []) {
+  const reported = readRecord(join(tree.meta, 'told'), reportedSchema);
+  const before = (path: string): string[] => [rows.get(path)?.content ?? DELETED];
+  for (const { path, hash: content, stamp, by, earlier } of reported?.files ?? []) {
     const bare = path.replace(/\/$/, '');
     rows.set(bare, { content, stamp, by, earlier: [...earlier, ...before(bare)] });
   }
-  for (const [path, by] of Object.entries(told?.deletedBy ?? {}))
-    rows.set(path, { content: GONE, by, earlier: before(path) });
+  for (const [path, by] of Object.entries(reported?.deletedBy ?? {}))
+    rows.set(path, { content: DELETED, by, earlier: before(path) });
   ledger.notePlaced(manifest);
-  ledger.save({ sinceMs: state?.readDoubleLE(STATE.timeAt) ?? 0, leftMs: told?.ownNewestMs ?? 0 });
+  ledger.save({ sinceMs: state?.readDoubleLE(STATE.timeAt) ?? 0, leftMs: reported?.ownNewestMs ?? 0 });
 }
 
 export function removeEarlierRecords({ meta }: Tree): void {
-  for (const name of ifThere(() => readdirSync(meta), UNSEEN) ?? []) {
+  for (const name of ifThere(() => readdirSync(meta), NO_ACCESS) ?? []) {
     if (RECORD_FILE.test(name)) rmSync(join(meta, name), { recursive: true, force: true });
   }
 }

@@ -8,34 +8,34 @@ import { folderOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
 import { noteSentSecrets } from '../../../sync/trees/sent-secrets.ts';
-import type { Surroundings } from '../../../sync/trees/tree-server.ts';
+import type { ServerContext } from '../../../sync/trees/tree-server.ts';
 import { collisionIn, foldsNames, receivedManifest, Spool } from './object-spool.ts';
 import type { Ledger } from './tree-state.ts';
 import { PlanPlacer } from './placing.ts';
-import { type Plan, type Planning, planOf } from './plan.ts';
+import { type Plan, type PlanContext, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
-import type { OldTalk } from '../../thread-interface.ts';
+import type { ReportStep } from '../../thread-interface.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
 
-type Refused<T> = Result<T, TreeRefusal>;
+type FillResult<T> = Result<T, TreeRefusal>;
 
-export interface Filling extends Pick<Surroundings, 'trees' | 'room' | 'env'> {
+export interface FillContext extends Pick<ServerContext, 'trees' | 'room' | 'env'> {
   readonly open: WsOpen;
-  readonly talk: OldTalk;
+  readonly talk: ReportStep;
   /** Runs work in the tree's queue. Jobs in the tree may end between two calls. */
   readonly inTurn: <T>(work: (ledger: Ledger) => Promise<T> | T) => Promise<T>;
 }
 
-const refused = (why: string): Refused<never> => err({ code: 'refused', message: `${why}; nothing was changed` });
+const refused = (why: string): FillResult<never> => err({ code: 'refused', message: `${why}; nothing was changed` });
 
 const writtenBy = ({ steps }: Plan): FileEntry[] =>
   steps.flatMap(({ entry, isWritten }) => (isWritten && entry.kind === 'file' ? [entry] : []));
 
 /** Updates a tree to the files of the manifest that `ws.open` names. Two calls for one tree must not overlap. */
-export async function fillTree(filling: Filling): Promise<Refused<null>> {
+export async function fillTree(filling: FillContext): Promise<FillResult<null>> {
   const { open, talk, inTurn, room } = filling;
   const { tree, base } = await inTurn((ledger) => ({ tree: ledger.tree, base: ledger.placed() }));
   const sent = await talk({ t: 'begin' });
@@ -48,7 +48,7 @@ export async function fillTree(filling: Filling): Promise<Refused<null>> {
     return err({ code: 'collision', message: `${collision} ${why}. Rename one, or choose another node` });
   }
   const before = new Map(base?.entries.map((entry) => [entry.path, entry]));
-  const withPlan = <T>(use: (plan: Plan, planning: Planning) => Promise<T> | T): Promise<T> =>
+  const withPlan = <T>(use: (plan: Plan, planning: PlanContext) => Promise<T> | T): Promise<T> =>
     inTurn(async (ledger) => {
       filling.trees.makeRoot(tree);
       return closingAsync(new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules }), async (reader) => {
@@ -61,17 +61,17 @@ export async function fillTree(filling: Filling): Promise<Refused<null>> {
   const bytes = writtenBy(plan).reduce((sum, { size }) => sum + size, plan.steps.length * ENTRY_BYTES);
   const fault = bytes === 0 ? null : await room.reserve(tree, bytes);
   if (fault !== null) return err({ code: fault.code === 'quota' ? 'quota' : 'no_space', message: fault.message });
-  const lacking = new Set(objectsOf(writtenBy(plan)).map(({ hash }) => hash));
+  const missing = new Set(objectsOf(writtenBy(plan)).map(({ hash }) => hash));
   const objects = objectsOf(manifest.value.entries);
-  const isWanted = objects.map(({ hash }) => lacking.has(hash));
+  const isWanted = objects.map(({ hash }) => missing.has(hash));
   const wanted = objects.filter((_, at) => isWanted[at]);
   const want = encodeWant(wanted.length === 0 ? 0 : objects.length, (at) => isWanted[at] === true);
   return closingAsync(new Spool(join(tree.meta, 'spool'), wanted), async (spool) => {
     const wantedBytes = wanted.reduce((sum, { size }) => sum + size, 0);
     let frame = await talk({ t: 'want', want, objects: wanted.length, bytes: wantedBytes });
     while (frame.ok && frame.value !== null) {
-      const wrong = spool.add(frame.value);
-      if (wrong !== null) return refused(wrong);
+      const problem = spool.add(frame.value);
+      if (problem !== null) return refused(problem);
       frame = await talk({ t: 'received', objects: spool.objects, bytes: spool.bytes });
     }
     if (!frame.ok) return frame;
@@ -80,7 +80,7 @@ export async function fillTree(filling: Filling): Promise<Refused<null>> {
   });
 }
 
-async function place(filling: Filling, plan: Plan, planning: Planning, spool: Spool): Promise<Refused<null>> {
+async function place(filling: FillContext, plan: Plan, planning: PlanContext, spool: Spool): Promise<FillResult<null>> {
   const { open, talk, trees, env } = filling;
   const { ledger, manifest, isBusy } = planning;
   const { tree } = ledger;

@@ -9,13 +9,13 @@ import { MANIFEST_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
 import { readAt, writeWhole } from '../../../platform/descriptors.ts';
 import type { HashedManifest } from './tree-state.ts';
-import { refusing } from '../../packs/byte-codec.ts';
+import { tryDecode } from '../../packs/byte-codec.ts';
 
 /** Checks what an old origin (protocol 1 or 2) sends: a manifest, and packs with the requested file contents. */
 
 /** @param frame the whole manifest, compressed */
 export function receivedManifest(frame: Uint8Array, hash: ManifestHash): Result<HashedManifest, string> {
-  const bytes = refusing('a manifest', () => decompressed(frame, MANIFEST_BYTES_MAX));
+  const bytes = tryDecode('a manifest', () => decompressed(frame, MANIFEST_BYTES_MAX));
   if (!bytes.ok) return bytes;
   if (String(hashOf(bytes.value)) !== hash) return err('a manifest that is not the one that was announced');
   const manifest = decodeManifest(bytes.value);

@@ -11,14 +11,14 @@ import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { lstatOrNull } from '../../../sync/files/byte-files.ts';
 import { isDiskFull } from '../../../sync/files/file-content.ts';
-import type { EarlierUse } from '../../../sync/trees/tree-server.ts';
+import type { LegacyState } from '../../../sync/trees/tree-server.ts';
 import type { Tree } from '../../../sync/trees/tree.ts';
 import { collectTree } from './collect.ts';
 import { earlierNoteOf, hasEarlierRecords, removeEarlierRecords, takeOverEarlierRecords } from './earlier-records.ts';
 import { fillTree } from './fill.ts';
-import { GONE, Ledger, ledgerFolderOf, packFileOf, readFacts, writeFacts } from './tree-state.ts';
+import { DELETED, Ledger, ledgerFolderOf, packFileOf, readFacts, writeFacts } from './tree-state.ts';
 import { TreeReader } from './tree-reader.ts';
-import { CHANGE_PACKS_FOLDER, type OldTalk } from '../../thread-interface.ts';
+import { CHANGE_PACKS_FOLDER, type ReportStep } from '../../thread-interface.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';
 
 export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'>;
@@ -28,17 +28,17 @@ export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'
  * left here. An old origin runs no rounds: it sends a manifest, and later fetches a pack of the job's changes.
  */
 export class AllExecutorOperations extends ExecutorOperations implements ExecutorFiles {
-  protected override readonly earlier: EarlierUse = { newerIn: (tree, all) => this.#newerIn(tree, all), forget };
+  protected override readonly earlier: LegacyState = { newerIn: (tree, all) => this.#newerIn(tree, all), forget };
   /** Fills of one tree run one after the other: they mostly bring the same files, which are then sent only once. */
   readonly #fills = new KeyedQueue();
 
   /** Gives the tree the files of an old origin's manifest. */
-  async fillOld(id: string, open: WsOpen, talk: OldTalk): Promise<Result<null, TreeRefusal>> {
+  async fillOld(id: string, open: WsOpen, talk: ReportStep): Promise<Result<null, TreeRefusal>> {
     const tree = this.treeOf(id);
     const around = { trees: this.trees, room: this.room, env: this.settings.env };
-    const inTurn = <T>(work: (ledger: Ledger) => Promise<T> | T): Promise<T> => this.#inTurn(tree, work);
+    const inTurn = <T>(work: (ledger: Ledger) => Promise<T> | T): Promise<T> => this.#withLedger(tree, work);
     try {
-      return await this.#fills.take(tree.id, () => fillTree({ ...around, open, talk, inTurn }));
+      return await this.#fills.run(tree.id, () => fillTree({ ...around, open, talk, inTurn }));
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       return err({ code: 'no_space', message: 'the disk there is full; nothing has run' });
@@ -49,7 +49,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     const [tree, attempt] = [this.treeOf(id), attemptOf(id)];
     const pack = packFileOf(this.#packsOf(tree), attempt);
     try {
-      return await this.#inTurn(tree, async (ledger) => {
+      return await this.#withLedger(tree, async (ledger) => {
         if (ledger.facts.manifest === null) throw new Error('what was placed there is not known any more');
         const changes = await collectTree({ ledger, job, attempt, isCut, pack });
         this.#settle(tree, attempt);
@@ -70,7 +70,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
 
   /** Marks the tree as busy first: if its origin has been upgraded to rounds, no pack will hold this job's changes. */
   override async begin(id: string, note: string, returns: boolean): Promise<void> {
-    await this.queue.take(this.treeOf(id).id, async () => {
+    await this.queue.run(this.treeOf(id).id, async () => {
       const tree = this.treeOf(id);
       const facts = readFacts(tree);
       if (facts?.isBusy === false) writeFacts(tree, { ...facts, isBusy: true });
@@ -83,7 +83,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     const tree = this.trees.find(id);
     await super.close(id, isUnused);
     if (tree === null || !isUnused) return;
-    await this.queue.take(tree.id, async () => {
+    await this.queue.run(tree.id, async () => {
       const facts = readFacts(tree);
       if (facts?.soleUser !== attemptOf(id)) return;
       writeFacts(tree, { ...facts, isBusy: false });
@@ -113,7 +113,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   /** Lets trees be removed again once their origin has fetched all the change packs that waited for it. */
   async #settleFetched(trees: readonly Tree[]): Promise<void> {
     for (const tree of trees.filter(({ isUnsettled }) => isUnsettled)) {
-      await this.queue.take(tree.id, async () => {
+      await this.queue.run(tree.id, async () => {
         if ((readFacts(tree)?.awaited.length ?? 0) > 0) this.#settle(tree, null);
       });
     }
@@ -125,7 +125,9 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     if (readFacts(tree) === null && !(hasEarlierRecords(tree) && (tree.isUnsettled || hasPacks()))) return null;
     const ledger = this.#ledgerOf(tree);
     if (ledger.facts.manifest === null) return null;
-    const rows = new Map([...ledger.rows.all].filter(([, row]) => row.content !== GONE && !ledger.isPending(row.by)));
+    const rows = new Map(
+      [...ledger.rows.all].filter(([, row]) => row.content !== DELETED && !ledger.isPending(row.by)),
+    );
     return closingAsync(new TreeReader(tree.root, { isGit: false, rules: [] }), async (reader) => {
       const root = bytesOfText(tree.root);
       const known = foldersAboveAll(Array.from(rows.keys(), (path) => `${path}/`));
@@ -150,8 +152,8 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     tree.settle();
   }
 
-  #inTurn<T>(tree: Tree, work: (ledger: Ledger) => Promise<T> | T): Promise<T> {
-    return this.queue.take(tree.id, async () => work(this.#ledgerOf(tree)));
+  #withLedger<T>(tree: Tree, work: (ledger: Ledger) => Promise<T> | T): Promise<T> {
+    return this.queue.run(tree.id, async () => work(this.#ledgerOf(tree)));
   }
 
   #ledgerOf(tree: Tree): Ledger {

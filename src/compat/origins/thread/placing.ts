@@ -2,19 +2,19 @@ import { renameSync, rmdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
 import { MeshError } from '../../../util/index.ts';
-import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
 import type { Placing } from '../../../protocol/sync/tree-calls.ts';
 import { foldedPath, folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
-import { pathOf } from '../../../sync/files/byte-files.ts';
+import { bufferOf } from '../../../sync/files/byte-files.ts';
 import { waitForDiskClock } from '../../../platform/disk-clock.ts';
 import type { TreeOwner } from '../../../sync/files/tree-folders.ts';
 import { FolderEndpoint } from '../../../sync/endpoint/folder-endpoint.ts';
 import { clearOn, placeOn, type WhyExpendable } from '../../../sync/endpoint/only-copy.ts';
 import type { Spool } from './object-spool.ts';
 import { ledgerFolderOf } from './tree-state.ts';
-import { type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
+import { type Plan, type PlanContext, rowOf, type Step, timesOf } from './plan.ts';
 import { gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
 import type { FileEntry } from '../../packs/manifest-codec.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';
@@ -27,12 +27,12 @@ const byOrigin: WhyExpendable = () => 'unwanted';
 
 /** Writes and deletes the files of a `Plan` (see plan.ts) in a tree, through `FolderEndpoint`, as a round does. */
 export class PlanPlacer {
-  readonly #planning: Planning;
+  readonly #planning: PlanContext;
   readonly #spool: Spool;
   readonly #endpoint: FolderEndpoint;
   readonly #stats = new Map<string, Stats>();
 
-  constructor(planning: Planning, spool: Spool, owner: TreeOwner) {
+  constructor(planning: PlanContext, spool: Spool, owner: TreeOwner) {
     const { tree } = planning.ledger;
     this.#planning = planning;
     this.#spool = spool;
@@ -91,7 +91,7 @@ export class PlanPlacer {
   #removeEmpty(folders: readonly string[]): void {
     for (const path of folders.toSorted().toReversed()) {
       const where = this.#planning.reader.folders.find(path);
-      if (where !== null) ifThere(() => rmdirSync(where), [...UNSEEN, 'ENOTEMPTY', 'EEXIST']);
+      if (where !== null) ifThere(() => rmdirSync(where), [...NO_ACCESS, 'ENOTEMPTY', 'EEXIST']);
     }
   }
 
@@ -105,7 +105,7 @@ export class PlanPlacer {
     let number = 1;
     while (reader.statAt(`${path}.meshwork-kept-${number}`) !== undefined) number += 1;
     const where = reader.folders.find(path);
-    if (where !== null) renameSync(where, Buffer.concat([where, pathOf(`.meshwork-kept-${number}`)]));
+    if (where !== null) renameSync(where, Buffer.concat([where, bufferOf(`.meshwork-kept-${number}`)]));
   }
 
   async #placeBatch(steps: readonly Step[], timeOf: (entry: FileEntry) => number): Promise<void> {
@@ -153,7 +153,7 @@ export class PlanPlacer {
     for (const chunk of chunks ?? []) {
       await this.#endpoint.stage(name, offset, [chunk.size], this.#spool.read(chunk));
       offset += chunk.size;
-      if (this.#planning.reader.turn.isOver()) await this.#planning.reader.turn.pass();
+      if (this.#planning.reader.timeSlice.isOver()) await this.#planning.reader.timeSlice.pause();
     }
     return name;
   }

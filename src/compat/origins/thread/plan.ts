@@ -1,8 +1,8 @@
 import type { Stats } from 'node:fs';
 import { foldedPath, isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { WsOpen } from '../../../protocol/sync/tree-session.ts';
-import { CLOCKS_APART_MS } from '../../../platform/disk-clock.ts';
-import { contentOf, FOLDER, GONE, type HashedManifest, type Ledger, type Row, stampOf } from './tree-state.ts';
+import { CLOCK_SKEW_MS_MAX } from '../../../platform/disk-clock.ts';
+import { contentOf, FOLDER, DELETED, type HashedManifest, type Ledger, type Row, stampOf } from './tree-state.ts';
 import { isInGit, type TreeReader } from './tree-reader.ts';
 import { type FileEntry, isSameContent, type ManifestEntry } from '../../packs/manifest-codec.ts';
 
@@ -33,7 +33,7 @@ export interface Plan {
   readonly rows: ReadonlyMap<string, Row | null>;
 }
 
-export interface Planning {
+export interface PlanContext {
   readonly open: WsOpen;
   readonly manifest: HashedManifest;
   /** The manifest that was placed before, by path. */
@@ -50,7 +50,7 @@ export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
 
 const mtimeOf = (entry: ManifestEntry): number => (entry.kind === 'file' ? entry.mtimeMs : 0);
 
-export async function planOf(planning: Planning): Promise<Plan> {
+export async function planOf(planning: PlanContext): Promise<Plan> {
   const { manifest, before, ledger, reader, isBusy } = planning;
   const rows = new Map<string, Row | null>();
   const deletions = await deletionsOf(planning, rows);
@@ -58,7 +58,7 @@ export async function planOf(planning: Planning): Promise<Plan> {
   const respelled = new Set(deletions.map(foldedPath));
   const steps: Step[] = [];
   for (const entry of manifest.entries) {
-    if (reader.turn.isOver()) await reader.turn.pass();
+    if (reader.timeSlice.isOver()) await reader.timeSlice.pause();
     const { path } = entry;
     const [row, was, content] = [ledger.rows.get(path), before.get(path), contentOf(entry)];
     const isOvertaken = ledger.isPending(row?.by) && row?.earlier?.includes(content) === true;
@@ -68,9 +68,9 @@ export async function planOf(planning: Planning): Promise<Plan> {
     const now = await reader.contentAt(path, stat, row, entry.kind === 'file' ? entry.size : -1);
     const isWritten = now !== content || respelled.has(foldedPath(path));
     if (isBusy && now !== content && row?.content === content) continue;
-    const keepsTime = !isWritten && (entry.kind !== 'file' || hasItsTime(entry, stat, planning));
+    const keepsTime = !isWritten && (entry.kind !== 'file' || canKeepTime(entry, stat, planning));
     const hasMode = entry.kind !== 'file' || isInGit(path) || ((stat?.mode ?? 0) & 0o7777) === entry.mode;
-    const isDisputed = isBusy && now !== content && now !== GONE && now !== row?.content;
+    const isDisputed = isBusy && now !== content && now !== DELETED && now !== row?.content;
     if (!keepsTime || !hasMode) steps.push({ entry, stat, isWritten, keepsTime, isDisputed });
     else if (JSON.stringify(row) !== JSON.stringify(rowOf(entry, stat))) rows.set(path, rowOf(entry, stat));
   }
@@ -78,7 +78,7 @@ export async function planOf(planning: Planning): Promise<Plan> {
 }
 
 /** Whether the file can keep its time. Origins of protocol 1 give returned files a new time, which is no change. */
-function hasItsTime({ path, hash, mtimeMs }: FileEntry, stat: Stats | undefined, planning: Planning): boolean {
+function canKeepTime({ path, hash, mtimeMs }: FileEntry, stat: Stats | undefined, planning: PlanContext): boolean {
   const [was, row] = [planning.before.get(path), planning.ledger.rows.get(path)];
   if (isInGit(path) || Math.floor(stat?.mtimeMs ?? -1) === mtimeMs) return true;
   if (planning.open.ignored === undefined && row?.by !== undefined) return true;
@@ -86,7 +86,7 @@ function hasItsTime({ path, hash, mtimeMs }: FileEntry, stat: Stats | undefined,
 }
 
 /** Finds the paths that the origin has deleted. @param rows gets a null for each path that leaves the ledger */
-async function deletionsOf(planning: Planning, rows: Map<string, Row | null>): Promise<string[]> {
+async function deletionsOf(planning: PlanContext, rows: Map<string, Row | null>): Promise<string[]> {
   const { open, manifest, before, ledger, reader, isBusy } = planning;
   const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
   const apart = new Set(open.ignored?.apart);
@@ -112,7 +112,7 @@ async function deletionsOf(planning: Planning, rows: Map<string, Row | null>): P
  * must be newer than every product that was built here without it. Such a source is "raised" to the present time, and
  * so are all newer sources, in order. `reader` may know the manifest's .gitignore files or the earlier ones.
  */
-export function timesOf(steps: readonly Step[], { open, before, ledger, reader, isBusy }: Planning) {
+export function timesOf(steps: readonly Step[], { open, before, ledger, reader, isBusy }: PlanContext) {
   const nowMs = Date.now() + 1;
   const files = steps.flatMap(({ entry, stat, keepsTime }) =>
     entry.kind === 'file' && !keepsTime && !isInGit(entry.path) && reader.ignoredRootOf(entry.path, false) === null
@@ -121,12 +121,12 @@ export function timesOf(steps: readonly Step[], { open, before, ledger, reader, 
   );
   const hasUnseenProducts = isBusy || (open.ignored === undefined && before.size > 0);
   const mustBeRaised = ({ ownMs, hereMs }: (typeof files)[number]): boolean =>
-    hasUnseenProducts || ownMs <= Math.max(ledger.facts.leftMs, hereMs) || ownMs > nowMs + CLOCKS_APART_MS;
+    hasUnseenProducts || ownMs <= Math.max(ledger.facts.leftMs, hereMs) || ownMs > nowMs + CLOCK_SKEW_MS_MAX;
   const firstMs = files.filter(mustBeRaised).reduce((least, { ownMs }) => Math.min(least, ownMs), Infinity);
   const late = files.filter(({ ownMs }) => ownMs >= firstMs);
   const order = [...new Set(late.map(({ ownMs }) => ownMs))].toSorted((one, other) => one - other);
   const ranks = new Map(order.map((ownMs, rank) => [ownMs, rank * Math.min(1, SPREAD_MS_MAX / order.length)]));
   const raised = new Map(late.map(({ path, ownMs }) => [path, nowMs + (ranks.get(ownMs) ?? 0)]));
   return ({ path, mtimeMs }: FileEntry): number =>
-    raised.get(path) ?? (mtimeMs > nowMs + CLOCKS_APART_MS ? nowMs : mtimeMs);
+    raised.get(path) ?? (mtimeMs > nowMs + CLOCK_SKEW_MS_MAX ? nowMs : mtimeMs);
 }

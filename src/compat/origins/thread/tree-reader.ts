@@ -3,18 +3,18 @@
 import { lstatSync, readlinkSync, type Stats } from 'node:fs';
 import { MIB, systemCodeOf } from '../../../util/index.ts';
 import { isBuildFolder, isDependencyFolder } from '../../../sync/rules/dependency-recipes.ts';
-import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import { FOLDER_MODE_BITS } from '../../../protocol/sync/file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
-import { below, folderOf } from '../../../protocol/sync/tree-path.ts';
+import { childPath, folderOf } from '../../../protocol/sync/tree-path.ts';
 import { hashFileInSlices, hashOf, readRegular, withReadable } from '../../../sync/files/file-content.ts';
 import { isLocked, OWNER_ALL } from '../../../sync/files/folder-modes.ts';
-import { at, entriesIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
+import { pathIn, entriesIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
 import { patternLines, Patterns } from '../../../sync/patterns/ignore-matcher.ts';
-import { fitsStamp, FOLDER, GONE, type Row } from './tree-state.ts';
+import { fitsStamp, FOLDER, DELETED, type Row } from './tree-state.ts';
 import type { IgnoreRules } from '../../../protocol/sync/tree-session.ts';
 
 /** All .gitignore files are read into memory. Once their total size exceeds this, further ones are not applied. */
@@ -41,7 +41,7 @@ export interface Found {
 /** Reads a tree, `.git` included, as old origins see projects. It follows no link, and must be closed. */
 export class TreeReader {
   readonly folders: TreeFolders;
-  readonly turn = new TimeSlice();
+  readonly timeSlice = new TimeSlice();
   readonly matcher: IgnoreMatcher;
   /** A cache: for each folder, the topmost ignored folder at or above it, or null. */
   readonly #tops = new Map<string, string | null>();
@@ -64,13 +64,13 @@ export class TreeReader {
   async contentAt(path: string, stat: Stats | undefined, row: Row | undefined, size = -1): Promise<string> {
     if (stat?.isFile() === true && row !== undefined && fitsStamp(row.stamp, stat)) return row.content;
     const where = stat === undefined ? null : this.folders.find(path);
-    if (stat === undefined || where === null) return GONE;
+    if (stat === undefined || where === null) return DELETED;
     if (stat.isDirectory()) return FOLDER;
     if (stat.isSymbolicLink()) return `link ${readlinkSync(where, 'latin1')}`;
     const index = this.indexAt(path, stat);
     if (index !== null) return hashOf(index);
     const mayBeKnown = stat.size === size || (row !== undefined && stat.size === (row.stamp?.[0] ?? stat.size));
-    return stat.isFile() && mayBeKnown ? ((await hashFileInSlices(where, stat.mode, this.turn)) ?? OTHER) : OTHER;
+    return stat.isFile() && mayBeKnown ? ((await hashFileInSlices(where, stat.mode, this.timeSlice)) ?? OTHER) : OTHER;
   }
 
   /** Reads a git index in the form in which it is sent, without inode numbers and times. Null for other files. */
@@ -97,8 +97,8 @@ export class TreeReader {
     const list = (folder: string): number => {
       const names = entriesIn(this.folders.enter(folder) ?? '').map(({ name }) => name.toString('latin1'));
       for (const name of names) {
-        const path = below(folder, name);
-        const stat = lstatSync(at(this.folders.enter(folder) ?? '', name), { throwIfNoEntry: false });
+        const path = childPath(folder, name);
+        const stat = lstatSync(pathIn(this.folders.enter(folder) ?? '', name), { throwIfNoEntry: false });
         if (path.length > TREE_PATH_BYTES_MAX) onFault(path, 'has too long a path');
         else if (stat?.isDirectory() === false) found.push({ path, stat, isEmpty: false });
         else if (stat !== undefined && enters(path)) waiting.push({ path, stat });
@@ -116,7 +116,7 @@ export class TreeReader {
     };
     listSafely(top);
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
-      if (this.turn.isOver()) await this.turn.pass();
+      if (this.timeSlice.isOver()) await this.timeSlice.pause();
       const place = found.push({ ...folder, isEmpty: false }) - 1;
       if (listSafely(folder.path) === 0) found[place] = { ...folder, isEmpty: true };
     }
@@ -131,7 +131,7 @@ export class TreeReader {
       const stat = this.statAt(path);
       if (stat?.isDirectory() === true && isLocked(stat, OWNER_ALL))
         this.folders.setMode(path, (stat.mode & FOLDER_MODE_BITS) | OWNER_ALL);
-      if (this.turn.isOver()) await this.turn.pass();
+      if (this.timeSlice.isOver()) await this.timeSlice.pause();
     }
   }
 
@@ -154,8 +154,8 @@ export class TreeReader {
   }
 
   #gitignoreIn(folder: string): string {
-    const where = ifThere(() => this.folders.find(below(folder, '.gitignore')), UNSEEN);
-    const bytes = where === null ? null : ifThere(() => readRegular(where, this.#ignoreBytesLeft), UNSEEN);
+    const where = ifThere(() => this.folders.find(childPath(folder, '.gitignore')), NO_ACCESS);
+    const bytes = where === null ? null : ifThere(() => readRegular(where, this.#ignoreBytesLeft), NO_ACCESS);
     this.#ignoreBytesLeft -= bytes?.length ?? 0;
     return bytes?.toString('latin1') ?? '';
   }

@@ -15,7 +15,7 @@ export const fitsStamp = (stamp: Stamp | undefined, stat: Stats): boolean =>
   stamp !== undefined && stampOf(stat).every((value, at) => value === stamp[at]);
 
 /** The values of `Row.content` for a deleted path and for a folder. */
-export const GONE = '';
+export const DELETED = '';
 export const FOLDER = 'folder';
 
 /** The hash of a file. For links and folders, a text that is no hash. */

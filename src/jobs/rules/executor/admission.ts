@@ -24,7 +24,7 @@ export type Admitted =
   /** `waitsFor` is null if waiting does not help. */
   | { readonly ok: false; readonly reasons: readonly Reason[]; readonly waitsFor: WaitsFor | null };
 
-const full = (text: string, waitsFor: WaitsFor): Admitted => ({
+const refuseAsFull = (text: string, waitsFor: WaitsFor): Admitted => ({
   ok: false,
   reasons: [reasonOf('full', text)],
   waitsFor,
@@ -72,7 +72,7 @@ export class Admission {
   }
 
   /** Notes that the origin has not used a lease. See WASTED_LEASES_MAX. */
-  wasted(origin: NodeId, nowMs: number): void {
+  noteWasted(origin: NodeId, nowMs: number): void {
     this.#wastedAtMs.set(origin, [...(this.#wastedAtMs.get(origin) ?? []), nowMs].slice(-WASTED_LEASES_MAX));
   }
 
@@ -94,28 +94,28 @@ export class Admission {
     if (!verdict.ok || reasons.length > 0) {
       return { ok: false, reasons: verdict.ok ? reasons : [...verdict.reasons, ...reasons], waitsFor: null };
     }
-    if (!this.runnerAnswers) return full(RUNNER_SILENT, 'slot');
+    if (!this.runnerAnswers) return refuseAsFull(RUNNER_SILENT, 'slot');
     const self = this.#options.self();
     const wasted = this.#wastedAtMs.get(from)?.filter((atMs) => atMs > nowMs - WASTED_FOR_MS) ?? [];
     if (from !== self && wasted.length >= WASTED_LEASES_MAX && this.#reservations.hasLease(from)) {
-      return full(`has one slot at a time for a node that let ${WASTED_LEASES_MAX} go unused`, 'resources');
+      return refuseAsFull(`has one slot at a time for a node that let ${WASTED_LEASES_MAX} go unused`, 'resources');
     }
     const hasSlot = this.slotsFreeFor(from, nowMs) - keptForOthers > 0;
     const shortage = this.#reservations.shortage(reserve, null, facts) ?? this.#memoryShortage(reserve);
-    const isSlotless = this.#fitsBesideSlots(reserve);
+    const isSlotless = this.#canRunSlotless(reserve);
     if (isSlotless && shortage === null) return this.#admit({ ...grantOf(reserve, null), slotless: true });
     if (hasSlot && shortage === null) return this.#admit(grantOf(reserve, null));
     const lender = this.#reservations.lenderFor(reserve, from, self);
     if (lender !== null && lender !== 'lent') {
       const stillShort = this.#reservations.shortage(reserve, lender, facts);
-      return stillShort === null ? this.#admit(grantOf(reserve, lender)) : full(stillShort, 'resources');
+      return stillShort === null ? this.#admit(grantOf(reserve, lender)) : refuseAsFull(stillShort, 'resources');
     }
-    if (hasSlot || isSlotless) return full(shortage ?? '', 'resources');
-    return full(this.#whyNoSlot(from, nowMs), lender ?? 'slot');
+    if (hasSlot || isSlotless) return refuseAsFull(shortage ?? '', 'resources');
+    return refuseAsFull(this.#whyNoSlot(from, nowMs), lender ?? 'slot');
   }
 
   /** Whether the job may run without a slot: not if it reserves cpus or memory, nor on a node with 0 slots. */
-  #fitsBesideSlots({ slotless, requires }: JobMessageOf<'job.reserve'>): boolean {
+  #canRunSlotless({ slotless, requires }: JobMessageOf<'job.reserve'>): boolean {
     if (slotless !== true || requires.cpus !== null || requires.memory_bytes !== null) return false;
     return this.slots > 0 && this.#reservations.slotlessTaken < SLOTLESS_MAX;
   }

@@ -21,14 +21,14 @@ export interface AttemptFacts extends GivenAttempt {
 }
 
 /** Limits for keeping the records and logs of ended attempts (`jobs.*` in config.toml). */
-export interface KeepBounds {
+export interface RetentionLimits {
   readonly ageMsMax: number;
   readonly bytesMax: number;
   readonly attemptsMax: number;
   readonly logBytesMax: number;
 }
 
-/** An attempt that the runner kept while no daemon ran: the HeldAttempt of src/processes/runner-client.ts. */
+/** An attempt that the runner kept while no daemon ran: the KeptAttempt of src/processes/runner-client.ts. */
 export type KeptAttempt = AttemptKey & RunState;
 
 export interface Restored {
@@ -42,18 +42,18 @@ export interface Restored {
 }
 
 /**
- * The executor's in-memory copy of its journal: all running attempts, and ended ones within `KeepBounds`. Attempts
+ * The executor's in-memory copy of its journal: all running attempts, and ended ones within `RetentionLimits`. Attempts
  * beyond these limits are "dropped": only their ids are kept, so that they never start again.
  */
 export class AttemptRecords {
-  readonly #bounds: KeepBounds;
+  readonly #bounds: RetentionLimits;
   readonly #running = new Map<string, AttemptFacts>();
   /** In the order of their ends. */
   readonly #ended = new Map<string, AttemptFacts>();
   readonly #dropped = new RecentMap<JobId, EntryOf<'dropped'>>(DROPPED_MAX);
   #keptBytes = 0;
 
-  constructor(bounds: KeepBounds) {
+  constructor(bounds: RetentionLimits) {
     this.#bounds = bounds;
   }
 
@@ -115,7 +115,7 @@ export class AttemptRecords {
   }
 
   /** Ended attempts that must be dropped now, the oldest first. */
-  due(nowWallMs: number): AttemptFacts[] {
+  expired(nowWallMs: number): AttemptFacts[] {
     const due: AttemptFacts[] = [];
     let [bytes, count] = [this.#keptBytes, this.#ended.size];
     for (const attempt of this.#ended.values()) {
@@ -150,7 +150,7 @@ export class AttemptRecords {
       const result = kept === undefined ? emptyResult({ kind: 'unknown', message }) : kept.result;
       return [endedEntry(attempt, result, nowWallMs)];
     });
-    const strangers = runner.filter((attempt) => this.get(attempt) === undefined);
+    const unjournaled = runner.filter((attempt) => this.get(attempt) === undefined);
     for (const entry of entries) this.apply(entry);
     const attempts: RestoredAttempt[] = this.running.map((facts) => ({ ...givenAttemptOf(facts), kind: 'running' }));
     const acked: AttemptKey[] = [];
@@ -161,7 +161,7 @@ export class AttemptRecords {
     }
     return {
       attempts,
-      given: [...acked, ...strangers, ...this.#droppedAttempts()].map(attemptKey),
+      given: [...acked, ...unjournaled, ...this.#droppedAttempts()].map(attemptKey),
       isWhole: this.#dropped.size < DROPPED_MAX,
       entries,
     };

@@ -44,7 +44,7 @@ export type Attempt =
   | (GivenAttempt & { readonly kind: 'ended'; readonly link: OriginLink; readonly result: AttemptResult });
 
 export type AttemptOf<K extends Attempt['kind']> = Extract<Attempt, { kind: K }>;
-export type Holder = AttemptOf<'leased' | 'running'>;
+export type GrantHolder = AttemptOf<'leased' | 'running'>;
 type Live = Exclude<Attempt, { kind: 'ended' }>;
 
 /** The state of every attempt at this executor, from any origin. Slots and the _MAX constants bound its size. */
@@ -133,13 +133,13 @@ export class AttemptTable {
   }
 
   /** The leased and running attempts. Each has its own slot, borrows another job's slot, or needs none (`slotless`). */
-  holding(): Holder[] {
+  grantHolders(): GrantHolder[] {
     return [...this.#live.values()].filter((attempt) => attempt.kind !== 'checking');
   }
 }
 
 /** When a lease expires, or a foreground attempt is ended because its origin stays away; infinite if never. */
-export function dueMs(attempt: Holder, reconnectMs: number): number {
+export function dueMs(attempt: GrantHolder, reconnectMs: number): number {
   if (attempt.kind === 'leased') return attempt.expiresAtMs;
   const { link, durable, killed } = attempt;
   if (link.kind !== 'down' || durable || killed) return Number.POSITIVE_INFINITY;

@@ -1,11 +1,11 @@
 import type { AttemptKey, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import { attemptKey, unreachable } from '../../../util/index.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
-import { type Attempt, type AttemptOf, AttemptTable, dueMs, type Holder } from './attempt-table.ts';
+import { type Attempt, type AttemptOf, AttemptTable, dueMs, type GrantHolder } from './attempt-table.ts';
 import { ExecutorAnswers } from './executor-answers.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from './executor-state.ts';
 import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
-import { newLease, obstacleTo, prolonged } from './leases.ts';
+import { newLease, startRefusal, renewedLease } from './leases.ts';
 import { Locks } from './locks.ts';
 import { WaitingOrigins } from './waiting-origins.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
@@ -64,7 +64,7 @@ export class Executor {
 
   get worksForOthers(): boolean {
     const self = this.#options.self();
-    return this.#attempts.holding().some(({ from }) => from !== self);
+    return this.#attempts.grantHolders().some(({ from }) => from !== self);
   }
 
   get runnerAnswers(): boolean {
@@ -99,7 +99,7 @@ export class Executor {
 
   /** When to call `step` with `timer`; null if nothing is due. */
   nextDeadlineMs(): number | null {
-    const dues = this.#attempts.holding().map((attempt) => dueMs(attempt, this.#reconnectMs));
+    const dues = this.#attempts.grantHolders().map((attempt) => dueMs(attempt, this.#reconnectMs));
     const deadlineMs = Math.min(this.#waiters.nextDeadlineMs(), this.#ownerCheckAtMs, ...dues);
     return Number.isFinite(deadlineMs) ? deadlineMs : null;
   }
@@ -107,7 +107,7 @@ export class Executor {
   /** Takes in one event, then tells waiting origins of free slots. @returns what the caller has to carry out */
   step(input: ExecutorInput, nowMs: number): ExecutorEffect[] {
     this.#handle(input, nowMs);
-    this.#tellWaiters(nowMs);
+    this.#notifyWaiters(nowMs);
     return this.#answers.take();
   }
 
@@ -149,12 +149,12 @@ export class Executor {
       case 'renew':
       case 'ready':
       case 'unlease':
-        return this.#onFiles(input, nowMs);
+        return this.#onLeaseInput(input, nowMs);
       case 'dropped':
         if (this.#attempts.get(input)?.kind === 'ended') this.#attempts.forgetEnded(input);
         return;
       case 'timer':
-        for (const attempt of this.#attempts.holding()) this.#onDue(attempt, nowMs);
+        for (const attempt of this.#attempts.grantHolders()) this.#onDue(attempt, nowMs);
         return;
       default:
         unreachable(input);
@@ -260,7 +260,7 @@ export class Executor {
     if (leased?.from !== from) {
       return this.#answers.notStarted(from, start, reasonOf('other', 'has no such slot lease: it came too late'));
     }
-    const obstacle = obstacleTo(start, leased, this.#attempts);
+    const obstacle = startRefusal(start, leased, this.#attempts);
     if (obstacle !== null) {
       this.#end(leased, nowMs);
       return this.#answers.notStarted(from, start, obstacle);
@@ -315,7 +315,7 @@ export class Executor {
     const { from, durable, nesting, grant, link } = attempt;
     const ended = { ...attemptKey(attempt), kind: 'ended', from, durable, nesting, grant, link, result } as const;
     this.#attempts.put(ended);
-    this.#onSlotLeft(attempt, nowMs);
+    this.#onSlotFreed(attempt, nowMs);
     if (link.kind === 'up') this.#answers.ended(ended);
   }
 
@@ -323,7 +323,7 @@ export class Executor {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running') return;
     this.#attempts.forgetUnused(attempt);
-    this.#onSlotLeft(attempt, nowMs);
+    this.#onSlotFreed(attempt, nowMs);
     if (attempt.link.kind === 'up') this.#answers.notStarted(attempt.from, attempt, reason);
     else if (attempt.link.kind === 'attaching') this.#answers.gone(attempt.from, attempt, 'not_started', reason.text);
   }
@@ -347,11 +347,11 @@ export class Executor {
   }
 
   /** Extends a lease while its project files are being sent, or ends it (`unlease`) if they will not arrive. */
-  #onFiles(input: LeaseInput, nowMs: number): void {
+  #onLeaseInput(input: LeaseInput, nowMs: number): void {
     const leased = this.#shippedLease(input, nowMs);
     if (leased === null) return;
-    if (input.kind !== 'unlease') return this.#attempts.put(prolonged(leased, input, nowMs));
-    if (input.wasted) this.#admission.wasted(leased.from, nowMs);
+    if (input.kind !== 'unlease') return this.#attempts.put(renewedLease(leased, input, nowMs));
+    if (input.wasted) this.#admission.noteWasted(leased.from, nowMs);
     this.#end(leased, nowMs);
   }
 
@@ -362,9 +362,9 @@ export class Executor {
   }
 
   /** Ends a lease that has expired, or an attempt whose origin has been away too long. */
-  #onDue(attempt: Holder, nowMs: number): void {
+  #onDue(attempt: GrantHolder, nowMs: number): void {
     if (dueMs(attempt, this.#reconnectMs) > nowMs) return;
-    if (attempt.kind === 'leased' && !attempt.isRenewed) this.#admission.wasted(attempt.from, nowMs);
+    if (attempt.kind === 'leased' && !attempt.isRenewed) this.#admission.noteWasted(attempt.from, nowMs);
     const awayMs = attempt.kind === 'running' ? (attempt.reconnectMs ?? this.#reconnectMs) : undefined;
     this.#end(attempt, nowMs, 'SIGTERM', awayMs);
   }
@@ -375,7 +375,7 @@ export class Executor {
     else if (attempt.kind === 'leased') {
       this.#attempts.forgetUnused(attempt);
       this.#answers.leaseEnded(attempt);
-      this.#onSlotLeft(attempt, nowMs);
+      this.#onSlotFreed(attempt, nowMs);
     } else if (attempt.kind === 'running' && !attempt.killed) {
       this.#attempts.put({ ...attempt, killed: true });
       this.#answers.push({ kind: 'kill', ...attemptKey(attempt), signal, awayMs });
@@ -383,21 +383,21 @@ export class Executor {
   }
 
   /** An attempt has given up its slot. Notifies the origins that wait for its locks, or for a slot that it borrowed. */
-  #onSlotLeft(attempt: Holder, nowMs: number): void {
+  #onSlotFreed(attempt: GrantHolder, nowMs: number): void {
     const { grant } = attempt;
     if (attempt.kind === 'running') this.#admission.ended(grant, attempt, nowMs);
     this.#waiters.onReleased();
-    for (const origin of this.#locks.released(grant.locks ?? [], nowMs)) this.#answers.slotFree(origin, nowMs);
+    for (const origin of this.#locks.release(grant.locks ?? [], nowMs)) this.#answers.slotFree(origin, nowMs);
     if (grant.lender === null) return;
     for (const origin of this.#waiters.onReturned()) this.#answers.slotFree(origin, nowMs);
   }
 
   /** Notifies waiting origins of free slots. If only the owner's load keeps slots from them, checks again soon. */
-  #tellWaiters(nowMs: number): void {
+  #notifyWaiters(nowMs: number): void {
     this.#ownerCheckAtMs = Number.POSITIVE_INFINITY;
     if (this.#waiters.isEmpty) return;
     const freeFor = this.#admission.slotsFreeByOrigin(nowMs);
-    for (const origin of this.#waiters.tell(freeFor, nowMs)) this.#answers.slotFree(origin, nowMs);
+    for (const origin of this.#waiters.takeToNotify(freeFor, nowMs)) this.#answers.slotFree(origin, nowMs);
     const isYielding = !this.#waiters.isEmpty && this.slotsFree > 0 && this.#admission.isYielding(nowMs);
     if (isYielding) this.#ownerCheckAtMs = nowMs + OWNER_CHECK_MS;
   }

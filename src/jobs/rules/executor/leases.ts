@@ -20,13 +20,13 @@ export function newLease(
 }
 
 /** Extends a lease while files are sent. If a renewed lease expires, that does not count against the origin. */
-export function prolonged(leased: Leased, input: Extract<LeaseInput, { ttlMs: number }>, nowMs: number): Leased {
+export function renewedLease(leased: Leased, input: Extract<LeaseInput, { ttlMs: number }>, nowMs: number): Leased {
   const renewed = { ...leased, isRenewed: true, expiresAtMs: Math.max(leased.expiresAtMs, nowMs + input.ttlMs) };
   return input.kind === 'ready' ? { ...renewed, place: { ...leased.place, cwd: input.cwd }, isReady: true } : renewed;
 }
 
 /** The reason to refuse this `job.start` in spite of its lease; null if the command may start. */
-export function obstacleTo(start: JobMessageOf<'job.start'>, leased: Leased, attempts: AttemptTable): Reason | null {
+export function startRefusal(start: JobMessageOf<'job.start'>, leased: Leased, attempts: AttemptTable): Reason | null {
   const { reserve, isReady } = leased;
   if (attempts.all('running').some(({ job, from }) => job === start.job && from !== leased.from)) {
     return reasonOf('denied', 'runs that job for another node');

@@ -37,7 +37,7 @@ export class Locks {
   }
 
   /** An attempt has given up these locks. @returns the origins whose turn it is */
-  released(names: readonly string[], nowMs: number): NodeId[] {
+  release(names: readonly string[], nowMs: number): NodeId[] {
     return names.flatMap((name) => {
       this.#kept.delete(name);
       const waiting = this.#waiting.get(name) ?? new Map<NodeId, number>();
@@ -54,7 +54,7 @@ export class Locks {
   /** The attempt that holds the lock against this job. A job shares the locks of its ancestors, which wait for it. */
   #holderOf(name: string, { parent, ancestors = [] }: Request): AttemptKey | undefined {
     return this.#attempts
-      .holding()
+      .grantHolders()
       .find(({ job, grant }) => grant.locks?.includes(name) === true && job !== parent && !ancestors.includes(job));
   }
 }

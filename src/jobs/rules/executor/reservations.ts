@@ -5,18 +5,18 @@ import { type AttemptKey, attemptKey, attemptName, formatSize, type JobId, type 
 import type { Facts } from '../../../protocol/facts.ts';
 import { NESTING_MAX } from '../../../protocol/job-spec.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
-import type { AttemptOf, AttemptTable, Holder } from './attempt-table.ts';
+import type { AttemptOf, AttemptTable, GrantHolder } from './attempt-table.ts';
 import type { Grant } from './executor-state.ts';
 import type { MemoryUse } from './available-memory.ts';
 
 type Reserve = JobMessageOf<'job.reserve'>;
 
-interface Share {
+interface Resources {
   readonly cpus: number;
   readonly memoryBytes: number;
 }
 
-const NOTHING: Share = { cpus: 0, memoryBytes: 0 };
+const NOTHING: Resources = { cpus: 0, memoryBytes: 0 };
 
 export const ownsSlot = ({ lender, slotless }: Grant): boolean => lender === null && slotless !== true;
 
@@ -29,15 +29,15 @@ export class Reservations {
   }
 
   get slotsTaken(): number {
-    return this.#table.holding().filter(({ grant }) => ownsSlot(grant)).length;
+    return this.#table.grantHolders().filter(({ grant }) => ownsSlot(grant)).length;
   }
 
   get slotlessTaken(): number {
-    return this.#table.holding().filter(({ grant }) => grant.slotless).length;
+    return this.#table.grantHolders().filter(({ grant }) => grant.slotless).length;
   }
 
   slotsTakenByOthers(self: NodeId): number {
-    return this.#table.holding().filter(({ grant, from }) => ownsSlot(grant) && from !== self).length;
+    return this.#table.grantHolders().filter(({ grant, from }) => ownsSlot(grant) && from !== self).length;
   }
 
   /** Cores that the jobs in slots are assumed to use: one each, or what they reserved. */
@@ -47,10 +47,10 @@ export class Reservations {
   }
 
   /** The cpus and memory that all attempts reserve. What a nested job borrows from its lender is counted once. */
-  get reserved(): Share {
+  get reserved(): Resources {
     const total = { cpus: 0, memoryBytes: 0 };
-    for (const { grant } of this.#table.holding()) {
-      const cover = this.#coverOf(grant.lender);
+    for (const { grant } of this.#table.grantHolders()) {
+      const cover = this.#borrowableFrom(grant.lender);
       total.cpus += Math.max(0, grant.cpus - cover.cpus);
       total.memoryBytes += Math.max(0, grant.memoryBytes - cover.memoryBytes);
     }
@@ -58,7 +58,7 @@ export class Reservations {
   }
 
   memoryUses(nowBytes: (attempt: AttemptKey) => number): MemoryUse[] {
-    return this.#table.holding().map((attempt) => {
+    return this.#table.grantHolders().map((attempt) => {
       const { memoryBytes, memoryPeakBytes = 0 } = attempt.grant;
       return { nowBytes: nowBytes(attempt), peakBytes: Math.max(memoryBytes, memoryPeakBytes) };
     });
@@ -79,7 +79,7 @@ export class Reservations {
   shortage(reserve: Reserve, lender: AttemptKey | null, facts: Facts): string | null {
     const { cpus, memory_bytes: memoryBytes } = reserve.requires;
     const { reserved } = this;
-    const cover = this.#coverOf(lender);
+    const cover = this.#borrowableFrom(lender);
     const extraCpus = Math.max(0, (cpus ?? 0) - cover.cpus);
     if (extraCpus > 0 && reserved.cpus + extraCpus > facts.cores) {
       return `has ${facts.cores} cores, of which ${reserved.cpus} are reserved for other jobs; ${cpus} are required`;
@@ -113,13 +113,13 @@ export class Reservations {
     return above === null || depth >= NESTING_MAX ? undefined : this.#parentOf(above, found.from, self, depth + 1);
   }
 
-  #borrowerOf(lender: AttemptKey): Holder | undefined {
+  #borrowerOf(lender: AttemptKey): GrantHolder | undefined {
     const name = attemptName(lender);
-    return this.#table.holding().find(({ grant }) => grant.lender !== null && attemptName(grant.lender) === name);
+    return this.#table.grantHolders().find(({ grant }) => grant.lender !== null && attemptName(grant.lender) === name);
   }
 
   /** Counts the lenders above the attempt, up to NESTING_MAX. The depth that an origin claims is not trusted. */
-  #lendersAbove(attempt: Holder): number {
+  #lendersAbove(attempt: GrantHolder): number {
     let count = 0;
     for (let { lender } = attempt.grant; lender !== null && count < NESTING_MAX; count++) {
       const above = this.#table.get(lender);
@@ -129,11 +129,11 @@ export class Reservations {
   }
 
   /** What a borrower need not reserve again, because its lender has it, or the lender's own lender. */
-  #coverOf(lender: AttemptKey | null): Share {
+  #borrowableFrom(lender: AttemptKey | null): Resources {
     const attempt = lender === null ? undefined : this.#table.get(lender);
     if (attempt?.kind !== 'running') return NOTHING;
     const { grant } = attempt;
-    const above = this.#coverOf(grant.lender);
+    const above = this.#borrowableFrom(grant.lender);
     return { cpus: Math.max(grant.cpus, above.cpus), memoryBytes: Math.max(grant.memoryBytes, above.memoryBytes) };
   }
 }

@@ -32,7 +32,7 @@ export class WaitingOrigins {
     if (waitsFor === 'lent') this.#lent.add(origin);
   }
 
-  /** Reserved cpus or memory are free again, so `tell` may now choose the origins that waited for them. */
+  /** Reserved cpus or memory are free again, so `takeToNotify` may now choose the origins that waited for them. */
   onReleased(): void {
     for (const origin of this.#stalled) this.#waiting.add(origin);
     this.#stalled.clear();
@@ -40,10 +40,10 @@ export class WaitingOrigins {
 
   /** A lent slot is back with its lender and can be lent again. @returns the origins to notify; they leave the queue */
   onReturned(): NodeId[] {
-    const reported = [...this.#lent];
-    for (const origin of reported) this.#waiting.delete(origin);
+    const notified = [...this.#lent];
+    for (const origin of notified) this.#waiting.delete(origin);
     this.#lent.clear();
-    return reported;
+    return notified;
   }
 
   drop(origin: NodeId): void {
@@ -66,20 +66,20 @@ export class WaitingOrigins {
   }
 
   /** Takes the origins to notify out of the queue: at most one for each free slot that is not kept for another. */
-  tell(slotsFreeFor: (origin: NodeId) => number, nowMs: number): NodeId[] {
+  takeToNotify(slotsFreeFor: (origin: NodeId) => number, nowMs: number): NodeId[] {
     for (const [origin, untilMs] of this.#notifiedUntilMs) {
       if (untilMs <= nowMs) this.#notifiedUntilMs.delete(origin);
     }
-    const reported: NodeId[] = [];
+    const notified: NodeId[] = [];
     for (const origin of this.#waiting) {
       // An origin that was notified before can be notified again once its request has been decided.
       if (this.#notifiedUntilMs.has(origin) || this.#notifiedUntilMs.size >= slotsFreeFor(origin)) continue;
       this.#waiting.delete(origin);
       this.#lent.delete(origin);
       this.#notifiedUntilMs.set(origin, nowMs + HINT_HOLD_MS);
-      reported.push(origin);
+      notified.push(origin);
     }
-    return reported;
+    return notified;
   }
 
   /** When a kept slot can go to another origin; infinite if no origin waits. */

@@ -1,7 +1,7 @@
 import type { Command } from '../../../protocol/job-spec.ts';
 import { assert, median, type NodeId } from '../../../util/index.ts';
 
-export interface ProjectPlace {
+export interface ProjectLocation {
   /** The same for all work trees of one repository. */
   readonly id: string;
   readonly root: string;
@@ -25,7 +25,7 @@ const TEMPORARY = /(?:\/private)?(?:\/tmp|\/var\/tmp|\/var\/folders)\/[^\s'":;,)
 const NUMBER = /(?<![A-Za-z_\d.])\d+(?:\.\d+)*(?![A-Za-z_\d])/g;
 
 /** Commands of one project and directory that are likely to take equally long have equal keys. */
-export function commandKey(place: ProjectPlace, command: Command): CommandKey {
+export function commandKey(place: ProjectLocation, command: Command): CommandKey {
   const exact = normalised(command, place.root);
   const general = exact.replace(NUMBER, '#');
   const at = `${place.id}\n${place.prefix}\n`;

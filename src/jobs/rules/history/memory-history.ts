@@ -30,7 +30,7 @@ export class MemoryHistory {
 
   /** The highest of a command's last peaks, or of commands that differ only in numbers. Null if little or unknown. */
   estimate(key: CommandKey): number | null {
-    const peaks = this.#peaks.get(key.exact) ?? this.#alike(key.general);
+    const peaks = this.#peaks.get(key.exact) ?? this.#similarPeaks(key.general);
     return peaks === undefined ? null : Math.max(...peaks);
   }
 
@@ -39,7 +39,7 @@ export class MemoryHistory {
   }
 
   /** The peaks of commands that differ only in numbers; undefined if the peaks vary too much. */
-  #alike(name: string): readonly number[] | undefined {
+  #similarPeaks(name: string): readonly number[] | undefined {
     const peaks = this.#peaks.get(name);
     return peaks === undefined || spreadOf(peaks) > GENERAL_SPREAD_MAX ? undefined : peaks;
   }

@@ -1,7 +1,7 @@
 import { median } from '../../../util/index.ts';
 
 /** A successful run of a command. */
-export interface Work {
+export interface MeasuredRun {
   readonly durationMs: number;
   readonly outputBytes: number;
 }
@@ -22,7 +22,7 @@ const factorOf = (values: readonly number[]): number => Math.max(1, ...values) /
  * as `make` does not always do the same work, so only runs with about the same amount of output count.
  * @param here runs of the same command in the same folder on this node, the oldest first
  */
-export function timeHereMs(run: Work, here: readonly Work[]): number | null {
+export function timeHereMs(run: MeasuredRun, here: readonly MeasuredRun[]): number | null {
   const alike = here.filter(({ outputBytes }) => factorOf([outputBytes, run.outputBytes]) <= OUTPUT_FACTOR_MAX);
   const durations = alike.slice(-RUNS_MAX).map(({ durationMs }) => durationMs);
   if (durations.length < RUNS_MIN || factorOf(durations) > DURATION_FACTOR_MAX) return null;

@@ -1,6 +1,6 @@
 import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
 import { limitAdvice } from '../node-away-text.ts';
-import { avoiding, type OriginJob, termsOf, withRefusal } from './job-table.ts';
+import { withAvoided, type OriginJob, termsOf, withRefusal } from './job-table.ts';
 import { UnresolvedAttempts } from './unresolved-attempts.ts';
 import type {
   AttemptPlace,
@@ -11,15 +11,15 @@ import type {
   SentState,
 } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
-import type { Prospect } from './reach-watch.ts';
-import { isFinal } from '../../../protocol/refusal-reasons.ts';
+import type { AwayForecast } from './reach-watch.ts';
+import { isPermanent } from '../../../protocol/refusal-reasons.ts';
 import type { SlotSearch } from './slot-search.ts';
 import { ATTEMPTS_MAX, type JobMessageOf, type Reason } from '../../../protocol/jobs.ts';
 import { silenceEndsAtMs, SUSPICION_MS } from '../../../protocol/timings.ts';
 
 export const ATTACH_TIMEOUT_MS = 15_000;
 
-interface Sent {
+interface SentOriginJob {
   readonly job: OriginJob;
   readonly state: SentState;
 }
@@ -56,7 +56,7 @@ export class AttemptWatch {
     const submittedAtMs = nowMs - restored.queueMs;
     const known = { attempt, reruns, avoided, lostAt, route: place?.route ?? '', submittedAtMs };
     const patience = { patientUntilMs: nowMs + this.#shared.timings.restoreMs, wasPlaceable: true };
-    const job = this.#search.enter(submission, { ...known, ...patience }, nowMs);
+    const job = this.#search.enqueue(submission, { ...known, ...patience }, nowMs);
     if (place === null) {
       if (restored.cancelAsked) this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
       else this.#shared.announceWaiting(submission.job, nowMs);
@@ -64,17 +64,17 @@ export class AttemptWatch {
     }
     const cancelDeadlineMs = restored.cancelAsked ? nowMs + this.#shared.timings.reconnectMs : null;
     this.#detach(job, { ...place, reservedAtMs: nowMs }, { startedAtMs: nowMs, cancelDeadlineMs }, nowMs);
-    if (this.#isInReach(place.node)) this.#askAfter(submission.job, nowMs);
+    if (this.#isInReach(place.node)) this.#reattach(submission.job, nowMs);
   }
 
   onRestoreUnresolved(unresolved: UnresolvedAttempt): void {
     this.#addUnresolved(unresolved);
-    if (this.#isInReach(unresolved.place.node)) this.#askAfterUnresolved(unresolved);
+    if (this.#isInReach(unresolved.place.node)) this.#reattachUnresolved(unresolved);
   }
 
   /** The node has started the command. A cancelling or detached job keeps its state; only the start time is noted. */
   onStarted(from: NodeId, message: AttemptKey, nowMs: number): void {
-    const sent = this.#sent(from, message);
+    const sent = this.#findSent(from, message);
     if (sent?.state.kind === 'starting') {
       const { place: at } = sent.state;
       this.#shared.move(sent.job, { kind: 'running', place: at, startedAtMs: nowMs }, `runs on ${at.name}`);
@@ -85,7 +85,7 @@ export class AttemptWatch {
 
   /** Queues the job again, unless it was cancelled. Ignored if the node has said that the command runs. */
   onNotStarted(from: NodeId, message: JobMessageOf<'job.not_started'>, nowMs: number): void {
-    const sent = this.#sent(from, message);
+    const sent = this.#findSent(from, message);
     if (sent === null || sent.state.kind === 'running') return;
     this.#requeueUnstarted(sent, message.reason, nowMs);
   }
@@ -101,11 +101,11 @@ export class AttemptWatch {
   onEnded(from: NodeId, ended: JobMessageOf<'job.ended'>, nowMs: number): void {
     const unresolved = this.#unresolved.take(ended, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'late', unresolved, ended });
-    const sent = this.#sent(from, ended);
+    const sent = this.#findSent(from, ended);
     if (sent === null || sent.state.kind === 'detached') return;
     this.#shared.replies.noteEnded(from, sent.job.submission.placement.slotless);
     const { place } = sent.state;
-    const loss = lossOf(ended, sent.state);
+    const loss = lossReasonOf(ended, sent.state);
     if (loss !== null && this.#runAgain(sent, loss, true, nowMs)) return;
     this.#shared.finish(sent.job, { kind: 'ended', place, ended }, nowMs);
   }
@@ -113,7 +113,7 @@ export class AttemptWatch {
   /** The node still has the attempt, so a detached job counts as running again, or as being cancelled. */
   onAttached(from: NodeId, message: JobMessageOf<'job.attached'>, nowMs: number): void {
     if (message.running && this.#unresolved.resume(message, from)) return;
-    const sent = this.#sent(from, message);
+    const sent = this.#findSent(from, message);
     if (sent?.state.kind !== 'detached' || !sent.state.asked) return;
     const { place: at, cancelDeadlineMs } = sent.state;
     const startedAtMs = sent.state.startedAtMs ?? nowMs;
@@ -128,7 +128,7 @@ export class AttemptWatch {
   onGone(from: NodeId, message: JobMessageOf<'job.gone'>, nowMs: number): void {
     const unresolved = this.#unresolved.take(message, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'given_up', unresolved });
-    const sent = this.#sent(from, message);
+    const sent = this.#findSent(from, message);
     if (sent?.state.kind !== 'detached' || !sent.state.asked) return;
     const { place: at } = sent.state;
     if (message.kind === 'not_started' && message.instance === at.instance) {
@@ -141,9 +141,9 @@ export class AttemptWatch {
   onLinkUp(node: NodeId, nowMs: number): void {
     this.#linked.add(node);
     for (const job of this.#shared.table.at(node)) {
-      if (job.state.kind === 'detached') this.#askAfter(job.submission.job, nowMs);
+      if (job.state.kind === 'detached') this.#reattach(job.submission.job, nowMs);
     }
-    for (const unresolved of this.#unresolved.at(node)) this.#askAfterUnresolved(unresolved);
+    for (const unresolved of this.#unresolved.at(node)) this.#reattachUnresolved(unresolved);
   }
 
   forgetLink(node: NodeId, nowMs: number): void {
@@ -163,12 +163,12 @@ export class AttemptWatch {
   }
 
   onNodesChanged(nowMs: number): void {
-    for (const job of this.#shared.table.every('detached')) this.#giveUpIfLost(job.submission.job, nowMs);
-    this.loseResumed(nowMs);
+    for (const job of this.#shared.table.inState('detached')) this.#giveUpIfLost(job.submission.job, nowMs);
+    this.checkResumed(nowMs);
   }
 
   /** What becomes of a sent job if its node stays out of reach; null if it is in reach, or is being asked again. */
-  prospectOf(job: OriginJob): Prospect | null {
+  forecastOf(job: OriginJob): AwayForecast | null {
     const { state } = job;
     if (!wasSent(state) || (state.kind === 'detached' && state.asked)) return null;
     if (state.kind === 'cancelling') return { fate: 'given_up', atMs: state.deadlineMs };
@@ -183,7 +183,7 @@ export class AttemptWatch {
 
   /** When a detached job is given up early, as it was cancelled or its node refuses connections; else infinity. */
   #earlierEndMs({ place, sinceMs, cancelDeadlineMs }: DetachedState): number {
-    const refusedSinceMs = this.#view(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
+    const refusedSinceMs = this.#nodeView(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
     const downMs = Math.max(sinceMs + this.#shared.timings.refusedMs, refusedSinceMs + SUSPICION_MS);
     return Math.min(downMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
   }
@@ -205,7 +205,7 @@ export class AttemptWatch {
   }
 
   /** Reports resumed attempts whose nodes are lost again. They stay unresolved, so their outcome may still arrive. */
-  loseResumed(nowMs: number): void {
+  checkResumed(nowMs: number): void {
     for (const resumed of this.#unresolved.resumed) {
       const { unresolved, away } = resumed;
       if (away === null) continue;
@@ -255,7 +255,7 @@ export class AttemptWatch {
       case 'starting':
         // The node is silent, although its link is up. A restart of its daemon may have lost the answer.
         this.#detach(job, at, { startedAtMs: null, cancelDeadlineMs: null }, nowMs);
-        return this.#askAfter(job.submission.job, nowMs);
+        return this.#reattach(job.submission.job, nowMs);
       case 'detached':
         return this.#giveUpIfLost(job.submission.job, nowMs);
       case 'cancelling':
@@ -268,21 +268,21 @@ export class AttemptWatch {
   }
 
   /** The job that a message is about; null unless this attempt of it was sent to that node. */
-  #sent(from: NodeId, key: AttemptKey): Sent | null {
+  #findSent(from: NodeId, key: AttemptKey): SentOriginJob | null {
     const job = this.#shared.table.get(key.job);
     if (job?.attempt !== key.attempt || !wasSent(job.state) || job.state.place.node !== from) return null;
     return { job, state: job.state };
   }
 
-  #view(node: NodeId) {
+  #nodeView(node: NodeId) {
     return this.#shared.options.nodes().find(({ id }) => id === node);
   }
 
   #isInReach(node: NodeId): boolean {
-    return this.#linked.has(node) || this.#view(node)?.reachable === true;
+    return this.#linked.has(node) || this.#nodeView(node)?.reachable === true;
   }
 
-  /** Notes that nobody knows now what became of the attempt. Sends nothing: see `#askAfter`. */
+  /** Notes that nobody knows now what became of the attempt. Sends nothing: see `#reattach`. */
   #detach(
     job: OriginJob,
     at: AttemptPlace,
@@ -298,7 +298,7 @@ export class AttemptWatch {
   }
 
   /** Asks a detached job's node what became of it, once for each link. If the job is cancelled, has the node end it. */
-  #askAfter(id: JobId, nowMs: number): void {
+  #reattach(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
     if (job?.state.kind !== 'detached' || job.state.asked) return;
     const { state, attempt } = job;
@@ -310,7 +310,7 @@ export class AttemptWatch {
     this.#shared.emit({ kind: 'attach', job: id, attempt, place: state.place, unresolved: false });
   }
 
-  #askAfterUnresolved(unresolved: UnresolvedAttempt): void {
+  #reattachUnresolved(unresolved: UnresolvedAttempt): void {
     const { job, attempt, place } = unresolved;
     if (unresolved.unwanted) this.#sendCancel({ job, attempt }, place.node);
     this.#shared.emit({ kind: 'attach', job, attempt, place, unresolved: true });
@@ -330,7 +330,7 @@ export class AttemptWatch {
 
   #overdueAtMs(job: OriginJob, startedAtMs: number): number {
     // The time limit does not count while a command waits in a cluster, which may be for any time.
-    const isOnCluster = wasSent(job.state) && this.#view(job.state.place.node)?.load?.cluster !== undefined;
+    const isOnCluster = wasSent(job.state) && this.#nodeView(job.state.place.node)?.load?.cluster !== undefined;
     if (isOnCluster) return Number.POSITIVE_INFINITY;
     return startedAtMs + (termsOf(job).timeoutMs ?? Number.POSITIVE_INFINITY) + this.#shared.timings.cancelMs;
   }
@@ -338,7 +338,7 @@ export class AttemptWatch {
   #whyLost(job: JobId, state: DetachedState, overdueAtMs: number, nowMs: number): string | null {
     const { place: at, cancelDeadlineMs } = state;
     const { isMember } = this.#shared.options;
-    const view = this.#view(at.node);
+    const view = this.#nodeView(at.node);
     const awayMs = nowMs - state.sinceMs;
     const what = state.startedAtMs === null ? 'may have run' : 'had begun, and may have run to its end';
     if (isMember?.(at.node) === false || view?.state === 'left') {
@@ -364,22 +364,22 @@ export class AttemptWatch {
   }
 
   /** Queues the job for its next attempt. Ends it instead if it was cancelled, or has had too many attempts. */
-  #requeueUnstarted({ job, state }: Sent, reason: Reason, nowMs: number): void {
+  #requeueUnstarted({ job, state }: SentOriginJob, reason: Reason, nowMs: number): void {
     const { place: at } = state;
     if (cancelDeadlineOf(state) !== null) return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     if (job.attempt >= ATTEMPTS_MAX) {
-      const rejected = [{ id: at.node, name: at.name, reasons: [reason], relaxable: false, passing: false }];
+      const rejected = [{ id: at.node, name: at.name, reasons: [reason], relaxable: false, isTemporary: false }];
       const message = `it was not started in ${job.attempt} attempts, last on ${at.name}: ${reason.text}; nothing ran`;
       return this.#shared.refuse(job, 'refused', message, rejected, nowMs);
     }
-    const reported = isFinal(reason) ? withRefusal(job, at.node, [reason]) : job;
+    const updated = isPermanent(reason) ? withRefusal(job, at.node, [reason]) : job;
     this.#shared.emit({ kind: 'requeued', job: job.submission.job, attempt: job.attempt });
     const detail = `was not started on ${at.name}: ${reason.text}`;
-    this.#shared.move({ ...reported, attempt: job.attempt + 1 }, { kind: 'queued' }, detail);
+    this.#shared.move({ ...updated, attempt: job.attempt + 1 }, { kind: 'queued' }, detail);
   }
 
   /** Runs the job again if that is allowed, else finishes it with an unknown outcome. The attempt may still run. */
-  #giveUp(sent: Sent, message: string, nowMs: number): void {
+  #giveUp(sent: SentOriginJob, message: string, nowMs: number): void {
     const { job, state } = sent;
     const { job: id } = job.submission;
     const cancelled = cancelDeadlineOf(state) !== null;
@@ -391,13 +391,13 @@ export class AttemptWatch {
   }
 
   /** Queues a retry, on another node if possible. `over`: the attempt has ended. @returns false if none is possible */
-  #runAgain({ job, state }: Sent, message: string, over: boolean, nowMs: number): boolean {
+  #runAgain({ job, state }: SentOriginJob, message: string, over: boolean, nowMs: number): boolean {
     const { place: at } = state;
     const { job: id } = job.submission;
     if (job.reruns.length >= termsOf(job).retries || job.attempt >= ATTEMPTS_MAX) return false;
     if ((this.#shared.options.rerunObstacle?.(id) ?? null) !== null) return false;
     const text = `attempt ${job.attempt} on ${at.name}: ${message}`;
-    const next = avoiding({ ...job, reruns: [...job.reruns, text], lostAt: at, attempt: job.attempt + 1 }, at.node);
+    const next = withAvoided({ ...job, reruns: [...job.reruns, text], lostAt: at, attempt: job.attempt + 1 }, at.node);
     if (!this.#search.isPlaceable(next, nowMs)) return false;
     const unresolved = { job: id, attempt: job.attempt, place: at, unwanted: true };
     if (!over) this.#addUnresolved(unresolved);
@@ -418,7 +418,7 @@ export class AttemptWatch {
 }
 
 /** How an attempt was lost through a fault of its node; null if it ended by itself or on somebody's request. */
-function lossOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState): string | null {
+function lossReasonOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState): string | null {
   if (state.kind === 'cancelling') return null;
   if (outcome.kind === 'unknown') return `${outcome.message} on ${state.place.name}`;
   // While a link is up, every cancel passes through the origin. So any other cancel means that the node shut down.

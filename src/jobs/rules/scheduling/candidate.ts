@@ -31,7 +31,7 @@ export interface NodeView extends LinkSpeed {
 }
 
 /** A member of which this node has no record: it has been silent since this node started, or its record has expired. */
-export interface UnheardMember {
+export interface UnseenMember {
   readonly id: NodeId;
   readonly name: string;
   readonly mismatch?: string;
@@ -49,7 +49,7 @@ export interface Rejection {
   /** Whether `--os any` alone would make the node a candidate. */
   readonly relaxable: boolean;
   /** Whether the rejection is temporary: the node is only silent, out of reach or short of memory. */
-  readonly passing: boolean;
+  readonly isTemporary: boolean;
   /** Present if `drain` is the only lasting obstacle, so that the node may take the job after `undrain`. */
   readonly drained?: true;
 }
@@ -68,7 +68,7 @@ export const hasSlotlessCapacity = ({ load, inFlight }: Candidate): boolean =>
   load?.jobs_slotless !== undefined && load.jobs_slotless + inFlight < SLOTLESS_MAX;
 
 /** The memory that the node has left for another command, if less than `neededBytes`; null if enough or unknown. */
-export function tightMemory({ load }: Candidate, neededBytes = 0): number | null {
+export function usableMemoryIfShort({ load }: Candidate, neededBytes = 0): number | null {
   const usableBytes = load?.memory_room_bytes;
   return usableBytes === undefined || usableBytes >= neededBytes ? null : usableBytes;
 }

@@ -5,8 +5,8 @@ import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { freeSlots, type Candidate } from './candidate.ts';
 import { reasonsOf, type Assessment } from './node-objections.ts';
-import { isChosen, type PlacementRequest, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
-import { reasonOf, textOf } from '../../../protocol/refusal-reasons.ts';
+import { isUserPlaced, type PlacementRequest, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
+import { reasonOf, reasonsText } from '../../../protocol/refusal-reasons.ts';
 import type { Expectation } from './score.ts';
 
 /** A command known to take fewer seconds than this here is not sent away: sending it costs about as much time. */
@@ -25,7 +25,7 @@ export interface Choice {
 }
 
 /** Chooses the nodes that may get the job, by its class, the project's products and the time that it took before. */
-export function choose(
+export function chooseNodes(
   assessed: readonly Assessment[],
   self: Candidate,
   request: PlacementRequest,
@@ -56,7 +56,7 @@ export function choose(
   }
   const took = expected.source === 'history' ? formatDuration(expected.hereS * MS_PER_SECOND) : null;
   const isShort = took !== null && expected.hereS < SHORT_S;
-  if (request.target.kind === 'bash' && isShort && isCalm(self) && hereCapable) {
+  if (request.target.kind === 'bash' && isShort && hasCapacity(self) && hereCapable) {
     const why = `${label}, but took ${took} here before, so it stays here${note}`;
     const limit = formatDuration(SHORT_S * MS_PER_SECOND);
     const only = reasonOf('other', `commands known to take less than ${limit} stay here`);
@@ -89,7 +89,7 @@ function chooseCapable(
 ): Pick<Choice, 'nodes' | 'why'> {
   const label = labelOf(request);
   const capable = assessed.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
-  const staysHere = isChosen(request) ? null : whatKeepsHere(request);
+  const staysHere = isUserPlaced(request) ? null : whatKeepsHere(request);
   if (staysHere !== null && capable.length > 0) {
     return { nodes: capable, why: `${label}${STAYS_HERE}${staysHere.text}${note}` };
   }
@@ -102,7 +102,7 @@ function chooseCapable(
   // A container command is not run here: "command not found" would hide why it can't go to the node with its tool.
   if (here === undefined || here.hard.length > 0 || request.mustLeave === 'containers')
     return { nodes: [], why: label };
-  const missing = textOf(here.tools);
+  const missing = reasonsText(here.tools);
   return { nodes: [self], why: `${label}; no other node can take it, though this one ${missing}${note}` };
 }
 
@@ -122,11 +122,11 @@ function followProducts(
   if (reasons.length > 0) {
     // The route text already says what keeps the command here, so that reason is not repeated.
     const ofNode = reasons.filter(({ code }) => code !== workspace?.staysHere?.code);
-    const why = ofNode.length === 0 ? '' : `, which ${textOf(ofNode)}`;
+    const why = ofNode.length === 0 ? '' : `, which ${reasonsText(ofNode)}`;
     return { note: `; ${named} are on ${name}${why}` };
   }
   const othersStayOut = reasonOf('products', `${named} are on ${name}`);
   return { choice: { nodes: [there.node], why: `${classReason}; ${named} are there`, othersStayOut } };
 }
 
-const isCalm = (node: Candidate): boolean => node.load?.overloaded !== true && freeSlots(node) > 0;
+const hasCapacity = (node: Candidate): boolean => node.load?.overloaded !== true && freeSlots(node) > 0;

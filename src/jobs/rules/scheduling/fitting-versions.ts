@@ -4,7 +4,7 @@ import type { PlacementRequest, ToolRules } from '../../../commands/rules/placem
 import { versionHere, versionOf } from './requirements.ts';
 
 /** What a command finds on a node, once the node's version managers have given it the versions that fit best. */
-export interface Fitted {
+export interface FittedVersions {
   readonly facts: Facts;
   /** The versions that the managers are to provide, named as in the node's facts: `node@22.1.0`. */
   readonly installed: readonly string[];
@@ -16,7 +16,7 @@ export interface Fitted {
 const POINTS = { pin: 2, here: 1, both: 3 };
 
 /** Picks the best of the tool versions that a node's managers (nvm, pyenv, …) have. The PATH's version wins ties. */
-export function fitVersions(request: PlacementRequest, here: Facts, there: Facts, rules: ToolRules): Fitted {
+export function fitVersions(request: PlacementRequest, here: Facts, there: Facts, rules: ToolRules): FittedVersions {
   const called = [...request.tools, ...(request.innerTools ?? [])];
   const families = new Set<string>();
   const [installed, differs]: [string[], string[]] = [[], []];

@@ -7,7 +7,7 @@ const SUBMITTERS_KNOWN_MAX = 1024;
 /** A new submitter counts as having waited this many turns. If it always went first, new shells could starve others. */
 export const NEWCOMER_TURNS = 32;
 
-export interface Waiting {
+export interface QueueEntry {
   readonly job: JobId;
   readonly sequence: number;
   readonly priority: number;
@@ -17,15 +17,15 @@ export interface Waiting {
 
 interface SubmitterLine {
   /** One list for each priority, in the order of submission. */
-  readonly lanes: Map<number, Waiting[]>;
+  readonly lanes: Map<number, QueueEntry[]>;
   /** When this submitter had its last turn: a count, not a time. */
   turn: number;
 }
 
 /** While the order is computed: a lane's first job that has no position yet. */
 interface Head {
-  readonly waiting: Waiting;
-  readonly lane: readonly Waiting[];
+  readonly waiting: QueueEntry;
+  readonly lane: readonly QueueEntry[];
   readonly index: number;
   /** The job's priority, raised by the time that it has waited. */
   readonly rank: number;
@@ -45,16 +45,16 @@ export class JobQueue {
   readonly #taken = new Map<JobId, number>();
   #size = 0;
   #turn = 0;
-  #computed: { readonly nowMs: number; readonly countMax: number; readonly order: readonly Waiting[] } | null = null;
+  #computed: { readonly nowMs: number; readonly countMax: number; readonly order: readonly QueueEntry[] } | null = null;
 
   get size(): number {
     return this.#size;
   }
 
   /** Adds a job. If it was taken before and comes back, its submitter gets the turn back. */
-  put(waiting: Waiting): void {
+  put(waiting: QueueEntry): void {
     const line = this.#lines.get(waiting.submitter) ?? {
-      lanes: new Map<number, Waiting[]>(),
+      lanes: new Map<number, QueueEntry[]>(),
       turn: this.#turns.get(waiting.submitter) ?? this.#turn - NEWCOMER_TURNS,
     };
     this.#lines.set(waiting.submitter, line);
@@ -73,7 +73,7 @@ export class JobQueue {
   }
 
   /** Removes a job without using up its submitter's turn. */
-  remove(waiting: Waiting): void {
+  remove(waiting: QueueEntry): void {
     const line = this.#lines.get(waiting.submitter);
     const lane = line?.lanes.get(waiting.priority);
     assert(line !== undefined && lane !== undefined, 'a queued job is not in the queue');
@@ -87,7 +87,7 @@ export class JobQueue {
   }
 
   /** Removes a job and uses up its submitter's turn. Call `settled` once the job can no longer return to the queue. */
-  take(waiting: Waiting): void {
+  take(waiting: QueueEntry): void {
     const line = this.#lines.get(waiting.submitter);
     assert(line !== undefined, 'a job was taken that is not in the queue');
     this.#taken.set(waiting.job, line.turn);
@@ -101,7 +101,7 @@ export class JobQueue {
     this.#taken.delete(job);
   }
 
-  inOrder(nowMs: number, countMax: number): readonly Waiting[] {
+  inOrder(nowMs: number, countMax: number): readonly QueueEntry[] {
     const [only] = this.#lines.values();
     const [alone] = only?.lanes.values() ?? [];
     if (this.#lines.size === 1 && only?.lanes.size === 1 && alone !== undefined) return alone.slice(0, countMax);
@@ -113,10 +113,10 @@ export class JobQueue {
   }
 
   /** Simulates the next `count` turns without changing the queue. */
-  #computeOrder(nowMs: number, count: number): Waiting[] {
+  #computeOrder(nowMs: number, count: number): QueueEntry[] {
     const lines = [...this.#lines.values()];
     const highest = Math.max(...lines.flatMap(({ lanes }) => [...lanes.keys()]));
-    const headAt = (lane: readonly Waiting[], index: number, submitter: Head['submitter']): Head[] => {
+    const headAt = (lane: readonly QueueEntry[], index: number, submitter: Head['submitter']): Head[] => {
       const waiting = lane[index];
       if (waiting === undefined) return [];
       const rank = Math.min(highest, waiting.priority + Math.floor(Math.max(0, nowMs - waiting.sinceMs) / AGING_MS));
@@ -126,7 +126,7 @@ export class JobQueue {
       const submitter = { turn };
       return [...lanes.values()].flatMap((lane) => headAt(lane, 0, submitter));
     });
-    const order: Waiting[] = [];
+    const order: QueueEntry[] = [];
     while (order.length < count) {
       const first = heads.reduce((best, head) => (isBefore(head, best) ? head : best));
       order.push(first.waiting);
@@ -141,7 +141,7 @@ const isBefore = (a: Head, b: Head): boolean =>
   (b.rank - a.rank || a.submitter.turn - b.submitter.turn || a.waiting.sequence - b.waiting.sequence) < 0;
 
 /** The index of the job with this sequence number in its lane, or where to insert it. */
-function positionOf(lane: readonly Waiting[], sequence: number): number {
+function positionOf(lane: readonly QueueEntry[], sequence: number): number {
   let low = 0;
   let high = lane.length;
   while (low < high) {

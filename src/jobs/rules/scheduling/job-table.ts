@@ -1,6 +1,6 @@
 import { assert, type JobId, type NodeId } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
-import { JobQueue, type Waiting } from './job-queue.ts';
+import { JobQueue, type QueueEntry } from './job-queue.ts';
 import { PLAIN_TERMS, type AttemptPlace, type OriginJobState, type Submission, type WatchedJob } from './origin-job.ts';
 
 export interface OriginJob {
@@ -30,7 +30,7 @@ export interface OriginJob {
   /** Since when the job has waited for a faster node although a slow one is free; null if it has not. */
   readonly passedOverSinceMs: number | null;
   /** When the job first had to wait for memory although a slot was free; null if it never had to. */
-  readonly lackedMemorySinceMs: number | null;
+  readonly lowMemorySinceMs: number | null;
   readonly route: string;
 }
 
@@ -39,7 +39,7 @@ export function withRefusal(job: OriginJob, node: NodeId, reasons: readonly Reas
   return withSignature({ ...job, refusals: new Map(job.refusals).set(node, reasons) });
 }
 
-export function avoiding(job: OriginJob, node: NodeId): OriginJob {
+export function withAvoided(job: OriginJob, node: NodeId): OriginJob {
   return job.avoided.includes(node) ? job : withSignature({ ...job, avoided: [...job.avoided, node] });
 }
 
@@ -115,7 +115,7 @@ export class JobTable {
   }
 
   /** The job's position in the queue, from 1; null if that is beyond `countMax`, or if the job is not queued. */
-  placeOf(job: JobId, nowMs: number, countMax: number): number | null {
+  positionOf(job: JobId, nowMs: number, countMax: number): number | null {
     const index = this.#queue.inOrder(nowMs, countMax).findIndex((waiting) => waiting.job === job);
     return index === -1 ? null : index + 1;
   }
@@ -128,7 +128,7 @@ export class JobTable {
     return [...this.#slotless.values()];
   }
 
-  every(kind: OriginJobState['kind']): OriginJob[] {
+  inState(kind: OriginJobState['kind']): OriginJob[] {
     return [...this.#jobs.values()].filter(({ state }) => state.kind === kind);
   }
 
@@ -167,7 +167,7 @@ export class JobTable {
   }
 }
 
-function queueEntryOf(job: OriginJob): Waiting {
+function queueEntryOf(job: OriginJob): QueueEntry {
   const { priority, submitter } = termsOf(job);
   return { job: job.submission.job, sequence: job.sequence, priority, submitter, sinceMs: job.submittedAtMs };
 }

@@ -1,17 +1,17 @@
 // One step of placement: collects the reasons why a node can't or shouldn't run a job.
 import type { NodeId, Random } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
-import { type Candidate, isDrained, type UnheardMember } from './candidate.ts';
+import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
 import type { Backlog } from './ranking.ts';
 import type { JobHistory, PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
-import { isChosen, sparedTools, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
+import { isUserPlaced, optionalTools, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
 import { missingToolReasons, platformReasons, requirementReasons } from './requirements.ts';
 import { drainedReason, isKnownReason, reasonOf } from '../../../protocol/refusal-reasons.ts';
 
 export interface PlacementContext {
   readonly nodes: readonly Candidate[];
-  readonly unheard?: readonly UnheardMember[];
+  readonly unseen?: readonly UnseenMember[];
   readonly rules: ToolRules;
   readonly random: Random;
   readonly refusals?: ReadonlyMap<NodeId, readonly Reason[]>;
@@ -48,7 +48,7 @@ export function assessNode(
     stated.push(reasonOf('other', `has an earlier release, which ${request.needsNewer.lack}: update it`));
   }
   stated.push(...filesReasons(node, request), ...imagesReasons(node, request, context));
-  const spared = sparedTools(request, self.facts, node.facts);
+  const spared = optionalTools(request, self.facts, node.facts);
   const tools = missingToolReasons(request, (tool) => spared.includes(tool) || hasTool(tool));
   // An executor's refusal repeats the reasons that follow from its facts, so duplicates are dropped.
   const known = [...stated, ...tools];
@@ -57,12 +57,12 @@ export function assessNode(
     node: given,
     hard: [...stated, ...refused],
     tools,
-    platform: node.isSelf ? [] : placeReasons(node, self, request, context.rules),
+    platform: node.isSelf ? [] : routingReasons(node, self, request, context.rules),
   };
 }
 
 /** The reasons that `--os any` overrides: the same-platform rule, or else that a build could not come home. */
-function placeReasons(node: Candidate, self: Candidate, request: PlacementRequest, rules: ToolRules): Reason[] {
+function routingReasons(node: Candidate, self: Candidate, request: PlacementRequest, rules: ToolRules): Reason[] {
   const reasons = platformReasons(request, self.facts, node.facts, rules);
   if (reasons.length > 0 || request.requires.os === 'any' || request.workspace?.buildsInVain(node.id) !== true)
     return reasons;
@@ -77,14 +77,14 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
   const refused = request.workspace?.refused ?? request.workspace?.refusedBy?.(node.id) ?? null;
   const staysHere = whatKeepsHere(request);
   const needsOwnPath = request.workspace?.needsOwnPath ?? null;
-  const isGuarded = isAutomatic(request) && !isChosen(request);
+  const isGuarded = isAutomatic(request) && !isUserPlaced(request);
   const isBinding = isGuarded || staysHere?.bindsNamed === true;
   const binding = isBinding && staysHere?.text !== refused?.text ? [refused, staysHere] : [refused];
   if (isGuarded && needsOwnPath !== null && !node.ownPaths) {
     binding.push({ code: 'sync', text: `has the project at another path, and ${needsOwnPath}` });
   }
-  const lacked = isGuarded ? (request.workspace?.lackedBy(node.id) ?? null) : null;
-  if (lacked !== null && lacked !== staysHere?.text) binding.push({ code: 'products', text: lacked });
+  const missing = isGuarded ? (request.workspace?.whyAvoided(node.id) ?? null) : null;
+  if (missing !== null && missing !== staysHere?.text) binding.push({ code: 'products', text: missing });
   return binding.flatMap((reason) => (reason === null ? [] : reasonOf(reason.code, reason.text)));
 }
 
@@ -95,7 +95,7 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
 function imagesReasons(node: Candidate, request: PlacementRequest, context: PlacementContext): Reason[] {
   const imagesAt = request.mustLeave !== undefined && request.usesContainers ? request.workspace?.imagesAt : null;
   const imageHolder = context.nodes.find(({ id, state }) => id === imagesAt && state !== 'left');
-  const name = (imageHolder ?? context.unheard?.find(({ id }) => id === imagesAt))?.name;
+  const name = (imageHolder ?? context.unseen?.find(({ id }) => id === imagesAt))?.name;
   if (name === undefined || imagesAt === node.id || node.isSelf) return [];
   if (imageHolder !== undefined) {
     const hasTool = toolCheck(imageHolder, request, context);
@@ -111,13 +111,13 @@ function imagesReasons(node: Candidate, request: PlacementRequest, context: Plac
 /** If no node lists an uncommon tool, every other node is assumed to have it, and checks when asked for a slot. */
 function toolCheck(node: Candidate, request: PlacementRequest, context: PlacementContext): (tool: string) => boolean {
   return (tool) => {
-    if (lists(node, tool)) return true;
+    if (listsTool(node, tool)) return true;
     if (node.isSelf) return request.toolsHere.includes(tool);
-    return !context.rules.isCatalogued(tool) && !context.nodes.some((other) => lists(other, tool));
+    return !context.rules.isCatalogued(tool) && !context.nodes.some((other) => listsTool(other, tool));
   };
 }
 
-const lists = (node: Candidate, tool: string): boolean => Object.hasOwn(node.facts.tools, tool);
+const listsTool = (node: Candidate, tool: string): boolean => Object.hasOwn(node.facts.tools, tool);
 
 export const reasonsOf = (item: Assessment): Reason[] => [...item.hard, ...item.tools, ...item.platform];
 

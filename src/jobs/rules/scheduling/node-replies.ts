@@ -15,7 +15,7 @@ export class NodeReplies {
   readonly locks = new LockWaits();
   readonly #loads = new Map<NodeId, { readonly load: Load; readonly atMs: number }>();
   /** Nodes that will send `job.slot_free`, with the time of their refusal; the oldest first. */
-  readonly #waitingAt = new Map<NodeId, number>();
+  readonly #refusedAtMs = new Map<NodeId, number>();
   /** Each node's last reason for having no slot, as a phrase to follow its name in a message. */
   readonly #whyFull = new Map<NodeId, string>();
   /** Nodes that refused a slotless job. Until the next retry, slotless jobs ask them only when ordinary jobs would. */
@@ -24,9 +24,9 @@ export class NodeReplies {
 
   /** The nodes with their freshest load and our own reservations under way. */
   candidates(views: readonly NodeView[], inFlight: ReadonlyMap<NodeId, number>): Candidate[] {
-    if (this.#loads.size + this.#waitingAt.size > views.length) {
+    if (this.#loads.size + this.#refusedAtMs.size > views.length) {
       const known = new Set(views.map((view) => view.id));
-      for (const node of [...this.#loads.keys(), ...this.#waitingAt.keys()]) if (!known.has(node)) this.forget(node);
+      for (const node of [...this.#loads.keys(), ...this.#refusedAtMs.keys()]) if (!known.has(node)) this.forget(node);
     }
     return views.map((view) => {
       const own = this.#loads.get(view.id);
@@ -45,8 +45,8 @@ export class NodeReplies {
     this.#whyFull.set(node, why);
     const known = this.#loads.get(node);
     if (known !== undefined) this.#loads.set(node, { ...known, load: { ...known.load, slots_free: 0 } });
-    this.#waitingAt.delete(node);
-    this.#waitingAt.set(node, nowMs);
+    this.#refusedAtMs.delete(node);
+    this.#refusedAtMs.set(node, nowMs);
   }
 
   noteFullForSlotless(node: NodeId): void {
@@ -59,14 +59,14 @@ export class NodeReplies {
 
   /** The node has reported a free slot, so at least one counts as free there, whatever its load says. */
   noteSlotFree(node: NodeId, load: Load, nowMs: number): void {
-    this.locks.reopen(node);
+    this.locks.unblock(node);
     this.#loads.set(node, { load: { ...load, slots_free: Math.max(1, load.slots_free) }, atMs: nowMs });
-    this.#waitingAt.delete(node);
+    this.#refusedAtMs.delete(node);
   }
 
   /** An attempt of ours ended on the node, so what the attempt held counts as free until the node's next report. */
   noteEnded(node: NodeId, slotless = false): void {
-    this.locks.reopen(node);
+    this.locks.unblock(node);
     this.#fullForSlotless.delete(node);
     const known = this.#loads.get(node);
     if (known === undefined) return;
@@ -91,16 +91,16 @@ export class NodeReplies {
 
   forget(node: NodeId): void {
     this.#loads.delete(node);
-    this.#waitingAt.delete(node);
+    this.#refusedAtMs.delete(node);
     this.#whyFull.delete(node);
     this.#fullForSlotless.delete(node);
   }
 
   /** Lets the nodes that refused longest ago be asked again, because their `job.slot_free` may have been lost. */
-  stopWaitingAtOldest(count: number): void {
+  expireOldestRefusals(count: number): void {
     this.#fullForSlotless.clear();
-    this.locks.reopen();
-    for (const node of [...this.#waitingAt.keys()].slice(0, count)) this.#waitingAt.delete(node);
+    this.locks.unblock();
+    for (const node of [...this.#refusedAtMs.keys()].slice(0, count)) this.#refusedAtMs.delete(node);
   }
 
   /**
@@ -110,7 +110,7 @@ export class NodeReplies {
   isWorthAsking(node: Candidate, slotless = false): boolean {
     if (node.facts.slots === 0 || !node.reachable || node.state !== 'alive') return false;
     if (slotless && hasSlotlessCapacity(node) && !this.#fullForSlotless.has(node.id)) return true;
-    const refusedAtMs = this.#waitingAt.get(node.id);
+    const refusedAtMs = this.#refusedAtMs.get(node.id);
     if (refusedAtMs !== undefined) return node.loadAtMs > refusedAtMs + ASK_AGAIN_MS && freeSlots(node) > 0;
     return freeSlots(node) > 0 || node.inFlight === 0;
   }
@@ -130,7 +130,7 @@ class LockWaits {
   readonly #lastAsker = new RecentMap<string, JobId>(REASONS_MAX);
   readonly #reasons = new RecentMap<string, string | null>(REASONS_MAX);
 
-  /** The node is not asked for these locks again until `reopen`: either this job gets them, or another has them. */
+  /** The node is not asked for these locks again until `unblock`: either this job gets them, or another has them. */
   noteAsked(node: NodeId, job: Submission): void {
     const { locks } = job.placement;
     if (locks === undefined) return;
@@ -149,7 +149,7 @@ class LockWaits {
   }
 
   /** Whether the node must not be asked for the job's locks now; also while a request is open, so none overtakes it. */
-  isClosed(node: NodeId, job: Submission, table: JobTable): boolean {
+  isBlocked(node: NodeId, job: Submission, table: JobTable): boolean {
     if (job.placement.locks === undefined) return false;
     const asker = this.#lastAsker.get(`${node} ${keyOf(job)}`);
     const isAsking = asker !== undefined && table.get(asker)?.state.kind === 'reserving';
@@ -157,7 +157,7 @@ class LockWaits {
   }
 
   /** Allows asking for locks again, as one may have become free: at this node or, without `node`, at all nodes. */
-  reopen(node?: NodeId): void {
+  unblock(node?: NodeId): void {
     if (node === undefined) this.#asked.clear();
     else this.#asked.delete(node);
   }

@@ -1,8 +1,8 @@
 // The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
-import type { Away } from '../../../protocol/job-record.ts';
-import type { Ended, JobMessage, JobMessageOf } from '../../../protocol/jobs.ts';
+import type { NodeAway } from '../../../protocol/job-record.ts';
+import type { JobEnded, JobMessage, JobMessageOf } from '../../../protocol/jobs.ts';
 import type { Command, CwdEvidence } from '../../../protocol/job-spec.ts';
 import type { Rejection } from './candidate.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
@@ -160,7 +160,7 @@ export type JobEnd =
       readonly message: string;
       readonly rejected: readonly Rejection[];
     }
-  | { readonly kind: 'ended'; readonly place: AttemptPlace; readonly ended: Ended }
+  | { readonly kind: 'ended'; readonly place: AttemptPlace; readonly ended: JobEnded }
   | { readonly kind: 'unknown'; readonly place: AttemptPlace; readonly message: string }
   /** The job was cancelled before it ran. */
   | { readonly kind: 'cancelled' };
@@ -196,7 +196,7 @@ export type OriginEffect =
   /** Ping the node, or dial it at once if it has no link. */
   | { readonly kind: 'probe'; readonly node: NodeId }
   /** Tell the job's client that the node `name` is out of reach or, with null, back. */
-  | { readonly kind: 'reach'; readonly job: JobId; readonly name: string; readonly away: Away | null }
+  | { readonly kind: 'reach'; readonly job: JobId; readonly name: string; readonly away: NodeAway | null }
   /** The attempt was not started, and the job waits for the next one. Journal it. */
   | { readonly kind: 'requeued'; readonly job: JobId; readonly attempt: number }
   /** The attempt's outcome is unknown, and the job waits for the next one. Journal it. */
@@ -208,7 +208,7 @@ export type OriginEffect =
       readonly text: string;
     }
   /** The outcome of an unresolved attempt came late. Journal it, then acknowledge it. */
-  | { readonly kind: 'late'; readonly unresolved: UnresolvedAttempt; readonly ended: Ended }
+  | { readonly kind: 'late'; readonly unresolved: UnresolvedAttempt; readonly ended: JobEnded }
   /** An unresolved attempt was known to be running, but its node is out of reach again. */
   | { readonly kind: 'lost_again'; readonly unresolved: UnresolvedAttempt }
   /** The outcome of an unresolved attempt will never be known. Journal it. */

@@ -1,5 +1,5 @@
 import { type ErrorCode, type JobId, type NodeId, ordinal, type Random } from '../../../util/index.ts';
-import type { Candidate, NodeView, Rejection, UnheardMember } from './candidate.ts';
+import type { Candidate, NodeView, Rejection, UnseenMember } from './candidate.ts';
 import { JobTable, type OriginJob } from './job-table.ts';
 import { isAutomatic } from './node-objections.ts';
 import { NodeReplies } from './node-replies.ts';
@@ -18,12 +18,12 @@ import type { JobHistory, ToolRules } from '../../../commands/rules/placement-re
 import { DEFAULT_TIMINGS, SYNC_SILENCE_MS, type Timings } from '../../../protocol/timings.ts';
 
 export const START_SILENCE_MS = 30_000;
-const PLACES_REPORTED_MAX = 256;
-const PLACES_REPORTED_AGAIN_MAX = 64;
+const POSITIONS_MAX = 256;
+const POSITION_UPDATES_MAX = 64;
 
 export interface OriginOptions {
   readonly nodes: () => readonly NodeView[];
-  readonly unheard?: () => readonly UnheardMember[];
+  readonly unseen?: () => readonly UnseenMember[];
   /** The time by which a starting node should have its first links. Until then, a job that no node can take waits. */
   readonly settledAtMs?: () => number;
   readonly rules: ToolRules;
@@ -42,15 +42,15 @@ export interface OriginOptions {
   /** When the last byte came over the node's link; null if there is no link. If absent, no node is probed. */
   readonly heardAtMs?: (node: NodeId) => number | null;
   /** Jobs that the origin's state machine has finished, and whose changes are still being brought back. */
-  readonly homeward?: () => readonly WatchedJob[];
+  readonly returningJobs?: () => readonly WatchedJob[];
 }
 
-export interface WhyWaiting {
+export interface WaitReason {
   readonly text: string;
   readonly nodes: readonly NodeId[];
 }
 
-const WHY_KEPT_MAX = 256;
+const WAIT_REASONS_MAX = 256;
 
 /** What the parts of the origin share: the jobs, what is known of nodes, and the effects of the step under way. */
 export class OriginState {
@@ -60,7 +60,7 @@ export class OriginState {
   readonly replies = new NodeReplies();
   readonly #effects: OriginEffect[] = [];
   readonly #reported = new Map<JobId, string>();
-  readonly #why = new Map<string, WhyWaiting>();
+  readonly #waitReasons = new Map<string, WaitReason>();
 
   constructor(options: OriginOptions) {
     this.options = options;
@@ -71,8 +71,8 @@ export class OriginState {
     return this.replies.candidates(this.options.nodes(), this.table.reservations);
   }
 
-  unheard(): readonly UnheardMember[] {
-    return this.options.unheard?.() ?? [];
+  unseen(): readonly UnseenMember[] {
+    return this.options.unseen?.() ?? [];
   }
 
   takeEffects(): OriginEffect[] {
@@ -108,17 +108,17 @@ export class OriginState {
   /** If the job is queued, tells the user its position and why it waits, unless that is unchanged. */
   announceWaiting(id: JobId, nowMs: number): void {
     const job = this.table.get(id);
-    if (job?.state.kind === 'queued') this.#announcePlace(job, this.table.placeOf(id, nowMs, PLACES_REPORTED_MAX));
+    if (job?.state.kind === 'queued') this.#announcePosition(job, this.table.positionOf(id, nowMs, POSITIONS_MAX));
   }
 
   announceProgress(nowMs: number): void {
-    const first = this.table.queued(nowMs, PLACES_REPORTED_AGAIN_MAX);
-    for (const [index, job] of first.entries()) this.#announcePlace(job, index + 1);
+    const first = this.table.queued(nowMs, POSITION_UPDATES_MAX);
+    for (const [index, job] of first.entries()) this.#announcePosition(job, index + 1);
   }
 
-  noteWhy(job: OriginJob, why: WhyWaiting): void {
-    if (this.#why.size >= WHY_KEPT_MAX) this.#why.clear();
-    this.#why.set(job.signature, why);
+  noteWaitReason(job: OriginJob, why: WaitReason): void {
+    if (this.#waitReasons.size >= WAIT_REASONS_MAX) this.#waitReasons.clear();
+    this.#waitReasons.set(job.signature, why);
   }
 
   /** Finishes a job that no node takes. If an earlier attempt was lost, it may have run, so the outcome is unknown. */
@@ -145,7 +145,7 @@ export class OriginState {
     return {
       state: reportedStateOf(state),
       detail: this.#reported.get(id) ?? '',
-      queuePosition: state.kind === 'queued' ? this.table.placeOf(id, nowMs, PLACES_REPORTED_MAX) : null,
+      queuePosition: state.kind === 'queued' ? this.table.positionOf(id, nowMs, POSITIONS_MAX) : null,
       attempt: job.attempt,
       place: 'place' in state ? state.place : null,
       isSent: 'place' in state && state.kind !== 'syncing',
@@ -156,13 +156,13 @@ export class OriginState {
       automatic: isAutomatic(job.submission.placement),
       reruns: job.reruns,
       slotless: job.submission.placement.slotless,
-      waitsAt: state.kind === 'queued' ? (this.#why.get(job.signature)?.nodes ?? []) : [],
+      waitsAt: state.kind === 'queued' ? (this.#waitReasons.get(job.signature)?.nodes ?? []) : [],
     };
   }
 
-  #announcePlace(job: OriginJob, position: number | null): void {
-    const where = position === null ? `behind ${PLACES_REPORTED_MAX} others` : ordinal(position);
-    const why = this.#why.get(job.signature)?.text;
+  #announcePosition(job: OriginJob, position: number | null): void {
+    const where = position === null ? `behind ${POSITIONS_MAX} others` : ordinal(position);
+    const why = this.#waitReasons.get(job.signature)?.text;
     const detail = `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
     if (this.#reported.get(job.submission.job) !== detail) this.announce(job.submission.job, 'queued', detail);
   }

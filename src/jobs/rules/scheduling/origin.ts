@@ -1,12 +1,12 @@
 import { assert, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
-import type { Away } from '../../../protocol/job-record.ts';
+import type { NodeAway } from '../../../protocol/job-record.ts';
 import type { JobMessage } from '../../../protocol/jobs.ts';
-import { CHANGES_PATIENCE_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.ts';
+import { CHANGES_WAIT_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.ts';
 import { AttemptWatch } from './attempt-watch.ts';
-import type { Candidate, UnheardMember } from './candidate.ts';
+import type { Candidate, UnseenMember } from './candidate.ts';
 import type { JobView, OriginEffect, OriginInput } from './origin-job.ts';
 import { OriginState, type OriginOptions } from './origin-state.ts';
-import { type Prospect, ReachWatch } from './reach-watch.ts';
+import { type AwayForecast, ReachWatch } from './reach-watch.ts';
 import { SlotSearch, type Impossible } from './slot-search.ts';
 import { SyncWatch } from './sync-watch.ts';
 
@@ -27,15 +27,15 @@ export class Origin {
   readonly #shared: OriginState;
   readonly #search: SlotSearch;
   readonly #sync: SyncWatch;
-  readonly #watch: AttemptWatch;
+  readonly #attempts: AttemptWatch;
   readonly #reach: ReachWatch;
 
   constructor(options: OriginOptions) {
     this.#shared = new OriginState(options);
     this.#search = new SlotSearch(this.#shared);
     this.#sync = new SyncWatch(this.#shared, this.#search);
-    this.#reach = new ReachWatch(this.#shared, (job, silentMs) => this.#prospectOf(job, silentMs));
-    this.#watch = new AttemptWatch(this.#shared, this.#search, (node) => this.#reach.silentSinceMs(node));
+    this.#reach = new ReachWatch(this.#shared, (job, silentMs) => this.#forecastOf(job, silentMs));
+    this.#attempts = new AttemptWatch(this.#shared, this.#search, (node) => this.#reach.silentSinceMs(node));
   }
 
   get jobsQueued(): number {
@@ -50,8 +50,8 @@ export class Origin {
     return this.#shared.candidates();
   }
 
-  unheard(): readonly UnheardMember[] {
-    return this.#shared.unheard();
+  unseen(): readonly UnseenMember[] {
+    return this.#shared.unseen();
   }
 
   mayChangeWithLinks(placement: Impossible, nowMs: number): boolean {
@@ -59,8 +59,8 @@ export class Origin {
   }
 
   /** How many queued jobs could run only on that node, and so would be stuck if it were drained. */
-  strandedBy(node: NodeId, nowMs: number): number {
-    return this.#search.strandedBy(node, nowMs);
+  countStrandedBy(node: NodeId, nowMs: number): number {
+    return this.#search.countStrandedBy(node, nowMs);
   }
 
   view(job: JobId, nowMs: number): JobView | null {
@@ -68,12 +68,12 @@ export class Origin {
   }
 
   /** What becomes of the job if its node stays out of reach; null if the node is in reach. */
-  awayOf(job: JobId, nowMs: number): Away | null {
+  awayOf(job: JobId, nowMs: number): NodeAway | null {
     return this.#reach.awayOf(job, nowMs);
   }
 
   /** The nodes that are out of reach, each with what becomes of one of its jobs. */
-  awayNodes(nowMs: number): Map<NodeId, Away> {
+  awayNodes(nowMs: number): Map<NodeId, NodeAway> {
     return this.#reach.awayNodes(nowMs);
   }
 
@@ -84,7 +84,7 @@ export class Origin {
 
   /** Finished jobs with an unknown outcome whose commands still run, as their nodes have said since. */
   get resumedJobs(): readonly JobId[] {
-    return this.#watch.resumed;
+    return this.#attempts.resumed;
   }
 
   /** When to call `step` with `timer`; null if nothing is due. */
@@ -92,7 +92,7 @@ export class Origin {
     const deadlineMs = Math.min(
       this.#shared.table.nextDeadlineMs(),
       this.#search.retryAtMs ?? Number.POSITIVE_INFINITY,
-      this.#watch.nextDeadlineMs(),
+      this.#attempts.nextDeadlineMs(),
       this.#reach.nextDeadlineMs(),
     );
     return Number.isFinite(deadlineMs) ? deadlineMs : null;
@@ -101,9 +101,9 @@ export class Origin {
   /** Handles one event, then asks nodes for the slots that waiting jobs need. The caller carries out the effects. */
   step(input: OriginInput, nowMs: number): OriginEffect[] {
     this.#handle(input, nowMs);
-    this.#search.pump(nowMs);
+    this.#search.dispatch(nowMs);
     if (input.kind === 'submit') this.#shared.announceWaiting(input.submission.job, nowMs);
-    this.#search.arm(nowMs);
+    this.#search.scheduleRetry(nowMs);
     const effects = this.#shared.takeEffects();
     if (effects.some(({ kind }) => kind === 'state')) this.#reach.begin(nowMs);
     return effects;
@@ -113,11 +113,11 @@ export class Origin {
    * What will happen to a job if its node stays silent, and when at the latest. A job that has left the table has
    * ended, and only waits for its changes. A file transfer fails as soon as the link is closed.
    */
-  #prospectOf(id: JobId, silentSinceMs: number): Prospect | null {
+  #forecastOf(id: JobId, silentSinceMs: number): AwayForecast | null {
     const closedAtMs = silentSinceMs + LINK_CLOSED_MS_MAX;
     const job = this.#shared.table.get(id);
-    if (job === undefined) return { fate: 'changes_wait', atMs: closedAtMs + CHANGES_PATIENCE_MS };
-    return job.state.kind === 'syncing' ? { fate: 'not_begun', atMs: closedAtMs } : this.#watch.prospectOf(job);
+    if (job === undefined) return { fate: 'changes_wait', atMs: closedAtMs + CHANGES_WAIT_MS };
+    return job.state.kind === 'syncing' ? { fate: 'not_begun', atMs: closedAtMs } : this.#attempts.forecastOf(job);
   }
 
   #handle(input: OriginInput, nowMs: number): void {
@@ -126,23 +126,23 @@ export class Origin {
         return this.#search.onSubmit(input.submission, nowMs);
       case 'restore':
         assert(this.#shared.table.get(input.job.submission.job) === undefined, 'a job was restored twice');
-        return this.#watch.onRestore(input.job, nowMs);
+        return this.#attempts.onRestore(input.job, nowMs);
       case 'restore_loose':
-        return this.#watch.onRestoreUnresolved(input.unresolved);
+        return this.#attempts.onRestoreUnresolved(input.unresolved);
       case 'message':
-        this.#reach.onHeard(input.from);
+        this.#reach.onReceived(input.from);
         return this.#onMessage(input.from, input.message, nowMs);
       case 'link_up':
-        this.#reach.onHeard(input.node);
-        return this.#watch.onLinkUp(input.node, nowMs);
+        this.#reach.onReceived(input.node);
+        return this.#attempts.onLinkUp(input.node, nowMs);
       case 'link_down':
         return this.#onLinkDown(input.node, nowMs);
       case 'nodes_changed':
-        return this.#watch.onNodesChanged(nowMs);
+        return this.#attempts.onNodesChanged(nowMs);
       case 'cancel':
         return this.#onCancel(input.job, nowMs);
       case 'start_not_written':
-        return this.#watch.onStartNotWritten(input, input.reason, nowMs);
+        return this.#attempts.onStartNotWritten(input, input.reason, nowMs);
       case 'sync_progress':
       case 'synced':
       case 'sync_failed':
@@ -161,16 +161,16 @@ export class Origin {
       case 'job.refused':
         return this.#search.onRefused(from, message, nowMs);
       case 'job.started':
-        return this.#watch.onStarted(from, message, nowMs);
+        return this.#attempts.onStarted(from, message, nowMs);
       case 'job.not_started':
         this.#sync.onNotStarted(from, message, nowMs);
-        return this.#watch.onNotStarted(from, message, nowMs);
+        return this.#attempts.onNotStarted(from, message, nowMs);
       case 'job.ended':
-        return this.#watch.onEnded(from, message, nowMs);
+        return this.#attempts.onEnded(from, message, nowMs);
       case 'job.attached':
-        return this.#watch.onAttached(from, message, nowMs);
+        return this.#attempts.onAttached(from, message, nowMs);
       case 'job.gone':
-        return this.#watch.onGone(from, message, nowMs);
+        return this.#attempts.onGone(from, message, nowMs);
       case 'job.slot_free':
         return this.#shared.replies.noteSlotFree(from, message.load, nowMs);
       case 'job.items':
@@ -192,24 +192,24 @@ export class Origin {
   #onLinkDown(node: NodeId, nowMs: number): void {
     this.#shared.replies.forget(node);
     this.#search.noteLinkLost(node, nowMs);
-    this.#watch.forgetLink(node, nowMs);
+    this.#attempts.forgetLink(node, nowMs);
     for (const job of this.#shared.table.at(node)) {
       const { state } = job;
       if (state.kind === 'reserving') this.#search.tryNext(job, state, nowMs);
       else if (state.kind === 'syncing') this.#sync.onLinkDown(job, state, nowMs);
-      else if (state.kind !== 'queued') this.#watch.onLinkDown(job, state, nowMs);
+      else if (state.kind !== 'queued') this.#attempts.onLinkDown(job, state, nowMs);
     }
   }
 
   /** Cancels a job: at once if it has not started, else by asking its node, and waiting a while for the answer. */
   #onCancel(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
-    if (job === undefined) return this.#watch.onCancelResumed(id);
+    if (job === undefined) return this.#attempts.onCancelResumed(id);
     const { state } = job;
     // A grant that comes later finds no job and is released.
     if (state.kind === 'queued' || state.kind === 'reserving') this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     else if (state.kind === 'syncing') this.#sync.onCancel(job, state, nowMs);
-    else this.#watch.onCancel(job, state, nowMs);
+    else this.#attempts.onCancel(job, state, nowMs);
   }
 
   #onTimer(nowMs: number): void {
@@ -217,9 +217,9 @@ export class Origin {
       const { state } = job;
       if (state.kind === 'reserving') this.#search.onReserveTimeout(job, state, nowMs);
       else if (state.kind === 'syncing') this.#sync.onDeadline(job, state, nowMs);
-      else if (state.kind !== 'queued') this.#watch.onDeadline(job, state, nowMs);
+      else if (state.kind !== 'queued') this.#attempts.onDeadline(job, state, nowMs);
     }
-    this.#watch.loseResumed(nowMs);
+    this.#attempts.checkResumed(nowMs);
     this.#search.onTimer(nowMs);
     this.#reach.onTimer(nowMs);
   }

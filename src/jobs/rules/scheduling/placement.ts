@@ -3,15 +3,15 @@
 // is the sentence that tells the user why a node was chosen.
 import type { ErrorCode, NodeId } from '../../../util/index.ts';
 import { assert, formatDuration, ID_CHARS_SHOWN, MS_PER_SECOND } from '../../../util/index.ts';
-import { type Candidate, isDrained, type Rejection, type UnheardMember } from './candidate.ts';
-import { choose } from './eligible-nodes.ts';
+import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
+import { chooseNodes } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
 import { assessNode, type Assessment, type PlacementContext, reasonsOf } from './node-objections.ts';
 import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { NO_HISTORY, sparedTools, isChosen, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
-import { passedOver, type PassedOver, rank, type Scored } from './ranking.ts';
-import { reasonOf, textOf } from '../../../protocol/refusal-reasons.ts';
+import { NO_HISTORY, optionalTools, isUserPlaced, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
+import { findPassedOver, type PassedOver, rank, type Scored } from './ranking.ts';
+import { reasonOf, reasonsText } from '../../../protocol/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
 import { type Expectation, expectationOf, type ScoreTerms } from './score.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
@@ -26,7 +26,7 @@ export interface RankedCandidate {
   /** See `Fitted`. Both are absent for this node. */
   readonly installed?: readonly string[];
   readonly differs?: readonly string[];
-  /** See `sparedTools`. Absent if there are none. */
+  /** See `optionalTools`. Absent if there are none. */
   readonly spared?: readonly string[];
 }
 
@@ -59,14 +59,14 @@ export function place(request: PlacementRequest, context: PlacementContext): Pla
 
 /** Places the job on the node that the user named, or says why not. A member without a record here takes no job. */
 function placeOnNamed(typed: string, self: Candidate, request: PlacementRequest, context: PlacementContext): Placement {
-  const unheard = (context.unheard ?? []).map((member) => ({ ...member, state: 'dead' as const }));
-  const found = lookupNode<Candidate | (typeof unheard)[number]>(typed, [...context.nodes, ...unheard]);
+  const unseen = (context.unseen ?? []).map((member) => ({ ...member, state: 'dead' as const }));
+  const found = lookupNode<Candidate | (typeof unseen)[number]>(typed, [...context.nodes, ...unseen]);
   if (!found.ok) return { kind: 'impossible', code: found.error.code, message: found.error.message, rejected: [] };
   const node = found.value;
   if ('facts' in node) return placeOn(node, self, request, context, `${node.name} was named`);
-  const rejected = [unheardRejection(node)];
+  const rejected = [unseenRejection(node)];
   const message = impossibleMessage(rejected, self.id);
-  return { kind: 'impossible', code: codeOf(UNHEARD_REASONS, node), message, rejected };
+  return { kind: 'impossible', code: codeOf(UNSEEN_REASONS, node), message, rejected };
 }
 
 /** Places the job on `node` and no other, or says why that node can't take it. */
@@ -83,7 +83,7 @@ function placeOn(
     .filter((other) => other.id !== node.id)
     .map((other) => rejection(assessNode(other, self, request, context), reasonOf('other', why)));
   if (reasons.length > 0) {
-    const refused = { id: node.id, name: node.name, reasons, relaxable: false, ...prospectOf(node, reasons) };
+    const refused = { id: node.id, name: node.name, reasons, relaxable: false, ...retryFlagsOf(node, reasons) };
     const message = impossibleMessage([refused], self.id);
     return { kind: 'impossible', code: codeOf(reasons, node), message, rejected: [refused, ...others] };
   }
@@ -97,14 +97,16 @@ function placeAutomatically(self: Candidate, request: PlacementRequest, context:
   const strict = context.nodes.map((node) => assessNode(node, self, request, context));
   // A job that can't run on this machine may go to another platform, but only if no node of this platform can run it.
   const isAnyPlatform = request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
-  const assessed = isAnyPlatform ? strict.map((item) => (isEquipped(item) ? { ...item, platform: [] } : item)) : strict;
+  const assessed = isAnyPlatform
+    ? strict.map((item) => (hasCapabilities(item) ? { ...item, platform: [] } : item))
+    : strict;
   const expected = expectedOf(self, request, context);
-  const choice = choose(assessed, self, request, expected);
+  const choice = chooseNodes(assessed, self, request, expected);
   const chosen = new Set(choice.nodes.map((node) => node.id));
   const rejected = assessed
     .filter(({ node }) => !chosen.has(node.id))
     .map((item) => rejection(item, choice.othersStayOut))
-    .concat((context.unheard ?? []).map(unheardRejection));
+    .concat((context.unseen ?? []).map(unseenRejection));
   if (choice.nodes.length === 0) {
     const [only, ...more] = rejected;
     const code = only !== undefined && more.length === 0 ? codeOf(only.reasons) : 'no_capable_node';
@@ -112,24 +114,24 @@ function placeAutomatically(self: Candidate, request: PlacementRequest, context:
   }
   const notes = choice.othersStayOut === null ? routeNotes(rejected, request, context.refusals) : '';
   const scored = rank(request.jobClass, choice.nodes, expected, context.random);
-  const slow = context.backlog === undefined ? [] : passedOver(scored, context.backlog);
+  const slow = context.backlog === undefined ? [] : findPassedOver(scored, context.backlog);
   const taken = scored.filter(({ node }) => !slow.some((item) => item.node.id === node.id));
   const ordered = toRankedCandidates(taken, self, request, context, choice.why + notes);
   const left = [...rejected, ...slow.map(slowRejection)];
   return { kind: 'candidates', ordered, rejected: left, route: routeOf(ordered), expected, passedOver: slow };
 }
 
-const isEquipped = ({ hard, tools }: Assessment): boolean =>
+const hasCapabilities = ({ hard, tools }: Assessment): boolean =>
   tools.length === 0 && hard.every(({ code }) => code !== 'capability');
 
-const UNHEARD_REASONS: readonly Reason[] = [
+const UNSEEN_REASONS: readonly Reason[] = [
   reasonOf('state', 'is known, but nothing was heard of it since this node started, or for a day'),
   reasonOf('unreachable', 'has no link to this node'),
 ];
 
-function unheardRejection({ id, name, mismatch }: UnheardMember): Rejection {
-  const reasons = mismatch === undefined ? UNHEARD_REASONS : [reasonOf('other', mismatch)];
-  return { id, name, reasons, relaxable: false, passing: false };
+function unseenRejection({ id, name, mismatch }: UnseenMember): Rejection {
+  const reasons = mismatch === undefined ? UNSEEN_REASONS : [reasonOf('other', mismatch)];
+  return { id, name, reasons, relaxable: false, isTemporary: false };
 }
 
 function expectedOf(
@@ -145,7 +147,7 @@ function expectedOf(
 function slowRejection({ node, faster, thereS, fasterS }: PassedOver): Rejection {
   const [there, sooner] = [thereS, fasterS].map((seconds) => formatDuration(seconds * MS_PER_SECOND));
   const text = `is slow: about ${there} there, ${sooner} with the wait for ${faster.name}`;
-  return { id: node.id, name: node.name, reasons: [reasonOf('other', text)], relaxable: false, passing: true };
+  return { id: node.id, name: node.name, reasons: [reasonOf('other', text)], relaxable: false, isTemporary: true };
 }
 
 /** Says why a node was not chosen. `othersStayOut`: why not even capable nodes were considered; null if they were. */
@@ -153,15 +155,15 @@ function rejection(item: Assessment, othersStayOut: Reason | null): Rejection {
   const reasons = reasonsOf(item);
   const relaxable = othersStayOut === null && reasons.length > 0 && reasons.length === item.platform.length;
   const all = othersStayOut === null ? reasons : [...reasons, othersStayOut];
-  return { id: item.node.id, name: item.node.name, reasons: all, relaxable, ...prospectOf(item.node, all) };
+  return { id: item.node.id, name: item.node.name, reasons: all, relaxable, ...retryFlagsOf(item.node, all) };
 }
 
 /** Whether the node may take the job later. A drained node counts even if dead, as nodes are drained for restarts. */
-function prospectOf(node: Candidate, reasons: readonly Reason[]): Pick<Rejection, 'passing' | 'drained'> {
+function retryFlagsOf(node: Candidate, reasons: readonly Reason[]): Pick<Rejection, 'isTemporary' | 'drained'> {
   const isThere = node.state === 'alive' || node.state === 'suspect';
   const lasting = reasons.filter(({ code }) => code !== 'state' && code !== 'unreachable' && code !== 'memory');
   const drained = node.state !== 'left' && isDrained(node) && lasting.every(({ code }) => code === 'draining');
-  return { passing: isThere && lasting.length === 0, ...(drained ? { drained } : {}) };
+  return { isTemporary: isThere && lasting.length === 0, ...(drained ? { drained } : {}) };
 }
 
 function toRankedCandidates(
@@ -173,7 +175,7 @@ function toRankedCandidates(
 ): RankedCandidate[] {
   const versionsAt = ({ facts }: Candidate): Pick<RankedCandidate, 'tools' | 'installed' | 'differs' | 'spared'> => {
     const { facts: fitted, ...chosen } = fitVersions(request, self.facts, facts, rules);
-    const spared = sparedTools(request, self.facts, facts);
+    const spared = optionalTools(request, self.facts, facts);
     return { ...chosen, tools: toolDifferences(request, self.facts, fitted), ...(spared.length > 0 ? { spared } : {}) };
   };
   return scored.map(({ node, score }) => ({
@@ -224,11 +226,11 @@ function routeNotes(
       : '';
   const ofOtherPlatform = rejected.filter((node) => node.relaxable);
   const relaxable = notesOn(ofOtherPlatform, 'not taken');
-  const kept = isChosen(request) ? null : whatKeepsHere(request);
-  const said = kept === null ? null : reasonOf(kept.code, kept.text).text;
+  const kept = isUserPlaced(request) ? null : whatKeepsHere(request);
+  const keptText = kept === null ? null : reasonOf(kept.code, kept.text).text;
   const refused = rejected
     .filter(isRefused)
-    .map((node) => ({ ...node, reasons: node.reasons.filter(({ text }) => text !== said) }))
+    .map((node) => ({ ...node, reasons: node.reasons.filter(({ text }) => text !== keptText) }))
     .filter(({ reasons }) => reasons.length > 0);
   const notes = [
     ...notesOn(refused, 'refused'),
@@ -241,7 +243,7 @@ function routeNotes(
 function notesOn(nodes: readonly Rejection[], verb: string): string[] {
   const texts = nodes
     .slice(0, NODES_NAMED_MAX)
-    .map((node) => `${node.name} ${verb}: ${textOf(node.reasons.map(firstLineOf))}`);
+    .map((node) => `${node.name} ${verb}: ${reasonsText(node.reasons.map(firstLineOf))}`);
   const more = nodes.length - texts.length;
   return more > 0 ? [...texts, `${more} more ${verb}`] : texts;
 }
@@ -254,6 +256,6 @@ function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string
   const isShared = (name: string): boolean => rejected.filter((node) => node.name === name).length > 1;
   const whichOf = ({ id, name }: Rejection): string =>
     id === self ? ' (here)' : isShared(name) ? ` (${id.slice(0, ID_CHARS_SHOWN)})` : '';
-  const lines = rejected.map((node) => `  ${node.name}${whichOf(node)}: ${textOf(node.reasons)}`);
+  const lines = rejected.map((node) => `  ${node.name}${whichOf(node)}: ${reasonsText(node.reasons)}`);
   return `no node can take this command, so nothing ran:\n${lines.join('\n')}`;
 }

@@ -75,7 +75,7 @@ export interface PassedOver {
  * faster node, which is full. Otherwise a whole batch might wait for its last job on a slow node. This needs earlier
  * runs on both nodes. The job waits no longer than the time that the wait should save.
  */
-export function passedOver(scored: readonly Scored[], backlog: Backlog): PassedOver[] {
+export function findPassedOver(scored: readonly Scored[], backlog: Backlog): PassedOver[] {
   const measured = scored.filter(({ score }) => score.slownessSource === 'history');
   const full = measured.filter(({ node, score }) => score.slots <= 0 && node.load?.overloaded !== true);
   return measured.flatMap((item): PassedOver[] => {

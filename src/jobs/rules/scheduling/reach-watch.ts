@@ -1,5 +1,5 @@
 import { type JobId, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
-import type { Away } from '../../../protocol/job-record.ts';
+import type { NodeAway } from '../../../protocol/job-record.ts';
 import type { NodeView } from './candidate.ts';
 import type { WatchedJob } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
@@ -19,14 +19,14 @@ const CHECKS_PER_DIAL = 8;
 /** A client is told a job's deadline again if the deadline moves by more than this. */
 const MOVED_MS_MIN = MS_PER_SECOND;
 
-/** What becomes of a job if its node stays out of reach, and when; see `Away`. */
-export interface Prospect {
-  readonly fate: Away['fate'];
+/** What becomes of a job if its node stays out of reach, and when; see `NodeAway`. */
+export interface AwayForecast {
+  readonly fate: NodeAway['fate'];
   readonly atMs: number;
 }
 
 /** Returns what will happen to a job on a silent node; null if there is nothing to report. */
-type ProspectOf = (job: JobId, silentSinceMs: number) => Prospect | null;
+type ForecastOf = (job: JobId, silentSinceMs: number) => AwayForecast | null;
 
 interface Contact {
   /** The latest of: the node's last byte, the start of this watch, and the last stall of this process. */
@@ -44,14 +44,14 @@ interface Contact {
  */
 export class ReachWatch {
   readonly #shared: OriginState;
-  readonly #prospectOf: ProspectOf;
+  readonly #forecastOf: ForecastOf;
   readonly #contacts = new Map<NodeId, Contact>();
-  #reported = new Map<JobId, WatchedJob & Prospect>();
+  #reported = new Map<JobId, WatchedJob & AwayForecast>();
   #checkAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(shared: OriginState, prospectOf: ProspectOf) {
+  constructor(shared: OriginState, forecastOf: ForecastOf) {
     this.#shared = shared;
-    this.#prospectOf = prospectOf;
+    this.#forecastOf = forecastOf;
   }
 
   nextDeadlineMs(): number {
@@ -69,15 +69,15 @@ export class ReachWatch {
     return contact?.isSilent === true ? contact.sinceMs : null;
   }
 
-  awayOf(job: JobId, nowMs: number): Away | null {
+  awayOf(job: JobId, nowMs: number): NodeAway | null {
     const reported = this.#reported.get(job);
     if (reported === undefined || this.silentSinceMs(reported.node) === null) return null;
     const { name, fate, atMs } = reported;
     return { node: name, fate, in_ms: Math.max(0, Math.round(atMs - nowMs)) };
   }
 
-  awayNodes(nowMs: number): Map<NodeId, Away> {
-    const nodes = new Map<NodeId, Away>();
+  awayNodes(nowMs: number): Map<NodeId, NodeAway> {
+    const nodes = new Map<NodeId, NodeAway>();
     for (const { job, node } of this.#reported.values()) {
       const away = this.awayOf(job, nowMs);
       if (away !== null && nodes.get(node)?.fate !== 'ends') nodes.set(node, away);
@@ -86,7 +86,7 @@ export class ReachWatch {
   }
 
   /** Tells clients at once that the node is back, since a job that ends meanwhile is gone by the next check. */
-  onHeard(node: NodeId): void {
+  onReceived(node: NodeId): void {
     if (this.silentSinceMs(node) === null) return;
     this.#contacts.delete(node);
     for (const reported of this.#reported.values()) {
@@ -98,30 +98,30 @@ export class ReachWatch {
 
   onTimer(nowMs: number): void {
     if (nowMs < this.#checkAtMs) return;
-    const hasStoodStill = nowMs - this.#checkAtMs > LATE_MS;
+    const hasStalled = nowMs - this.#checkAtMs > LATE_MS;
     const views = this.#shared.options.nodes();
     const self = views.find(({ isSelf }) => isSelf)?.id;
-    const homeward = this.#shared.options.homeward?.() ?? [];
-    const jobs = [...this.#shared.table.placed(), ...homeward].filter(({ node }) => node !== self);
+    const returningJobs = this.#shared.options.returningJobs?.() ?? [];
+    const jobs = [...this.#shared.table.placed(), ...returningJobs].filter(({ node }) => node !== self);
     const nodes = new Set(jobs.map(({ node }) => node));
     for (const node of this.#contacts.keys()) if (!nodes.has(node)) this.#contacts.delete(node);
     for (const node of nodes) {
       const probesMax = isCrowded(views.find(({ id }) => id === node)) ? CROWDED_PROBES_MAX : PROBES_MAX;
-      this.#check(node, probesMax, hasStoodStill, nowMs);
+      this.#check(node, probesMax, hasStalled, nowMs);
     }
-    this.#tell(jobs, nowMs);
+    this.#notifyClients(jobs, nowMs);
     this.#checkAtMs = jobs.length === 0 ? Number.POSITIVE_INFINITY : nowMs + CHECK_MS;
   }
 
-  #check(node: NodeId, probesMax: number, hasStoodStill: boolean, nowMs: number): void {
+  #check(node: NodeId, probesMax: number, hasStalled: boolean, nowMs: number): void {
     const heardAtMs = this.#shared.options.heardAtMs?.(node) ?? null;
     let contact = this.#contacts.get(node);
     if (contact === undefined || (heardAtMs !== null && heardAtMs !== contact.heardAtMs)) {
-      this.onHeard(node);
+      this.onReceived(node);
       contact = { sinceMs: heardAtMs ?? nowMs, heardAtMs, probes: 0, isSilent: false };
       this.#contacts.set(node, contact);
     }
-    if (hasStoodStill && !contact.isSilent) Object.assign(contact, { sinceMs: nowMs, probes: 0 });
+    if (hasStalled && !contact.isSilent) Object.assign(contact, { sinceMs: nowMs, probes: 0 });
     else if (nowMs - contact.sinceMs < CHECK_MS / 2) return;
     contact.isSilent ||= contact.probes >= probesMax;
     contact.probes += 1;
@@ -130,16 +130,16 @@ export class ReachWatch {
     if (isDue) this.#shared.emit({ kind: 'probe', node });
   }
 
-  #tell(jobs: readonly WatchedJob[], nowMs: number): void {
+  #notifyClients(jobs: readonly WatchedJob[], nowMs: number): void {
     const before = this.#reported;
     this.#reported = new Map();
     for (const one of jobs) {
       const sinceMs = this.silentSinceMs(one.node);
-      const prospect = sinceMs === null ? null : this.#prospectOf(one.job, sinceMs);
-      if (prospect === null) continue;
-      this.#reported.set(one.job, { ...one, ...prospect });
+      const forecast = sinceMs === null ? null : this.#forecastOf(one.job, sinceMs);
+      if (forecast === null) continue;
+      this.#reported.set(one.job, { ...one, ...forecast });
       const was = before.get(one.job);
-      if (was?.fate === prospect.fate && Math.abs(was.atMs - prospect.atMs) <= MOVED_MS_MIN) continue;
+      if (was?.fate === forecast.fate && Math.abs(was.atMs - forecast.atMs) <= MOVED_MS_MIN) continue;
       this.#shared.emit({ kind: 'reach', job: one.job, name: one.name, away: this.awayOf(one.job, nowMs) });
     }
   }

@@ -1,5 +1,5 @@
 import { MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
-import { committedSlots, freeSlots, hasSlotlessCapacity, tightMemory, type Candidate } from './candidate.ts';
+import { committedSlots, freeSlots, hasSlotlessCapacity, usableMemoryIfShort, type Candidate } from './candidate.ts';
 import type { JobHistory } from '../../../commands/rules/placement-request.ts';
 
 /** Estimated finish time of a job on a node, and its parts. Names that end in S are seconds. */
@@ -78,7 +78,7 @@ export function scoreOf(jobClass: keyof typeof PROFILES, node: Candidate, expect
   const slowness = known ?? speedup(expected.coresHere, parallelShare) / speedup(cores, parallelShare);
   const idleS = expected.hereS * slowness;
   const runS = (idleS * speedup(cores, parallelShare)) / speedup(idleCores, parallelShare);
-  const usableMemoryBytes = tightMemory(node, expected.memoryPeakBytes);
+  const usableMemoryBytes = usableMemoryIfShort(node, expected.memoryPeakBytes);
   const free = expected.slotless && hasSlotlessCapacity(node) ? Math.max(1, freeSlots(node)) : freeSlots(node);
   const slots = usableMemoryBytes === null ? free : Math.min(0, free);
   const queueWaitS = slots > 0 ? 0 : (idleS * (1 - slots)) / Math.max(1, node.facts.slots);

@@ -1,7 +1,7 @@
 // No node knows all free slots, so an origin asks: it sends `job.reserve` to the best node, and after a refusal to the
 // next. A full node sends `job.slot_free` later. A refusal is temporary if waiting helps, else final. Jobs with one
 // `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's slot.
-import { assert, formatSize, isBroughtBy, type JobId, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
+import { assert, formatSize, isProvidedBy, type JobId, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
 import { GROUP_MS_MIN } from '../../../protocol/groups.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
 import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
@@ -9,9 +9,9 @@ import { type OriginJob, withSignature, termsOf, withRefusal } from './job-table
 import type { AttemptPlace, OriginJobState, Submission } from './origin-job.ts';
 import type { NodeReplies } from './node-replies.ts';
 import type { OriginState } from './origin-state.ts';
-import { isChosen } from '../../../commands/rules/placement-request.ts';
+import { isUserPlaced } from '../../../commands/rules/placement-request.ts';
 import { place, type Placement, type RankedCandidate } from './placement.ts';
-import { textOf } from '../../../protocol/refusal-reasons.ts';
+import { reasonsText } from '../../../protocol/refusal-reasons.ts';
 import { NESTING_MAX } from '../../../protocol/job-spec.ts';
 import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs.ts';
 
@@ -19,7 +19,7 @@ export const QUEUED_JOBS_MAX = 4096;
 const ORIGIN_JOBS_MAX = 8192;
 const LOST_LINKS_MAX = 1024;
 /** How many nodes are asked in a row before a job goes back to the queue. */
-const TRIES_PER_ROUND_MAX = 4;
+const NODES_TRIED_MAX = 4;
 /** How many queued jobs are tried for a free slot that the first in the queue cannot use. */
 const LOOK_AHEAD_JOBS_MAX = 32;
 export const RESERVE_TIMEOUT_MS = 2000;
@@ -37,7 +37,7 @@ type ReservingState = Extract<OriginJobState, { kind: 'reserving' }>;
  * Brings jobs from the queue to a lease: decides which nodes are asked for slots, and for which jobs first.
  *
  * O3 A lease that no job needs is released (`onReserved`).
- * O4 The queue's order holds among jobs that could take the same slot (`pump`).
+ * O4 The queue's order holds among jobs that could take the same slot (`dispatch`).
  */
 export class SlotSearch {
   readonly #shared: OriginState;
@@ -54,14 +54,14 @@ export class SlotSearch {
   }
 
   /** If jobs wait, sets `retryAtMs` to about RETRY_MS from now, unless it is set. Called at the end of each step. */
-  arm(nowMs: number): void {
+  scheduleRetry(nowMs: number): void {
     const { table, options } = this.#shared;
     if (table.queuedCount === 0) this.#retryAtMs = null;
     else this.#retryAtMs ??= nowMs + RETRY_MS * (0.75 + 0.5 * options.random.next());
   }
 
   /** Puts a job into the queue. `restored`: what an earlier daemon had noted of the job; {} for a new one. */
-  enter(submission: Submission, restored: Partial<OriginJob>, nowMs: number): OriginJob {
+  enqueue(submission: Submission, restored: Partial<OriginJob>, nowMs: number): OriginJob {
     const job = withSignature({
       submission,
       sequence: this.#sequence++,
@@ -77,7 +77,7 @@ export class SlotSearch {
       impossibleSinceMs: null,
       wasPlaceable: false,
       passedOverSinceMs: null,
-      lackedMemorySinceMs: null,
+      lowMemorySinceMs: null,
       route: '',
       ...restored,
     });
@@ -92,14 +92,14 @@ export class SlotSearch {
     const { table } = this.#shared;
     assert(table.get(submission.job) === undefined, 'a job id was submitted twice');
     const isFull = table.queuedCount >= QUEUED_JOBS_MAX || table.size >= ORIGIN_JOBS_MAX;
-    const job = this.enter(submission, {}, nowMs);
+    const job = this.enqueue(submission, {}, nowMs);
     if (isFull) {
       const message = `${table.queuedCount - 1} jobs wait for a slot already, more are not taken; nothing ran`;
       return this.#shared.refuse(job, 'queue_full', message, [], nowMs);
     }
     const placement = this.#placementOf(job, this.#shared.candidates(), nowMs);
     if (placement.kind === 'candidates') return table.put({ ...job, wasPlaceable: true });
-    if (this.#waitsForLinks(job, placement, nowMs)) return this.#noteWhy(job, placement);
+    if (this.#waitsForLinks(job, placement, nowMs)) return this.#noteWaitReason(job, placement);
     this.#shared.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
   }
 
@@ -115,8 +115,8 @@ export class SlotSearch {
       const { node, name, route, tools, isShipped, askedAtMs: reservedAtMs } = state;
       const { instance, cwd, other_directory: isOtherDirectory = false } = message;
       const differs = [...state.differs, ...(message.differs ?? [])];
-      const reported = { isOtherDirectory, route, tools, ...(differs.length === 0 ? {} : { differs }) };
-      const at: AttemptPlace = { node, name, lease, instance, cwd, ...reported, reservedAtMs, syncMs: 0 };
+      const details = { isOtherDirectory, route, tools, ...(differs.length === 0 ? {} : { differs }) };
+      const at: AttemptPlace = { node, name, lease, instance, cwd, ...details, reservedAtMs, syncMs: 0 };
       if (isShipped) this.#shared.beginSync(job, at, nowMs);
       else this.#shared.start(job, at, nowMs);
       return;
@@ -133,21 +133,20 @@ export class SlotSearch {
     // Lack of memory and `draining` are temporary, like a lack of slots: the node's later reports show a change. A node
     // that shuts down also says `draining`.
     const job = table.get(message.job);
-    const mayWait = message.load.draining === true || (job !== undefined && outlastsRestart(job));
-    const passing = mayWait ? ['memory', 'draining'] : ['memory'];
-    const isPassing = message.full || message.reasons.every(({ code }) => passing.includes(code));
+    const mayWait = message.load.draining === true || (job !== undefined && waitsForRestart(job));
+    const temporary = mayWait ? ['memory', 'draining'] : ['memory'];
+    const isTemporary = message.full || message.reasons.every(({ code }) => temporary.includes(code));
     replies.noteLoad(from, message.load, nowMs);
     const locked = message.reasons.find(({ code }) => code === 'locked')?.text ?? null;
     if (job !== undefined) replies.locks.noteReason(from, job.submission, locked);
-    const isFull = isPassing && locked === null;
-    if (isFull) replies.noteFull(from, nowMs, message.full ? textOf(message.reasons) : undefined);
+    const isFull = isTemporary && locked === null;
+    if (isFull) replies.noteFull(from, nowMs, message.full ? reasonsText(message.reasons) : undefined);
     if (job === undefined || job.attempt !== message.attempt) return;
     if (isFull && job.submission.placement.slotless) replies.noteFullForSlotless(from);
     // A late refusal counts too: the node will say the same again.
-    const reported = isPassing ? job : withRefusal(job, from, message.reasons);
-    table.put(reported);
-    if (reported.state.kind === 'reserving' && reported.state.node === from)
-      this.tryNext(reported, reported.state, nowMs);
+    const updated = isTemporary ? job : withRefusal(job, from, message.reasons);
+    table.put(updated);
+    if (updated.state.kind === 'reserving' && updated.state.node === from) this.tryNext(updated, updated.state, nowMs);
     else this.reconsider(message.job, nowMs);
   }
 
@@ -161,20 +160,20 @@ export class SlotSearch {
   onTimer(nowMs: number): void {
     if (this.#retryAtMs === null || nowMs < this.#retryAtMs) return;
     this.#retryAtMs = null;
-    this.#shared.replies.stopWaitingAtOldest(TRIES_PER_ROUND_MAX);
+    this.#shared.replies.expireOldestRefusals(NODES_TRIED_MAX);
     const nodes = this.#shared.candidates();
     const placements = new Map<string, Placement>();
-    for (const job of this.#shared.table.every('queued')) {
+    for (const job of this.#shared.table.inState('queued')) {
       const placement = placements.get(job.signature) ?? this.#placementOf(job, nodes, nowMs);
       placements.set(job.signature, placement);
-      if (!isBetterApart(job, placement, nowMs)) this.#check(job, placement, nowMs);
+      if (!shouldSplitGroup(job, placement, nowMs)) this.#check(job, placement, nowMs);
       else this.#shared.refuse(job, 'refused', 'no node that takes this group has a slot; nothing ran', [], nowMs);
     }
     this.#shared.announceProgress(nowMs);
   }
 
   /** Asks nodes to take the waiting jobs, in order. Jobs that need no slot come first. */
-  pump(nowMs: number): void {
+  dispatch(nowMs: number): void {
     const { table, replies } = this.#shared;
     if (table.queuedCount === 0) return;
     let nodes = this.#askInOrder(() => table.slotlessQueued(), true, this.#shared.candidates(), nowMs);
@@ -209,7 +208,7 @@ export class SlotSearch {
     const tried = [...state.tried, state.node];
     const queued: OriginJob = { ...job, state: { kind: 'queued' } };
     this.#shared.table.put(queued);
-    const isAsked = tried.length < TRIES_PER_ROUND_MAX && this.#ask(queued, tried, this.#shared.candidates(), nowMs);
+    const isAsked = tried.length < NODES_TRIED_MAX && this.#ask(queued, tried, this.#shared.candidates(), nowMs);
     if (!isAsked) this.#shared.announceWaiting(job.submission.job, nowMs);
   }
 
@@ -225,7 +224,7 @@ export class SlotSearch {
     const placeable = this.#check(job, placement, nowMs);
     if (placeable === null || placement.kind === 'impossible') return false;
     const { replies, table } = this.#shared;
-    const open = placement.ordered.filter(({ id }) => !replies.locks.isClosed(id, job.submission, table));
+    const open = placement.ordered.filter(({ id }) => !replies.locks.isBlocked(id, job.submission, table));
     if (open.some(({ id }) => nodes.some((node) => node.id === id && freeSlots(node) > 0))) return false;
     const own = nodes.find(({ isSelf }) => isSelf);
     const next = open.find(({ id }) => id === own?.id);
@@ -240,12 +239,12 @@ export class SlotSearch {
   }
 
   /** How many queued jobs only that node could take, whether it is drained already or not. */
-  strandedBy(id: NodeId, nowMs: number): number {
+  countStrandedBy(id: NodeId, nowMs: number): number {
     const nodes = this.#shared.candidates().map((node) => {
       return node.id === id && node.load !== null ? { ...node, load: { ...node.load, draining: true } } : node;
     });
     const isStranded = new Map<string, boolean>();
-    return this.#shared.table.every('queued').filter((job) => {
+    return this.#shared.table.inState('queued').filter((job) => {
       const known = isStranded.get(job.signature) ?? waitsForUndrainOf(id, this.#placementOf(job, nodes, nowMs));
       isStranded.set(job.signature, known);
       return known;
@@ -264,7 +263,7 @@ export class SlotSearch {
     // A slotless nested job stays here if it can: only here can the jobs that it submits borrow its parent's slot.
     const here = slotless && termsOf(job).parent !== null ? fresh.filter(({ isSelf }) => isSelf) : [];
     const open = ([here, fresh].find(({ length }) => length > 0) ?? placement.ordered).filter(
-      ({ id }) => worth.has(id) && !tried.includes(id) && !replies.locks.isClosed(id, job.submission, table),
+      ({ id }) => worth.has(id) && !tried.includes(id) && !replies.locks.isBlocked(id, job.submission, table),
     );
     const next = open.find(({ score }) => score.usableMemoryBytes === null);
     if (next === undefined) {
@@ -278,11 +277,11 @@ export class SlotSearch {
   /** Notes that a job waits for a faster node or for memory, although a slot is free. Ends a long wait for memory. */
   #noteWait(job: OriginJob, isPassedOver: boolean, lacksMemory: boolean, nowMs: number): void {
     const passedOverSinceMs = isPassedOver ? (job.passedOverSinceMs ?? nowMs) : null;
-    const lackedMemorySinceMs = job.lackedMemorySinceMs ?? (lacksMemory ? nowMs : null);
-    const waiting = { ...job, passedOverSinceMs, lackedMemorySinceMs };
-    if (lacksMemory && nowMs - (lackedMemorySinceMs ?? nowMs) >= MEMORY_WAIT_MS_MAX) {
+    const lowMemorySinceMs = job.lowMemorySinceMs ?? (lacksMemory ? nowMs : null);
+    const waiting = { ...job, passedOverSinceMs, lowMemorySinceMs };
+    if (lacksMemory && nowMs - (lowMemorySinceMs ?? nowMs) >= MEMORY_WAIT_MS_MAX) {
       this.#shared.table.put(withoutMemoryNeed(waiting));
-    } else if (passedOverSinceMs !== job.passedOverSinceMs || lackedMemorySinceMs !== job.lackedMemorySinceMs) {
+    } else if (passedOverSinceMs !== job.passedOverSinceMs || lowMemorySinceMs !== job.lowMemorySinceMs) {
       this.#shared.table.put(waiting);
     }
   }
@@ -308,17 +307,17 @@ export class SlotSearch {
     const others = table.queuedCount - (table.get(submission.job)?.state.kind === 'queued' ? 1 : 0);
     const backlog = { jobs: Math.max(0, others), passedOverMs: sinceMs === null ? 0 : nowMs - sinceMs };
     const history = historyOf === undefined ? {} : { history: historyOf(submission) };
-    const unheard = this.#shared.unheard();
-    return place(submission.placement, { nodes, unheard, rules, random, refusals, backlog, ...history });
+    const unseen = this.#shared.unseen();
+    return place(submission.placement, { nodes, unseen, rules, random, refusals, backlog, ...history });
   }
 
   /** Whether a node may still turn up that can take the job, because this node has just started and lacks links. */
   mayChangeWithLinks({ code, rejected }: Impossible, nowMs: number): boolean {
     const { settledAtMs } = this.#shared.options;
     if (settledAtMs === undefined || nowMs >= settledAtMs()) return false;
-    const unheard = new Set(this.#shared.unheard().map(({ id }) => id));
-    if (code === 'unknown_node') return unheard.size > 0;
-    return rejected.some(({ id, passing }) => passing || unheard.has(id));
+    const unseen = new Set(this.#shared.unseen().map(({ id }) => id));
+    if (code === 'unknown_node') return unseen.size > 0;
+    return rejected.some(({ id, isTemporary }) => isTemporary || unseen.has(id));
   }
 
   noteLinkLost(node: NodeId, nowMs: number): void {
@@ -334,13 +333,13 @@ export class SlotSearch {
         return false;
       return awayMs < timings.impossibleMs || options.nodes().find((node) => node.id === id)?.stopped !== true;
     };
-    const isAwaited = outlastsRestart(job) && placement.rejected.some(mayBeRestarting);
+    const isAwaited = waitsForRestart(job) && placement.rejected.some(mayBeRestarting);
     return isAwaited || this.mayChangeWithLinks(placement, nowMs);
   }
 
-  #noteWhy(job: OriginJob, placement: Placement): void {
+  #noteWaitReason(job: OriginJob, placement: Placement): void {
     const nodes = placement.kind === 'impossible' ? [] : placement.ordered.map(({ id }) => id);
-    this.#shared.noteWhy(job, { text: whyWaitingText(job, placement, this.#shared.replies), nodes });
+    this.#shared.noteWaitReason(job, { text: whyWaitingText(job, placement, this.#shared.replies), nodes });
   }
 
   /** Refuses a queued job that no node can take, unless that is temporary. @returns the updated job; null if refused */
@@ -350,16 +349,16 @@ export class SlotSearch {
       this.#shared.table.put(changed);
       return changed;
     };
-    this.#noteWhy(job, placement);
+    this.#noteWaitReason(job, placement);
     if (placement.kind === 'candidates')
       return sinceMs === null && job.wasPlaceable ? job : keep({ ...job, impossibleSinceMs: null, wasPlaceable: true });
     // Only a drained node could run the job. It waits until that node is undrained, or until it is cancelled.
     if (job.wasPlaceable && placement.rejected.some(({ drained }) => drained))
       return keep({ ...job, impossibleSinceMs: null });
-    const mayPass = job.wasPlaceable && placement.rejected.some(({ passing }) => passing);
+    const isTemporary = job.wasPlaceable && placement.rejected.some((one) => one.isTemporary);
     const isAnswered = job.submission.placement.target.kind === 'node' && job.refusals.size > 0;
     const isPatient = (nowMs < job.patientUntilMs && !isAnswered) || this.#waitsForLinks(job, placement, nowMs);
-    if (isPatient || (mayPass && (sinceMs === null || nowMs - sinceMs < this.#shared.timings.impossibleMs)))
+    if (isPatient || (isTemporary && (sinceMs === null || nowMs - sinceMs < this.#shared.timings.impossibleMs)))
       return keep({ ...job, impossibleSinceMs: sinceMs ?? nowMs });
     this.#shared.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
     return null;
@@ -367,7 +366,7 @@ export class SlotSearch {
 }
 
 /** Whether a job waits for a node that restarts. Other jobs are refused at once, so that their callers can decide. */
-const outlastsRestart = (job: OriginJob): boolean => termsOf(job).isOfBatch === true || job.reruns.length > 0;
+const waitsForRestart = (job: OriginJob): boolean => termsOf(job).isOfBatch === true || job.reruns.length > 0;
 
 const waitsForUndrainOf = (id: NodeId, placement: Placement): boolean =>
   placement.kind === 'impossible' && placement.rejected.some((node) => node.id === id && node.drained === true);
@@ -376,7 +375,7 @@ function whyWaitingText({ submission }: OriginJob, placement: Placement, replies
   if (placement.kind === 'impossible') {
     const drained = placement.rejected.find((node) => node.drained);
     if (drained === undefined) return 'no node that could take it is in reach now';
-    return `no other node can take it than ${drained.name}, which ${textOf(drained.reasons)}`;
+    return `no other node can take it than ${drained.name}, which ${reasonsText(drained.reasons)}`;
   }
   const { ordered, expected } = placement;
   const locked = ordered.flatMap(({ id, name }) => {
@@ -405,7 +404,7 @@ function withoutMemoryNeed(job: OriginJob): OriginJob {
 const sendsProject = ({ placement }: Submission, isSelf: boolean): boolean =>
   placement.workspace !== undefined && !isSelf;
 
-interface Asked {
+interface ReserveOptions {
   readonly attempt: number;
   readonly dryRun: boolean;
   readonly isSelf: boolean;
@@ -418,7 +417,7 @@ interface Asked {
 /** Makes the message that asks for a slot. With `dryRun`, as in `explain`, the node only says whether it has one. */
 export function reserveMessage(
   submission: Submission,
-  { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: Asked,
+  { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: ReserveOptions,
 ): JobMessageOf<'job.reserve'> {
   const { memoryPeakBytes, slotless, locks } = submission.placement;
   return {
@@ -434,7 +433,7 @@ export function reserveMessage(
     ...(submission.context === undefined ? {} : { context: submission.context }),
     ...(submission.group === undefined ? {} : { group: submission.group }),
     cwd: submission.cwd,
-    explicit: isChosen(submission.placement),
+    explicit: isUserPlaced(submission.placement),
     workspace: sendsProject(submission, isSelf),
     parent: submission.terms?.parent ?? null,
     ...(memoryPeakBytes === undefined ? {} : { memory_peak_bytes: memoryPeakBytes }),
@@ -447,7 +446,7 @@ export function reserveMessage(
 /** The programs that the executor must have. If the user named the executor, those missing here too are left out. */
 function toolsWanted({ placement: { target, tools, toolsHere } }: Submission, installed: readonly string[]): string[] {
   const wanted = target.kind === 'node' ? tools.filter((tool) => toolsHere.includes(tool)) : tools;
-  const others = wanted.filter((tool) => tool.length <= TOOL_CHARS_MAX && !isBroughtBy(installed, tool));
+  const others = wanted.filter((tool) => tool.length <= TOOL_CHARS_MAX && !isProvidedBy(installed, tool));
   return [...installed, ...others].slice(0, TOOLS_WANTED_MAX);
 }
 
@@ -455,7 +454,7 @@ function toolsWanted({ placement: { target, tools, toolsHere } }: Submission, in
  * Whether a group has waited long although a node might take its items singly. If the group is refused, its batch
  * resubmits them singly. Otherwise that node would stay idle, even for ever if a running item waits for a queued one.
  */
-function isBetterApart(
+function shouldSplitGroup(
   { submission, submittedAtMs, refusals }: OriginJob,
   { rejected }: Placement,
   nowMs: number,

@@ -5,7 +5,7 @@ import type { OriginJobState } from './origin-job.ts';
 import type { SyncInput } from '../../../sync/rules/sync-events.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
 import type { OriginState } from './origin-state.ts';
-import { isFinal, reasonOf } from '../../../protocol/refusal-reasons.ts';
+import { isPermanent, reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { SlotSearch } from './slot-search.ts';
 
 /** After so many failures to send a job's files to a node, the node is not asked again. Lost links don't count. */
@@ -55,7 +55,7 @@ export class SyncWatch {
     if (job?.state.kind !== 'syncing' || job.attempt !== message.attempt || job.state.place.node !== from) return;
     const { state } = job;
     this.#stopAndRelease(job, state);
-    this.#failed(job, state, message.reason, isFinal(message.reason), nowMs);
+    this.#failed(job, state, message.reason, isPermanent(message.reason), nowMs);
   }
 
   /** Queues the job again. It may wait for the same node, which keeps the files that have arrived. */
@@ -92,8 +92,8 @@ export class SyncWatch {
     const counted = { ...job, syncFailures: new Map(job.syncFailures).set(node, failures) };
     const isGivenUp = final || failures >= SYNC_FAILURES_MAX;
     if (!final) this.#shared.replies.noteFull(node, nowMs);
-    const reported = isGivenUp ? withRefusal(counted, node, [reason]) : counted;
-    this.#shared.move(reported, { kind: 'queued' }, `did not get its files to ${name}: ${reason.text}; nothing ran`);
+    const updated = isGivenUp ? withRefusal(counted, node, [reason]) : counted;
+    this.#shared.move(updated, { kind: 'queued' }, `did not get its files to ${name}: ${reason.text}; nothing ran`);
     this.#search.reconsider(job.submission.job, nowMs);
   }
 

@@ -1,7 +1,7 @@
 import { type AttemptKey, attemptName, type NodeId } from '../../../util/index.ts';
 import type { UnresolvedAttempt } from './origin-job.ts';
 
-const LOOSE_ATTEMPTS_MAX = 4096;
+const UNRESOLVED_MAX = 4096;
 
 export interface ResumedAttempt {
   readonly unresolved: UnresolvedAttempt;
@@ -19,7 +19,7 @@ export class UnresolvedAttempts {
   add(unresolved: UnresolvedAttempt): UnresolvedAttempt | null {
     this.#attempts.set(attemptName(unresolved), unresolved);
     const [oldest] = this.#attempts.values();
-    if (this.#attempts.size <= LOOSE_ATTEMPTS_MAX || oldest === undefined) return null;
+    if (this.#attempts.size <= UNRESOLVED_MAX || oldest === undefined) return null;
     return this.take(oldest, oldest.place.node);
   }
 

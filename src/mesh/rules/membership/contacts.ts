@@ -25,16 +25,16 @@ export class Contacts {
     return this.#contacts.get(peer) ?? null;
   }
 
-  linked(peer: NodeId): boolean {
+  isLinked(peer: NodeId): boolean {
     return (this.get(peer)?.link ?? null) !== null;
   }
 
   linkedPeers(): NodeId[] {
-    return [...this.#contacts.keys()].filter((peer) => this.linked(peer));
+    return [...this.#contacts.keys()].filter((peer) => this.isLinked(peer));
   }
 
   /** Whether the linked peer sent something within the silence limit. Claims that it is down are then ignored. */
-  heardLately(peer: NodeId, nowMs: number): boolean {
+  isRecentlySeen(peer: NodeId, nowMs: number): boolean {
     const contact = this.#contacts.get(peer);
     return contact !== undefined && contact.link !== null && nowMs - contact.heardMs < MEMBER_SILENCE_MS;
   }
@@ -56,7 +56,7 @@ export class Contacts {
   }
 
   /** Notes that the peer has sent a message. @returns false if the peer has no link: the message must be ignored */
-  heard(peer: NodeId, nowMs: number): boolean {
+  noteReceived(peer: NodeId, nowMs: number): boolean {
     const contact = this.#contacts.get(peer);
     if (contact === undefined || contact.link === null) return false;
     contact.heardMs = nowMs;
@@ -72,7 +72,7 @@ export class Contacts {
   }
 
   /** Rate limit: true if this node last did `act` to the peer at least `everyMs` ago. The interval then restarts. */
-  may(act: 'ask' | 'push', peer: NodeId, everyMs: number, nowMs: number): boolean {
+  tryAct(act: 'ask' | 'push', peer: NodeId, everyMs: number, nowMs: number): boolean {
     const lastMs = this.#contacts.get(peer)?.lastMs;
     if (lastMs === undefined || nowMs - (lastMs[act] ?? -Infinity) < everyMs) return false;
     lastMs[act] = nowMs;

@@ -72,7 +72,7 @@ export class DialSchedule {
   }
 
   /** Ends the back-off of all targets, as when the network changed or this machine woke, or of the `only` target. */
-  hurry(nowMs: number, only?: string): void {
+  resetBackoff(nowMs: number, only?: string): void {
     for (const [key, target] of this.#targets) {
       if (target.state !== 'waiting' || (only ?? key) !== key) continue;
       this.#targets.set(key, { ...target, failures: 0, atMs: Math.min(target.atMs, nowMs) });
@@ -113,7 +113,7 @@ export const isSameAddress = (one: DialAddress, other: DialAddress | null | unde
   one.host === other?.host && one.port === other.port && one.ssh === other.ssh;
 
 /** A link that was silent for longer than this is replaced by a new one. This must exceed the heartbeat interval. */
-const LINK_QUIET_MS = 3 * MS_PER_SECOND;
+const LINK_STALE_MS = 3 * MS_PER_SECOND;
 
 interface LinkFacts {
   /** The incarnation with which the peer's process started, from its hello. Equal on all links to one process. */
@@ -138,7 +138,7 @@ export function chooseLink(
 ): 'existing' | 'incoming' {
   const newerBy = incoming.peerIncarnation - existing.peerIncarnation;
   if (newerBy !== 0) return newerBy > 0 ? 'incoming' : 'existing';
-  if (existingQuietMs > LINK_QUIET_MS || incoming.dialledByUs === existing.dialledByUs) return 'incoming';
+  if (existingQuietMs > LINK_STALE_MS || incoming.dialledByUs === existing.dialledByUs) return 'incoming';
   return incoming.dialledByUs === self < peer ? 'incoming' : 'existing';
 }
 

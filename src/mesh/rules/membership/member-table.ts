@@ -35,7 +35,7 @@ export class MemberTable {
   readonly #views = new Map<NodeId, MemberView>();
   readonly #contacts: Contacts;
   readonly #emit: (effect: MembershipEffect) => void;
-  #quietFloorMs = Number.NEGATIVE_INFINITY;
+  #silenceStartMs = Number.NEGATIVE_INFINITY;
 
   constructor(contacts: Contacts, emit: (effect: MembershipEffect) => void) {
     this.#contacts = contacts;
@@ -76,39 +76,39 @@ export class MemberTable {
   }
 
   /** Merges another node's claim about a member whose record this node has. */
-  hearsay(entry: DigestEntry, nowMs: number): void {
+  mergeHearsay(entry: DigestEntry, nowMs: number): void {
     const view = this.#views.get(entry.id);
     if (view === undefined) return;
     const claim = { ...entry, record: null };
-    const merged = mergeClaim(this.versionedState(entry.id), claim, this.#contacts.heardLately(entry.id, nowMs));
+    const merged = mergeClaim(this.versionedState(entry.id), claim, this.#contacts.isRecentlySeen(entry.id, nowMs));
     if (merged !== null) this.#setStatus(entry.id, view, statusFor(merged.state, entry, nowMs), 'hearsay');
   }
 
   /** Merges a verified record, and dials the member unless it is linked or left. `isFromMember` proves it alive. */
-  adopt(item: RecordItem, isFromMember: boolean, nowMs: number): void {
+  mergeRecord(item: RecordItem, isFromMember: boolean, nowMs: number): void {
     const { record } = item;
     const view = this.#views.get(record.id);
     // The member was already forgotten here. Other nodes still list it for a while, and must not bring it back.
     if (view === undefined && item.age_ms >= TOMBSTONE_MS) return;
     const state = isFromMember ? 'alive' : item.state;
     const claim = { incarnation: record.incarnation, version: record.version, state, record: record.state_claim };
-    const firstHand = isFromMember || this.#contacts.heardLately(record.id, nowMs);
+    const firstHand = isFromMember || this.#contacts.isRecentlySeen(record.id, nowMs);
     const merged = mergeClaim(this.versionedState(record.id), claim, firstHand);
     if (merged === null) return;
-    const kept = view !== undefined && view.status.state === merged.state && sameSpell(view, record.incarnation);
+    const kept = view !== undefined && view.status.state === merged.state && keepsSinceMs(view, record.incarnation);
     const status = kept ? view.status : statusFor(merged.state, { state, age_ms: item.age_ms }, nowMs);
     const signed = view === undefined || merged.takesRecord ? { record, sig: item.sig } : view.signed;
     if (view === undefined && !this.#makeSpace(status)) return;
     this.#views.set(record.id, { signed, status, learnedMs: nowMs });
     this.#changed(record.id, view?.status.state ?? null, status.state, 'record');
     if (status.state === 'left') this.#emit({ kind: 'dial_unwanted', peer: record.id });
-    else if (!this.#contacts.linked(record.id)) this.wantDial(record.id);
+    else if (!this.#contacts.isLinked(record.id)) this.wantDial(record.id);
   }
 
   /** The member refused the connection at its last address, so it is suspect at once, unless a link is up. */
   refused(id: NodeId, nowMs: number): void {
     const view = this.#views.get(id);
-    if (view === undefined || view.status.state !== 'alive' || this.#contacts.linked(id)) return;
+    if (view === undefined || view.status.state !== 'alive' || this.#contacts.isLinked(id)) return;
     this.#setStatus(id, view, { state: 'suspect', sinceMs: nowMs }, 'refused');
   }
 
@@ -132,20 +132,20 @@ export class MemberTable {
 
   /** Counts silence from now on, because this process could receive nothing while it was frozen or asleep. */
   restartClocks(nowMs: number): void {
-    this.#quietFloorMs = nowMs;
+    this.#silenceStartMs = nowMs;
   }
 
-  /** Applies deadlines that have passed. `accusing` is false after a freeze or sleep, when nobody may be accused. */
-  passTime(nowMs: number, accusing: boolean): void {
+  /** Applies deadlines that have passed. `canAccuse` is false after a freeze or sleep, when nobody may be accused. */
+  applyDeadlines(nowMs: number, canAccuse: boolean): void {
     for (const [id, view] of this.#views) {
-      if (this.#nextChangeMs(id, view, accusing) > nowMs) continue;
+      if (this.#nextChangeMs(id, view, canAccuse) > nowMs) continue;
       const { status } = view;
       if (status.state === 'alive') {
         this.#setStatus(id, view, { state: 'suspect', sinceMs: nowMs }, 'silence');
       } else if (status.state === 'suspect') {
         this.#setStatus(id, view, { state: 'dead', sinceMs: status.deadSinceMs ?? nowMs }, 'unrefuted');
         // The link is open but carries nothing. Closing it makes both sides dial, which shows whether the peer is back.
-        if (this.#contacts.linked(id)) this.#emit({ kind: 'close_link', peer: id, reason: 'dead: nothing heard' });
+        if (this.#contacts.isLinked(id)) this.#emit({ kind: 'close_link', peer: id, reason: 'dead: nothing heard' });
         else this.wantDial(id);
       } else {
         this.#forget(id, status.state, 'forgotten');
@@ -153,16 +153,16 @@ export class MemberTable {
     }
   }
 
-  nextDeadlineMs(accusing: boolean): number {
-    return Math.min(...Array.from(this.#views, ([id, view]) => this.#nextChangeMs(id, view, accusing)));
+  nextDeadlineMs(canAccuse: boolean): number {
+    return Math.min(...Array.from(this.#views, ([id, view]) => this.#nextChangeMs(id, view, canAccuse)));
   }
 
-  /** When `passTime` will next change this member; infinity if nothing is due. */
-  #nextChangeMs(id: NodeId, view: MemberView, accusing: boolean): number {
+  /** When `applyDeadlines` will next change this member; infinity if nothing is due. */
+  #nextChangeMs(id: NodeId, view: MemberView, canAccuse: boolean): number {
     const { status } = view;
     if (status.state === 'dead' || status.state === 'left') return status.sinceMs + TOMBSTONE_MS;
-    if (!accusing) return Number.POSITIVE_INFINITY;
-    const quietMs = Math.max(view.learnedMs, this.#contacts.get(id)?.heardMs ?? view.learnedMs, this.#quietFloorMs);
+    if (!canAccuse) return Number.POSITIVE_INFINITY;
+    const quietMs = Math.max(view.learnedMs, this.#contacts.get(id)?.heardMs ?? view.learnedMs, this.#silenceStartMs);
     if (status.state === 'alive') return quietMs + MEMBER_SILENCE_MS;
     // Every node has its own link to each member, so accusations by others do not shorten the time.
     return Math.max(status.sinceMs, quietMs) + SUSPICION_MS;
@@ -198,13 +198,13 @@ export class MemberTable {
     const { facts, addresses, incarnation, version } = view.signed.record;
     const { state, sinceMs } = view.status;
     const { load = null, loadAtMs = null, heardMs = view.learnedMs } = this.#contacts.get(id) ?? {};
-    const heard = { reachable: this.#contacts.linked(id), heardAtMs: Math.max(view.learnedMs, heardMs) };
+    const heard = { reachable: this.#contacts.isLinked(id), heardAtMs: Math.max(view.learnedMs, heardMs) };
     return { id, state, sinceMs, facts, addresses, incarnation, version, load, loadAtMs, ...heard };
   }
 }
 
 /** Whether a member whose state is unchanged keeps its `sinceMs`. Unless it is alive, a new incarnation resets that. */
-function sameSpell(view: MemberView, incarnation: number): boolean {
+function keepsSinceMs(view: MemberView, incarnation: number): boolean {
   return view.status.state === 'alive' || view.signed.record.incarnation === incarnation;
 }
 

@@ -7,7 +7,7 @@ import type {
   MemberState,
 } from '../../../protocol/membership.ts';
 import type { MembershipEffect, Member, MembershipInput, MembershipOptions } from './membership-types.ts';
-import { recordBytes, recordFits, digestEntry, isNewer, pageRecords, type SignedRecord } from './record.ts';
+import { recordText, recordFits, digestEntry, isNewer, pageRecords, type SignedRecord } from './record.ts';
 import { LOAD_FIELDS, LOAD_NAMES } from '../../../protocol/load-fields.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import { Contacts } from './contacts.ts';
@@ -30,7 +30,7 @@ const VERIFICATIONS_MAX = 256;
 export const VERIFICATIONS_PER_PEER_MAX = 64;
 
 /** A time in which no member is accused, because this process was frozen or the machine slept. */
-type Hold = { readonly kind: 'none' } | { readonly kind: 'catching_up' | 'syncing'; readonly untilMs: number };
+type GracePeriod = { readonly kind: 'none' } | { readonly kind: 'catching_up' | 'syncing'; readonly untilMs: number };
 
 /**
  * Which nodes are in the mesh and in which state, as this node knows it (docs/protocol.md). The daemon passes each
@@ -41,7 +41,7 @@ type Hold = { readonly kind: 'none' } | { readonly kind: 'catching_up' | 'syncin
  * "incarnation" is a counter that a member raises to override older claims. To "accuse" is to call it suspect or dead.
  *
  * 1. Only records of trusted ids, verified against their member's key, make rows (`#recordVerified`).
- * 2. Silence before or during a freeze or sleep of this process never counts against a member (`#thaw`, `#woke`).
+ * 2. Silence before or during a freeze or sleep of this process never counts against a member (`#afterFreeze`, `#woke`).
  * 3. A heartbeat alone does not clear a suspect. This node sends it `member.accuse`, and the member answers with a
  *    record of a higher incarnation.
  * 4. Load is not passed on from node to node, since every node has a link to every other.
@@ -57,8 +57,8 @@ export class Membership {
   #trusted: ReadonlySet<NodeId> = new Set();
   readonly #effects: MembershipEffect[] = [];
   #nowMs = Number.NEGATIVE_INFINITY;
-  #armedMs: number | null = null;
-  #hold: Hold = { kind: 'none' };
+  #timerDueMs: number | null = null;
+  #grace: GracePeriod = { kind: 'none' };
   #heartbeatAtMs: number | null = null;
   #lastHeartbeatMs = Number.NEGATIVE_INFINITY;
   #lastRefutedMs = Number.NEGATIVE_INFINITY;
@@ -77,18 +77,18 @@ export class Membership {
   step(input: MembershipInput, nowMs: number): MembershipEffect[] {
     this.#nowMs = Math.max(this.#nowMs, nowMs);
     this.#syncAtMs ??= this.#nowMs + this.#syncDelayMs();
-    if (this.#armedMs !== null && this.#nowMs - this.#armedMs > FREEZE_LATE_MS) this.#thaw();
+    if (this.#timerDueMs !== null && this.#nowMs - this.#timerDueMs > FREEZE_LATE_MS) this.#afterFreeze();
     this.#handle(input);
-    this.#passTime();
-    this.#armedMs = this.nextDeadlineMs();
+    this.#applyDeadlines();
+    this.#timerDueMs = this.nextDeadlineMs();
     return this.#effects.splice(0);
   }
 
   nextDeadlineMs(): number | null {
     if (this.#syncAtMs === null) return null;
-    const holdMs = this.#hold.kind === 'none' ? Number.POSITIVE_INFINITY : this.#hold.untilMs;
+    const holdMs = this.#grace.kind === 'none' ? Number.POSITIVE_INFINITY : this.#grace.untilMs;
     const heartbeatMs = this.#heartbeatAtMs ?? Number.POSITIVE_INFINITY;
-    return Math.min(this.#syncAtMs, holdMs, heartbeatMs, this.#table.nextDeadlineMs(this.#hold.kind === 'none'));
+    return Math.min(this.#syncAtMs, holdMs, heartbeatMs, this.#table.nextDeadlineMs(this.#grace.kind === 'none'));
   }
 
   /** All members, this node first once it has announced itself. Dead and left members stay listed for 24 h at most. */
@@ -113,7 +113,7 @@ export class Membership {
         if (this.#contacts.linkDown(input.peer, input.link)) this.#table.linkChanged(input.peer, 'unlinked');
         return;
       case 'dial_refused':
-        if (this.#hold.kind === 'none') this.#table.refused(input.peer, this.#nowMs);
+        if (this.#grace.kind === 'none') this.#table.refused(input.peer, this.#nowMs);
         return;
       case 'message':
         return this.#onMessage(input.from, input.msg);
@@ -202,23 +202,23 @@ export class Membership {
   }
 
   /** After a freeze of this process, accuses nobody until the messages that arrived meanwhile have been read. */
-  #thaw(): void {
-    if (this.#hold.kind !== 'syncing') return this.#catchUp();
+  #afterFreeze(): void {
+    if (this.#grace.kind !== 'syncing') return this.#catchUp();
     this.#table.restartClocks(this.#nowMs);
     // The wait for a digest may have ended during the freeze, so it is extended.
-    this.#hold = { kind: 'syncing', untilMs: Math.max(this.#hold.untilMs, this.#nowMs + CATCH_UP_MS) };
+    this.#grace = { kind: 'syncing', untilMs: Math.max(this.#grace.untilMs, this.#nowMs + CATCH_UP_MS) };
   }
 
   /** Counts silence from now on, and accuses nobody for CATCH_UP_MS. */
   #catchUp(): void {
     this.#table.restartClocks(this.#nowMs);
-    this.#hold = { kind: 'catching_up', untilMs: this.#nowMs + CATCH_UP_MS };
+    this.#grace = { kind: 'catching_up', untilMs: this.#nowMs + CATCH_UP_MS };
   }
 
   /** The machine slept. Nobody is accused until a digest has come, or WAKE_SYNC_MS_MAX is over. Renews all links. */
   #woke(): void {
     this.#table.restartClocks(this.#nowMs);
-    this.#hold = { kind: 'syncing', untilMs: this.#nowMs + WAKE_SYNC_MS_MAX };
+    this.#grace = { kind: 'syncing', untilMs: this.#nowMs + WAKE_SYNC_MS_MAX };
     this.#emit(...this.#self.raiseAbove(this.#self.incarnation));
     // The other side may have given up connections that still look open here. New ones are sure to work.
     for (const peer of this.#contacts.linkedPeers()) {
@@ -227,7 +227,7 @@ export class Membership {
   }
 
   #onMessage(from: NodeId, msg: MemberMessage): void {
-    if (!this.#trusted.has(from) || !this.#contacts.heard(from, this.#nowMs)) return;
+    if (!this.#trusted.has(from) || !this.#contacts.noteReceived(from, this.#nowMs)) return;
     switch (msg.t) {
       case 'member.heartbeat':
         return this.#heartbeatFrom(from, msg);
@@ -249,7 +249,7 @@ export class Membership {
     const known = this.#table.versionedState(from);
     if (known === null || isNewer(msg, known) || msg.incarnation < known.incarnation) {
       // The peer's newest record is missing here, or the peer does not know the records of its own earlier run.
-      if (this.#contacts.may('ask', from, ASK_MIN_MS, this.#nowMs)) this.#send(from, this.#digestMessage(true));
+      if (this.#contacts.tryAct('ask', from, ASK_MIN_MS, this.#nowMs)) this.#send(from, this.#digestMessage(true));
       return;
     }
     const { incarnation, state } = known;
@@ -258,12 +258,12 @@ export class Membership {
 
   /** Merges what a peer claims of members, and sends it the records that it lacks. */
   #digestFrom(from: NodeId, msg: MemberMessageOf<'member.digest'>): void {
-    if (this.#hold.kind === 'syncing') this.#catchUp();
+    if (this.#grace.kind === 'syncing') this.#catchUp();
     const theirs = new Map<NodeId, DigestEntry>();
     for (const entry of msg.entries) {
       theirs.set(entry.id, entry);
       if (entry.id === this.#options.self) this.#onAccused(entry.incarnation, entry.state);
-      else this.#table.hearsay(entry, this.#nowMs);
+      else this.#table.mergeHearsay(entry, this.#nowMs);
     }
     if (msg.reply) this.#send(from, this.#digestMessage(false));
     this.#sendMissingRecords(from, theirs);
@@ -274,7 +274,7 @@ export class Membership {
     const own = this.#self.announced;
     const known = theirs.get(this.#options.self);
     if (own !== null && (known === undefined || isNewer(own.record, known))) items.unshift(selfItem(own));
-    if (items.length === 0 || !this.#contacts.may('push', to, PUSH_MIN_MS, this.#nowMs)) return;
+    if (items.length === 0 || !this.#contacts.tryAct('push', to, PUSH_MIN_MS, this.#nowMs)) return;
     for (const page of pageRecords(items)) this.#send(to, { t: 'member.records', items: page });
   }
 
@@ -292,7 +292,7 @@ export class Membership {
     const known = this.#table.versionedState(record.id);
     if (known === null || isNewer(record, known)) return this.#askToVerify(item, from);
     if (from === record.id) return;
-    this.#table.hearsay(digestEntry(record, item.state, item.age_ms), this.#nowMs);
+    this.#table.mergeHearsay(digestEntry(record, item.state, item.age_ms), this.#nowMs);
   }
 
   #askToVerify(item: RecordItem, from: NodeId): void {
@@ -303,7 +303,7 @@ export class Membership {
       return;
     const token = ++this.#lastToken;
     this.#verifying.set(token, { item, from });
-    this.#emit({ kind: 'verify', token, id: item.record.id, text: recordBytes(item.record), sig: item.sig });
+    this.#emit({ kind: 'verify', token, id: item.record.id, text: recordText(item.record), sig: item.sig });
   }
 
   /** Merges a record if its signature is valid. A record about this node only raises its incarnation above that one. */
@@ -313,13 +313,13 @@ export class Membership {
     if (pending === undefined || !ok) return;
     const { item, from } = pending;
     if (item.record.id === this.#options.self) return this.#emit(...this.#self.raiseAbove(item.record.incarnation));
-    if (this.#trusted.has(item.record.id)) this.#table.adopt(item, from === item.record.id, this.#nowMs);
+    if (this.#trusted.has(item.record.id)) this.#table.mergeRecord(item, from === item.record.id, this.#nowMs);
   }
 
-  #passTime(): void {
-    if (this.#hold.kind !== 'none' && this.#nowMs >= this.#hold.untilMs) {
-      if (this.#hold.kind === 'syncing') this.#table.restartClocks(this.#nowMs);
-      this.#hold = { kind: 'none' };
+  #applyDeadlines(): void {
+    if (this.#grace.kind !== 'none' && this.#nowMs >= this.#grace.untilMs) {
+      if (this.#grace.kind === 'syncing') this.#table.restartClocks(this.#nowMs);
+      this.#grace = { kind: 'none' };
     }
     if (this.#heartbeatAtMs !== null && this.#nowMs >= this.#heartbeatAtMs) {
       this.#lastHeartbeatMs = this.#nowMs;
@@ -333,7 +333,7 @@ export class Membership {
       const peer = pick(this.#options.random, this.#contacts.linkedPeers());
       if (peer !== undefined) this.#send(peer, this.#digestMessage(true));
     }
-    this.#table.passTime(this.#nowMs, this.#hold.kind === 'none');
+    this.#table.applyDeadlines(this.#nowMs, this.#grace.kind === 'none');
   }
 
   #syncDelayMs(): number {

@@ -18,7 +18,7 @@ export interface SignedRecord {
 const SIGNING_CONTEXT = 'meshwork member record 1\n';
 
 /** The text that a member signs: JSON with sorted keys, so that equal records give the same text on every node. */
-export function recordBytes(record: MemberRecord): string {
+export function recordText(record: MemberRecord): string {
   return SIGNING_CONTEXT + sortedJson(record);
 }
 
@@ -34,12 +34,12 @@ export const utf8Bytes = (text: string): number => bytesOfText(text).length;
 
 /** Whether a record is small enough to be passed on. Its own node must not announce a larger one; others ignore it. */
 export function recordFits(record: MemberRecord): boolean {
-  return utf8Bytes(recordBytes(record)) <= RECORD_BYTES_MAX;
+  return utf8Bytes(recordText(record)) <= RECORD_BYTES_MAX;
 }
 
-type Stamp = Pick<MemberRecord, 'incarnation' | 'version'>;
+type RecordVersion = Pick<MemberRecord, 'incarnation' | 'version'>;
 
-export function isNewer(a: Stamp, b: Stamp): boolean {
+export function isNewer(a: RecordVersion, b: RecordVersion): boolean {
   return a.incarnation > b.incarnation || (a.incarnation === b.incarnation && a.version > b.version);
 }
 

@@ -3,7 +3,7 @@ import type { Facts } from '../../../protocol/facts.ts';
 import type { MemberAddress, MemberRecord } from '../../../protocol/membership.ts';
 import { INCARNATION_MAX, RECORD_BYTES_MAX } from '../../../protocol/membership.ts';
 import type { MembershipEffect } from './membership-types.ts';
-import { recordBytes, recordFits, type SignedRecord } from './record.ts';
+import { recordText, recordFits, type SignedRecord } from './record.ts';
 
 /**
  * This node's own member record. Each change is signed and then announced.
@@ -95,7 +95,7 @@ export class SelfRecord {
     if (this.#changedSinceSigning) return [];
     this.#version += 1;
     this.#signing = this.#buildRecord(this.#wanted);
-    return [{ kind: 'sign', token: this.#version, text: recordBytes(this.#signing) }];
+    return [{ kind: 'sign', token: this.#version, text: recordText(this.#signing) }];
   }
 
   #buildRecord({ addresses, facts }: Pick<MemberRecord, 'facts' | 'addresses'>): MemberRecord {

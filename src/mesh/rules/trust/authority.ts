@@ -51,7 +51,7 @@ export function evaluateStatements(statements: readonly VerifiedStatement[], mes
   const inForce = new Map<NodeId, VerifiedStatement<Revoke>[]>();
   /** For each revoked node the highest-ranking authority that revoked it, the node itself not counted. */
   const revokers = new Map<NodeId, Authority>();
-  const isVoid = voidTest(inForce);
+  const isVoid = makeIsVoid(inForce);
   for (const [signer, revokes] of revokesBy) {
     const ofItself = revokes.get(signer);
     if (ofItself !== undefined) append(inForce, signer, ofItself);
@@ -103,7 +103,7 @@ function nextAuthorities(
 }
 
 /** A grant is void if a revocation of its signer omits it in `kept`. A `leave` counts only if nobody else revoked it. */
-function voidTest(inForce: Rulings['inForce']): Rulings['isVoid'] {
+function makeIsVoid(inForce: Rulings['inForce']): Rulings['isVoid'] {
   const keptBy = new Map<StatementHash, ReadonlySet<StatementHash>>();
   return (grant) => {
     const revokes = inForce.get(grant.statement.by) ?? [];
@@ -158,7 +158,7 @@ export function relevantStatements(rulings: Rulings): VerifiedStatement[] {
 }
 
 /** The nodes that have a relevant grant. Revoking any other node has no effect, and not every node stores that. */
-export function namedNodes(rulings: Rulings): Set<NodeId> {
+export function grantedNodes(rulings: Rulings): Set<NodeId> {
   return new Set(relevantGrants(rulings).map(({ statement }) => statement.node));
 }
 

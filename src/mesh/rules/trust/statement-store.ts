@@ -9,7 +9,7 @@ export const REVOKES_MAX = 2048;
 /** Limit for one admin, so that none can fill the store. */
 export const GRANTS_PER_ISSUER_MAX = 1024;
 /** How long an expired grant is kept: clocks differ, and nodes that dropped it must not get it again from others. */
-const ENDED_KEPT_MS = 2 * EXPIRY_TOLERANCE_MS;
+const EXPIRED_KEPT_MS = 2 * EXPIRY_TOLERANCE_MS;
 /** Limit for the hashes in the `kept` lists of all revocations together. That many take less than 1 MiB. */
 const KEPT_TOTAL_MAX = 16_384;
 
@@ -24,7 +24,7 @@ export interface OfferResult {
  * The verified statements of one mesh. Only what an authority signed gets in, so other members can't fill the store.
  * Statements stay, because a grant counts again when the revocation that voided it is overruled. There are two
  * exceptions. Of several revocations of one node by one signer, all nodes keep the one with the smallest hash. And
- * superseded grants are deleted (see `isOutlived`), so that renewals don't fill the store.
+ * superseded grants are deleted (see `isSuperseded`), so that renewals don't fill the store.
  */
 export class StatementStore {
   readonly meshId: MeshId;
@@ -33,11 +33,11 @@ export class StatementStore {
   readonly #keys = new Map<NodeId, string>();
   readonly #grantsByIssuer = new Map<NodeId, number>();
   /** For each node, when its last grant expires, in milliseconds since 1970; Infinity if a grant never expires. */
-  readonly #lastEnds = new Map<NodeId, number>();
+  readonly #lastExpiries = new Map<NodeId, number>();
   /** The hash of the stored revocation for each pair of signer and revoked node. */
   readonly #revokes = new Map<string, StatementHash>();
   #grants = 0;
-  #kept = 0;
+  #keptHashCount = 0;
   #rulings: Rulings | null = null;
   #relevant: readonly VerifiedStatement[] = [];
 
@@ -66,22 +66,22 @@ export class StatementStore {
     return this.#keys.get(node);
   }
 
-  /** Whether a grant expired `ENDED_KEPT_MS` ago and has a successor. Admin grants stay: others depend on them. */
-  isOutlived(statement: Statement, nowWallMs: number): boolean {
+  /** Whether a grant expired `EXPIRED_KEPT_MS` ago and has a successor. Admin grants stay: others depend on them. */
+  isSuperseded(statement: Statement, nowWallMs: number): boolean {
     if (statement.kind !== 'grant' || statement.expires === undefined || statement.roles.includes('admin'))
       return false;
     const { node, expires } = statement;
-    return expires + ENDED_KEPT_MS <= nowWallMs && (this.#lastEnds.get(node) ?? 0) > expires;
+    return expires + EXPIRED_KEPT_MS <= nowWallMs && (this.#lastExpiries.get(node) ?? 0) > expires;
   }
 
-  removeOutlived(nowWallMs: number): void {
-    const outlived = this.all.filter(({ statement }) => this.isOutlived(statement, nowWallMs));
+  removeSuperseded(nowWallMs: number): void {
+    const outlived = this.all.filter(({ statement }) => this.isSuperseded(statement, nowWallMs));
     if (outlived.length === 0) return;
     for (const { hash } of outlived) this.#remove(hash);
-    [this.#rulings, this.#relevant] = this.#judge(this.all);
+    [this.#rulings, this.#relevant] = this.#evaluate(this.all);
   }
 
-  #judge(statements: readonly VerifiedStatement[]): [Rulings | null, VerifiedStatement[]] {
+  #evaluate(statements: readonly VerifiedStatement[]): [Rulings | null, VerifiedStatement[]] {
     const rulings = evaluateStatements(statements, this.meshId);
     return [rulings, rulings === null ? [] : relevantStatements(rulings)];
   }
@@ -90,7 +90,7 @@ export class StatementStore {
   offer(candidates: readonly VerifiedStatement[]): OfferResult {
     const fresh = candidates.filter(({ hash }) => !this.#entries.has(hash));
     if (fresh.length === 0) return { stored: [], irrelevant: 0, refused: 0 };
-    const [tentative, relevant] = this.#judge([...this.all, ...fresh]);
+    const [tentative, relevant] = this.#evaluate([...this.all, ...fresh]);
     const wanted = new Set(relevant.map(({ hash }) => hash));
     const stored: VerifiedStatement[] = [];
     let refused = 0;
@@ -103,7 +103,7 @@ export class StatementStore {
     }
     if (stored.length > 0) {
       // If all candidates were stored, the rulings that were computed for them are still right.
-      [this.#rulings, this.#relevant] = irrelevant + refused === 0 ? [tentative, relevant] : this.#judge(this.all);
+      [this.#rulings, this.#relevant] = irrelevant + refused === 0 ? [tentative, relevant] : this.#evaluate(this.all);
     }
     return { stored, irrelevant, refused };
   }
@@ -117,15 +117,15 @@ export class StatementStore {
       this.#grantsByIssuer.set(statement.by, issued + 1);
       this.#keys.set(statement.node, statement.spki);
       const ends = statement.expires ?? Infinity;
-      this.#lastEnds.set(statement.node, Math.max(ends, this.#lastEnds.get(statement.node) ?? 0));
+      this.#lastExpiries.set(statement.node, Math.max(ends, this.#lastExpiries.get(statement.node) ?? 0));
     } else {
       const pair = `${statement.by} ${statement.node}`;
       const known = this.#revokes.get(pair);
       const kept = keptGrantCount(statement);
       const replaced = known === undefined ? undefined : this.#entries.get(known)?.statement;
       if (known === undefined && this.#revokes.size >= REVOKES_MAX) return false;
-      if (this.#kept + kept - keptGrantCount(replaced) > KEPT_TOTAL_MAX) return false;
-      this.#kept += kept;
+      if (this.#keptHashCount + kept - keptGrantCount(replaced) > KEPT_TOTAL_MAX) return false;
+      this.#keptHashCount += kept;
       if (known !== undefined) this.#remove(known);
       this.#revokes.set(pair, hash);
     }
@@ -139,7 +139,7 @@ export class StatementStore {
     if (statement === undefined) return;
     this.#entries.delete(hash);
     this.#signatures.delete(statement.sig);
-    this.#kept -= keptGrantCount(statement);
+    this.#keptHashCount -= keptGrantCount(statement);
     if (statement.kind === 'revoke') return;
     this.#grants -= 1;
     this.#grantsByIssuer.set(statement.by, (this.#grantsByIssuer.get(statement.by) ?? 1) - 1);

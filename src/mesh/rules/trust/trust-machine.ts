@@ -89,7 +89,7 @@ export class TrustMachine {
     this.#self = self;
     this.#store = new StatementStore(meshId);
     this.#store.offer(statements);
-    this.#store.removeOutlived(wallMs);
+    this.#store.removeSuperseded(wallMs);
     this.#trust = this.#trustSetAt(wallMs);
   }
 
@@ -170,8 +170,8 @@ export class TrustMachine {
   #onDigest(from: NodeId, peer: Peer, message: TrustDigest, { nowMs }: TrustClock): TrustEffect[] {
     if (!peer.digests.take(nowMs)) return [misbehaved(from, 'sent too many digests')];
     const theirs = new Set(message.have);
-    const lacking = this.#store.relevant.filter(({ hash }) => !theirs.has(hash.slice(0, DIGEST_CHARS)));
-    const effects = this.#send(from, lacking);
+    const missing = this.#store.relevant.filter(({ hash }) => !theirs.has(hash.slice(0, DIGEST_CHARS)));
+    const effects = this.#send(from, missing);
     if (message.exchange) {
       for (const { hash } of this.#store.all) theirs.delete(hash.slice(0, DIGEST_CHARS));
       if (theirs.size > 0) effects.push(this.#digest(from, false));
@@ -182,7 +182,7 @@ export class TrustMachine {
   #onStatements(from: NodeId, peer: Peer, message: TrustStatements, { wallMs }: TrustClock): TrustEffect[] {
     // Nodes of the first release keep and send superseded grants for ever.
     const unknown = message.statements.filter(
-      (statement) => !this.#store.hasSignature(statement.sig) && !this.#store.isOutlived(statement, wallMs),
+      (statement) => !this.#store.hasSignature(statement.sig) && !this.#store.isSuperseded(statement, wallMs),
     );
     const claimed = new Map<NodeId, string>();
     const items: VerifyItem[] = [];
@@ -211,7 +211,7 @@ export class TrustMachine {
     const effects: TrustEffect[] = [];
     if (stored.length > 0) {
       for (const entry of stored) this.#unsentNext.push({ entry, from });
-      this.#store.removeOutlived(clock.wallMs);
+      this.#store.removeSuperseded(clock.wallMs);
       effects.push(...this.#reevaluate(clock), ...this.#persist());
     }
     const who = from ?? this.#self;

@@ -1,6 +1,6 @@
 import { append, DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
 import { type Grant, type Role, ROLES, type StatementHash, type UnsignedGrant } from '../../../protocol/trust.ts';
-import { evaluateStatements, namedNodes, type Rulings, type VerifiedStatement } from './authority.ts';
+import { evaluateStatements, grantedNodes, type Rulings, type VerifiedStatement } from './authority.ts';
 
 /** How long a grant still counts after its end, because the signer's clock and ours may differ. */
 export const EXPIRY_TOLERANCE_MS = DAY_MS;
@@ -27,11 +27,11 @@ export interface TrustSet {
 }
 
 /** Derives the trust set. Nodes with the same statements get the same set, in whatever order the statements came. */
-export function evaluate(statements: readonly VerifiedStatement[], meshId: MeshId, nowWallMs: number): TrustSet {
+export function evaluateTrust(statements: readonly VerifiedStatement[], meshId: MeshId, nowWallMs: number): TrustSet {
   return trustSetOf(evaluateStatements(statements, meshId), meshId, nowWallMs);
 }
 
-/** Like `evaluate`, for a caller that has the result of `evaluateStatements` already. */
+/** Like `evaluateTrust`, for a caller that has the result of `evaluateStatements` already. */
 export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: number): TrustSet {
   const members = new Map<NodeId, TrustedNode>();
   if (rulings === null) return { meshId, members, revoked: new Set(), nextExpiryWallMs: null };
@@ -39,7 +39,7 @@ export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: n
   for (const [node, grants] of valid) if (!rulings.inForce.has(node)) members.set(node, trustedNodeOf(node, grants));
   const ends = [...valid.values()].flat().flatMap(({ statement }) => statement.expires ?? []);
   const nextExpiryWallMs = ends.length === 0 ? null : Math.min(...ends) + EXPIRY_TOLERANCE_MS;
-  const named = namedNodes(rulings);
+  const named = grantedNodes(rulings);
   const revoked = new Set([...rulings.inForce.keys()].filter((node) => named.has(node)));
   return { meshId, members, revoked, nextExpiryWallMs };
 }

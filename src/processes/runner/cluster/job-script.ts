@@ -1,4 +1,4 @@
-import { droppedByShell, filled, quoted, shellStart } from '../../../util/index.ts';
+import { droppedByShell, fillScript, quoted, wrapInShell } from '../../../util/index.ts';
 import { cookieOf } from '../../process-tree.ts';
 import { IGNORE_SIGNALS } from '../../views/view-scripts.ts';
 import type { RunnerRun } from '../../../protocol/runner.ts';
@@ -20,9 +20,9 @@ export function jobScript(order: RunnerRun, { folder, command, env: given }: Non
   const env = { ...given, ...cookieOf(order) };
   const isName = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name);
   const unwanted = Object.keys(order.env).filter((name) => isName(name) && !(name in env) && !name.startsWith('SLURM'));
-  const words = shellStart(command, { carried: droppedByShell(env) });
+  const words = wrapInShell(command, { carried: droppedByShell(env) });
   return [
-    filled(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),
+    fillScript(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),
     // The prefix `command` keeps the shell from exiting if a variable is read-only.
     ...['OLDPWD', ...unwanted].map((name) => `command unset ${name} 2>/dev/null`),
     ...Object.entries(env).flatMap(([name, value]) =>

@@ -16,29 +16,29 @@ const POLL_MS_MIN = 20;
 const POLL_MS_MAX = 1000;
 const POLL_GROWTH = 1.2;
 
-type Launched = NonNullable<RunnerRun['launch']>;
+type LaunchSpec = NonNullable<RunnerRun['launch']>;
 
 /** A command that a launcher such as `srun` runs on another machine. Runner and script talk through a shared folder. */
 export class Launch {
   readonly #order: RunnerRun;
-  readonly #launched: Launched;
+  readonly #spec: LaunchSpec;
   readonly #log: Logger;
   #hasBegun: Promise<boolean> | null = null;
 
-  constructor(order: RunnerRun, launched: Launched, log: Logger) {
+  constructor(order: RunnerRun, launched: LaunchSpec, log: Logger) {
     this.#order = order;
-    this.#launched = launched;
+    this.#spec = launched;
     this.#log = log;
   }
 
   /** Writes the script that the launcher is to run. @returns null, or why that failed */
   async prepare(): Promise<string | null> {
     try {
-      await rm(this.#launched.folder, { recursive: true, force: true });
-      await mkdir(this.#launched.folder, { recursive: true, mode: 0o700 });
+      await rm(this.#spec.folder, { recursive: true, force: true });
+      await mkdir(this.#spec.folder, { recursive: true, mode: 0o700 });
       // The path may lead through a link that the other machines do not have.
       const order = { ...this.#order, cwd: await userFiles.realpath(this.#order.cwd) };
-      await writeFile(this.#path(LAUNCH_FILES.script), jobScript(order, this.#launched), { mode: 0o600 });
+      await writeFile(this.#path(LAUNCH_FILES.script), jobScript(order, this.#spec), { mode: 0o600 });
       return null;
     } catch (error) {
       return `the script for the cluster cannot be written: ${messageOf(error)}. Nothing was run.`;
@@ -46,14 +46,14 @@ export class Launch {
   }
 
   /** Resolves once the command has begun, or its launcher has exited. Never rejects. */
-  async begun(exited: Promise<unknown>): Promise<void> {
+  async waitUntilBegun(exited: Promise<unknown>): Promise<void> {
     const over = new AbortController();
     const stop = (): void => over.abort();
     exited.then(stop, stop);
     for (let ms = POLL_MS_MIN; !over.signal.aborted; ms = Math.min(POLL_MS_MAX, ms * POLL_GROWTH)) {
       await pause(ms, over.signal);
       // Listing the folder refreshes the cache of NFS. Asking for a single name does not.
-      const names = await readdir(this.#launched.folder).catch(this.#warn);
+      const names = await readdir(this.#spec.folder).catch(this.#warn);
       if (names?.includes(BEGUN) === true) return;
     }
   }
@@ -70,13 +70,13 @@ export class Launch {
 
   async end(exit: Exit): Promise<LaunchedEnd> {
     const said = await whenThere(readFile(this.#path(LAUNCH_FILES.said), 'utf8'));
-    const needed = `${this.#order.cwd} and ${dirname(this.#launched.folder)}`;
+    const needed = `${this.#order.cwd} and ${dirname(this.#spec.folder)}`;
     return launchedEnd({ exit, hasBegun: await this.#hasBegunElsePrevent(), said, needed });
   }
 
   /** Removes the launch's folder, after which the command can no longer begin. Never rejects. */
   async remove(): Promise<void> {
-    await rm(this.#launched.folder, { recursive: true, force: true }).catch(this.#warn);
+    await rm(this.#spec.folder, { recursive: true, force: true }).catch(this.#warn);
   }
 
   /**
@@ -95,7 +95,7 @@ export class Launch {
   }
 
   #path(name: string): string {
-    return join(this.#launched.folder, name);
+    return join(this.#spec.folder, name);
   }
 
   readonly #warn = (error: unknown): undefined =>

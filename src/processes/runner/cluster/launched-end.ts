@@ -4,7 +4,7 @@ import type { Outcome } from '../../../protocol/jobs.ts';
 
 const SIGNAL_CODE_BASE = 128;
 const MESSAGE_CHARS_MAX = 500;
-const SAID_CHARS_MAX = 250;
+const SRUN_CHARS_MAX = 250;
 /** Messages of srun about a wait or about a task's own end. They add nothing to srun's exit code. */
 const ROUTINE =
   /queued and waiting|has been allocated|sleeping and retrying|step creation|Step created|task 0: (?!Out Of Memory)|Force Terminated StepId|Terminating StepId|launch\/slurm: _step_signal/;
@@ -16,7 +16,7 @@ export interface LaunchedEnd {
   readonly note?: string | undefined;
 }
 
-interface Seen {
+interface LauncherExit {
   readonly exit: Exit;
   readonly hasBegun: boolean;
   /** The messages of srun itself; null for another launcher, which writes its messages to the command's stderr. */
@@ -26,10 +26,10 @@ interface Seen {
 }
 
 /** Derives a command's outcome from the exit and the messages of its launcher. */
-export function launchedEnd({ exit, hasBegun, said, needed }: Seen): LaunchedEnd {
+export function launchedEnd({ exit, hasBegun, said, needed }: LauncherExit): LaunchedEnd {
   const lines = (said ?? '').split(/\r?\n/).filter((line) => line !== '' && !ROUTINE.test(line));
   const messages = lines.map((line) => line.replace(/^srun: (error: )?/, ''));
-  const words = messages.join('; ').slice(-SAID_CHARS_MAX);
+  const words = messages.join('; ').slice(-SRUN_CHARS_MAX);
   if (!hasBegun) {
     const ending = `its launcher ended with ${exit.signal ?? exit.code} before the command began`;
     const unseen = `the cluster's machines must see ${needed}: put that on a disk that all of them share`;

@@ -1,4 +1,4 @@
-// Decides which paths take part in a round (its `Scope`): all changed sources, and those products that would work at
+// Decides which paths take part in a round (its `RoundScope`): all changed sources, and those products that would work at
 // the other endpoint and fit the budget. A Linux `target/`, for example, is "unportable" to a Mac. A path that one scan
 // excludes is left alone on both endpoints. An entry's `top` is its ignored root: `target` for `target/debug/app`.
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
@@ -14,11 +14,11 @@ import {
   isLog,
   isSame,
   type MaybeEntry,
-  movedTo,
+  deletionsByMove,
   pathsWhere,
   roleOf,
   seemsTheSame,
-  type SideName,
+  type EndpointName,
   sizeOf,
   type States,
 } from './path-states.ts';
@@ -59,7 +59,7 @@ export interface IgnoredFileSet {
   bytes: number;
 }
 
-export interface Scope extends States {
+export interface RoundScope extends States {
   /** Build folders that work only on the platform and at the path where they were made, and so do not travel. */
   readonly unportable: ReadonlySet<string>;
   /** The `unportable` folder or file that keeps an entry from travelling; undefined if there is none. */
@@ -72,8 +72,8 @@ export interface Scope extends States {
   readonly records: UnsyncedRecords;
 }
 
-export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEndpoint, rules: ScopeRules): Scope {
-  const ignoredRootOf = classifier(agreed, here, there.entries);
+export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEndpoint, rules: ScopeRules): RoundScope {
+  const ignoredRootOf = ignoredRootFinder(agreed, here, there.entries);
   const builds = new Set<string>();
   for (const side of [here, there]) {
     for (const [path, entry] of side.entries) {
@@ -84,7 +84,7 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   const unignored = rules.isSamePlace || rules.budget === null ? [] : unignoredBuilds(agreed, there.entries);
   const unportable = new Set(rules.isSamePlace ? [] : [...builds, ...unignored]);
   const isBuildOutput = buildOutputIn(new Set(unignored), agreed, here.entries, there.entries);
-  const unportableRootOf: Scope['unportableRootOf'] = (path, { top }) => {
+  const unportableRootOf: RoundScope['unportableRootOf'] = (path, { top }) => {
     if (top !== undefined && unportable.has(top)) return top;
     if (top === undefined && !isBuildOutput(path)) return undefined;
     return foldersAbove(path).find((folder) => unportable.has(folder));
@@ -102,8 +102,8 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   const overBudget = setsOverBudget(fileSets, rules.budget);
   const tooMuch = overBudget.flatMap(({ paths }) => paths);
   // If a job moved a file into a folder that is over the budget, its old path must not be deleted here.
-  for (const path of [...tooMuch, ...movedTo(states, tooMuch).keys()]) changed.delete(path);
-  const folded = here.foldsNames === there.foldsNames ? [] : foldedPaths(states, here.foldsNames ? 'here' : 'there');
+  for (const path of [...tooMuch, ...deletionsByMove(states, tooMuch).keys()]) changed.delete(path);
+  const folded = here.foldsNames === there.foldsNames ? [] : collidingPaths(states, here.foldsNames ? 'here' : 'there');
   const foldedSet = new Set(folded);
   if (folded.length > 0) for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
   const overBudgetRoots = overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]));
@@ -152,7 +152,7 @@ function buildOutputIn(folders: ReadonlySet<string>, agreed: Entries, here: Entr
  * The origin's rules say what is ignored. The tree's scan counts only in a folder that is missing here, such as a new
  * one with its own .gitignore, and never for a path that was last synced as a source.
  */
-function classifier(agreed: Entries, here: ScannedProject, there: Entries): States['ignoredRootOf'] {
+function ignoredRootFinder(agreed: Entries, here: ScannedProject, there: Entries): States['ignoredRootOf'] {
   return (path) => {
     const mine = here.entries.get(path);
     if (mine !== undefined) return mine.top ?? null;
@@ -220,13 +220,13 @@ export function setsOverBudget(fileSets: readonly IgnoredFileSet[], budget: Budg
 }
 
 /** The new paths that would collide with another path on the endpoint whose disk ignores case or Unicode form. */
-function foldedPaths(states: States, folding: SideName): string[] {
+function collidingPaths(states: States, folding: EndpointName): string[] {
   const [narrow, wide] = folding === 'here' ? [states.here, states.there] : [states.there, states.here];
-  const lacked = [...states.changed].filter((path) => wide.has(path) && !narrow.has(path) && !states.agreed.has(path));
-  if (lacked.length === 0) return [];
+  const added = [...states.changed].filter((path) => wide.has(path) && !narrow.has(path) && !states.agreed.has(path));
+  if (added.length === 0) return [];
   const counts = new Map<string, number>();
   for (const key of [...wide.keys()].map(foldedPath)) counts.set(key, (counts.get(key) ?? 0) + 1);
-  return lacked.filter((path) => (counts.get(foldedPath(path)) ?? 0) > 1);
+  return added.filter((path) => (counts.get(foldedPath(path)) ?? 0) > 1);
 }
 
 /** Finds new folders in which no file travels. Syncing them would recreate a folder that the other side deleted. */
@@ -247,7 +247,7 @@ function hollowFolders(states: States, staying: readonly string[], repositories:
 }
 
 /** The time of the newest product on this side that does not travel, in microseconds; 0 if there is none. */
-export function newestUnsyncedProduct(scope: Scope, side: SideName, limitUs: number): number {
+export function newestUnsyncedProduct(scope: RoundScope, side: EndpointName, limitUs: number): number {
   const { unportable, unportableRootOf, overBudget } = scope;
   const entries = scope[side];
   let newest = 0;
@@ -262,7 +262,7 @@ export function newestUnsyncedProduct(scope: Scope, side: SideName, limitUs: num
 }
 
 /** For each unportable folder of one endpoint, the time of its newest file. */
-export function newestUnportable(scope: Scope, side: SideName): Map<string, number> {
+export function newestUnportable(scope: RoundScope, side: EndpointName): Map<string, number> {
   const newest = new Map<string, number>();
   for (const [path, entry] of scope.unportable.size === 0 ? [] : scope[side]) {
     const top = scope.unportableRootOf(path, entry);
@@ -272,7 +272,7 @@ export function newestUnportable(scope: Scope, side: SideName): Map<string, numb
 }
 
 /** Counts the files that jobs wrote there and that don't come home, by ignored root. `isTaken`: `--out` fetches it. */
-export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: string) => boolean): LeftThere[] {
+export function leftThereOf(scope: RoundScope, sinceUs: number, isTaken: (path: string) => boolean): LeftThere[] {
   const { here, there, agreed, unportable, unportableRootOf, overBudget, ignoredRootOf } = scope;
   const left = new Map<string, LeftThere>();
   const add = (path: string, entry: Entry | undefined): void => {
@@ -337,7 +337,7 @@ function unsyncedRecords(states: States, staying: readonly string[]): UnsyncedRe
 export function outdatedRecords(
   states: States & { readonly records: UnsyncedRecords },
   plan: ReadonlyMap<string, MaybeEntry>,
-  side: SideName,
+  side: EndpointName,
   dependencies: readonly string[],
 ) {
   const { records, ignoredRootOf } = states;

@@ -4,7 +4,7 @@
 // without it. All times are microseconds since 1970. An entry's `top` is its topmost ignored folder; sources have none.
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
-import type { MaybeEntry, SideName, States } from './path-states.ts';
+import type { MaybeEntry, EndpointName, States } from './path-states.ts';
 import { fileOf, hasSameContent, isFileOrLink, largestOf, pathsWhere, roleOf, timeOf } from './path-states.ts';
 
 /** Build tools take a file with this time for older than all its sources. */
@@ -14,11 +14,11 @@ export const AHEAD_US_MAX = 5_000_000;
 
 export interface TimeRules {
   /** The time of each side's newest product that this round does not carry; 0 if there is none. */
-  readonly staying: Readonly<Record<SideName, number>>;
+  readonly staying: Readonly<Record<EndpointName, number>>;
   /** Later times are disregarded. This is now plus AHEAD_US_MAX, by the clock of the endpoint that is ahead. */
   readonly limitUs: number;
   /** Whether the file was written since the last round, and did not come with an old time from `mv` or `tar`. */
-  readonly isWritten: (path: string, side: SideName) => boolean;
+  readonly isWritten: (path: string, side: EndpointName) => boolean;
   /** Whether the file here was made by a person or a command here. */
   readonly isLocalEdit: (path: string) => boolean;
   /** Paths whose change is reverted in the tree, since the change is held on the shelf. */
@@ -32,7 +32,7 @@ export interface TimeRules {
 /** A file that the round takes from `side` (`both` after a merge). The other endpoint has built without it. */
 interface IncomingFile {
   readonly path: string;
-  readonly side: SideName | 'both';
+  readonly side: EndpointName | 'both';
   readonly isSource: boolean;
   readonly isWritten: boolean;
   readonly isNew: boolean;
@@ -76,7 +76,7 @@ export function raiseSources(states: States, plan: Map<string, MaybeEntry>, rule
     const wasSource = isFileOrLink(here.get(path)) || isFileOrLink(there.get(path));
     return wasSource && (rules.withdrawn.has(path) || wasBuiltWithout(path));
   });
-  const renewed = [...rules.renewed, ...[...rules.withdrawn].filter((path) => plan.has(path)), ...times.beside(gone)];
+  const renewed = [...rules.renewed, ...[...rules.withdrawn].filter((path) => plan.has(path)), ...times.siblings(gone)];
   if (renewed.length + rules.arrived.length === 0) return [];
   const thereUs = Math.max(newestProduct(states, there, rules.limitUs), rules.staying.there);
   times.raise(renewed, Math.max(thereUs, newestProduct(states, here, rules.limitUs), rules.staying.here));
@@ -112,8 +112,8 @@ function raiseAlone(plan: Map<string, MaybeEntry>, path: string, topUs: number):
 function ignoredSources({ here, ignoredRootOf }: States, incoming: readonly IncomingFile[]): string[] {
   const edits = pathsOf(incoming.filter(({ isLocalEdit, isWritten }) => isLocalEdit && isWritten));
   const written = edits.filter((path) => ignoredRootOf(path) === path);
-  const kinds = new Set(written.length === 0 ? [] : pathsWhere(here, ({ top }) => top === undefined).map(kindOf));
-  return written.filter((path) => kindOf(path) !== null && kinds.has(kindOf(path)));
+  const kinds = new Set(written.length === 0 ? [] : pathsWhere(here, ({ top }) => top === undefined).map(siblingKey));
+  return written.filter((path) => siblingKey(path) !== null && kinds.has(siblingKey(path)));
 }
 
 const pathsOf = (files: readonly IncomingFile[]): string[] => files.map(({ path }) => path);
@@ -159,11 +159,11 @@ export class SourceTimes {
   }
 
   /** For each deleted source, finds the newest one with the same folder and extension. Raising it forces a relink. */
-  beside(gone: readonly string[]): string[] {
-    const kinds = new Set(gone.map(kindOf).filter((kind) => kind !== null));
+  siblings(gone: readonly string[]): string[] {
+    const kinds = new Set(gone.map(siblingKey).filter((kind) => kind !== null));
     const newest = new Map<string, readonly [string, number]>();
     for (const [path, { timeUs }] of kinds.size === 0 ? [] : this.#all()) {
-      const kind = kindOf(path) ?? '';
+      const kind = siblingKey(path) ?? '';
       if (kinds.has(kind) && timeUs >= (newest.get(kind)?.[1] ?? 0)) newest.set(kind, [path, timeUs]);
     }
     return [...newest.values()].map(([path]) => path);
@@ -189,7 +189,7 @@ export class SourceTimes {
 }
 
 /** Returns a key that files with the same folder and extension share, or null for a file without an extension. */
-function kindOf(path: string): string | null {
+function siblingKey(path: string): string | null {
   const name = nameOf(path);
   const dot = name.lastIndexOf('.');
   return dot <= 0 ? null : `${folderOf(path)}/${name.slice(dot)}`;

@@ -3,11 +3,11 @@
 // let secrets be sent, or delete most sources. A "protected" path is one that tools obey, such as `.envrc`. A command
 // that names such a path consents to its change. "Link" means a symbolic link in this file.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
-import { below, foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
-import { meansTheSame } from '../own-path.ts';
+import { childPath, foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
+import { isPortableTarget } from '../own-path.ts';
 import { fromDotName, classifyToolConfig } from '../tool-config-files.ts';
 import type { MaybeEntry, States, AtomicUnits } from './path-states.ts';
-import { foldersAbove, isFileOrLink, isEquivalent, modeOf, movedTo, pathsWhere } from './path-states.ts';
+import { foldersAbove, isFileOrLink, isEquivalent, modeOf, deletionsByMove, pathsWhere } from './path-states.ts';
 
 export type HoldReason =
   | 'restored'
@@ -104,7 +104,7 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
     if (!isMeant && !waits.has(path)) waits.set(path, 'lfs');
   }
   const deleted = countedDeletions(states, theirs, waits, rules);
-  const isMass = deleted.length > 0 && deleted.length + rules.deletedBefore > sourcesIn(states) - deleted.length;
+  const isMass = deleted.length > 0 && deleted.length + rules.deletedBefore > countSources(states) - deleted.length;
   if (isMass) {
     const among = new Set(theirs);
     for (const path of deleted) {
@@ -117,21 +117,21 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
   }
   const coming = theirs.filter((path) => !waits.has(path));
   // A change that makes programs run things is reported as such, even if it is held for another reason, too.
-  const running = thoseThatRunThings(states, coming, rules);
-  const alsoRunning = waits.size === 0 ? [] : thoseThatRunThings(states, theirs, rules);
+  const running = changesThatRunThings(states, coming, rules);
+  const alsoRunning = waits.size === 0 ? [] : changesThatRunThings(states, theirs, rules);
   for (const path of [...running, ...alsoRunning]) if (waits.get(path) !== 'no job') waits.set(path, 'runs things');
   for (const [path, effect] of rules.loosened ?? []) {
     const isLooser = effect === 'exposes' || (effect === 'may expose' && rules.committed?.has(path) !== true);
     if (isLooser && waits.get(path) !== 'no job' && waits.get(path) !== 'runs things') waits.set(path, 'sends more');
   }
   // If a move's new path is held back, so is the deletion of its old path.
-  for (const [path, target] of movedTo(states, waits.keys()))
+  for (const [path, target] of deletionsByMove(states, waits.keys()))
     waits.set(path, waits.get(path) ?? waits.get(target) ?? 'cut off');
   return { waits, deleted: isMass ? [] : deleted };
 }
 
 /** Counts the agreed files and links here that are sources, or were sources when they were agreed. */
-function sourcesIn({ agreed, here }: States): number {
+function countSources({ agreed, here }: States): number {
   const isSource = ({ top }: Entry, path: string): boolean => top === undefined || agreed.get(path)?.top === undefined;
   return pathsWhere(here, (entry, path) => entry.kind !== 'folder' && agreed.has(path) && isSource(entry, path)).length;
 }
@@ -164,7 +164,7 @@ function countedDeletions(
 }
 
 /** Finds among the changes that would come home those that make programs here run things, and links that lead out. */
-function thoseThatRunThings(states: States, coming: readonly string[], rules: HoldRules): string[] {
+function changesThatRunThings(states: States, coming: readonly string[], rules: HoldRules): string[] {
   const { here, there } = states;
   const isComing = new Set(coming);
   const afterwards = (path: string): MaybeEntry => (isComing.has(path) ? there : here).get(path);
@@ -198,7 +198,7 @@ export function targetsOfProtectedLinks(here: Entries, root: string): Set<string
       isProtected(`${path}/settings.json`) ||
       (entry.top === undefined && classifyToolConfig(path) === 'steers'));
   const targets = pathsWhere(here, isProtectedLink).flatMap((link) => {
-    const { passed, end } = follow(link, root, (path) => here.get(path));
+    const { passed, end } = followLink(link, root, (path) => here.get(path));
     return [...passed.slice(1), end];
   });
   return new Set(targets.filter((target) => target !== '' && !isProtected(target)));
@@ -222,7 +222,7 @@ function bareRepositories(coming: readonly string[], afterwards: EntryAt): Set<s
   const bare = new Set<string>();
   for (const [folder, names] of touched) {
     const has = (name: string): boolean =>
-      names.has(name.toLowerCase()) || afterwards(below(folder, name)) !== undefined;
+      names.has(name.toLowerCase()) || afterwards(childPath(folder, name)) !== undefined;
     if (has('HEAD') && (has('commondir') || (has('objects') && has('refs')))) bare.add(folder);
   }
   return bare;
@@ -238,7 +238,7 @@ function linksLeadingOut({ here, there }: States, coming: Set<string>, afterward
   const byName = new Map(links.map((path) => [foldedPath(path), path]));
   const respell = (path: string): string =>
     (afterwards(path) === undefined ? byName.get(foldedPath(path)) : null) ?? path;
-  const ways = links.map((link) => follow(link, root, afterwards, respell));
+  const ways = links.map((link) => followLink(link, root, afterwards, respell));
   return new Set(ways.flatMap(({ passed, isOut }) => (isOut ? passed.filter((path) => coming.has(path)) : [])));
 }
 
@@ -246,7 +246,7 @@ function linksLeadingOut({ here, there }: States, coming: Set<string>, afterward
 const LINKS_FOLLOWED_MAX = 40;
 
 /** Resolves a link as the kernel would. `passed` lists the links followed; `end` is '' unless below the root. */
-function follow(link: string, root: string, entryAt: EntryAt, respell = (path: string): string => path) {
+function followLink(link: string, root: string, entryAt: EntryAt, respell = (path: string): string => path) {
   const passed: string[] = [];
   const at: string[] = [];
   const ahead = link.split('/');
@@ -260,7 +260,7 @@ function follow(link: string, root: string, entryAt: EntryAt, respell = (path: s
     const { target } = entry;
     const isInside = `${target}/`.startsWith(`${root}/`);
     if (target.startsWith('/') && !isInside)
-      return { passed, end: '', isOut: !meansTheSame(target, root) || ahead.includes('..') };
+      return { passed, end: '', isOut: !isPortableTarget(target, root) || ahead.includes('..') };
     at.length = isInside ? 0 : at.length - 1;
     ahead.unshift(...target.slice(isInside ? root.length : 0).split('/'));
   }

@@ -4,7 +4,7 @@ import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entr
 
 /** What lies at a path. It is undefined if nothing does. */
 export type MaybeEntry = Entry | undefined;
-export type SideName = 'here' | 'there';
+export type EndpointName = 'here' | 'there';
 
 export interface States {
   /** What both sides had when they were last alike. */
@@ -70,7 +70,7 @@ export function foldersAbove(path: string): string[] {
 export const foldersAboveAll = (paths: Iterable<string>): Set<string> => new Set([...paths].flatMap(foldersAbove));
 
 /** Finds the deletions there that belong to a move to one of these paths. @returns each with the move's target */
-export function movedTo({ agreed, there, changed }: States, paths: Iterable<string>): Map<string, string> {
+export function deletionsByMove({ agreed, there, changed }: States, paths: Iterable<string>): Map<string, string> {
   // A move keeps size and time, and both are known before a file is read.
   const fingerprintOf = (entry: MaybeEntry): string | null =>
     entry?.kind === 'file' ? `${entry.size} ${entry.timeUs}` : entry?.kind === 'link' ? entry.target : null;
@@ -114,7 +114,7 @@ export function largestOf(numbers: Iterable<number>): number {
 }
 
 /** The endings of the files that SQLite keeps beside a database. */
-export const BESIDE_DATABASE = ['-wal', '-shm', '-journal'];
+export const DATABASE_SUFFIXES = ['-wal', '-shm', '-journal'];
 
 /** A unit is a build folder, or a database with the files beside it. A mix of two versions of it would be damaged. */
 export interface AtomicUnit {
@@ -138,8 +138,8 @@ export function atomicUnitsOf({ agreed, here, there, changed, builds, ignoredRoo
       built.set(top, { name: top, kind: 'build', members: [] });
       continue;
     }
-    const name = path.slice(0, path.length - (BESIDE_DATABASE.find((ending) => path.endsWith(ending))?.length ?? 0));
-    const beside = BESIDE_DATABASE.map((ending) => name + ending);
+    const name = path.slice(0, path.length - (DATABASE_SUFFIXES.find((ending) => path.endsWith(ending))?.length ?? 0));
+    const beside = DATABASE_SUFFIXES.map((ending) => name + ending);
     if (!beside.some((one) => sides.some((side) => side.get(one)?.kind === 'file'))) continue;
     const members = [name, ...beside].filter((one) => sides.some((side) => side.has(one)));
     const unit: AtomicUnit = { name, kind: 'database', members };

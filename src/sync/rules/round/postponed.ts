@@ -3,7 +3,7 @@
 // "outward" round runs while a job does: it sends edits there, and brings only logs home.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { Reconciled } from './reconcile.ts';
-import type { SideName, States, AtomicUnits } from './path-states.ts';
+import type { EndpointName, States, AtomicUnits } from './path-states.ts';
 import { foldersAbove, isLog, isSame, roleOf, withWholeUnits } from './path-states.ts';
 
 /** Says whether the file there is new, or begins with the agreed content. */
@@ -36,14 +36,14 @@ export function postponedPaths(
  * Finds the paths that must wait since they, or a file of their unit, are open for writing. An open file is never
  * replaced. One that is open there comes home only if it was appended to, and is a source or a log outside of units.
  */
-export function stuckWhileOpen(
+export function blockedWhileOpen(
   states: States,
   { plan }: Reconciled,
   units: AtomicUnits,
-  open: Readonly<Record<SideName, Iterable<string>>>,
+  open: Readonly<Record<EndpointName, Iterable<string>>>,
   hasGrown: HasGrown,
 ): string[] {
-  const isReplaced = (side: SideName, path: string): boolean => !isSame(plan.get(path), states[side].get(path));
+  const isReplaced = (side: EndpointName, path: string): boolean => !isSame(plan.get(path), states[side].get(path));
   const mayCome = (path: string): boolean => hasGrown(path) && roleOf(states, path) !== 'product' && !units.has(path);
   const isStuckThere = (path: string): boolean =>
     isReplaced('there', path) || (isReplaced('here', path) && !mayCome(path));

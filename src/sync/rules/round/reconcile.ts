@@ -11,7 +11,7 @@ import {
   largestOf,
   modeOf,
   pathsWhere,
-  type SideName,
+  type EndpointName,
   type States,
   timeOf,
   type AtomicUnit,
@@ -53,7 +53,7 @@ export interface ReconcileRules {
   /** The paths whose change there is held on the shelf, as `heldChanges` finds them. */
   readonly waits: Pick<ReadonlySet<string>, 'has'>;
   /** The side that wins a conflict at this path regardless of times. With null, the later change wins. */
-  readonly winnerAt: (path: string) => SideName | null;
+  readonly winnerAt: (path: string) => EndpointName | null;
   /** The results of merging the text files that both sides changed, by path. */
   readonly merged: ReadonlyMap<string, FileEntry>;
 }
@@ -62,7 +62,7 @@ export interface ReconcileRules {
 export interface Loser {
   readonly path: string;
   readonly entry: MaybeEntry;
-  readonly side: SideName;
+  readonly side: EndpointName;
 }
 
 export interface Reconciled {
@@ -100,11 +100,11 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
 }
 
 /** What the three states have at one path. */
-type Versions = Readonly<Record<'agreed' | SideName, MaybeEntry>>;
+type Versions = Readonly<Record<'agreed' | EndpointName, MaybeEntry>>;
 
 interface Decision {
   readonly entry: MaybeEntry;
-  readonly lost?: SideName;
+  readonly lost?: EndpointName;
 }
 
 function decide(path: string, versions: Versions, rules: ReconcileRules): Decision {
@@ -151,8 +151,8 @@ function buildsClash({ here, there }: States, mine: readonly string[], theirs: r
 }
 
 /** The side that wins a whole unit; null unless both changed it and clash. Its paths are then decided one by one. */
-function winnerOfUnit(states: States, { kind, members }: AtomicUnit, rules: ReconcileRules): SideName | null {
-  const changedOn = (side: SideName): string[] =>
+function winnerOfUnit(states: States, { kind, members }: AtomicUnit, rules: ReconcileRules): EndpointName | null {
+  const changedOn = (side: EndpointName): string[] =>
     members.filter((path) => states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)));
   const [mine, theirs] = [changedOn('here'), changedOn('there')];
   if (mine.length === 0 || theirs.length === 0) return null;
@@ -163,7 +163,7 @@ function winnerOfUnit(states: States, { kind, members }: AtomicUnit, rules: Reco
   if (written.length === 0) return 'there';
   const winners = new Set(written.map(rules.winnerAt));
   if (winners.has('here')) return 'here';
-  const newest = (side: SideName, paths: string[]): number =>
+  const newest = (side: EndpointName, paths: string[]): number =>
     largestOf(paths.map((one) => timeOf(states[side].get(one))));
   return !winners.has('there') && newest('here', written) > newest('there', writtenThere) ? 'here' : 'there';
 }

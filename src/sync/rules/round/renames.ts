@@ -1,6 +1,6 @@
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
-import type { MaybeEntry, SideName, States } from './path-states.ts';
+import type { MaybeEntry, EndpointName, States } from './path-states.ts';
 import { fileOf, foldersAbove, isSame, pathsWhere } from './path-states.ts';
 import { append } from '../../../util/index.ts';
 
@@ -18,7 +18,7 @@ export interface Rename {
 /** If more files than this share a name, size and time, as after unpacking an archive, they prove no rename. */
 const LOOKALIKES_MAX = 16;
 
-export const otherSide = (side: SideName): SideName => (side === 'here' ? 'there' : 'here');
+export const otherEndpoint = (side: EndpointName): EndpointName => (side === 'here' ? 'there' : 'here');
 
 /** Something at or below the `from` of a rename, with the path that it has afterwards. */
 export interface Moved<V> extends Rename {
@@ -54,7 +54,7 @@ export function afterRenames(entries: Entries, renames: readonly Rename[]): Entr
   return after;
 }
 
-function grouped(paths: Iterable<string>, keysOf: (path: string) => string | string[]): Map<string, string[]> {
+function groupBy(paths: Iterable<string>, keysOf: (path: string) => string | string[]): Map<string, string[]> {
   const groups = new Map<string, string[]>();
   for (const path of paths) for (const key of [keysOf(path)].flat()) append(groups, key, path);
   return groups;
@@ -69,11 +69,11 @@ export const stampOf = (entry: MaybeEntry): string => `${fileOf(entry)?.size} ${
  */
 export function renamedFolders(
   states: Omit<States, 'ignoredRootOf' | 'builds'>,
-  side: SideName,
+  side: EndpointName,
   fingerprintOf = stampOf,
 ): Rename[] {
   const { agreed, changed } = states;
-  const [own, other] = [states[side], states[otherSide(side)]];
+  const [own, other] = [states[side], states[otherEndpoint(side)]];
   const isGone = (path: string): boolean => agreed.has(path) && !own.has(path);
   const isNew = (path: string): boolean => own.has(path) && !agreed.has(path);
   const gone = new Set([...changed].filter((path) => isGone(path) && other.get(path)?.kind === 'folder'));
@@ -81,8 +81,8 @@ export function renamedFolders(
   const made = new Set([...changed].filter((path) => isNew(path) && own.get(path)?.kind === 'folder'));
   const lost = filesIn(agreed, [...changed].filter(isGone));
   const fingerprintOn = (entries: Entries) => (path: string) => `${fingerprintOf(entries.get(path))} ${nameOf(path)}`;
-  const lookalikes = grouped(filesIn(own, [...changed].filter(isNew)), fingerprintOn(own));
-  const held = grouped(lost, foldersAbove);
+  const lookalikes = groupBy(filesIn(own, [...changed].filter(isNew)), fingerprintOn(own));
+  const lostByFolder = groupBy(lost, foldersAbove);
   // For each vanished folder: how many of its files lie untouched in which new folder.
   const votes = new Map<string, Map<string, number>>();
   const vote = (from: string, to: string, count: number): void => {
@@ -99,12 +99,12 @@ export function renamedFolders(
       }
     }
   }
-  const spellings = grouped(made, foldedPath);
+  const spellings = groupBy(made, foldedPath);
   for (const from of gone) for (const to of spellings.get(foldedPath(from)) ?? []) vote(from, to, Infinity);
   const found = [...votes].flatMap(([from, counts]) => {
     const ranked = [...counts].sort(([, a], [, b]) => Number(a < b) - Number(a > b));
     const [[to, count] = ['', 0], [, second] = ['', 0]] = ranked;
-    const files = held.get(from) ?? [];
+    const files = lostByFolder.get(from) ?? [];
     const kept = files.filter((path) => own.has(renamedPath(path, { from, to })));
     const isClear = count > second && (count === Infinity || 2 * kept.length >= files.length);
     return isClear && !other.has(to) && agreed.get(from)?.kind === 'folder' ? [{ from, to }] : [];
@@ -124,17 +124,17 @@ const filesIn = (entries: Entries, paths: readonly string[]): string[] =>
  * Finds the files that a plan deletes on one side and makes anew by another name, since the other side has renamed
  * them. A file must have its old size, time and hash, and must be unchanged on the side that is to follow.
  */
-export function renamedFiles(states: States, plan: ReadonlyMap<string, MaybeEntry>, on: SideName): Rename[] {
+export function renamedFiles(states: States, plan: ReadonlyMap<string, MaybeEntry>, on: EndpointName): Rename[] {
   const { agreed } = states;
-  const [own, other] = [states[on], states[otherSide(on)]];
+  const [own, other] = [states[on], states[otherEndpoint(on)]];
   const isPlain = (entry: MaybeEntry): boolean => entry?.kind === 'file' && entry.twin === undefined;
   const gone = pathsWhere(plan, (entry, path) => entry === undefined && isPlain(own.get(path)) && !other.has(path));
   if (gone.length === 0) return [];
   const fingerprintOf = (entry: MaybeEntry): string => `${stampOf(entry)} ${fileOf(entry)?.hash}`;
   const untouched = gone.filter((path) => isSame(own.get(path), agreed.get(path)));
-  const sources = grouped(untouched, (path) => fingerprintOf(agreed.get(path)));
+  const sources = groupBy(untouched, (path) => fingerprintOf(agreed.get(path)));
   const made = pathsWhere(plan, (entry, path) => isPlain(entry) && !own.has(path) && !agreed.has(path));
-  return [...grouped(made, (path) => fingerprintOf(other.get(path)))].flatMap(([fingerprint, [to, ...more]]) => {
+  return [...groupBy(made, (path) => fingerprintOf(other.get(path)))].flatMap(([fingerprint, [to, ...more]]) => {
     const [from, ...others] = sources.get(fingerprint) ?? [];
     return from !== undefined && to !== undefined && more.length + others.length === 0 ? [{ from, to }] : [];
   });

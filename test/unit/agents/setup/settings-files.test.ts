@@ -11,7 +11,7 @@ import {
 import { join } from 'node:path';
 import { parse } from 'jsonc-parser';
 import { describe, expect, it } from 'vitest';
-import { hookEntry, othersIn, serverEntry } from '../../../../src/agents/setup/codex.ts';
+import { hookEntry, otherHookNotices, serverEntry } from '../../../../src/agents/setup/codex.ts';
 import { type Entry, fileChange } from '../../../../src/agents/setup/settings-file.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { whyIgnored } from '../../../../src/agents/setup/json-text.ts';
@@ -185,7 +185,7 @@ it('finds the hooks that see a Bash call', () => {
     { matcher: 'Bash|Edit', hooks: [{ command: 'b' }] },
     { hooks: [{ command: 'c' }, { type: 'mcp_tool' }] },
   ];
-  const named = othersIn('f', JSON.stringify({ hooks: { PreToolUse: groups } }), (command) => command === 'b');
+  const named = otherHookNotices('f', JSON.stringify({ hooks: { PreToolUse: groups } }), (command) => command === 'b');
   expect(named.map((text) => /`(.*)`/.exec(text)?.[1])).toEqual(['c', 'mcp_tool']);
-  expect(othersIn('f', 'no JSON', () => false)).toEqual([]);
+  expect(otherHookNotices('f', 'no JSON', () => false)).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { joblogEnd, joblogLine, parseJoblog } from '../../../../src/cli/map/joblog.ts';
 import { ARGUMENT_BYTES_MAX, argumentsIn } from '../../../../src/cli/map/map-arguments.ts';
 import { progressLine } from '../../../../src/cli/progress-bar.ts';
-import { HeldOutput, Spool } from '../../../../src/cli/map/spool.ts';
+import { SpooledOutput, Spool } from '../../../../src/cli/map/spool.ts';
 import { wholeCharsBytes } from '../../../../src/cli/job-commands.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { refusalReport } from '../../../../src/client/run-reports.ts';
@@ -97,7 +97,7 @@ test('the line of progress is honest about what is not known', () => {
 });
 
 describe('the spool', () => {
-  const collect = async (held: HeldOutput): Promise<Buffer> => {
+  const collect = async (held: SpooledOutput): Promise<Buffer> => {
     const parts: Uint8Array[] = [];
     await held.drain((bytes) => void parts.push(bytes.slice()));
     return Buffer.concat(parts);
@@ -106,7 +106,7 @@ describe('the spool', () => {
   test('gives back what it was given, from memory and from its file, and uses both again', async () => {
     const spool = new Spool({ memoryBytesMax: 128 * KIB, fileBytesMax: 512 * KIB });
     for (let round = 0; round < 20; round++) {
-      const held = new HeldOutput(spool);
+      const held = new SpooledOutput(spool);
       const bytes = Buffer.alloc(500 * KIB, `round ${round} `);
       for (let at = 0; at < bytes.byteLength; at += 7777)
         expect(held.push(bytes.subarray(at, at + 7777))).toBeUndefined();
@@ -118,7 +118,7 @@ describe('the spool', () => {
 
   test('holds pushes back while it is full, and keeps their order', async () => {
     const spool = new Spool({ memoryBytesMax: 0, fileBytesMax: 64 * KIB });
-    const [first, second] = [new HeldOutput(spool), new HeldOutput(spool)];
+    const [first, second] = [new SpooledOutput(spool), new SpooledOutput(spool)];
     expect(first.push(Buffer.alloc(128 * KIB, 'a'))).toBeUndefined();
     const waits = [Buffer.alloc(100 * KIB, 'b'), Buffer.from('c'), Buffer.from('d')].map((bytes) => second.push(bytes));
     expect(waits[0]).toBeInstanceOf(Promise);
@@ -131,7 +131,7 @@ describe('the spool', () => {
 
   test('what is given up lets those that wait go', async () => {
     const spool = new Spool({ memoryBytesMax: 0, fileBytesMax: 0 });
-    const held = new HeldOutput(spool);
+    const held = new SpooledOutput(spool);
     const waits = held.push(Buffer.alloc(200 * KIB));
     held.discard();
     await waits;

@@ -43,7 +43,7 @@ describe("map's arguments", () => {
     [['grep -E "a{1}" {//} {/.} ${1} {1..3} {1,2}'], []],
     [['python3', '-c', 'print("a {0} b".format(1))', '{2}'], ['{2}']],
   ])('%j has a notice for %j', (command, unserved) => {
-    expect(new CommandTemplate(command).unserved).toEqual(unserved);
+    expect(new CommandTemplate(command).unsupported).toEqual(unserved);
   });
 
   test.each([

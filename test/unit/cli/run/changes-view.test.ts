@@ -5,7 +5,7 @@ import {
   addChanges,
   folderInProject,
   leftLines,
-  NOTHING_SEEN,
+  EMPTY_TOTALS,
   returnedLine,
 } from '../../../../src/cli/run/changes-view.ts';
 import { WaitLine, waitText } from '../../../../src/cli/progress-bar.ts';
@@ -21,19 +21,19 @@ const NONE: Changes = { returned: [], deleted: [], conflicts: [], held_back: [],
 const build = { path: 'build/', files: 12, bytes: 3_565_158 };
 
 /** Both, as a run on a terminal has them. */
-const changesLines = (seen: typeof NOTHING_SEEN, folder: string): string[] => {
+const changesLines = (seen: typeof EMPTY_TOTALS, folder: string): string[] => {
   const returned = returnedLine(seen);
   return [...(returned === null ? [] : [returned]), ...leftLines(seen, folder)];
 };
 
 describe('what became of the files, on a terminal', () => {
   test('is nothing where nothing changed', () => {
-    expect(changesLines(addChanges(NOTHING_SEEN, NONE, 'b'), '')).toEqual([]);
+    expect(changesLines(addChanges(EMPTY_TOTALS, NONE, 'b'), '')).toEqual([]);
   });
 
   test('is counted, and what stayed is named with how to fetch it', () => {
     const seen = addChanges(
-      NOTHING_SEEN,
+      EMPTY_TOTALS,
       { ...NONE, returned: ['a', 'b'], deleted: ['c'], conflicts: ['d'], held_back: ['e'], left_there: [build] },
       'b',
     );
@@ -43,19 +43,19 @@ describe('what became of the files, on a terminal', () => {
     ]);
     expect(changesLines(seen, 'sub/dir')[1]).toContain("--out '../../build/**'");
     const odd = { path: 'app/[id]*.o', files: 1, bytes: 1 };
-    const lines = changesLines(addChanges(NOTHING_SEEN, { ...NONE, left_there: [odd] }, 'b'), '');
+    const lines = changesLines(addChanges(EMPTY_TOTALS, { ...NONE, left_there: [odd] }, 'b'), '');
     expect(lines.join('')).toContain(String.raw`--out 'app/\[id]\*.o'`);
   });
 
   test('names the one file that came back', () => {
-    expect(changesLines(addChanges(NOTHING_SEEN, { ...NONE, returned: ['src/a.c'] }, 'b'), '')).toEqual([
+    expect(changesLines(addChanges(EMPTY_TOTALS, { ...NONE, returned: ['src/a.c'] }, 'b'), '')).toEqual([
       'src/a.c came back',
     ]);
   });
 
   test('is named so that --out fits that very name', () => {
     const hint = (path: string, files: number, folder: string): string =>
-      leftLines(addChanges(NOTHING_SEEN, { ...NONE, left_there: [{ path, files, bytes: 1 }] }, 'b'), folder)[0] ?? '';
+      leftLines(addChanges(EMPTY_TOTALS, { ...NONE, left_there: [{ path, files, bytes: 1 }] }, 'b'), folder)[0] ?? '';
     expect(hint('app/[slug]/dist/', 2, 'app')).toContain(String.raw`--out '\[slug]/dist/**'`);
     expect(hint('build', 1, 'build')).toContain("--out '**'");
     expect(hint('build/', 2, 'build')).toContain("--out '**'");
@@ -63,7 +63,7 @@ describe('what became of the files, on a terminal', () => {
 
   test('of a batch is added up, each folder once a node', () => {
     const one = { ...NONE, returned: ['a'], left_there: [build] };
-    let seen = NOTHING_SEEN;
+    let seen = EMPTY_TOTALS;
     for (const node of ['b', 'b', 'c', 'd', 'e']) seen = addChanges(seen, one, node);
     const lines = changesLines(seen, '');
     expect(lines[0]).toBe('5 files came back');
@@ -77,7 +77,7 @@ describe('what became of the files, on a terminal', () => {
 
   test('shows control characters of names', () => {
     const left = { path: `${HOSTILE}'`, files: 1, bytes: 1 };
-    const lines = changesLines(addChanges(NOTHING_SEEN, { ...NONE, left_there: [left] }, HOSTILE), '');
+    const lines = changesLines(addChanges(EMPTY_TOTALS, { ...NONE, left_there: [left] }, HOSTILE), '');
     expect(lines).toHaveLength(1);
     expect(lines.join('')).not.toMatch(CONTROLS);
     expect(lines.join('')).toContain(String.raw`--out 'x\u001b\[2J\u202e\u000ay'\'''`);

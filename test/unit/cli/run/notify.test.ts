@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { messageFor, ringing } from '../../../../src/cli/run/notify.ts';
+import { notificationFor, notifyAfter } from '../../../../src/cli/run/notify.ts';
 import type { ApiClient } from '../../../../src/client/api-client.ts';
 
 interface Ended {
@@ -18,7 +18,7 @@ async function written({ afterMs, code = 0, isTTY = true, notify, setting = null
   const api = { call: async () => ({ notify: setting }), close: () => undefined } as unknown as ApiClient;
   const connect = (): Promise<ApiClient> =>
     setting === null ? Promise.reject(new Error('none')) : Promise.resolve(api);
-  const ran = await ringing(
+  const ran = await notifyAfter(
     { connect, words: ['npm', 'test'], notify },
     async () => {
       nowMs += afterMs;
@@ -54,4 +54,4 @@ it.each([
   [{ TERM: 'foot' }, '\u001B]777;notify;meshwork;done\u001B\\'],
   [{ TERM: 'xterm-256color' }, ''],
   [{ TERM: 'tmux-256color', TERM_PROGRAM: 'tmux', TMUX: '/tmp/x' }, ''],
-])('%j gets the message as it shows one', (env, text) => expect(messageFor(env, 'done')).toBe(text));
+])('%j gets the message as it shows one', (env, text) => expect(notificationFor(env, 'done')).toBe(text));

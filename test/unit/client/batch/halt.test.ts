@@ -1,6 +1,6 @@
 import { describe, expect, it, test } from 'vitest';
 import { MeshError } from '../../../../src/util/errors.ts';
-import { haltReached, keepHalt, parseHalt } from '../../../../src/client/batch/halt.ts';
+import { haltReached, enforceHalt, parseHalt } from '../../../../src/client/batch/halt.ts';
 import type { JobRecord } from '../../../../src/client/types.ts';
 import { FakeDaemon, FINISHED, recordOf } from '../../mcp/fake-daemon.ts';
 
@@ -52,7 +52,7 @@ function rig(states: Readonly<Record<string, JobRecord['state']>>) {
 describe('the halt of a batch that was handed out', () => {
   it('ends the others once so many have failed, those before included', async () => {
     const { daemon, ends, cancelled } = rig({ C: 'finished' });
-    const watch = keepHalt(daemon, { when: 'now', failures: 2, unit: 'jobs' }, ['A', 'B', 'C', 'D'], {
+    const watch = enforceHalt(daemon, { when: 'now', failures: 2, unit: 'jobs' }, ['A', 'B', 'C', 'D'], {
       finished: 1,
       failed: 1,
     });
@@ -67,7 +67,7 @@ describe('the halt of a batch that was handed out', () => {
 
   it('leaves those that run where it says soon', async () => {
     const { daemon, ends, cancelled } = rig({ B: 'queued', C: 'running', D: 'syncing' });
-    const watch = keepHalt(daemon, { ...FIRST, when: 'soon' }, ['A', 'B', 'C', 'D'], NONE);
+    const watch = enforceHalt(daemon, { ...FIRST, when: 'soon' }, ['A', 'B', 'C', 'D'], NONE);
     ends.get('A')?.(recordOf({ state: 'finished', reason: 'signaled' }));
     await expect.poll(() => cancelled).toEqual(['B', 'D']);
     ends.get('C')?.(recordOf({ ...FINISHED, return_code: 0 }));
@@ -76,7 +76,7 @@ describe('the halt of a batch that was handed out', () => {
 
   it('ends with the daemon', async () => {
     const daemon = new FakeDaemon();
-    const watch = keepHalt(daemon, FIRST, ['A'], NONE);
+    const watch = enforceHalt(daemon, FIRST, ['A'], NONE);
     await expect(watch).rejects.toMatchObject({ code: 'lost' });
   });
 });

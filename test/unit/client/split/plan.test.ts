@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { vitest } from '../../../../src/client/split/javascript-runners.ts';
 import {
   groupsOf,
-  inOrder,
+  byPriority,
   Lanes,
   nextPart,
   type Node,
@@ -39,7 +39,7 @@ function play(
     };
   });
   const lanes = new Lanes(nodes, START_MS, areKnown);
-  let pending = inOrder([...TIMES].map(([id, ms]) => pieceOf(id, areKnown ? ms : 333)));
+  let pending = byPriority([...TIMES].map(([id, ms]) => pieceOf(id, areKnown ? ms : 333)));
   const ends = new Map<Node, number>();
   let parts = 0;
   for (const beganMs = performance.now(); ; vi.advanceTimersByTime(100)) {
@@ -83,7 +83,7 @@ describe('a run on two nodes', () => {
 
 describe('a part', () => {
   const idle = { speed: 1, width: 1, freeInMs: 0 };
-  const pieces = inOrder([
+  const pieces = byPriority([
     ...Array.from({ length: 11 }, (_, at) => pieceOf(`f${at}`, 5000)),
     pieceOf('failed', 10, true),
   ]);

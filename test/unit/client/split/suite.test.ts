@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { OwnLines } from '../../../../src/client/split/other-runners.ts';
-import { RunsWhole } from '../../../../src/client/split/runner.ts';
+import type { CustomCommands } from '../../../../src/client/split/other-runners.ts';
+import { CannotSplit } from '../../../../src/client/split/runner.ts';
 import { asTyped, findSuite, type Suite } from '../../../../src/client/split/suite.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
@@ -9,7 +9,7 @@ const scripts = (all: Record<string, string>): Record<string, string> => ({
   'package.json': JSON.stringify({ scripts: all }),
 });
 
-function suiteOf(line: string, files: Record<string, string> = {}, own: OwnLines | null = null): Promise<Suite> {
+function suiteOf(line: string, files: Record<string, string> = {}, own: CustomCommands | null = null): Promise<Suite> {
   const root = newFolder();
   writeTree(root, files);
   return findSuite({ kind: 'line', line }, root, own === null ? null : { ...own, root });
@@ -87,7 +87,7 @@ describe('a suite runs whole', () => {
     ['npm test', 'no runner', scripts({ test: 'npm test' })],
   ])('`%s`: %s', async (line, reason, files) => {
     const error: unknown = await suiteOf(line, files).catch((thrown: unknown) => thrown);
-    expect(error).toBeInstanceOf(RunsWhole);
+    expect(error).toBeInstanceOf(CannotSplit);
     expect(String(error)).toContain(reason);
   });
 });
@@ -116,7 +116,7 @@ describe('the steps around the runner', () => {
     const { step, runner } = await suiteOf('cd web && TZ=UTC pnpm test', {
       'web/package.json': '{"scripts":{"test":"vitest"}}',
     });
-    const alone = runner.alone({ unit: 'a b.ts', file: '', name: 'x (1)', status: 'failed', ms: 0, message: '' });
+    const alone = runner.runAlone({ unit: 'a b.ts', file: '', name: 'x (1)', status: 'failed', ms: 0, message: '' });
     expect(asTyped(step, alone)).toBe(String.raw`cd web && export TZ=UTC && npx vitest run 'a b.ts' -t '^x \(1\)$'`);
   });
 

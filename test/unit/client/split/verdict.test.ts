@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { err, ok } from '../../../../src/util/result.ts';
 import { type EndedPart, failureOf, judgePart, junitOf, readJunit } from '../../../../src/client/split/verdict.ts';
-import { goTest, ownRunner } from '../../../../src/client/split/other-runners.ts';
+import { goTest, customRunner } from '../../../../src/client/split/other-runners.ts';
 import { PartOutput } from '../../../../src/client/split/part-jobs.ts';
-import { reportOfCases, type LeftFiles, type TestCase } from '../../../../src/client/split/runner.ts';
+import { reportOfCases, type ResultFiles, type TestCase } from '../../../../src/client/split/runner.ts';
 
 const test = (unit: string, status: TestCase['status'] = 'passed'): TestCase => ({
   unit,
@@ -14,7 +14,7 @@ const test = (unit: string, status: TestCase['status'] = 'passed'): TestCase => 
   message: '',
 });
 const of = (...cases: TestCase[]): EndedPart['report'] => ok(reportOfCases(cases));
-const left = (text: string): LeftFiles => ({ report: () => text, relative: (path) => path });
+const left = (text: string): ResultFiles => ({ report: () => text, relative: (path) => path });
 
 describe('the failures of a part with the units a and b', () => {
   it.each<[string, number, EndedPart['report'], string[]]>([
@@ -56,7 +56,7 @@ describe('reports', () => {
     '<testsuite name="spec/a.rb"><testcase name="t"/></testsuite>',
     '<testcase name="t" classname="a"/>',
   ])("of a project's own runner name their unit in %s", (xml) => {
-    const runner = ownRunner({ list: 'ls', run: 'x {}', junit: 'r.xml' });
+    const runner = customRunner({ list: 'ls', run: 'x {}', junit: 'r.xml' });
     expect([...runner.read(left(`${xml}\0`), ['spec/a.rb', 'spec/b.rb']).ran.keys()]).toEqual(['spec/a.rb']);
   });
 

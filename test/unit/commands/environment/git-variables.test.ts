@@ -1,7 +1,7 @@
 import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { whatGitHolds } from '../../../../src/commands/outside-files.ts';
+import { gitReasonToStay } from '../../../../src/commands/outside-files.ts';
 import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
@@ -20,7 +20,7 @@ async function decidedBy(cwd: string, assignments: string, root = cwd.split('/')
   const pairs = assignments.replaceAll('@', base).matchAll(/(\w+)=(\S*)/g);
   const env = Object.fromEntries([...pairs].map(([, name = '', value = '']) => [name, value]));
   const hook = { env, cwd: join(base, cwd), reader: new SmallFileReader(), calls: [] };
-  return (await whatGitHolds(hook, [join(base, root)], env))?.text.split(' ')[0] ?? null;
+  return (await gitReasonToStay(hook, [join(base, root)], env))?.text.split(' ')[0] ?? null;
 }
 
 it.each([
@@ -54,5 +54,5 @@ it('the usual index keeps a command here if its project goes without the reposit
 
 it('a value that only --env gives is meant for the other node', async () => {
   const hook = { env: { GIT_DIR: '/srv/app.git' }, cwd: folder(), reader: new SmallFileReader(), calls: [] };
-  expect(await whatGitHolds(hook, null, {})).toBeNull();
+  expect(await gitReasonToStay(hook, null, {})).toBeNull();
 });

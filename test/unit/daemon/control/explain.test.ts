@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/util/random.ts';
-import type { UnheardMember } from '../../../../src/jobs/rules/scheduling/candidate.ts';
+import type { UnseenMember } from '../../../../src/jobs/rules/scheduling/candidate.ts';
 import { NO_HISTORY } from '../../../../src/commands/rules/placement-request.ts';
 import { nowMs } from '../../../../src/platform/machine-loop.ts';
 import { ExplainService } from '../../../../src/daemon/control/explain.ts';
@@ -12,10 +12,10 @@ const toBeta = submissionOf(1, { target: { kind: 'node', node: 'beta' } });
 
 /** A node in a mesh with `beta`, which is not linked yet. */
 class YoungNode {
-  unheard: readonly UnheardMember[] = [{ id: idOf('beta'), name: 'beta' }];
+  unseen: readonly UnseenMember[] = [{ id: idOf('beta'), name: 'beta' }];
   settledAtMs = Number.POSITIVE_INFINITY;
   readonly asked: JobMessage[] = [];
-  readonly world = new OriginWorld([slotless], { unheard: () => this.unheard, settledAtMs: () => this.settledAtMs });
+  readonly world = new OriginWorld([slotless], { unseen: () => this.unseen, settledAtMs: () => this.settledAtMs });
   readonly service: ExplainService;
   refusal: readonly Reason[] | null = null;
   #looks = 0;
@@ -55,7 +55,7 @@ class YoungNode {
   }
 
   hear(): void {
-    this.unheard = [];
+    this.unseen = [];
     this.world.nodes = [...this.world.nodes, one('beta')];
   }
 }

@@ -96,7 +96,8 @@ describe('the journal of attempts', () => {
     for (let number = 1; number < 3000; number++) {
       journal.record(started(number, 'x'.repeat(1500)));
       journal.record(ended(number));
-      for (const { job, attempt } of journal.records.due(1)) journal.record({ e: 'dropped', job, attempt, at_ms: 1 });
+      for (const { job, attempt } of journal.records.expired(1))
+        journal.record({ e: 'dropped', job, attempt, at_ms: 1 });
       // The next turn, in which a rewrite is done.
       await Promise.resolve();
       most = Math.max(most, file.bytes);

@@ -9,7 +9,7 @@ import type { AttemptTrees } from '../../../../src/sync/executor/tree-sessions.t
 import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
 import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
 import { ExecutorService } from '../../../../src/jobs/executor/executor-service.ts';
-import type { HeldAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/processes/runner-client.ts';
+import type { KeptAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/processes/runner-client.ts';
 import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs.ts';
 import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
@@ -37,15 +37,15 @@ const RESULT: RunResult = {
 /** A runner that does nothing by itself; what it is told is in `calls`. */
 class StubRunner implements Runner {
   readonly instance = 'runner-1';
-  readonly heardAtMs = Number.NEGATIVE_INFINITY;
+  readonly receivedAtMs = Number.NEGATIVE_INFINITY;
   readonly wire = new JoinedMuxes();
   readonly calls: string[] = [];
   readonly handlers = new Map<JobId, RunHandlers>();
   readonly reads: ReadRequest[] = [];
-  readonly kept: HeldAttempt[];
+  readonly kept: KeptAttempt[];
   readonly steer: Runner['steer'] = () => Promise.resolve('ended');
 
-  constructor(kept: readonly HeldAttempt[] = []) {
+  constructor(kept: readonly KeptAttempt[] = []) {
     this.kept = [...kept];
   }
 
@@ -302,9 +302,9 @@ describe('the executor service', () => {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({ durable: true });
     rig.cut();
-    rig.executors.endForeign((node) => node === ORIGIN);
+    rig.executors.cancelNonMembers((node) => node === ORIGIN);
     expect(rig.runner.calls).not.toContain('cancel');
-    rig.executors.endForeign((node) => node === SELF);
+    rig.executors.cancelNonMembers((node) => node === SELF);
     expect(rig.runner.calls).toContain('cancel');
     await rig.die();
   });
@@ -372,14 +372,14 @@ describe('a daemon that starts again', () => {
     const ended = (): string => (second.attempts.records.get(key)?.end === null ? 'under way' : 'written down');
     const workspaces: AttemptTrees = {
       leaseEnded: () => undefined,
-      holds: () => false,
+      tryDefer: () => false,
       begin: () => false,
       release: () => void calls.push(`release ${ended()}`),
       placeOf: () => null,
       isInUse: () => true,
       changedDependencies: async () => ({}),
       collect: async () => (calls.push(`collect ${ended()}`), changes),
-      isWithin: () => true,
+      isInTrees: () => true,
       restore: async () => void calls.push('restore'),
     };
     const second: Rig = new Rig(home, new StubRunner(kept), {}, workspaces);

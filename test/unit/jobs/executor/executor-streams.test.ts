@@ -73,7 +73,7 @@ function rig(windowBytes = STREAM_WINDOW_BYTES) {
     const run: { handlers: RunHandlers | null; request: RunRequest | null } = { handlers: null, request: null };
     const runner: Runner = {
       instance: 'i',
-      heardAtMs: 0,
+      receivedAtMs: 0,
       mux: runnerWire.first,
       run: (request, handlers) => Object.assign(run, { request, handlers }),
       cancel: () => undefined,
@@ -123,7 +123,7 @@ function rig(windowBytes = STREAM_WINDOW_BYTES) {
       settle();
       run.handlers?.onStarted(7);
       process.stdin.stream.grant(STREAM_WINDOW_BYTES);
-      origin.started();
+      origin.startStdin();
       settle();
     };
     const end = (): void => {
@@ -214,7 +214,7 @@ describe("a job's streams from front to process", () => {
     const streams = origin.open(again.first);
     const stdin = sinkAt(again.second, streams.stdin ?? 0, 0);
     stdin.stream.grant(STREAM_WINDOW_BYTES);
-    origin.started();
+    origin.startStdin();
     for (let round = 0; round < 10; round++) {
       settle();
       again.deliverAll();

@@ -29,13 +29,13 @@ async function startHungry(env: Readonly<Record<string, string>> = {}): Promise<
 test('a command is watched with all of its processes, and its peak is told at its end', async () => {
   const attempt = { job: '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId, attempt: 1 };
   const watch = new MemoryWatch(silentLogger);
-  expect([watch.now(attempt), watch.ended(attempt)]).toEqual([0, null]);
+  expect([watch.currentBytes(attempt), watch.ended(attempt)]).toEqual([0, null]);
   watch.started(attempt, await startHungry());
-  const nowBytes = await until('it was looked at', () => watch.now(attempt) || null);
+  const nowBytes = await until('it was looked at', () => watch.currentBytes(attempt) || null);
   expect(nowBytes).toBeGreaterThan(100 * MIB);
   expect(nowBytes).toBeLessThan(400 * MIB);
   expect(watch.ended(attempt)).toBeGreaterThanOrEqual(nowBytes);
-  expect(watch.now(attempt)).toBe(0);
+  expect(watch.currentBytes(attempt)).toBe(0);
 });
 
 test.runIf(process.platform === 'linux')(
@@ -45,7 +45,7 @@ test.runIf(process.platform === 'linux')(
     const watch = new MemoryWatch(silentLogger);
     await startHungry({ MESHWORK_JOB_ID: attempt.job });
     watch.started(attempt, null);
-    await until('it was found', () => watch.now(attempt) > 100 * MIB || null);
+    await until('it was found', () => watch.currentBytes(attempt) > 100 * MIB || null);
     expect(watch.ended(attempt)).toBeNull();
   },
 );

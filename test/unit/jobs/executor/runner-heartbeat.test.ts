@@ -19,7 +19,7 @@ test('who asked ahead need not wait, unless the answer is missing or old', () =>
   );
   let told = 0;
   const ask = (): void => pulse.whenAnswered(() => (told += 1));
-  pulse.askAhead();
+  pulse.pingAhead();
   ask();
   expect(told).toBe(0);
   asked.shift()?.();
@@ -40,12 +40,12 @@ test('who asks ahead of a runner that has just spoken need not ask it', () => {
     () => undefined,
   );
   const told: boolean[] = [];
-  pulse.askAhead();
+  pulse.pingAhead();
   pulse.whenAnswered((answers) => told.push(answers));
   expect([asked.length, told]).toEqual([0, [true]]);
   // It may have stopped since.
   vi.advanceTimersByTime(60);
-  pulse.askAhead();
+  pulse.pingAhead();
   pulse.whenAnswered((answers) => told.push(answers));
   expect([asked.length, told]).toEqual([1, [true]]);
   pulse.stop();
@@ -69,12 +69,12 @@ test('a runner is silent after five seconds without an answer, until the next on
   expect(told).toEqual([true, true]);
   ask();
   vi.advanceTimersByTime(4900);
-  expect([pulse.answers, told.length]).toEqual([true, 2]);
+  expect([pulse.isResponsive, told.length]).toEqual([true, 2]);
   vi.advanceTimersByTime(2000);
-  expect([pulse.answers, told, beats]).toEqual([false, [true, true, false], [false, false]]);
+  expect([pulse.isResponsive, told, beats]).toEqual([false, [true, true, false], [false, false]]);
   ask();
   expect(told.at(-1)).toBe(false);
   asked.shift()?.();
-  expect([pulse.answers, beats.at(-1)]).toEqual([true, true]);
+  expect([pulse.isResponsive, beats.at(-1)]).toEqual([true, true]);
   pulse.stop();
 });

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger, type LogFields } from '../../../../src/util/log.ts';
-import { HistoryStore, ProjectPlaces } from '../../../../src/jobs/origin/history-store.ts';
+import { HistoryStore, ProjectLocator } from '../../../../src/jobs/origin/history-store.ts';
 import type { JobRecord } from '../../../../src/protocol/job-record.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
@@ -118,24 +118,24 @@ describe('the project of a directory', () => {
       'marked/.meshwork.toml': '',
       'plain/deep/x': '',
     });
-    const places = new ProjectPlaces();
-    expect(await places.learn(join(root, 'main/sub/a'))).toEqual({
+    const places = new ProjectLocator();
+    expect(await places.load(join(root, 'main/sub/a'))).toEqual({
       id: join(root, 'main'),
       root: join(root, 'main'),
       prefix: 'sub/a',
     });
-    expect(await places.learn(join(root, 'linked/sub'))).toEqual({
+    expect(await places.load(join(root, 'linked/sub'))).toEqual({
       id: join(root, 'main'),
       root: join(root, 'linked'),
       prefix: 'sub',
     });
-    expect((await places.learn(join(root, 'module'))).id).toBe(join(root, 'module'));
-    expect((await places.learn(join(root, 'marked'))).id).toBe(join(root, 'marked'));
-    expect(await places.learn(join(root, 'plain/deep'))).toEqual({
+    expect((await places.load(join(root, 'module'))).id).toBe(join(root, 'module'));
+    expect((await places.load(join(root, 'marked'))).id).toBe(join(root, 'marked'));
+    expect(await places.load(join(root, 'plain/deep'))).toEqual({
       id: join(root, 'plain/deep'),
       root: join(root, 'plain/deep'),
       prefix: '',
     });
-    expect(await places.learn('/')).toEqual({ id: '/', root: '/', prefix: '' });
+    expect(await places.load('/')).toEqual({ id: '/', root: '/', prefix: '' });
   });
 });

@@ -205,7 +205,7 @@ test('a job whose values are gone is known as such', () => {
   bookOf(file).note(openEntryOf(jobId(1), { ...specOf(), env: { TOKEN: 'hunter2' } }, null, 1));
   file.values.remove(jobId(1));
   file.crash();
-  expect(bookOf(file).lacksVariables(jobId(1))).toBe(true);
+  expect(bookOf(file).hasLostVariables(jobId(1))).toBe(true);
 });
 
 test('no more dropped ids are remembered than the bound', () => {

@@ -595,8 +595,8 @@ describe('a job that was submitted from within another one', () => {
       last.service.restore();
       await last.settle();
       expect(last.service.parentOf(job)).toBe(PARENT);
-      expect(last.service.isWithin(job.toLowerCase(), PARENT)).toBe(true);
-      expect(last.service.isWithin(job, job)).toBe(false);
+      expect(last.service.isChildOf(job.toLowerCase(), PARENT)).toBe(true);
+      expect(last.service.isChildOf(job, job)).toBe(false);
       last.service.compact();
     }
   });

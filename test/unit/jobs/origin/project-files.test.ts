@@ -3,7 +3,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { ProjectPlaces } from '../../../../src/jobs/origin/history-store.ts';
+import { ProjectLocator } from '../../../../src/jobs/origin/history-store.ts';
 import { readPins, readScripts } from '../../../../src/commands/tools/tool-calls.ts';
 
 const folder = temporaryFolders();
@@ -25,7 +25,7 @@ it('is not held up by FIFOs of these names, which nobody writes into', async () 
   );
   expect(await readScripts(root)).toEqual({});
   expect(await readPins(root)).toEqual([]);
-  expect(await new ProjectPlaces().learn(root)).toEqual({ id: root, root, prefix: '' });
+  expect(await new ProjectLocator().load(root)).toEqual({ id: root, root, prefix: '' });
 });
 
 it('finds a file that comes after the folder was remembered without it, also where a link names it', async () => {

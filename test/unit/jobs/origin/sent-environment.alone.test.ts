@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { EnvironmentPassing } from '../../../../src/jobs/origin/sent-environment.ts';
+import { EnvironmentFilter } from '../../../../src/jobs/origin/sent-environment.ts';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
@@ -25,14 +25,14 @@ it.each([
   { searchMs: 9000, pauseMinutes: 31, hasFailed: false, searches: 2 },
 ])('searches a project for withheld variables less often if that is slow: %j', async (row) => {
   Object.assign(world, { searchMs: row.searchMs, searches: 0 });
-  const passing = new EnvironmentPassing({
+  const filter = new EnvironmentFilter({
     ...fakeNode({ self: () => 'here', hasThisPlatform: () => true }),
     projects: { placeOf: () => null },
     secrets: { variablesOf: () => ({}) },
   });
   for (const job of ['first', 'second'] as JobId[]) {
     const submitted = { job, spec: lineSpec('true'), environment: { SHOP_CONFIG: '/home/somebody/shop.conf' } };
-    await passing.to('there' as NodeId, submitted)?.searchProject?.(row.hasFailed);
+    await filter.to('there' as NodeId, submitted)?.searchProject?.(row.hasFailed);
     world.nowMs += row.pauseMinutes * 60_000;
   }
   expect(world.searches).toBe(row.searches);

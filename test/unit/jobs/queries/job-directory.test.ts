@@ -3,13 +3,13 @@ import { describe, expect, test, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { PeerAnswers } from '../../../../src/jobs/queries/peer-answers.ts';
 import { JobDirectory } from '../../../../src/jobs/queries/job-directory.ts';
-import { unknownEnds } from '../../../../src/jobs/queries/merge-lists.ts';
+import { unknownEndNotices } from '../../../../src/jobs/queries/merge-lists.ts';
 import { JobOutput } from '../../../../src/jobs/queries/job-output.ts';
 import { PeerQuestions } from '../../../../src/jobs/queries/peer-questions.ts';
 import type { ExecutorJobs } from '../../../../src/jobs/executor/executor-options.ts';
 import type { OriginJobs } from '../../../../src/jobs/origin/origin-service.ts';
 import { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
-import { OwnJobs, type OutputRequest, type OwnOutput } from '../../../../src/jobs/queries/own-jobs.ts';
+import { LocalJobs, type OutputRequest, type LocalOutput } from '../../../../src/jobs/queries/own-jobs.ts';
 import type { ReadEnd } from '../../../../src/protocol/runner.ts';
 import { queryMessageSchema, type QueryMessage } from '../../../../src/protocol/job-query.ts';
 import type { JobRecord } from '../../../../src/protocol/job-record.ts';
@@ -33,7 +33,7 @@ function muxPair(): [StreamMux, StreamMux] {
 }
 
 /** A node that knows the jobs and the output that a test gives it. */
-class FakeNode implements OriginJobs, ExecutorJobs, OwnOutput {
+class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
   readonly id: NodeId;
   readonly cancelled: JobId[] = [];
   readonly asked: string[] = [];
@@ -66,14 +66,14 @@ class FakeNode implements OriginJobs, ExecutorJobs, OwnOutput {
     });
     const jobs = { records: (prefix: string) => this.asExecutor.filter(({ job }) => job.startsWith(prefix)) };
     const executor: ExecutorJobs = { ...jobs, droppedAt: () => null, cancel: (job) => this.#cancelAttempt(job) };
-    const own = new OwnJobs({ ...node, originJobs: this, executorJobs: executor, output: this, only: () => null });
+    const own = new LocalJobs({ ...node, originJobs: this, executorJobs: executor, output: this, only: () => null });
     this.questions = new PeerQuestions(node, RELINK_MS);
     this.answers = new PeerAnswers({
       ...node,
       own,
       executorJobs: { forget: () => Promise.resolve() },
       projects: { forget: () => Promise.resolve(this.stillUsed) },
-      ownSteering: { answer: () => Promise.reject(new Error('no test steers a job')) },
+      localSteering: { answer: () => Promise.reject(new Error('no test steers a job')) },
       drain: { answer: () => ({ kind: 'drain', changed: true }) },
       upgrades: { answer: () => ({ kind: 'upgrade', outcome: 'same', message: '' }) },
     });
@@ -786,8 +786,8 @@ test('status tells of unknown outcomes for a day, of the newest by its id', () =
     jobRecord({ ...unknown, job: J2, finished_ms: 10 }),
     jobRecord(ended),
   ];
-  expect(unknownEnds(records, day)).toEqual([expect.stringContaining(`2 jobs submitted here`)]);
-  expect(unknownEnds(records, day)[0]).toContain(J2);
-  expect(unknownEnds(records, day + 10)).toEqual([]);
-  expect(unknownEnds([jobRecord(ended)], day)).toEqual([]);
+  expect(unknownEndNotices(records, day)).toEqual([expect.stringContaining(`2 jobs submitted here`)]);
+  expect(unknownEndNotices(records, day)[0]).toContain(J2);
+  expect(unknownEndNotices(records, day + 10)).toEqual([]);
+  expect(unknownEndNotices([jobRecord(ended)], day)).toEqual([]);
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { makeJobId, type JobId, type MeshId } from '../../../../src/util/ids.ts';
 import type { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
-import { OwnJobs } from '../../../../src/jobs/queries/own-jobs.ts';
+import { LocalJobs } from '../../../../src/jobs/queries/own-jobs.ts';
 import type { PlainQuestion } from '../../../../src/protocol/job-query.ts';
 import type { JobRecord } from '../../../../src/protocol/job-record.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
@@ -20,7 +20,7 @@ function jobsTold(only: MeshId | null) {
   const of = (records: readonly JobRecord[]) => (prefix: string) => records.filter(({ job }) => job.startsWith(prefix));
   const droppedAt = (_: string, mesh: MeshId | null): number | null => (mesh === null || mesh === BEFORE ? 7 : null);
   const cancel = (job: JobId): boolean => cancelled.push(job) > 0;
-  const jobs = new OwnJobs({
+  const jobs = new LocalJobs({
     ...fakeNode({ self: () => SELF, name: 'a' }),
     only: () => only,
     originJobs: {

@@ -10,7 +10,7 @@ import {
 } from '../../../../src/jobs/origin/job-records.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { jobRecordSchema } from '../../../../src/protocol/job-record.ts';
-import { attemptResultSchema, emptyResult, type Ended, type Outcome } from '../../../../src/protocol/jobs.ts';
+import { attemptResultSchema, emptyResult, type JobEnded, type Outcome } from '../../../../src/protocol/jobs.ts';
 import { MEASURED_FIELDS } from '../../../../src/protocol/result-fields.ts';
 import { boundedRun } from '../../../../src/mcp/run-report.ts';
 import { runSchema } from '../../../../src/mcp/result-schemas.ts';
@@ -52,7 +52,7 @@ const CONTEXT: RecordContext = {
   notices: [],
 };
 
-const ended = (outcome: Outcome, changes: Partial<Ended> = {}): JobResult => ({
+const ended = (outcome: Outcome, changes: Partial<JobEnded> = {}): JobResult => ({
   ...COMMON,
   kind: 'ended',
   place: PLACE,
@@ -173,7 +173,7 @@ test('a node that ended a job unasked is told apart from a cancellation', () => 
   });
 });
 
-test.each<[string, Partial<Ended>, Partial<RecordContext>, readonly RegExp[], boolean]>([
+test.each<[string, Partial<JobEnded>, Partial<RecordContext>, readonly RegExp[], boolean]>([
   ['nothing', {}, {}, [], false],
   ['one that was left', { left_running: 1 }, {}, [/^1 process that .* was ended$/], false],
   ['several that were left', { left_running: 2 }, {}, [/^2 processes that .* were ended$/], false],

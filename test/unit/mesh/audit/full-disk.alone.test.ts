@@ -53,14 +53,16 @@ test('a full disk costs the audit log whole lines, never half ones, and the chai
 test('the loss is told while the disk is full and after it, and noted in the log once there is room', () => {
   const path = join(folder(), 'audit.log');
   const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
-  expect(audit.loss()).toBeNull();
+  expect(audit.lossNotice()).toBeNull();
   disk.full = true;
   audit.append({ event: 'start', job: 'lost' });
-  expect(audit.loss()).toMatch(/cannot be written, and lacks 1 entry since .*: its disk is full: make room there/);
+  expect(audit.lossNotice()).toMatch(
+    /cannot be written, and lacks 1 entry since .*: its disk is full: make room there/,
+  );
   expect(checkAudit(path).lines).toBe(0);
   disk.full = false;
-  expect(audit.loss()).toMatch(/lacks 1 entry since .* can be again/);
-  expect(audit.loss()).toMatch(/lacks 1 entry since/);
+  expect(audit.lossNotice()).toMatch(/lacks 1 entry since .* can be again/);
+  expect(audit.lossNotice()).toMatch(/lacks 1 entry since/);
   audit.close();
   expect(checkAudit(path)).toMatchObject({ lines: 1, faults: [], gaps: [{ entries: 1 }], last: audit.lastHash() });
 });

@@ -8,7 +8,7 @@ describe('QuerySchedule', () => {
     // Looks at uneven times, up to 30 s apart.
     for (let nowMs = 0; nowMs < 24 * 3_600_000; nowMs += 500 + ((nowMs * 7) % 29_500)) {
       if (!schedule.isDue(nowMs)) continue;
-      schedule.asked(nowMs);
+      schedule.noteQuery(nowMs);
       asked.push(nowMs);
     }
     const waits = asked.slice(1).map((atMs, index) => atMs - (asked[index] ?? 0));
@@ -23,7 +23,7 @@ describe('QuerySchedule', () => {
 
   it('does not wait less after a question that was asked too early', () => {
     const schedule = new QuerySchedule();
-    for (const atMs of [0, 1000, 3000, 3001]) schedule.asked(atMs);
+    for (const atMs of [0, 1000, 3000, 3001]) schedule.noteQuery(atMs);
     expect(schedule.waitMs).toBe(8000);
   });
 });

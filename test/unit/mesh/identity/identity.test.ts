@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { build } from 'esbuild';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { loadOrCreateIdentity, renewIdentity } from '../../../../src/mesh/identity/identity.ts';
-import { isSigned, nodeIdOf } from '../../../../src/mesh/identity/signatures.ts';
+import { isValidSignature, nodeIdOf } from '../../../../src/mesh/identity/signatures.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { isNodeId } from '../../../../src/util/ids.ts';
 import { thorough } from '../../../fixtures/soak.ts';
@@ -80,13 +80,13 @@ describe('identity', () => {
     const { identity } = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     const bytes = new Uint8Array([1, 2, 3]);
     const signature = identity.sign(bytes);
-    expect(isSigned(identity.spki, bytes, signature)).toBe(true);
-    expect(isSigned(identity.spki, new Uint8Array([1, 2, 4]), signature)).toBe(false);
-    expect(isSigned(identity.spki, bytes, signature.subarray(1))).toBe(false);
-    expect(isSigned(identity.spki.subarray(1), bytes, signature)).toBe(false);
-    expect(isSigned(new Uint8Array(44), bytes, signature)).toBe(false);
+    expect(isValidSignature(identity.spki, bytes, signature)).toBe(true);
+    expect(isValidSignature(identity.spki, new Uint8Array([1, 2, 4]), signature)).toBe(false);
+    expect(isValidSignature(identity.spki, bytes, signature.subarray(1))).toBe(false);
+    expect(isValidSignature(identity.spki.subarray(1), bytes, signature)).toBe(false);
+    expect(isValidSignature(new Uint8Array(44), bytes, signature)).toBe(false);
     const p256 = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({ type: 'spki', format: 'der' });
-    expect(isSigned(p256, bytes, signature)).toBe(false);
+    expect(isValidSignature(p256, bytes, signature)).toBe(false);
   });
 
   it('is renewed with another key', async () => {

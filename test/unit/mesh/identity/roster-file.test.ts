@@ -13,7 +13,7 @@ import {
   verifySet,
 } from '../../../../src/mesh/identity/signatures.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
-import { evaluate } from '../../../../src/mesh/rules/trust/trust-set.ts';
+import { evaluateTrust } from '../../../../src/mesh/rules/trust/trust-set.ts';
 import { statementSchema, type Statement } from '../../../../src/protocol/trust.ts';
 
 let home = '';
@@ -52,7 +52,7 @@ describe('signed statements', () => {
     const received = [grant, genesis].map(({ statement }) =>
       statementSchema.parse(JSON.parse(JSON.stringify(statement))),
     );
-    const trust = evaluate(verifySet(received), meshId, 0);
+    const trust = evaluateTrust(verifySet(received), meshId, 0);
     expect([...trust.members.values()].map(({ name, roles }) => ({ name, roles }))).toEqual([
       { name: 'desk', roles: ['submit', 'run', 'admin'] },
       { name: 'laptop', roles: ['submit', 'run'] },

@@ -11,7 +11,7 @@ import {
   PEER_LINKS_MAX,
   PEER_PENDING_MAX,
   PEER_SOCKETS_BURST,
-  PeerBounds,
+  PeerLimits,
   PENDING_MAX,
   PENDING_PER_ADDRESS_MAX,
   PENDING_YIELDS_AFTER_MS,
@@ -148,7 +148,7 @@ describe('the bounds of a trusted peer', () => {
   const peer = base32(new Uint8Array(32)) as NodeId;
 
   test('hold its sockets that are in no link, its rate and its links', () => {
-    const bounds = new PeerBounds();
+    const bounds = new PeerLimits();
     const releases = Array.from({ length: PEER_PENDING_MAX }, () => bounds.admitSocket(peer, 0));
     expect(releases.every((release) => release !== null)).toBe(true);
     expect(bounds.admitSocket(peer, 0)).toBeNull();
@@ -163,7 +163,7 @@ describe('the bounds of a trusted peer', () => {
   });
 
   test('the rate', () => {
-    const bounds = new PeerBounds();
+    const bounds = new PeerLimits();
     for (let i = 0; i < PEER_SOCKETS_BURST; i++) bounds.admitSocket(peer, 0)?.();
     expect(bounds.admitSocket(peer, 0)).toBeNull();
     expect(bounds.admitSocket(peer, 1000)).not.toBeNull();

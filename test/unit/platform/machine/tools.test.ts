@@ -1,7 +1,7 @@
 import { chmodSync, mkdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { KNOWN_TOOLS, VERSION_QUESTIONS } from '../../../../src/platform/machine/version-questions.ts';
+import { KNOWN_TOOLS, VERSION_PROBES } from '../../../../src/platform/machine/version-questions.ts';
 import { findExecutable, pathDirectories, pathStamp, scanTools } from '../../../../src/platform/machine/path-scan.ts';
 import { ToolVersions, parseVersion } from '../../../../src/platform/machine/tool-versions.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
@@ -50,7 +50,7 @@ describe('tools on PATH', () => {
   it('is bounded', () => {
     expect(pathDirectories(Array.from({ length: 200 }, (_, index) => `/d${index}`).join(':'))).toHaveLength(64);
     expect(KNOWN_TOOLS.size).toBeLessThanOrEqual(TOOLS_MAX);
-    for (const name of VERSION_QUESTIONS.keys()) expect(KNOWN_TOOLS).toContain(name);
+    for (const name of VERSION_PROBES.keys()) expect(KNOWN_TOOLS).toContain(name);
   });
 
   it('stamps change when something is installed', async () => {
@@ -81,7 +81,7 @@ describe('versions', () => {
     ['swift', 'swift-driver version: 1.90.11 Apple Swift version 5.10 (swiftlang)', '5.10'],
     ['git', 'nonsense', null],
   ])('of %s out of %j', (tool, output, version) => {
-    const question = VERSION_QUESTIONS.get(tool);
+    const question = VERSION_PROBES.get(tool);
     expect(question && parseVersion(output, question)).toBe(version);
   });
 
@@ -91,7 +91,7 @@ describe('versions', () => {
     const tool = writeScript(join(root, 'git'), `echo run >> ${count}`, 'echo "git version 1.$MINOR.0"');
     const versions = asking({ MINOR: '7' });
     const seen: string[] = [];
-    const ask = () => versions.ask(new Map([['git', tool]]), (name, version) => seen.push(`${name} ${version}`));
+    const ask = () => versions.detectAll(new Map([['git', tool]]), (name, version) => seen.push(`${name} ${version}`));
     expect(await ask()).toBe(true);
     await ask();
     expect(seen).toEqual(['git 1.7.0', 'git 1.7.0']);
@@ -111,7 +111,7 @@ describe('versions', () => {
     const gradle = writeScript(join(root, 'gradle'), `touch ${trace}`, 'echo 8.0');
     const broken = writeScript(join(root, 'cmake'), 'echo 9.9.9; exit 1');
     const seen = new Map<string, string>();
-    await asking().ask(
+    await asking().detectAll(
       new Map([
         ['gradle', gradle],
         ['cmake', broken],
@@ -138,7 +138,7 @@ describe('versions', () => {
       ['node', process.execPath],
     ]);
     const seen = new Map<string, string>();
-    await asking().ask(tools, (name, version) => seen.set(name, version));
+    await asking().detectAll(tools, (name, version) => seen.set(name, version));
     expect(Object.fromEntries(seen)).toEqual({ npm: '11.1.2', java: '8.0.392', node: process.versions.node });
   });
 
@@ -155,13 +155,13 @@ describe('versions', () => {
       pins: {},
     };
     for (let time = 0; time < 2; time++) {
-      expect(await versions.asCalled('node', plain, caller)).toBe('7.0.0');
-      expect(await versions.asCalled('ruby', shim, caller)).toBe('3.1.2');
+      expect(await versions.versionFor('node', plain, caller)).toBe('7.0.0');
+      expect(await versions.versionFor('ruby', shim, caller)).toBe('3.1.2');
     }
-    expect(await versions.asCalled('ruby', shim, { ...caller, pins: { ruby: '3.2' } })).toBe('3.1.2');
+    expect(await versions.versionFor('ruby', shim, { ...caller, pins: { ruby: '3.2' } })).toBe('3.1.2');
     expect(readFileSync(log, 'utf8')).toBe(`plain\n${caller.cwd}\n${caller.cwd}\n`);
-    expect(await versions.asCalled('gradle', plain, caller)).toBe('');
-    expect(await versions.asCalled('node', join(root, 'gone'), caller)).toBe('');
+    expect(await versions.versionFor('gradle', plain, caller)).toBe('');
+    expect(await versions.versionFor('node', join(root, 'gone'), caller)).toBe('');
   });
 
   it('are asked for again after `forget`, since the default of a version manager may have changed', async () => {
@@ -169,7 +169,7 @@ describe('versions', () => {
     const setting = join(root, 'version');
     const shim = writeScript(join(root, 'shims/ruby'), `echo "ruby $(cat ${setting})"`);
     const versions = asking();
-    const asked = (): Promise<string> => versions.asCalled('ruby', shim, { env: {}, cwd: root, pins: {} });
+    const asked = (): Promise<string> => versions.versionFor('ruby', shim, { env: {}, cwd: root, pins: {} });
     writeFileSync(setting, '3.1.2');
     expect(await asked()).toBe('3.1.2');
     writeFileSync(setting, '3.3.0');

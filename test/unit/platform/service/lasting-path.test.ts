@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isOfOneVersion, lastingPath } from '../../../../src/platform/service/lasting-path.ts';
+import { isVersionedPath, stablePath } from '../../../../src/platform/service/lasting-path.ts';
 
 /** Where package and version managers put Node.js and this program, and the links that they keep. */
 const PLACES: readonly (readonly [who: string, path: string, lasting: string, ofOneVersion: boolean])[] = [
@@ -36,12 +36,12 @@ const PLACES: readonly (readonly [who: string, path: string, lasting: string, of
 
 describe('the path of a program that a service starts', () => {
   it.each(PLACES)('of %s survives its upgrades', (_who, path, lasting, ofOneVersion) => {
-    expect(lastingPath(path, (link) => (link === lasting ? path : null))).toBe(lasting);
-    expect(isOfOneVersion(lasting)).toBe(ofOneVersion);
+    expect(stablePath(path, (link) => (link === lasting ? path : null))).toBe(lasting);
+    expect(isVersionedPath(lasting)).toBe(ofOneVersion);
   });
 
   it.each(PLACES)('of %s stays as it is where a link leads elsewhere', (_who, path) => {
-    expect(lastingPath(path, () => '/another')).toBe(path);
-    expect(lastingPath(path, () => null)).toBe(path);
+    expect(stablePath(path, () => '/another')).toBe(path);
+    expect(stablePath(path, () => null)).toBe(path);
   });
 });

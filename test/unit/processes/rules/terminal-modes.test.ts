@@ -8,11 +8,11 @@ it('follows modes wherever the output is split', () => {
     modes.read(output.slice(0, at));
     modes.read(output.slice(at));
     expect(modes.names).toEqual(['1049', '1', 'keypad', '25']);
-    modes.read(modes.resetting);
-    expect([modes.names, modes.screensLeft]).toEqual([[], 1]);
+    modes.read(modes.resetSequence);
+    expect([modes.names, modes.altScreenExits]).toEqual([[], 1]);
   }
 });
 
 it('sets no mode that it does not know, whatever another node names', () => {
-  expect(new TerminalModes(['\u001B]0;x', '3', '1']).setting).toBe('\u001B[?1h');
+  expect(new TerminalModes(['\u001B]0;x', '3', '1']).setSequence).toBe('\u001B[?1h');
 });

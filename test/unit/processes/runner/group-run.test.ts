@@ -2,7 +2,7 @@ import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { groupIdOf, groupLimits, itemIdOf } from '../../../../src/protocol/groups.ts';
-import { groupOrder } from '../../../../src/jobs/executor/group-items.ts';
+import { groupRequest } from '../../../../src/jobs/executor/group-items.ts';
 import type { Command } from '../../../../src/protocol/job-spec.ts';
 import type { ItemEnd } from '../../../../src/protocol/jobs.ts';
 import { alive, BASE_ENV, makePlainRig, makeRig, newJob, type Rig, run, type RunOptions, until } from './rig.ts';
@@ -99,7 +99,7 @@ describe.each([
   ] as const)('says that a slow item is the last one, and ends it by %s', async (signal, name) => {
     let isReported = false;
     const slow = `trap 'trap "" TERM; echo ${name}; exit 7' ${name}; echo on; while :; do sleep 0.05; done 2>/dev/null`;
-    const group = start([slow, 'echo next'], { onLastRuns: () => (isReported = true) });
+    const group = start([slow, 'echo next'], { onLastItemRuns: () => (isReported = true) });
     await until('it is told', () => isReported && group.output() > 0);
     rig.runner.cancel(group.job, 1, signal);
     const { items, outcome, stdout } = await group.result;
@@ -128,7 +128,7 @@ describe.each([
 it('orders only as many items as fit into a message, and at least one', () => {
   const group = { commands: Array.from({ length: 128 }, () => commandOf('true')), halts: false };
   const countWith = (bytes: number): number =>
-    groupOrder(group, () => commandOf('x'.repeat(bytes))).items.commands.length;
+    groupRequest(group, () => commandOf('x'.repeat(bytes))).items.commands.length;
   expect([100, 100_000, 500_000].map(countWith)).toEqual([128, 2, 1]);
 });
 

@@ -1,22 +1,22 @@
 import { spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { DEFAULT_PATIENCE } from '../../../../src/protocol/timings.ts';
+import { DEFAULT_TIMEOUTS } from '../../../../src/protocol/timings.ts';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { HeldAttempt, RunHandlers } from '../../../../src/processes/runner-client.ts';
+import type { KeptAttempt, RunHandlers } from '../../../../src/processes/runner-client.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { alive, isAlive, makeDaemon, makeRig, newJob, read, run, until } from './rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
-const first = (job: HeldAttempt['job']) => ({ job, attempt: 1 });
-const adopted = (runner: RunnerClient, name: HeldAttempt): Promise<RunResult> =>
+const first = (job: KeptAttempt['job']) => ({ job, attempt: 1 });
+const adopted = (runner: RunnerClient, name: KeptAttempt): Promise<RunResult> =>
   new Promise((onEnded) => {
     const handlers: RunHandlers = { onStarted: () => undefined, onEnded };
     runner.adopt(name, handlers);
   });
-const kept = (runner: RunnerClient): HeldAttempt => {
+const kept = (runner: RunnerClient): KeptAttempt => {
   const [one, ...more] = runner.kept;
   if (one === undefined || more.length > 0) throw new Error(`${runner.kept.length} attempts were kept`);
   return one;
@@ -74,7 +74,7 @@ describe('a runner that outlives its daemon', () => {
     const line = `echo before; until [ -e ${go} ]; do sleep 0.05; done; echo after; exit 7`;
     const daemon = await makeDaemon(line, { graceMs: 500, durable: true });
     await daemon.kill();
-    const one = await makeRig(daemon.home, { patience: { ...DEFAULT_PATIENCE, reconnectMs: 500 } });
+    const one = await makeRig(daemon.home, { patience: { ...DEFAULT_TIMEOUTS, reconnectMs: 500 } });
     expect(one.runner.pid).toBe(daemon.runnerPid);
     expect(kept(one.runner)).toMatchObject({ kind: 'running', durable: true });
     one.runner.release();

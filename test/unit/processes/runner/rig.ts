@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
 import { makeJobId, type JobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { enterGroup, baseName, ownGroup } from '../../../../src/processes/control-groups.ts';
+import { enterGroup, baseGroupName, ownGroup } from '../../../../src/processes/control-groups.ts';
 import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { type RunnerOptions, startRunner } from '../../../../src/processes/runner-start.ts';
 import type { ReadRequest, RunHandlers, RunRequest } from '../../../../src/processes/runner-client.ts';
@@ -54,7 +54,7 @@ export interface RunOptions extends Partial<Omit<RunRequest, 'command'>> {
   readonly onAbortStdin?: () => void;
   readonly onStdinSent?: (bytes: number) => void;
   readonly onStdout?: (text: string) => void;
-  readonly onLastRuns?: RunHandlers['onLastRuns'];
+  readonly onLastItemRuns?: RunHandlers['onLastItemRuns'];
 }
 
 /** Kept output of a test run; the rest is only hashed. */
@@ -162,7 +162,7 @@ export function run(runner: RunnerClient, command: string | readonly string[], o
     onAbortStdin,
     onStdinSent,
     onStdout,
-    onLastRuns = () => undefined,
+    onLastItemRuns = () => undefined,
     ...rest
   } = options;
   const hash = createHash('sha256');
@@ -196,7 +196,7 @@ export function run(runner: RunnerClient, command: string | readonly string[], o
   const ended = new Promise<RunResult>((resolve, reject) => {
     let count = 0;
     const onEnded = (result: RunResult): void => (++count === 1 ? resolve(result) : reject(new Error('ended twice')));
-    runner.run(request, { onStarted, onEnded, onLastRuns });
+    runner.run(request, { onStarted, onEnded, onLastItemRuns });
   });
   const result = (async (): Promise<Ran> => {
     const [outcome, outEnd, errEnd] = await Promise.all([ended, out.end, err.end]);
@@ -299,7 +299,7 @@ export function alive(job: JobId): number[] {
 export function groupOf(home: string): { readonly folder: string } | { readonly why: string } {
   const own = ownGroup();
   if (own === null) return { why: 'no cgroup v2 here' };
-  const folder = path.join(own, baseName(home));
+  const folder = path.join(own, baseGroupName(home));
   try {
     mkdirSync(folder, { recursive: true });
     enterGroup(folder);

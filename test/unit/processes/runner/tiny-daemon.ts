@@ -2,7 +2,7 @@
 import path from 'node:path';
 import { isJobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { DEFAULT_PATIENCE } from '../../../../src/protocol/timings.ts';
+import { DEFAULT_TIMEOUTS } from '../../../../src/protocol/timings.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
 
@@ -15,7 +15,7 @@ const runner = await startRunner({
   logPath: at('runner.log'),
   log: silentLogger,
   logBytesMax: 16 * 1024 * 1024,
-  patience: { ...DEFAULT_PATIENCE, reconnectMs: Number(graceMs) },
+  patience: { ...DEFAULT_TIMEOUTS, reconnectMs: Number(graceMs) },
 });
 const open = (): number => {
   const id = runner.mux.nextId();

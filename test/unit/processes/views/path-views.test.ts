@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type PathView, PathViews } from '../../../../src/processes/views/path-views.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { keptFolderOf, VIEW_VARIABLE } from '../../../../src/commands/rules/environment/server-tools.ts';
+import { serverFolderOf, VIEW_VARIABLE } from '../../../../src/commands/rules/environment/server-tools.ts';
 import type { Command } from '../../../../src/protocol/job-spec.ts';
 import { lacks, lacksViews } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
@@ -41,7 +41,7 @@ function saidIn(view: PathView | null, command: Command, cwd: string, path = pro
   return error === undefined ? `${stdout}${stderr}` : error.message;
 }
 
-const { trouble } = await madeFor(null);
+const { problem: trouble } = await madeFor(null);
 describe.skipIf(lacksViews(trouble))('a view', () => {
   it('ends when the node goes down, which would wait for it', async () => {
     const views = await madeFor(null);
@@ -97,15 +97,15 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
 
   it('is left to its servers by a sweep until half an hour after its last command', async () => {
     const views = await madeFor(null);
-    expect(views.isRested).toBe(true);
+    expect(views.isLongUnused).toBe(true);
     const view = await views.open(temporaryTree(), [{ folder: '', path: temporaryFolder() }]);
     vi.useFakeTimers({ toFake: ['performance'] });
     onTestFinished(() => void vi.useRealTimers());
     if (view !== null) views.release(view);
     vi.advanceTimersByTime(29 * 60_000);
-    expect(views.isRested).toBe(false);
+    expect(views.isLongUnused).toBe(false);
     vi.advanceTimersByTime(2 * 60_000);
-    expect(views.isRested).toBe(true);
+    expect(views.isLongUnused).toBe(true);
     views.close();
   });
 
@@ -130,7 +130,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
   });
 });
 
-const isSkipped = lacks('root') || lacksViews((await madeFor(NOBODY)).trouble);
+const isSkipped = lacks('root') || lacksViews((await madeFor(NOBODY)).problem);
 describe.skipIf(isSkipped)('a view for an account that may not make the path of the project', () => {
   const isLeft = (name: string): boolean =>
     name.startsWith('tmp.') && lstatSync(`/tmp/${name}`, { throwIfNoEntry: false })?.uid === NOBODY.uid;
@@ -181,7 +181,7 @@ describe.skipIf(isSkipped)('a view for an account that may not make the path of 
 
   it('shows a tree that lies on a file system of its own', async () => {
     const tree = mkdtempSync('/dev/shm/mw-tree-');
-    onTestFinished(() => [tree, keptFolderOf(tree)].forEach((folder) => rmSync(folder, { recursive: true })));
+    onTestFinished(() => [tree, serverFolderOf(tree)].forEach((folder) => rmSync(folder, { recursive: true })));
     mkdirSync(join(tree, 'src'));
     chmodSync(tree, 0o755);
     const views = await madeFor(NOBODY);

@@ -6,7 +6,7 @@ import {
   isProtected,
   parseChangedPath,
   parseTreePath,
-  wrongWithKind,
+  kindProblem,
 } from '../../../../src/protocol/sync/tree-path.ts';
 import type { TreePath } from '../../../../src/protocol/sync/manifest.ts';
 
@@ -96,12 +96,12 @@ describe('paths of a tree', () => {
   });
 
   it('has no links within .git, and no files where git has folders', () => {
-    expect(wrongWithKind('.git/HEAD', 'link')).not.toBeNull();
-    expect(wrongWithKind('.git/refs', 'file')).not.toBeNull();
+    expect(kindProblem('.git/HEAD', 'link')).not.toBeNull();
+    expect(kindProblem('.git/refs', 'file')).not.toBeNull();
     expect(allowed('.git/hooks')).toBe(true);
-    for (const kind of ['file', 'link'] as const) expect(wrongWithKind('.git/hooks', kind)).not.toBeNull();
-    expect(wrongWithKind('.git/refs', 'folder')).toBeNull();
-    expect(wrongWithKind('a/b', 'link')).toBeNull();
+    for (const kind of ['file', 'link'] as const) expect(kindProblem('.git/hooks', kind)).not.toBeNull();
+    expect(kindProblem('.git/refs', 'folder')).toBeNull();
+    expect(kindProblem('a/b', 'link')).toBeNull();
   });
 
   it.each([

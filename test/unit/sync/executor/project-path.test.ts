@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { PathViews } from '../../../../src/processes/views/path-views.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { folderWithin, placeOf } from '../../../../src/sync/executor/project-path.ts';
-import { wrongStepPath } from '../../../../src/sync/executor/dependency-installer.ts';
+import { ensureFolder, placeOf } from '../../../../src/sync/executor/project-path.ts';
+import { stepPathProblem } from '../../../../src/sync/executor/dependency-installer.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -16,9 +16,9 @@ it("makes a job's directory, never through a link", () => {
   symlinkSync(outside, join(tree, 'a/link'));
   symlinkSync('nowhere', join(tree, 'dangling'));
   writeFileSync(join(tree, 'file'), '');
-  expect(folderWithin(tree, '', null)).toEqual({ ok: true, value: tree });
-  expect(folderWithin(tree, 'a/b/c', null)).toEqual({ ok: true, value: join(tree, 'a/b/c') });
-  expect(folderWithin(tree, 'a/b/c', null)).toMatchObject({ ok: true });
+  expect(ensureFolder(tree, '', null)).toEqual({ ok: true, value: tree });
+  expect(ensureFolder(tree, 'a/b/c', null)).toEqual({ ok: true, value: join(tree, 'a/b/c') });
+  expect(ensureFolder(tree, 'a/b/c', null)).toMatchObject({ ok: true });
   expect(existsSync(join(tree, 'a/b/c'))).toBe(true);
   for (const wrong of [
     'a/link',
@@ -32,11 +32,11 @@ it("makes a job's directory, never through a link", () => {
     '/etc',
     'a//b',
   ]) {
-    expect(folderWithin(tree, wrong, null), wrong).toMatchObject({ ok: false });
+    expect(ensureFolder(tree, wrong, null), wrong).toMatchObject({ ok: false });
   }
   expect(readdirSync(outside)).toEqual([]);
   symlinkSync(tree, join(outside, 'tree'));
-  expect(folderWithin(join(outside, 'tree'), 'x', null)).toMatchObject({ ok: false });
+  expect(ensureFolder(join(outside, 'tree'), 'x', null)).toMatchObject({ ok: false });
 });
 
 it('translates the words that lead through the home to the project, where no view can be made', async () => {
@@ -52,9 +52,9 @@ it('translates the words that lead through the home to the project, where no vie
 
 it('finds what a preparation must not name', () => {
   const step = { folder: '', run: 'true', tool: '', inputs: ['package.json', 'a/b'], makes: ['node_modules/', './x'] };
-  expect(wrongStepPath({ prepare: [step], builds: ['a/target'] })).toBeNull();
-  expect(wrongStepPath({ prepare: [{ ...step, folder: '../x' }] })).toContain('../x');
-  expect(wrongStepPath({ prepare: [{ ...step, inputs: ['/etc/shadow'] }] })).toContain('/etc/shadow');
-  expect(wrongStepPath({ prepare: [{ ...step, makes: ['a/../../.venv'] }] })).toContain('.venv');
-  expect(wrongStepPath({ prepare: [], builds: ['../target'] })).toContain('../target');
+  expect(stepPathProblem({ prepare: [step], builds: ['a/target'] })).toBeNull();
+  expect(stepPathProblem({ prepare: [{ ...step, folder: '../x' }] })).toContain('../x');
+  expect(stepPathProblem({ prepare: [{ ...step, inputs: ['/etc/shadow'] }] })).toContain('/etc/shadow');
+  expect(stepPathProblem({ prepare: [{ ...step, makes: ['a/../../.venv'] }] })).toContain('.venv');
+  expect(stepPathProblem({ prepare: [], builds: ['../target'] })).toContain('../target');
 });

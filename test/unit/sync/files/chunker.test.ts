@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CHUNK_BYTES_AVERAGE, CHUNK_BYTES_MIN, chunkEnd, ContentChunks } from '../../../../src/sync/files/chunker.ts';
+import { CHUNK_BYTES_AVERAGE, CHUNK_BYTES_MIN, chunkEnd, Chunker } from '../../../../src/sync/files/chunker.ts';
 import { CHUNK_BYTES_MAX } from '../../../../src/protocol/sync/manifest.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
@@ -76,7 +76,7 @@ describe('chunkEnd', () => {
 
 it('cuts what comes in parts as it cuts the whole', () => {
   const bytes = noise(11 * MIB + 12, 9);
-  const chunks = new ContentChunks();
+  const chunks = new Chunker();
   for (let at = 0; at < bytes.length; at += MIB) chunks.add(bytes.subarray(at, at + MIB));
   expect(chunks.finish().map(({ size }) => size)).toEqual(sizesOf(bytes));
 });

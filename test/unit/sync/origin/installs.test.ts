@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { withWithheld } from '../../../../src/sync/origin/installs.ts';
+import { withSecretsHint } from '../../../../src/sync/origin/installs.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -10,7 +10,7 @@ async function hint(output: string, own: Readonly<Record<string, string>>, withh
   const steps = [{ folder: '', run: 'install', tool: '', inputs: ['requirements.txt'], makes: [] }];
   const job = { project: { root, key: '', kind: 'plain' }, survey: { withheld } } as const;
   const sent = { SENT_TOKEN: 'abc' };
-  return withWithheld(`failed\n${output}`, steps, job, { own: { ...own, ...sent }, sent });
+  return withSecretsHint(`failed\n${output}`, steps, job, { own: { ...own, ...sent }, sent });
 }
 
 it.each([

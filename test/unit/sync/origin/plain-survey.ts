@@ -1,7 +1,7 @@
-import type { Lack, Lacks, Survey } from '../../../../src/sync/thread/origin-interface.ts';
+import type { SendCost, SendCosts, Survey } from '../../../../src/sync/thread/origin-interface.ts';
 
 /** What a node lacks, whether or not build folders pass to it. */
-export const lacking = (bytes: number, missed: Lack['missed'] = []): Lacks => ({
+export const lacking = (bytes: number, missed: SendCost['missed'] = []): SendCosts => ({
   alike: { bytes, missed },
   unlike: { bytes, missed },
   installedBytes: new Map(),

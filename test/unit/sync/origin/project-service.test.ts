@@ -127,7 +127,7 @@ test('automatic routing stays with ignored files that are too large to be sent u
   rig.scan = ok({ ...SURVEY, cold: lacking(3000, [data]) });
   const terms = await rig.terms();
   expect(terms?.staysHere).toMatchObject({ code: 'products', text: expect.stringMatching(/^data \(3\.0 GiB\) is /) });
-  expect(terms?.lackedBy(COLD)).toBe(terms?.staysHere?.text);
+  expect(terms?.whyAvoided(COLD)).toBe(terms?.staysHere?.text);
   // Newer ones are elsewhere, so these keep nothing here.
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'data', paths: ['data'] });
   expect((await rig.terms())?.staysHere).toBeNull();
@@ -135,7 +135,7 @@ test('automatic routing stays with ignored files that are too large to be sent u
 
 test('a large build folder counts only for nodes to which it passes, and a resting tree says why', async () => {
   const rig = new Rig();
-  rig.registry.sentTo(rig.project, WARM);
+  rig.registry.noteSent(rig.project, WARM);
   const alike = { bytes: 5000, missed: [{ path: 'target', files: 2, bytes: 3 * 2 ** 30 }] };
   rig.scan = ok({
     ...SURVEY,
@@ -144,22 +144,22 @@ test('a large build folder counts only for nodes to which it passes, and a resti
   });
   const terms = await rig.terms();
   expect(terms?.staysHere).toBeNull();
-  expect(terms?.lackedBy(WARM)).toBe('a rebase is under way');
-  expect([terms?.bytesTo(COLD), terms?.lackedBy(COLD)]).toEqual([5000, expect.stringMatching(/^target /)]);
+  expect(terms?.whyAvoided(WARM)).toBe('a rebase is under way');
+  expect([terms?.bytesTo(COLD), terms?.whyAvoided(COLD)]).toEqual([5000, expect.stringMatching(/^target /)]);
   rig.isAlike = false;
-  expect([terms?.bytesTo(COLD), terms?.lackedBy(COLD)]).toEqual([3000, null]);
+  expect([terms?.bytesTo(COLD), terms?.whyAvoided(COLD)]).toEqual([3000, null]);
 });
 
 test('bytes are those that a node lacks; the node with the products is reported', async () => {
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, warm: [lacking(7)] });
-  rig.registry.sentTo(rig.project, WARM);
+  rig.registry.noteSent(rig.project, WARM);
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['dist'] });
   const terms = await rig.terms();
   expect([terms?.bytesTo(WARM), terms?.bytesTo(COLD)]).toEqual([7, 3000]);
   expect(terms?.productsAt).toEqual({ node: WARM, what: 'dist', paths: ['dist'] });
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
-  expect(again.warm(rig.project)).toEqual(rig.registry.warm(rig.project));
+  expect(again.warmNodes(rig.project)).toEqual(rig.registry.warmNodes(rig.project));
   // What ended here did not make them here.
   await rig.service.forget(JOB, true);
   expect(rig.registry.productsAt(rig.project)).not.toBeNull();
@@ -177,7 +177,7 @@ test('a command that stays here is told that what it names was made elsewhere', 
     jobClass: 'bound' | 'light' | 'other' = 'other',
     tools = ['x'],
   ) =>
-    rig.service.missedHere(specOf({ cwd: rig.root, command: { kind: 'line', line }, target, sync: SHIPPED }), {
+    rig.service.staleNotice(specOf({ cwd: rig.root, command: { kind: 'line', line }, target, sync: SHIPPED }), {
       class: jobClass,
       typed: typed(line),
       tools,
@@ -348,10 +348,10 @@ test('a glob of outputs that is too long below the directory is refused: no node
 
 test('names of products that are too long to be kept cost nothing else that is known', () => {
   const rig = new Rig();
-  rig.registry.sentTo(rig.project, WARM);
+  rig.registry.noteSent(rig.project, WARM);
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['x'.repeat(8000), 'dist'] });
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
-  expect(again.warm(rig.project)).toHaveLength(1);
+  expect(again.warmNodes(rig.project)).toHaveLength(1);
   expect(again.productsAt(rig.project)?.paths).toEqual(['dist']);
 });
 

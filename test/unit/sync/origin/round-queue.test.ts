@@ -50,7 +50,7 @@ test.runIf(thorough)(
       for (let number = waiting.shift(); number !== undefined; number = waiting.shift()) {
         const before = rig.requests.length;
         const grant = await rig.submit(number);
-        await slots.take(String(number % 2), () => grant().then(() => pause(20)));
+        await slots.run(String(number % 2), () => grant().then(() => pause(20)));
         expect(rig.requests.slice(before).some(({ isPeriodic }) => !isPeriodic)).toBe(true);
         const ended = rig.requests.length;
         await rig.end(number);

@@ -8,7 +8,7 @@ import { silentLogger as log } from '../../../../src/util/log.ts';
 import { ok } from '../../../../src/util/result.ts';
 import type { SyncInput } from '../../../../src/sync/rules/sync-events.ts';
 import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
-import { JobEnds, type Returned } from '../../../../src/sync/origin/job-ends.ts';
+import { JobEnds, type ReturnResult } from '../../../../src/sync/origin/job-ends.ts';
 import { JobStarts } from '../../../../src/sync/origin/job-starts.ts';
 import { RoundQueue } from '../../../../src/sync/origin/round-queue.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
@@ -18,7 +18,7 @@ import { TreeJobs } from '../../../../src/sync/origin/tree-jobs.ts';
 import type { TreeLink } from '../../../../src/sync/thread/tree-channel.ts';
 import { userFiles } from '../../../../src/platform/user-files.ts';
 import { pause } from '../../../../src/platform/pause.ts';
-import type { Ask, RoundOutcome, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
+import type { CallTree, RoundOutcome, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import type { SyncSpec } from '../../../../src/protocol/job-spec.ts';
 import type { Outcome } from '../../../../src/protocol/jobs.ts';
@@ -195,7 +195,7 @@ export class RoundsRig {
   }
 
   /** The command has ended. Its changes are brought, and the job finishes. */
-  async end(number: number, outcome: Outcome = EXITED): Promise<Returned> {
+  async end(number: number, outcome: Outcome = EXITED): Promise<ReturnResult> {
     const returned = await this.ends.bringBack({ job: jobId(number), attempt: 1, outcome });
     this.finish(number);
     return returned;
@@ -226,7 +226,7 @@ export class RoundsRig {
     return { mux: new JoinedMuxes().first, protocol: 3, isHere: false, ownPaths: true, send };
   }
 
-  async #round(request: RoundRequest, ask: Ask): Promise<RoundOutcome> {
+  async #round(request: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
     const atMs = Date.now();
     this.requests.push(request);
     this.mostAtOnce = Math.max(this.mostAtOnce, ++this.#running);

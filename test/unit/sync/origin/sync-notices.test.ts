@@ -14,7 +14,7 @@ import { BETA, OriginRig, specOf } from '../../jobs/origin/origin-rig.ts';
 function carrier(isShipped: boolean, notStarted: string[] = []): ProjectSync {
   const ignore = (): void => undefined;
   return {
-    sync: { prepareFor: ignore, begin: ignore, abort: ignore },
+    sync: { openChannelTo: ignore, begin: ignore, abort: ignore },
     returns: {
       nodeOf: () => (isShipped ? BETA : null),
       notStarted: ({ job, attempt }) => void notStarted.push(`${job}/${attempt}`),

@@ -11,7 +11,7 @@ test('a call that has not waited for the one before is not carried out if that o
   folders.there(`${START}; seq 100 > no-pack`);
   const [there, queue] = [join(folders.top, 'there'), new KeyedQueue()];
   const serve = (args: unknown, body = new Uint8Array(0) as Uint8Array) =>
-    queue.take('', () => folders.sides.there.serve(args, body));
+    queue.run('', () => folders.sides.there.serve(args, body));
   const link = new GitLink(serve, 'node', 0, true);
   const remove = (): Promise<null> => link.ask({ kind: 'remove', repository: '' }, null, z.null());
 

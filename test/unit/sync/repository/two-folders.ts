@@ -81,7 +81,7 @@ export class TwoFolders {
     bytesMax = 1e9,
     deciding,
     between,
-  }: RoundOptions = {}): ReturnType<GitRound['after']> {
+  }: RoundOptions = {}): ReturnType<GitRound['afterPlacing']> {
     const { here, there } = this.sides;
     const call: GitCall = async (args, body = new Uint8Array(0)) => {
       this.calls.push((args as { request: { kind: string } }).request.kind);
@@ -106,14 +106,14 @@ export class TwoFolders {
       shelve: (change, waits) => this.shelf.push({ change: throughJson(change), waits }),
     });
     await deciding?.(round);
-    await round.before({ isHeld, isOnOtherBranch: round.isOnOtherBranch(false) });
+    await round.beforePlacing({ isHeld, isOnOtherBranch: round.isOnOtherBranch(false) });
     if (files !== 'none') this.copy(files);
     await between?.(round);
-    return round.after();
+    return round.afterPlacing();
   }
 
   /** Runs a line there, as a job, and brings it home. */
-  async job(line: string): ReturnType<GitRound['after']> {
+  async job(line: string): ReturnType<GitRound['afterPlacing']> {
     this.there(line);
     return this.round({ files: 'there' });
   }

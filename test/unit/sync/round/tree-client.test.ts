@@ -3,7 +3,7 @@ import type { TreeAnswer, TreeCall } from '../../../../src/protocol/sync/tree-ca
 import { decodeCallFrame, encodeCallFrame } from '../../../../src/sync/endpoint/call-frame.ts';
 import { hashOf } from '../../../../src/sync/files/file-content.ts';
 import { type ScanCall, TreeClient } from '../../../../src/sync/round/tree-client.ts';
-import type { Ask, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
+import type { CallTree, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
 
 const REWRITTEN = hashOf(Buffer.from('BBBB'));
 const LOOK: TreeAnswer<'look'> = {
@@ -24,7 +24,7 @@ const LOOK: TreeAnswer<'look'> = {
 };
 
 /** A node on which `a.log` is rewritten just after the scan. */
-const ask: Ask = async (frame) => {
+const ask: CallTree = async (frame) => {
   const { call } = decodeCallFrame(frame).value as { call: TreeCall };
   const answer = (value: unknown, body: string) =>
     encodeCallFrame({ value: { value }, body: Buffer.from(body), isFar: false });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { bindsProject, isInProduct } from '../../../../src/sync/rules/newest-products.ts';
+import { pinsProject, isInProduct } from '../../../../src/sync/rules/newest-products.ts';
 
 test.each([
   { path: 'build', files: 12 },
@@ -9,7 +9,7 @@ test.each([
   { path: 'prog', files: 1 },
   { path: 'coverage', files: 3 },
 ])('$path is what the next command may run or build on', ({ path, files }) => {
-  expect(bindsProject({ path, files, bytes: 10 })).toBe(true);
+  expect(pinsProject({ path, files, bytes: 10 })).toBe(true);
 });
 
 test.each([
@@ -22,7 +22,7 @@ test.each([
   { path: 'logs', files: 9 },
   { path: 'a/tmp', files: 2 },
 ])('$path binds nothing', ({ path, files }) => {
-  expect(bindsProject({ path, files, bytes: 5_000_000 })).toBe(false);
+  expect(pinsProject({ path, files, bytes: 5_000_000 })).toBe(false);
 });
 
 test.each([

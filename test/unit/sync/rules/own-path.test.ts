@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import {
   needsOwnPath,
   shownFolders,
-  translated,
+  replaceRoot,
   whyNotShown,
-  withHomeSpelledOut,
+  withHomeExpanded,
 } from '../../../../src/sync/rules/own-path.ts';
 
 describe('a project is shown at its own path', () => {
@@ -58,7 +58,7 @@ it.each([
   ['gcc -I/home/ann/app/include -L/home/ann/app x-I/home/ann/app', 'gcc -I/t/include -L/t x-I/home/ann/app'],
   ['ls /home/ann/app2 /mnt/home/ann/app /home/ann/app.old', 'ls /home/ann/app2 /mnt/home/ann/app /home/ann/app.old'],
 ])('without views the words of a command are translated: %s', (line, there) => {
-  expect(translated(line, '/home/ann/app', '/t')).toBe(there);
+  expect(replaceRoot(line, '/home/ann/app', '/t')).toBe(there);
 });
 
 it.each([
@@ -85,5 +85,5 @@ it.each([
   ['HOME=/tmp; cd ~/app', null],
   ['ls ~/app+old ~/app$n ~/app* ~/appé', null],
 ])('the home is spelled out where a shell would lead to the project: %s', (line, spelled) => {
-  expect(withHomeSpelledOut(line, '/home/ann', ['/home/ann/app'])).toBe(spelled ?? line);
+  expect(withHomeExpanded(line, '/home/ann', ['/home/ann/app'])).toBe(spelled ?? line);
 });

@@ -10,7 +10,7 @@ import {
   recipeOf,
   identifyingLockfiles,
 } from '../../../../src/sync/rules/dependency-recipes.ts';
-import { prepareSteps, type PrepareSettings, withoutOwnInstall } from '../../../../src/sync/rules/prepare-steps.ts';
+import { prepareSteps, type PrepareSettings, withoutTypedInstall } from '../../../../src/sync/rules/prepare-steps.ts';
 import { PREPARE_STEPS_MAX, prepareStepSchema } from '../../../../src/protocol/sync/tree-session.ts';
 import { typed } from '../../../fixtures/typed.ts';
 
@@ -252,14 +252,14 @@ describe('[prepare]', () => {
 describe('a command that installs', () => {
   const planned = steps(['node_modules', 'a/node_modules'], ['package-lock.json', 'a/package-lock.json']);
   const line = (text: string, folder = '') =>
-    withoutOwnInstall(planned, typed(text), folder).map((step) => step.folder);
+    withoutTypedInstall(planned, typed(text), folder).map((step) => step.folder);
 
   it('needs no preparation of its own folder', () => {
     expect(line('npm ci')).toEqual(['a']);
     expect(line('NODE_ENV=x npm install --no-audit && npm test')).toEqual(['a']);
     expect(line('npm install-clean')).toEqual(['a']);
     expect(line('npm ci', 'a')).toEqual(['']);
-    expect(withoutOwnInstall(planned, typed({ kind: 'argv', argv: ['npm', 'i'] }), '')).toHaveLength(1);
+    expect(withoutTypedInstall(planned, typed({ kind: 'argv', argv: ['npm', 'i'] }), '')).toHaveLength(1);
   });
 
   it.each(['npm test', 'npm run install', 'echo npm ci', 'yarn', 'cd a && npm ci'])('%s needs it', (text) => {

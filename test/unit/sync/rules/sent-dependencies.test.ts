@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import {
   BEST_RECEIVER,
   type Installed,
-  passageOf,
+  sendingPlanOf,
   type Receiver,
 } from '../../../../src/sync/rules/sent-dependencies.ts';
 
@@ -37,17 +37,17 @@ test.each<[string, Partial<Receiver>, readonly string[]]>([
   ['lacks the interpreter', { programs: {} }, ['.venv']],
   ['has another Python at its path', { programs: { [PYTHON.path]: 'python3.12' } }, ['.venv']],
 ])('a node that %s makes only what would not work there', (_, differences, staying) => {
-  const passage = passageOf(FOLDERS, INSTALLED, LOCKS, { ...ALIKE, ...differences });
+  const passage = sendingPlanOf(FOLDERS, INSTALLED, LOCKS, { ...ALIKE, ...differences });
   expect([passage.staying, passage.reasons.length > 0]).toEqual([staying, staying.length > 0]);
 });
 
 test('a folder that is not listed takes its workspace with it', () => {
   const listed = INSTALLED.filter(({ folder }) => folder !== 'packages/a/node_modules');
-  expect(passageOf(FOLDERS, listed, LOCKS, ALIKE).staying).toEqual(WORKSPACE);
+  expect(sendingPlanOf(FOLDERS, listed, LOCKS, ALIKE).staying).toEqual(WORKSPACE);
 });
 
 test('what a command installs there comes home only if it is sure to work here', () => {
-  const namesFrom = (receiver: Receiver | null): readonly string[] => passageOf([], [], [], receiver).names;
+  const namesFrom = (receiver: Receiver | null): readonly string[] => sendingPlanOf([], [], [], receiver).names;
   expect(namesFrom(ALIKE)).toEqual(expect.arrayContaining(['node_modules', 'vendor']));
   expect(namesFrom(ALIKE).filter((name) => /venv|target/.test(name))).toEqual([]);
   expect(namesFrom({ ...ALIKE, ...withTools({ node: '20.1.0' }) })).not.toContain('node_modules');

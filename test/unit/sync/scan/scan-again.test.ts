@@ -16,7 +16,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { TICK_MS } from '../../../../src/platform/disk-clock.ts';
 import type { Scan, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
 import { scannerThere } from '../../../../src/sync/scan/scanners.ts';
-import { ifThere, UNSEEN } from '../../../../src/platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../../src/platform/if-there.ts';
 import { system } from '../../../../src/platform/system/this-system.ts';
 import { folderOf, isWithin } from '../../../../src/protocol/sync/tree-path.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
@@ -77,7 +77,7 @@ function take(made: Bench, [kind, one, other]: Step, asked: Asked): Asked {
     uninit: () => dirname(at) !== made.root && rmSync(join(dirname(at), '.git'), { recursive: true }),
   };
   const isPossible = kind !== 'track' || ifThere(() => lstatSync(made.at('.git'))) !== null;
-  if (isPossible) ifThere(acts[kind], [...UNSEEN, 'EEXIST', 'ENOTEMPTY', 'EINVAL']);
+  if (isPossible) ifThere(acts[kind], [...NO_ACCESS, 'EEXIST', 'ENOTEMPTY', 'EINVAL']);
   return asked;
 }
 
@@ -135,7 +135,7 @@ test.runIf(thorough)('watched and remembering looks find what a first look finds
         expect(sourcesOf(freshThere)).toEqual(expect.arrayContaining(sources));
       }
     } finally {
-      for (const scanner of [made.scanner, there]) scanner.rest();
+      for (const scanner of [made.scanner, there]) scanner.stopWatching();
     }
   });
   await fc.assert(property, { numRuns: sized(100, 10) });
@@ -151,7 +151,7 @@ test('a watched look misses nothing after more changes than the system can repor
     utimesSync(made.at(count % 2 === 0 ? 'noise/a' : 'noise/b'), count, count);
   writeFileSync(other.at('in/b'), '');
   expect(sourcesOf(await other.scan({}, 'watched'))).toEqual(['in/a', 'in/b']);
-  for (const { scanner } of [made, other]) scanner.rest();
+  for (const { scanner } of [made, other]) scanner.stopWatching();
 });
 
 test.runIf(!system.watchesRecursively)(
@@ -167,6 +167,6 @@ test.runIf(!system.watchesRecursively)(
     expect(await sizes()).toEqual([0, 1]);
     vi.advanceTimersByTime(11 * 60_000);
     expect(await sizes()).toEqual([1, 1]);
-    made.scanner.rest();
+    made.scanner.stopWatching();
   },
 );

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { foldsNamesIn, timeUsOf } from '../../../../src/sync/scan/disk-facts.ts';
+import { ignoresCaseIn, timeUsOf } from '../../../../src/sync/scan/disk-facts.ts';
 import type { Scan } from '../../../../src/sync/scan/scan-types.ts';
 import { isBuildState, isMachineCode } from '../../../../src/sync/rules/machine-code.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
@@ -91,7 +91,7 @@ test.each(['thorough', 'watched'] as const)(
     expect(await entryAfter(3000)).toMatchObject({ ...NOTED, hash: null });
     made.scanner.note('a', NOTED, stat);
     expect(await entryAfter(3001)).toMatchObject(NOTED);
-    made.scanner.rest();
+    made.scanner.stopWatching();
   },
 );
 
@@ -118,7 +118,7 @@ test('hard links name the first path as their twin, also in a watched scan', asy
   rmSync(made.at('a'));
   const later = await made.scan({}, 'watched');
   expect([pathsWith(later, 'twin'), later.entries.get('in/b')]).toMatchObject([['in/b'], { twin: 'c' }]);
-  made.scanner.rest();
+  made.scanner.stopWatching();
 });
 
 test('one file of each top shows that it is built, and another one when that goes', async () => {
@@ -169,7 +169,7 @@ test('whether a disk folds names is found in an empty folder too, and nothing is
   const [empty, filled] = [temporary(), temporary()];
   for (const name of ['a', 'A']) writeFileSync(join(filled, name), '');
   const folds = readdirSync(filled).length === 1;
-  expect([foldsNamesIn(empty), foldsNamesIn(filled), readdirSync(empty)]).toEqual([folds, folds, []]);
+  expect([ignoresCaseIn(empty), ignoresCaseIn(filled), readdirSync(empty)]).toEqual([folds, folds, []]);
 });
 
 /** Root may read everything, so it acts as another account meanwhile. */
@@ -224,6 +224,6 @@ test('what cannot be read is out or refused here, and read all the same there', 
     }
     chmodSync(made.at('src'), usual);
     expect(valueOf(await made.scanner.scan(made.request(), 'watched')).entries).toEqual(whole.entries);
-    made.scanner.rest();
+    made.scanner.stopWatching();
   });
 });

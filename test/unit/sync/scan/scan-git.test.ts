@@ -190,7 +190,7 @@ test("the user's own excludes and core.ignoreCase hold on both sides, and their 
   writeTree(made.home, { included: '[core]\nexcludesFile = ~/mine\nignoreCase = true\n' });
   made.git('add', '-f', 'b.bak');
   expect(await ignored()).toEqual(['D.O', 'c.mine']);
-  made.scanner.rest();
+  made.scanner.stopWatching();
 });
 
 test('git is not started again while its settings stay the same', async () => {

@@ -30,7 +30,7 @@ it('keeps an only copy again if a power cut has shortened its pack', () => {
   const { folder } = withBoth();
   truncateSync(join(folder, 'pack-0'), 2);
   const contents = new ContentStore(folder);
-  contents.keepSurely(hashOf(needed), needed);
+  contents.keepVerified(hashOf(needed), needed);
   contents.flush(true);
   expect(new ContentStore(folder).read(hashOf(needed))).toEqual(needed);
 });

@@ -4,7 +4,7 @@ import {
   localPortsInWords,
   localPortsNamedBy,
 } from '../../../../../src/commands/rules/environment/local-ports.ts';
-import { passOn, variablesThere } from '../../../../../src/commands/rules/environment/sent-variables.ts';
+import { filterEnv, variablesThere } from '../../../../../src/commands/rules/environment/sent-variables.ts';
 
 test.each<[Record<string, string>, number[]]>([
   [{ DATABASE_URL: 'postgres://me:pw@localhost:5433/x' }, [5433]],
@@ -53,14 +53,14 @@ test("a proxy takes along the exceptions of the user's login", () => {
   const login = { NO_PROXY: '127.0.0.1:3000' };
   const given = { login, named: {}, decisions: {}, isOtherPlatform: false, roots: [], topNames: new Set<string>() };
   const variables = { ...login, https_proxy: 'http://proxy.example.org' };
-  expect(passOn({ ...given, variables }).everywhere).toEqual(variables);
-  expect(passOn({ ...given, variables: login }).everywhere).toEqual({});
+  expect(filterEnv({ ...given, variables }).everywhere).toEqual(variables);
+  expect(filterEnv({ ...given, variables: login }).everywhere).toEqual({});
 });
 
 test('a proxy on this machine is not sent, another one is', () => {
   const variables = { HTTP_PROXY: 'http://localhost:3128', https_proxy: 'http://proxy.example.org:3128' };
   const ground = { roots: [], topNames: new Set<string>() };
-  const passed = passOn({ variables, login: {}, named: {}, decisions: {}, isOtherPlatform: false, ...ground });
+  const passed = filterEnv({ variables, login: {}, named: {}, decisions: {}, isOtherPlatform: false, ...ground });
   expect(passed.everywhere).toEqual({ https_proxy: 'http://proxy.example.org:3128' });
 });
 
@@ -78,7 +78,7 @@ test('long values take no longer than they are long', () => {
   expect(() => localPortsNamedBy(all)).not.toThrow();
   expect(() =>
     variablesThere(
-      passOn({ variables: all, login: {}, named: {}, decisions: {}, isOtherPlatform: false, ...ground }),
+      filterEnv({ variables: all, login: {}, named: {}, decisions: {}, isOtherPlatform: false, ...ground }),
       '/tree',
     ),
   ).not.toThrow();

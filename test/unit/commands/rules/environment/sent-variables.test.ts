@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { translated } from '../../../../../src/commands/rules/environment/named-paths.ts';
+import { translatePaths } from '../../../../../src/commands/rules/environment/named-paths.ts';
 import {
   noticesOf,
   PASSED_CHARS_MAX,
-  passOn,
+  filterEnv,
   type Submitter,
   variablesThere,
 } from '../../../../../src/commands/rules/environment/sent-variables.ts';
@@ -22,7 +22,7 @@ const submitter = (variables: Record<string, string>, more: Partial<Submitter> =
   ...more,
 });
 const sent = (variables: Record<string, string>, more: Partial<Submitter> = {}) => {
-  const { everywhere, inProject } = passOn(submitter(variables, more));
+  const { everywhere, inProject } = filterEnv(submitter(variables, more));
   return { ...everywhere, ...inProject };
 };
 
@@ -68,14 +68,14 @@ describe('what goes to another node', () => {
     ['SITE', 'file:///srv/www', '/srv/www'],
     ['JAVA_OPTS', '-cp=/usr/x.jar:/srv/y.jar', '/srv/y.jar'],
   ])('is not %s=%s, which names a place outside of the project', (name, value, path) => {
-    const passed = passOn(submitter({ [name]: value }));
+    const passed = filterEnv(submitter({ [name]: value }));
     expect(passed).toMatchObject({ everywhere: {}, inProject: {}, outside: [{ name, path }] });
     expect(noticesOf(passed).notices.join()).toContain(`${name} (${path})`);
   });
 
   test('is where tools keep their things only within the project, without a word of it', () => {
     const places = { CARGO_HOME: `${ROOT}/.cargo`, GOPATH: '/home/me/go', PYENV_VERSION: '3.11' };
-    const passed = passOn(submitter(places));
+    const passed = filterEnv(submitter(places));
     expect(passed).toMatchObject({
       everywhere: { PYENV_VERSION: '3.11' },
       inProject: { CARGO_HOME: `${ROOT}/.cargo` },
@@ -84,7 +84,7 @@ describe('what goes to another node', () => {
   });
 
   test('of a list of paths is each entry that may go', () => {
-    const passed = passOn(
+    const passed = filterEnv(
       submitter({ LD_LIBRARY_PATH: `${ROOT}/lib:/srv/lib:/usr/lib/x:own`, ONLY_PATH: '/srv/a:/tmp' }),
     );
     expect(passed.inProject).toEqual({ LD_LIBRARY_PATH: `${ROOT}/lib:/usr/lib/x:own` });
@@ -106,7 +106,7 @@ describe('what goes to another node', () => {
       TOKENIZERS_PARALLELISM: 'false',
       USE_TOKEN: '1',
     };
-    const passed = passOn(submitter(secrets, { decisions: { NPM_TOKEN: 'send', db_password: 'skip' } }));
+    const passed = filterEnv(submitter(secrets, { decisions: { NPM_TOKEN: 'send', db_password: 'skip' } }));
     expect(passed.everywhere).toEqual({ NPM_TOKEN: 't', TOKENIZERS_PARALLELISM: 'false', USE_TOKEN: '1' });
     expect(noticesOf(passed)).toMatchObject({ notices: [], onFailure: [expect.stringContaining('AWS_ACCESS_KEY_ID')] });
   });
@@ -122,19 +122,19 @@ describe('what goes to another node', () => {
     ['GEMINI_API_KEY', {}],
     ['AWS_SECRET_ACCESS_KEY', { CLAUDE_CODE_USE_BEDROCK: '1' }],
   ])("is not an agent's %s, and no notice names it", (name, more) => {
-    const passed = passOn(submitter({ [name]: 'hush', ...more }));
+    const passed = filterEnv(submitter({ [name]: 'hush', ...more }));
     expect([passed.everywhere, noticesOf(passed)]).toEqual([{}, { notices: [], onFailure: [] }]);
   });
 
   test('is always what is named', () => {
     const named = { NPM_TOKEN: 'n', HOME: '/x', DATA: '/srv/data', PATH: '/only' };
-    const passed = passOn(submitter({ NPM_TOKEN: 't', DATA: '/srv/other', PATH: `${ROOT}/bin` }, { named }));
+    const passed = filterEnv(submitter({ NPM_TOKEN: 't', DATA: '/srv/other', PATH: `${ROOT}/bin` }, { named }));
     expect(passed).toMatchObject({ everywhere: named, path: [], outside: [], secrets: [] });
   });
 
   test('is bounded, in names and in characters, and says what is missing', () => {
     const many = Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`V${at}`, 'x']));
-    const passed = passOn(submitter(many, { named: { A: '1' } }));
+    const passed = filterEnv(submitter(many, { named: { A: '1' } }));
     expect(Object.keys(passed.everywhere)).toHaveLength(ENV_NAMES_MAX);
     expect(envSchema.safeParse(passed.everywhere).success).toBe(true);
     expect(noticesOf(passed).notices.join()).toContain('too many');
@@ -149,7 +149,7 @@ describe('what goes to another node', () => {
 describe('PATH there', () => {
   test('begins with what is in the project, in its order, then what the system has beyond a login', () => {
     const PATH = `/usr/lib/ccache:${ROOT}/node_modules/.bin:/home/me/.nvm/bin:./bin:/usr/bin:${ROOT}/.venv/bin:../up`;
-    expect(passOn(submitter({ PATH })).path).toEqual([
+    expect(filterEnv(submitter({ PATH })).path).toEqual([
       `${ROOT}/node_modules/.bin`,
       './bin',
       `${ROOT}/.venv/bin`,
@@ -161,9 +161,9 @@ describe('PATH there', () => {
 describe('what names the project', () => {
   test('names the tree there', () => {
     const variables = { VIRTUAL_ENV: `${ROOT}/.venv`, PATH: `${ROOT}/.venv/bin`, MODE: 'x' };
-    const there = variablesThere(passOn(submitter(variables)), '/tree');
+    const there = variablesThere(filterEnv(submitter(variables)), '/tree');
     expect(there).toEqual({ env: { VIRTUAL_ENV: '/tree/.venv', MODE: 'x' }, path_first: ['/tree/.venv/bin'] });
-    expect(variablesThere(passOn(submitter(variables)), null).env['VIRTUAL_ENV']).toBe(`${ROOT}/.venv`);
+    expect(variablesThere(filterEnv(submitter(variables)), null).env['VIRTUAL_ENV']).toBe(`${ROOT}/.venv`);
   });
 
   test.each([
@@ -172,7 +172,7 @@ describe('what names the project', () => {
     ['-I/a/i -L/link/a', '-I/t/i -L/t'],
     ['/ab:/x/a:https://h/a', '/ab:/x/a:https://h/a'],
   ])('%s becomes %s', (value, expected) => {
-    expect(translated(value, ['/a', '/link/a'], '/t')).toBe(expected);
-    expect(translated(value, ['/a'], '/a')).toBe(value);
+    expect(translatePaths(value, ['/a', '/link/a'], '/t')).toBe(expected);
+    expect(translatePaths(value, ['/a'], '/a')).toBe(value);
   });
 });

@@ -49,29 +49,29 @@ describe('what is kept of ended attempts', () => {
     bookOf(...list.flatMap((how, index) => [started(index + 1), ended(index + 1, how)]));
 
   test('is bounded by number, the oldest first', () => {
-    expect(numbers(endedAt({}, {}, {}, {}, {}).due(0))).toEqual([1, 2]);
+    expect(numbers(endedAt({}, {}, {}, {}, {}).expired(0))).toEqual([1, 2]);
   });
 
   test('by bytes, of which one attempt takes no more than its log may', () => {
-    expect(numbers(endedAt({ bytes: 40 }, { bytes: 40 }, { bytes: 30 }).due(0))).toEqual([1]);
-    expect(numbers(endedAt({ bytes: 4000 }, { bytes: 50 }).due(0))).toEqual([]);
+    expect(numbers(endedAt({ bytes: 40 }, { bytes: 40 }, { bytes: 30 }).expired(0))).toEqual([1]);
+    expect(numbers(endedAt({ bytes: 4000 }, { bytes: 50 }).expired(0))).toEqual([]);
   });
 
   test('by age', () => {
-    expect(numbers(endedAt({ atMs: 0 }, { atMs: 600 }).due(1001))).toEqual([1]);
+    expect(numbers(endedAt({ atMs: 0 }, { atMs: 600 }).expired(1001))).toEqual([1]);
   });
 
   test('and what runs is never dropped', () => {
     const book = bookOf(...[1, 2, 3, 4, 5, 6].map((number) => started(number)));
-    expect(book.due(1e12)).toEqual([]);
+    expect(book.expired(1e12)).toEqual([]);
     book.apply(dropped(1));
     expect(book.find(jobId(1))).toHaveLength(1);
   });
 
   test('is gone when it was dropped, but for the time of that', () => {
     const book = endedAt({ bytes: 40 }, { bytes: 40 }, { bytes: 30 });
-    for (const { job, attempt } of book.due(7)) book.apply({ e: 'dropped', job, attempt, at_ms: 7 });
-    expect(book.due(7)).toEqual([]);
+    for (const { job, attempt } of book.expired(7)) book.apply({ e: 'dropped', job, attempt, at_ms: 7 });
+    expect(book.expired(7)).toEqual([]);
     expect(book.find(jobId(1))).toEqual([]);
     expect(book.droppedAt(jobId(1).slice(0, 12))).toBe(7);
     expect(book.droppedAt('ZZZZ')).toBeNull();

@@ -206,7 +206,7 @@ describe('who waits for a slot', () => {
   test('is one of a bounded number', () => {
     const waiters = new WaitingOrigins();
     for (let number = 0; number < WAITERS_MAX + 5; number++) waiters.add(nodeId(number), 'slot');
-    expect(waiters.tell(() => 10_000, 0)).toHaveLength(WAITERS_MAX);
+    expect(waiters.takeToNotify(() => 10_000, 0)).toHaveLength(WAITERS_MAX);
   });
 });
 

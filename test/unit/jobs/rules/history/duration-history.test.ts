@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import {
   commandKey,
-  type ProjectPlace,
+  type ProjectLocation,
   type CommandKey,
   DurationHistory,
   KEYS_MAX,
@@ -11,8 +11,8 @@ import {
 import type { NodeId } from '../../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
 
-const PLACE: ProjectPlace = { id: '/home/u/p', root: '/home/u/p', prefix: '' };
-const keyOf = (line: string, place: ProjectPlace = PLACE) => commandKey(place, { kind: 'line', line });
+const PLACE: ProjectLocation = { id: '/home/u/p', root: '/home/u/p', prefix: '' };
+const keyOf = (line: string, place: ProjectLocation = PLACE) => commandKey(place, { kind: 'line', line });
 
 describe('the key of a command', () => {
   it.each([
@@ -45,7 +45,7 @@ describe('the key of a command', () => {
   });
 
   it('is of a project and a directory in it, wherever a work tree of it lies', () => {
-    const linked: ProjectPlace = { id: '/home/u/p', root: '/home/u/p-feature', prefix: '' };
+    const linked: ProjectLocation = { id: '/home/u/p', root: '/home/u/p-feature', prefix: '' };
     expect(keyOf('make /home/u/p-feature/x', linked)).toEqual(keyOf('make /home/u/p/x'));
     expect(keyOf('make', { ...PLACE, prefix: 'sub' })).not.toEqual(keyOf('make'));
     expect(keyOf('make', { ...PLACE, id: '/home/u/q' })).not.toEqual(keyOf('make'));

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { nameOwnHome } from '../../../../../src/util/meshwork-command.ts';
+import { setCommandHome } from '../../../../../src/util/meshwork-command.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import { drainedReason } from '../../../../../src/protocol/refusal-reasons.ts';
@@ -11,7 +11,7 @@ const DRAINED = { load: { draining: true } };
 const ON_BETA = { target: { kind: 'node', node: 'beta' } } as const;
 const LONG_MS = 10 * DEFAULT_TIMINGS.impossibleMs;
 
-afterEach(() => nameOwnHome(null));
+afterEach(() => setCommandHome(null));
 
 describe('placement', () => {
   const decide = (asked: Parameters<typeof request>[0], ...nodes: Parameters<typeof place>[1]['nodes']) =>
@@ -24,7 +24,7 @@ describe('placement', () => {
     const drained = 'is drained: it takes no new jobs of others until';
     const told = { code: 'draining', text: `${drained} its owner or an admin undrains it` };
     expect(placement.rejected).toMatchObject([{ name: 'beta', reasons: [told] }]);
-    nameOwnHome('/srv/second');
+    setCommandHome('/srv/second');
     const toAdmin = { code: 'draining', text: `${drained} \`meshwork undrain beta --home /srv/second\`` };
     expect(decide({}, self(), { ...beta, mayUndrain: true }, candidate('gamma')).rejected).toMatchObject([
       { name: 'beta', reasons: [toAdmin] },
@@ -104,6 +104,6 @@ test('only jobs that no other node can take are counted as stranded by a node', 
   world.submit(2, {}, ON_BETA);
   world.refuse('gamma', world.submit(3), 'full');
   expect(world.origin.jobsQueued).toBe(3);
-  const count = (name: string): number => world.origin.strandedBy(idOf(name), world.nowMs);
+  const count = (name: string): number => world.origin.countStrandedBy(idOf(name), world.nowMs);
   expect([count('beta'), count('gamma'), count('here')]).toEqual([2, 0, 0]);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { JobId } from '../../../../../src/util/ids.ts';
-import type { UnheardMember } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import type { UnseenMember } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import type { PlacementRequest } from '../../../../../src/commands/rules/placement-request.ts';
 import { candidate, idOf, NO_REQUIREMENTS } from './nodes.ts';
 import { one, OriginWorld, slotless } from './origin-world.ts';
@@ -9,8 +9,8 @@ const SETTLED_AT_MS = 6000;
 
 /** A node that has just started, in a mesh with `beta`. */
 class YoungWorld {
-  unheard: readonly UnheardMember[] = [{ id: idOf('beta'), name: 'beta' }];
-  readonly world = new OriginWorld([slotless], { unheard: () => this.unheard, settledAtMs: () => SETTLED_AT_MS });
+  unseen: readonly UnseenMember[] = [{ id: idOf('beta'), name: 'beta' }];
+  readonly world = new OriginWorld([slotless], { unseen: () => this.unseen, settledAtMs: () => SETTLED_AT_MS });
 
   submit(number: number, asked: Partial<PlacementRequest>): JobId {
     return this.world.submit(number, {}, asked);
@@ -18,7 +18,7 @@ class YoungWorld {
 
   /** `beta` is linked, as it is then. */
   hear(beta = one('beta')): void {
-    this.unheard = [];
+    this.unseen = [];
     this.world.nodes = [...this.world.nodes, beta];
     this.world.step({ kind: 'nodes_changed' });
   }

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { makeJobId } from '../../../../../src/util/ids.ts';
-import { JobQueue, type Waiting } from '../../../../../src/jobs/rules/scheduling/job-queue.ts';
+import { JobQueue, type QueueEntry } from '../../../../../src/jobs/rules/scheduling/job-queue.ts';
 import { AGING_MS, NEWCOMER_TURNS } from '../../../../../src/jobs/rules/scheduling/job-queue.ts';
 
 let sequence = 0;
-function waiting(submitter: string, more: Partial<Waiting> = {}): Waiting {
+function waiting(submitter: string, more: Partial<QueueEntry> = {}): QueueEntry {
   sequence += 1;
   return { job: makeJobId(sequence, new Uint8Array(16)), sequence, priority: 0, submitter, sinceMs: 0, ...more };
 }
@@ -15,13 +15,13 @@ const names = (queue: JobQueue, count: number, nowMs = 0): string =>
     .map(({ submitter }) => submitter)
     .join('');
 
-function queueOf(...jobs: readonly Waiting[]): JobQueue {
+function queueOf(...jobs: readonly QueueEntry[]): JobQueue {
   const queue = new JobQueue();
   for (const job of jobs) queue.put(job);
   return queue;
 }
 
-function takeNext(queue: JobQueue, nowMs = 0): Waiting {
+function takeNext(queue: JobQueue, nowMs = 0): QueueEntry {
   const [next] = queue.inOrder(nowMs, 1);
   if (next === undefined) throw new Error('the queue is empty');
   queue.take(next);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { JobTerms } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
 import { CHECK_MS } from '../../../../../src/jobs/rules/scheduling/reach-watch.ts';
-import { DEFAULT_PATIENCE, LINK_SILENCE_MS, SUSPICION_MS, timingsOf } from '../../../../../src/protocol/timings.ts';
+import { DEFAULT_TIMEOUTS, LINK_SILENCE_MS, SUSPICION_MS, timingsOf } from '../../../../../src/protocol/timings.ts';
 import { idOf, type Overrides } from './nodes.ts';
 import { jobId, one, OriginWorld, slotless } from './origin-world.ts';
 
@@ -17,7 +17,7 @@ interface Setting {
 function running({ reconnectMs = 60_000, longWaitMs, isBackground = false, terms = {}, beta = {} }: Setting = {}) {
   const link = { heardAtMs: 0 as number | null, isCut: false };
   const world = new OriginWorld([slotless, one('beta', beta)], {
-    timings: timingsOf({ ...DEFAULT_PATIENCE, reconnectMs }),
+    timings: timingsOf({ ...DEFAULT_TIMEOUTS, reconnectMs }),
     heardAtMs: () => link.heardAtMs,
     endsWithClient: () => !isBackground,
     longWaitMs: () => longWaitMs,
@@ -105,8 +105,8 @@ describe('a node with a job that falls silent', () => {
 });
 
 test('a job whose changes are on their way home is told how long the wait for them lasts at most', () => {
-  const homeward = () => [{ job: jobId(2), node: idOf('beta'), name: 'beta' }];
-  const world = new OriginWorld([slotless, one('beta')], { heardAtMs: () => 0, homeward });
+  const returningJobs = () => [{ job: jobId(2), node: idOf('beta'), name: 'beta' }];
+  const world = new OriginWorld([slotless, one('beta')], { heardAtMs: () => 0, returningJobs });
   world.run('beta', world.submit(1));
   world.waitFor(10_000);
   expect(world.origin.awayOf(jobId(2), 10_000)).toEqual({ node: 'beta', fate: 'changes_wait', in_ms: 40_000 });

@@ -254,7 +254,7 @@ describe('nodes that are no candidates', () => {
   test('a member that was never heard of is told as one that is unreachable, and is no reason to run nowhere', () => {
     const context = {
       nodes: [self()],
-      unheard: [{ id: idOf('deaf'), name: 'gamma' }],
+      unseen: [{ id: idOf('deaf'), name: 'gamma' }],
       rules: RULES,
       random: seededRandom(1),
     };

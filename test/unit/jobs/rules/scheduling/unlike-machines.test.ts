@@ -27,7 +27,7 @@ describe('a requirement that this machine does not meet', () => {
     '%j sends a bound command as naming a node does',
     (requires) => {
       const asked = { jobClass: 'bound', mustLeave: 'requirement', requires } as const;
-      expect(decide(asked, { ...SECRET, lackedBy: () => 'lacks data' }).nodes).toEqual(['builder']);
+      expect(decide(asked, { ...SECRET, whyAvoided: () => 'lacks data' }).nodes).toEqual(['builder']);
     },
   );
 
@@ -71,7 +71,7 @@ describe('a container command whose tool this machine lacks', () => {
     const workspace = { ...SENT_ANYWHERE, imagesAt: idOf('away') };
     const context = {
       nodes: MESH,
-      unheard: [{ id: idOf('away'), name: 'away' }],
+      unseen: [{ id: idOf('away'), name: 'away' }],
       rules: RULES,
       random: seededRandom(1),
     };
@@ -100,6 +100,6 @@ describe('what can not bring its products home', () => {
   });
 
   test('the route says what a node lacks', () => {
-    expect(decide({}, { lackedBy: () => 'lacks build' }).text).toContain('laptop not taken: lacks build');
+    expect(decide({}, { whyAvoided: () => 'lacks build' }).text).toContain('laptop not taken: lacks build');
   });
 });

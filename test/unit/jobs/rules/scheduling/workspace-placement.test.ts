@@ -157,10 +157,12 @@ describe('large ignored files', () => {
   const nodes = [self({ load: { overloaded: true } }), candidate('beta'), candidate('gamma')];
 
   test('automatic routing leaves out the nodes that lack them; a named one gets them', () => {
-    const placement = decide({ lackedBy }, nodes);
+    const placement = decide({ whyAvoided: lackedBy }, nodes);
     expect(names(placement)).toEqual(['beta', 'here']);
     expect(reasons(placement, 'gamma')).toEqual(['products']);
-    expect(names(decide({ lackedBy }, nodes, { target: { kind: 'node', node: 'gamma' } }))).toEqual(['gamma']);
+    expect(names(decide({ whyAvoided: lackedBy }, nodes, { target: { kind: 'node', node: 'gamma' } }))).toEqual([
+      'gamma',
+    ]);
   });
 });
 

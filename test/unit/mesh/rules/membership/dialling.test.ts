@@ -79,7 +79,7 @@ describe('a target', () => {
       dials.takeDue(dials.nextDeadlineMs() ?? 0);
       dials.failed('b', 1000);
     }
-    dials.hurry(2000);
+    dials.resetBackoff(2000);
     expect(dials.takeDue(2000)).toHaveLength(1);
   });
 

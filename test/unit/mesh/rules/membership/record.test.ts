@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import {
   isNewer,
   pageRecords,
-  recordBytes,
+  recordText,
   recordFits,
   utf8Bytes,
 } from '../../../../../src/mesh/rules/membership/record.ts';
@@ -13,10 +13,10 @@ test('what is signed does not depend on the order of keys, and survives the wire
   const one = record(B, 3, { facts: { ...facts('x'), tools: { b: '1', a: '2' }, labels: { é: 'ü' } } });
   const { facts: own, version, ...rest } = one;
   const other = { facts: { ...own, tools: { a: '2', b: '1' } }, ...rest, version };
-  expect(recordBytes(other)).toBe(recordBytes(one));
+  expect(recordText(other)).toBe(recordText(one));
   const ascii = record(B, 3, { facts: { ...facts('x'), cores: 0.5, labels: { gpu: 'a "b" \n ü 😀' } } });
   const arrived = memberRecordSchema.parse(JSON.parse(JSON.stringify(ascii)));
-  expect(recordBytes(arrived)).toBe(recordBytes(ascii));
+  expect(recordText(arrived)).toBe(recordText(ascii));
 });
 
 test.each([
@@ -25,7 +25,7 @@ test.each([
   ['addresses', { addresses: [] }],
   ['facts', { facts: facts('y') }],
 ])('a change of %s changes what is signed', (_, changes) => {
-  expect(recordBytes(record(B, 1, changes))).not.toBe(recordBytes(record(B, 1)));
+  expect(recordText(record(B, 1, changes))).not.toBe(recordText(record(B, 1)));
 });
 
 test('newer is by incarnation, then by version', () => {

@@ -8,7 +8,7 @@ import {
   relevantStatements,
 } from '../../../../../src/mesh/rules/trust/authority.ts';
 import {
-  evaluate,
+  evaluateTrust,
   EXPIRY_TOLERANCE_MS,
   keptGrants,
   type TrustSet,
@@ -24,7 +24,7 @@ const revoke = (by: NodeId, node: NodeId, ...kept: VerifiedStatement[]) =>
   makeRevoke(mesh, by, node, kept.length === 0 ? undefined : kept.map(({ hash }) => hash));
 
 const evaluated = (statements: readonly VerifiedStatement[], wallMs = 0): TrustSet =>
-  evaluate(statements, mesh, wallMs);
+  evaluateTrust(statements, mesh, wallMs);
 const members = (...statements: VerifiedStatement[]): NodeId[] => [
   ...evaluated([genesis, ...statements]).members.keys(),
 ];
@@ -52,7 +52,7 @@ describe('grants', () => {
     const other = makeGenesis(A);
     expect(evaluated([]).members.size).toBe(0);
     expect(evaluated([grant(G, A)]).members.size).toBe(0);
-    expect(evaluate([genesis, grant(G, A)], other.mesh, 0).members.size).toBe(0);
+    expect(evaluateTrust([genesis, grant(G, A)], other.mesh, 0).members.size).toBe(0);
   });
 
   it('add up; the newest name counts', () => {
