@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copyPackage } from '../../src/client/program-folder.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /** Two ordinary users with a HOME each. npm has installed meshwork for `desk`, and `add` for `tower`. */
@@ -33,12 +34,16 @@ async function must(user: User, line: string): Promise<string> {
   return text.trim();
 }
 
-/** All paths of a user, but for git's objects and the folders that every account gets sooner or later. */
+/** All paths of a user, but for git's objects. */
 const disk = async (user: User): Promise<string[]> =>
-  (await must(user, 'find . -path ./app/.git/objects -prune -o -print'))
-    .split('\n')
-    .filter((path) => !/^\.\/(\.local\/share|\.codex)$/.test(path))
-    .toSorted();
+  (await must(user, 'find . -path ./app/.git/objects -prune -o -print')).split('\n').toSorted();
+
+/** Uninstalls `desk`. When git is called with these words, Ctrl-C reaches both programs, as at a terminal. */
+function uninstallUntilGit(words: string): ReturnType<typeof sh> {
+  const interrupt = `case "$*" in *'${words}'*) kill -INT $PPID $$;; esac`;
+  writeScript(join(root, 'ending/git'), interrupt, `PATH='${barePath}' exec git "$@"`);
+  return sh('desk', `PATH=${root}/ending:$PATH meshwork uninstall --yes`);
+}
 
 describe('meshwork uninstall', () => {
   const before = new Map<User, string[]>();
@@ -48,9 +53,8 @@ describe('meshwork uninstall', () => {
 
   beforeAll(async () => {
     execFileSync('chmod', ['755', root]);
-    for (const user of ['desk', 'tower'])
-      for (const folder of ['tmp', '.local/bin', '.local/lib'])
-        mkdirSync(join(root, user, folder), { recursive: true });
+    for (const folder of ['desk/tmp', 'desk/.local/bin', 'tower/tmp', 'tower/.config/empty'])
+      mkdirSync(join(root, folder), { recursive: true });
     copyPackage(dirname(dirname(CLI)), join(root, 'desk/.local/lib/node_modules/meshwork'));
     symlinkSync('../lib/node_modules/meshwork/dist/cli.js', join(root, 'desk/.local/bin/meshwork'));
     writeTree(join(root, 'desk'), {
@@ -139,6 +143,21 @@ describe('meshwork uninstall', () => {
     expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
+  it.runIf(thorough)('blames no git that Ctrl-C has ended during its search', async () => {
+    const { code, text } = await uninstallUntilGit('for-each-ref --format=%(refname) refs/meshwork/');
+    expect([code, text]).toEqual([130, 'meshwork: interrupted; nothing was changed\n']);
+  });
+
+  it.runIf(thorough)('says after a late Ctrl-C what other nodes removed, and does not deny it next time', async () => {
+    await must('desk', 'git -C app update-ref refs/meshwork/shelf HEAD');
+    const { code, text } = await uninstallUntilGit('update-ref --no-deref -d');
+    expect([code, text]).toEqual([130, expect.stringContaining('`meshwork uninstall` removes the rest')]);
+    expect(text).toContain('removed from tower');
+    const again = await must('desk', 'meshwork uninstall --dry-run');
+    expect(again).toContain('this node is no member of its mesh any more');
+    expect(again).not.toMatch(/cannot be reached|membership|only admin/);
+  });
+
   it('leaves the disk as it was before, here and on the other node, and ends with the line for npm', async () => {
     const line = `npm uninstall -g --prefix ${root}/desk/.local meshwork`;
     for (const summary of ['Removed.', 'There was nothing to remove.']) {
@@ -163,9 +182,10 @@ describe('meshwork uninstall', () => {
       `MOCK_SYSTEMD=${manager} exec node ${manager}/mock.mjs "$@"`,
     );
     execFileSync('chmod', ['777', manager]);
-    const meshwork = `XDG_CONFIG_HOME=${manager} PATH=${manager}:$PATH meshwork`;
+    const meshwork = `PATH=${manager}:$PATH meshwork`;
     await must('tower', `${meshwork} service install; rm -f ${manager}/keys-at-stop`);
-    await must('tower', 'meshwork run --background -- sleep 98761');
+    await must('tower', 'cd .config/systemd/user; mkdir default.target.wants; ln -s $PWD/*.service *.wants');
+    await must('tower', 'meshwork setup claude --yes --status-line; meshwork run --background -- sleep 98761');
     expect(await must('tower', `${meshwork} uninstall --yes --force`)).toMatch(/Removed\.$/);
     expect(readFileSync(join(manager, 'keys-at-stop'), 'utf8')).toMatch(/^1\n/);
     expect(await disk('tower')).toEqual(before.get('tower'));

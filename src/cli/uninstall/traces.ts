@@ -1,10 +1,11 @@
 // What meshwork has put outside of MESHWORK_HOME, and how each piece is removed.
-import { existsSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync, rmdirSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { execa } from 'execa';
 import { ok, quoteWord } from '../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { withParents } from '../../platform/with-parents.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
 import { backupOf, fileChange } from '../../agents/setup/settings-file.ts';
 import { agentClients } from '../../agents/setup/setup.ts';
@@ -13,10 +14,21 @@ export interface Trace {
   /** A description of the item for the user. */
   readonly what: string;
   readonly remove: () => unknown;
+  /** The folders that may be empty once the item is removed. */
+  readonly folders?: readonly string[];
 }
 
 const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
 const removeAll = (path: string): void => rmSync(path, { recursive: true, force: true });
+
+/**
+ * Removes a folder and those above it, as far as they are empty. Only folders in which programs keep their files go,
+ * such as `~/.claude` or those in `~/Library`: any other folder is one that the user has chosen.
+ */
+export function removeEmptied(folder: string): void {
+  for (const path of withParents(folder).filter((one) => /^(\.[^.]|Library\/)/.test(relative(homedir(), one))))
+    ifThere(() => rmdirSync(path), [...UNREADABLE, 'ENOTEMPTY', 'EEXIST', 'EBUSY', 'EROFS']);
+}
 
 /** The line of `meshwork add --link-key` in ~/.ssh/authorized_keys. */
 const LINK_KEY = /^restrict,command="~\/\.local\/bin\/meshwork link" .*\n?/gm;
@@ -29,6 +41,7 @@ export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
   const changes = Object.values(clients).flatMap((client) => client.plan(true).changes);
   return changes.concat(key ?? []).map(({ path, make }) => ({
     what: `the entries of meshwork in ${path}`,
+    folders: [dirname(path)],
     remove: () => {
       make();
       // Delete the backup, too: apart from meshwork's entries, it holds nothing that the file lacks.
@@ -87,7 +100,7 @@ export function programTraces(packageFolder: string): Trace[] {
     ...[lib, `${lib}.old`, `${lib}.new`].filter(isPackage),
     ...[`${lib}.none`, `${bin}.none`, ...new Set(upgrades)].filter(existsSync),
   ];
-  return paths.map((path) => ({ what: path, remove: () => removeAll(path) }));
+  return paths.map((path) => ({ what: path, folders: [dirname(path)], remove: () => removeAll(path) }));
 }
 
 /** The line that removes this program, if npm has installed or linked it; else null. */

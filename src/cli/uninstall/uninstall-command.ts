@@ -1,6 +1,6 @@
 // `meshwork uninstall`: shows all that meshwork has made on this machine and for it elsewhere, asks, and removes it.
 import { existsSync, rmSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { escapeControls, formatSize, MeshError, messageOf, nullOn, cliCommand } from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
 import { bringDown, ensureDaemon, installedService, linkNotices, stopService } from '../../client/daemon-control.ts';
@@ -21,6 +21,8 @@ interface UninstallOptions {
 /** A cancelled job's processes are gone within 5 s. Its node may be out of reach, though. */
 const CANCEL_MS_MAX = 15_000;
 const EXIT_INCOMPLETE = 1;
+const NO_MEMBER =
+  'this node is no member of its mesh any more. On another node, `meshwork workspaces` shows whether copies are left';
 
 export function addUninstallCommand(program: CliCommand): void {
   program
@@ -70,8 +72,14 @@ async function uninstall(
   find: () => Promise<NodeFindings>,
 ): Promise<number> {
   const found = await find();
-  const { traces, npm, ...outside } = await tracesOf(context, found.roots);
-  if (interrupt.aborted) return interrupted('nothing was changed');
+  // Ctrl-C also ends the programs that this one runs, such as git, which is no fault of theirs.
+  const ifInterrupted = (error: unknown): null => {
+    if (interrupt.aborted) return null;
+    throw error;
+  };
+  const outside = await tracesOf(context, found.roots).catch(ifInterrupted);
+  if (outside === null || interrupt.aborted) return interrupted('nothing was changed');
+  const { traces, npm } = outside;
   const removes = [...found.removes, ...traces.map(({ what }) => what)];
   const notices = [...found.notices, ...outside.notices];
   const plan = { removes, losses: found.losses, notices, npm };
@@ -95,13 +103,15 @@ async function uninstall(
   if (interrupt.aborted) return interrupted('nothing was changed');
   const reported = api === null ? [] : await leaveMesh(api, found.jobs);
   // Stop the service, or it would restart a daemon that failed during shutdown, which would recreate its files.
-  await stopService(context.home);
+  await stopService(context.home).catch(ifInterrupted);
+  const { removeEmptied } = await import('./traces.ts');
   const faults: string[] = [];
-  for (const { what, remove } of traces) {
-    if (interrupt.aborted) return interrupted(`\`${cliCommand('uninstall')}\` removes the rest`);
+  for (const { what, remove, folders = [] } of traces) {
+    if (interrupt.aborted) return interrupted(`\`${cliCommand('uninstall')}\` removes the rest`, reported);
     try {
       const message = await remove();
       if (typeof message === 'string') reported.push(message);
+      folders.forEach(removeEmptied);
     } catch (error) {
       faults.push(`! not removed: ${what}: ${messageOf(error)}`);
     }
@@ -115,8 +125,9 @@ async function uninstall(
   return faults.length === 0 ? 0 : EXIT_INCOMPLETE;
 }
 
-function interrupted(state: string): number {
-  printError(`interrupted; ${state}`);
+/** @param reported what has been done so far, which the next run can't find out */
+function interrupted(state: string, reported: readonly string[] = []): number {
+  for (const line of [...reported, `interrupted; ${state}`]) printError(escapeControls(line));
   return signalExitCode('SIGINT');
 }
 
@@ -137,8 +148,10 @@ async function tracesOf(context: CliContext, roots: readonly string[]) {
   const { npmLine, ownLineNotices, programTraces, repositoryTraces, settingsTraces } = await import('./traces.ts');
   const service = await installedService(home);
   const what = `${service === null ? '' : `the service ${service.file}, and `}the node in ${home.path}: its daemon, key, settings, logs and shims`;
+  // systemd enables a service by a link in `default.target.wants`.
+  const folders = [dirname(home.path), ...(service === null ? [] : [join(service.file, '../default.target.wants')])];
   const node: Trace[] =
-    service !== null || nodeOwnedPaths(home).length > 0 ? [{ what, remove: () => removeNode(context) }] : [];
+    service !== null || nodeOwnedPaths(home).length > 0 ? [{ what, folders, remove: () => removeNode(context) }] : [];
   const own = [...(await repositoryTraces(roots)), ...node];
   const usual = resolveHome(undefined, process.env);
   if (usual.path !== home.path && existsSync(usual.identity))
@@ -203,7 +216,9 @@ async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
   );
   const jobs = running.map(({ job }) => job);
   const stored = await storedFindings(home, jobs);
-  const others = nodes.filter(({ id, state }) => id !== self && state !== 'left');
+  // A node has no roles once it was revoked or has left, as by an uninstall that was interrupted.
+  const isMember = nodes.some(({ id, roles }) => id === self && roles.length > 0);
+  const others = nodes.filter(({ id, state }) => isMember && id !== self && state !== 'left');
   const reached = others.filter(({ reachable }) => reachable).map(({ name }) => name);
   const admins = nodes.filter(({ roles, state }) => roles.includes('admin') && state !== 'left');
   const isOnlyAdmin = others.length > 0 && admins.length === 1 && admins[0]?.id === self;
@@ -232,6 +247,7 @@ async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
       ...stored.losses,
     ],
     notices: [
+      ...(isMember ? [] : [NO_MEMBER]),
       ...others
         .filter(({ reachable }) => !reachable)
         .map(
