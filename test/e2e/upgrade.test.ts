@@ -1,3 +1,4 @@
+import { execSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import {
   existsSync,
@@ -27,6 +28,11 @@ const OLD = '0.9.0';
 const PRELUDE = `if (process.argv.includes('--foreground')) {
   const fault = process.argv[3] + '/fault';
   if (require('fs').existsSync(fault)) eval(require('fs').readFileSync(fault, 'utf8'));
+}`;
+/** Kills the installing process when it has moved the old package away, and the new one is not yet in its place. */
+const CUT = `if (process.argv.includes('--install')) {
+  const fs = require('fs'), rename = fs.renameSync;
+  fs.renameSync = (from, to) => (from.endsWith('.upgrade/new') ? process.kill(process.pid, 9) : rename(from, to));
 }`;
 
 let folder: string;
@@ -179,6 +185,27 @@ describe('upgrade', () => {
     await mesh.linked();
     expect(await upgrade(desk, 'laptop')).toEqual({ code: 1, laptop: expect.stringContaining(why) });
     expect(auditOf(laptop.home).at(-1)).toContain(why);
+  });
+
+  it.runIf(thorough)('is mended by the line in the docs after a crash between its two renames', async () => {
+    const [laptop, cli] = [mesh.node('laptop'), join(packageOf('laptop'), 'dist/cli.js')];
+    for (const name of ['fault', 'config.toml']) rmSync(join(laptop.home, name), { force: true });
+    await laptop.down();
+    await laptop.up();
+    await mesh.linked();
+    const whole = readFileSync(cli, 'utf8');
+    writeFileSync(cli, whole.replace('\n', `\n${CUT}\n`));
+    expect(await upgrade(desk, 'laptop')).toEqual({ code: 1, laptop: expect.stringContaining('SIGKILL') });
+    await laptop.crash();
+    expect(existsSync(packageOf('laptop'))).toBe(false);
+
+    const [line = 'false'] = /^mv [^&]*/m.exec(readFileSync('docs/upgrading.md', 'utf8')) ?? [];
+    execSync(line, { cwd: dirname(packageOf('laptop')) });
+    writeFileSync(cli, whole);
+    await laptop.up();
+    await mesh.linked();
+    expect(await upgrade(desk, 'laptop')).toEqual({ code: 0, laptop: expect.stringMatching(/^upgraded/) });
+    expect(readdirSync(join(folder, 'laptop'))).toEqual(['meshwork']);
   });
 
   it.runIf(soak).for([
