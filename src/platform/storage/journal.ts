@@ -165,7 +165,8 @@ class FileJournal {
     const temporary = temporaryOf(this.#path);
     let fd: number | null = null;
     try {
-      fd = openSync(temporary, 'wx', FILE_MODE);
+      // In append mode, the record after one that was cut off follows without a gap.
+      fd = openSync(temporary, 'ax', FILE_MODE);
       let bytes = await writeEntries(fd, entries);
       for (let round = 1; this.#rewriteBacklog.length > 0 || round === 1; round += 1) {
         bytes += writeWhole(fd, Buffer.concat(this.#rewriteBacklog.splice(0)));

@@ -42,6 +42,19 @@ describe('a journal on a full disk', () => {
     await journal.close();
   });
 
+  it('leaves no gap where a record was cut off after a rewrite', async () => {
+    const path = join(folder(), 'a.journal');
+    const { journal } = openJournal(path);
+    await journal.rewrite([{ n: 1 }]);
+    disk.freeBytes = 5;
+    expect(() => journal.append({ n: 2 })).toThrow(expect.objectContaining({ code: 'io' }));
+    disk.freeBytes = Number.POSITIVE_INFINITY;
+    journal.append({ n: 3 });
+    expect(statSync(path).size).toBe(journal.bytes);
+    expect(openJournal(path)).toMatchObject({ entries: [{ n: 1 }, { n: 3 }], damage: [] });
+    await journal.close();
+  });
+
   it('cuts the torn record off before the next one where it could not at once', () => {
     const path = join(folder(), 'a.journal');
     const { journal } = openJournal(path);
