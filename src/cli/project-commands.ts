@@ -90,7 +90,7 @@ export async function removeWorkspacesCommand(context: CliContext, names: string
 
 /** `secrets`: records a decision for files or variables, and lists this project's secrets. `ask` clears a decision. */
 export async function secretsCommand(context: CliContext, decision: Decision, files: string[]): Promise<void> {
-  refuseEmptyNameOrTooMany(files, 'name');
+  refuseEmptyNameOrTooMany(files, 'secret');
   const ask = (api: ApiClient) => api.call('secrets', { cwd: currentFolder(), decision, files });
   printReport(context, await withApi(context.connect, ask), secretsView);
 }

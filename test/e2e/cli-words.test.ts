@@ -101,6 +101,10 @@ describe('run --on all', () => {
     });
   });
 
+  it('is refused with --split, in any case of letters', async () => {
+    expect((await said(desk, 'run', '--split', '--on', 'ALL', '--', 'npm test')).err).toMatch(/--split.*--on all/);
+  });
+
   it.runIf(thorough)('names a time limit, and is known to `run` alone', async () => {
     const { err } = await said(desk, 'run', '--on', 'all', '--timeout', '0.1s', '--', sleepWords());
     expect(err).toContain('desk (timed out), laptop (timed out), tower (timed out)');

@@ -58,7 +58,7 @@ function checkCombination(options: JobOptions, json: boolean): void {
     throw badArgument('--junit needs the name of a file, and --split');
   const unsplit = (['tty', 'trace', 'live'] as const).find((name) => options[name] === true);
   if (options.split === true && unsplit !== undefined) throw clash('--split', `--${unsplit}`);
-  if (options.split === true && options.on === 'all') throw clash('--split', '--on all');
+  if (options.split === true && options.on?.toLowerCase() === 'all') throw clash('--split', '--on all');
   if (options.tty === true && json && options.background !== true) throw clash('--tty', '--json');
   if (options.tty === true && options.n === true) throw clash('--tty', '-n');
 }

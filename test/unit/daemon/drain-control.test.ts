@@ -51,8 +51,8 @@ function rig(
         },
       },
     },
-    origin: { strandedBy: () => 1 },
-    state: { tellLoad: () => (told += 1) },
+    origin: { countStrandedBy: () => 1 },
+    state: { reportLoad: () => (told += 1) },
   } as unknown as DrainControlOptions;
   return { options, control: new DrainControl(options), home, audit, asked, told: () => told };
 }

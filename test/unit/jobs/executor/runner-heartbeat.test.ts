@@ -34,7 +34,7 @@ test('who asked ahead need not wait, unless the answer is missing or old', () =>
 
 test('who asks ahead of a runner that has just spoken need not ask it', () => {
   const asked: (() => void)[] = [];
-  const runner = { ...runnerOf(asked), heardAtMs: performance.now() };
+  const runner = { ...runnerOf(asked), receivedAtMs: performance.now() };
   const pulse = new RunnerHeartbeat(
     () => runner,
     () => undefined,

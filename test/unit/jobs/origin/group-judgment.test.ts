@@ -45,7 +45,7 @@ async function verdictOn(root: string, commands: readonly [...Command[], Command
     lists: defaultClassLists,
     directories: { evidence: async () => ({}) },
     probe: { hasTool: async () => true, toolsOf: async () => new Map(), facts: () => FACTS },
-    projects: { terms, mayLeave, missedHere: () => null, placeOf: () => null, noteVersions: () => undefined },
+    projects: { terms, mayLeave, staleNotice: () => null, placeOf: () => null, noteVersions: () => undefined },
   } as unknown as PreparationContext;
   const { spec } = asSubmitted(JOB, {
     ...PLAIN_JOB,

@@ -48,8 +48,9 @@ const STUBBORN: readonly [string, string][] = [
 
 async function standing(job: Run, output: () => string): Promise<number[]> {
   await until('the tree stands', () => output().includes('ready'));
-  const pids = alive(job.job);
-  expect(pids.length).toBeGreaterThan(0);
+  // A process shows no environment while it is in `exec`, so one look may find none.
+  let pids: number[] = [];
+  await until('its processes are seen', () => (pids = alive(job.job)).length > 0);
   return pids;
 }
 
