@@ -1,8 +1,11 @@
 // The command line and the environment with which a daemon is started.
 import type { Home } from './home-paths.ts';
 
-/** Most allocations are short-lived: a small young generation saves 15 to 20 MB during a sync (measured). */
-const YOUNG_SPACE = '--max-semi-space-size=4';
+/**
+ * A small young generation is collected often, which frees relayed buffers before they add up to the heap's limit. With
+ * 4 MB, full collections cost a forwarded port a third of its rate. It also saves memory during a sync (measured).
+ */
+const YOUNG_SPACE = '--max-semi-space-size=1';
 /**
  * First limit of the heap, in MB. About 25 MB of it are live. With a limit near that, the collector took a fifth of the
  * processor time of a first sync (measured).

@@ -21,7 +21,7 @@ const LOG_CHARS_MAX = 2000;
 /** Enough for a manifest of a million entries. If a project needs more, the thread ends, not the daemon. */
 const HEAP_MB_MAX = 1536;
 /** V8's young generation counts as three semi-spaces. Each gets the size that it has in the daemon's main thread. */
-const YOUNG_HEAP_MB_MAX = 12;
+const YOUNG_HEAP_MB_MAX = 3;
 /** A disk that does not answer must not keep the daemon from starting. */
 const LOCKS_WAIT_MS_MAX = 5000;
 
