@@ -265,7 +265,7 @@ describe('the attempt mark', () => {
     await until('both trees stand', () => alive(job).length >= 4);
     rig.runner.cancel(job, 3);
     await first.result;
-    expect(alive(job).length).toBeGreaterThanOrEqual(2);
+    await until('the other tree is still seen', () => alive(job).length >= 2);
     other.runner.cancel(job, 4);
     await third.result;
     expect(alive(job)).toEqual([]);
