@@ -23,7 +23,7 @@ export interface RankedCandidate {
   readonly score: ScoreTerms;
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
-  /** See `Fitted`. Both are absent for this node. */
+  /** See `FittedVersions`. Both are absent for this node. */
   readonly installed?: readonly string[];
   readonly differs?: readonly string[];
   /** See `optionalTools`. Absent if there are none. */
