@@ -351,7 +351,7 @@ export class FolderEndpoint implements Endpoint {
     if (!this.#replacedFiles.isEmpty) await this.#withFolders((folders) => this.#replacedFiles.cleanUp(folders));
   }
 
-  /** Checks a staged file against the placing's hash, and removes the file if they differ. */
+  /** Checks the hash of a staged file with parts that its sender never saw (`isUnchecked`), and removes a wrong one. */
   async #verifyStaged({ content, entry }: Placing): Promise<boolean> {
     const name = String(content);
     const isSound =

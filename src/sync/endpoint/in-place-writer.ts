@@ -16,7 +16,7 @@ interface JournalEntry extends Pick<Stats, 'ino' | 'size'> {
   /** The staged file with the new content from `offset` on. */
   readonly fresh: string;
   readonly offset: number;
-  /** The offsets of the blocks that are overwritten or truncated. The staged file `kept` has them at the same offsets. */
+  /** The offsets of the blocks that are overwritten or truncated. The staged file `kept` has them at these offsets. */
   readonly blocks: readonly number[];
   readonly kept: string;
 }
@@ -82,7 +82,6 @@ export class InPlaceWriter {
     });
   }
 
-  /** Rolls back the writes that were interrupted. */
   rollBackAll(folders: TreeFolders): void {
     for (const [path, note] of this.#journal.all) {
       const where = ifThere(() => folders.find(path), NO_ACCESS);

@@ -1,3 +1,7 @@
+// Rewrites the records of uv and pnpm for a tree, so that these tools accept packages that were sent as up to date. uv
+// records times that no copy can have: the ctime of `pyproject.toml`, and when `src` was made. If they differ, `uv run`
+// builds the package again, which needs a registry. pnpm records the project's real path. If that differs, pnpm
+// installs anew before each script.
 import { type BigIntStats, lstatSync, realpathSync } from 'node:fs';
 import { textOfBytes } from '../../util/index.ts';
 import { type FileAt, timeOf } from '../rules/round/path-states.ts';
@@ -11,13 +15,6 @@ import { TreeFolders } from '../files/tree-folders.ts';
 import type { FolderEndpoint } from './folder-endpoint.ts';
 import { clearOn, placeOn } from './only-copy.ts';
 import { closing } from '../../platform/descriptors.ts';
-
-/**
- * Rewrites the records of uv and pnpm for a tree, so that these tools accept packages that were sent as up to date. uv
- * records times that no copy can have: the ctime of `pyproject.toml`, and when `src` was made. If they differ, `uv run`
- * builds the package again, which needs a registry. pnpm records the project's real path. If that differs, pnpm
- * installs anew before each script.
- */
 
 const NS_PER_SECOND = 1_000_000_000n;
 const BUILT_FROM = ['pyproject.toml', 'setup.py', 'setup.cfg'];
@@ -39,7 +36,7 @@ function timesOf(root: string, source: string): string[] {
   );
 }
 
-/** Reads the uv records among these paths. A record that is outdated at the origin stays so in the tree. */
+/** Reads uv's records, each with its package's `source` folder and `times`. One outdated here stays so there. */
 export function readUvRecords(root: string, paths: readonly string[]): UvRecord[] {
   return paths.filter(isUvRecord).flatMap((path) => {
     const text = readByteText(`${root}/${path}`);

@@ -1,14 +1,11 @@
+// Guards against destroying the only copy of a file: whatever removes or overwrites a project's files passes `mayGo`. A
+// "placing" changes one path from the entry `seen` to `entry`; without `entry` it deletes the path.
+// `test/architecture/only-copy.test.ts` keeps other code from calling `Endpoint.place` and `Endpoint.clear`.
 import { FOLDER, hasSameContent } from '../rules/round/path-states.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from './call-frame.ts';
 import type { Endpoint } from './folder-endpoint.ts';
-
-/**
- * Guards against destroying the only copy of a file: whatever removes or overwrites a project's files passes `mayGo`. A
- * "placing" changes one path from the entry `seen` to `entry`; without `entry` it deletes the path.
- * `test/architecture/only-copy.test.ts` keeps other code from calling `Endpoint.place` and `Endpoint.clear`.
- */
 
 /** The reasons why a content may be destroyed without loss. */
 export type Expendable =

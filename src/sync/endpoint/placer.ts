@@ -176,7 +176,8 @@ export class Placer {
     const { staged, isQuiet } = this.#options;
     const { content } = placing;
     if (placing.appends === true) return this.#rewrite(dest, entry, placing, bytes);
-    // Another name of the file may lie outside of the project, or be one that must not change.
+    // A file that was changed in place at the other endpoint (`isRewritten`) is written in place, unless it has another
+    // name: that may lie outside of the project, or be one that must not change.
     const hasOneName = dest.stat?.isFile() === true && dest.stat.nlink === 1 && entry.twin === undefined;
     if (entry.isRewritten === true && content !== undefined && hasOneName && this.#canSetTime(dest.stat)) {
       const placed = ifThere(() => this.#rewrite(dest, entry, placing, bytes), NOT_IN_PLACE);

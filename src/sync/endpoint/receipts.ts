@@ -1,3 +1,8 @@
+// Lets the next round learn which files an interrupted call had written. A "placing" changes one path. A call's receipt
+// is a file with one character for each placing, at first `unplaced`; overwriting these works even on a full disk. A
+// process can die between a placing and its character. So a placing is marked `doubt` before it changes anything,
+// unless it links or renames a staged (prepared) file into the project. Then the receipt's second line names that file
+// as a "witness": if it is unchanged, the placing did not happen, whatever people did to the project since.
 import {
   closeSync,
   ftruncateSync,
@@ -16,14 +21,6 @@ import { RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { writeWhole } from '../../platform/descriptors.ts';
 import { identityOf } from '../scan/disk-facts.ts';
-
-/**
- * Lets the next round learn which files an interrupted call had written. A "placing" changes one path. A call's receipt
- * is a file with one character for each placing, at first `unplaced`; overwriting these works even on a full disk. A
- * process can die between a placing and its character. So a placing is marked `doubt` before it changes anything,
- * unless it links or renames a staged (prepared) file into the project. Then the receipt's second line names that file
- * as a "witness": if it is unchanged, the placing did not happen, whatever people did to the project since.
- */
 
 const WITNESS = /^(\d+) (\S+) (".*")$/;
 
@@ -65,7 +62,6 @@ export class Receipts {
     }
   }
 
-  /** Records the state of the current placing. */
   mark(state: keyof typeof RECEIPT): void {
     if (this.#open !== null) writeSync(this.#open.fd, RECEIPT[state], this.index);
   }

@@ -6,7 +6,7 @@ import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { TimeSlice } from './time-slice.ts';
 
-/** Helpers that read, write and hash regular files. O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
+/** Helpers that read and hash regular files. O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
 export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 const READ_BYTES = 256 * 1024;
 const buffer = Buffer.allocUnsafe(READ_BYTES);

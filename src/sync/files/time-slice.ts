@@ -1,7 +1,6 @@
 /** An operation may block the other operations of the thread for this long. */
 const SLICE_MS = 30;
 
-/** Runs a generator to its end without pausing, and returns its result. */
 export function runAtOnce<T>(steps: Generator<void, T>): T {
   for (;;) {
     const step = steps.next();

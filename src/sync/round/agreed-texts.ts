@@ -80,7 +80,7 @@ export async function mergeFile(
   return text && { entry: { ...mine, size: text.length, hash: hashOf(text), timeUs }, text };
 }
 
-/** If both sides only appended, keeps both additions; else runs `git merge-file`. A file new on both has no `base`. */
+/** If both sides only appended, keeps both additions; else merges `lines` by git. A file new on both has no `base`. */
 async function mergeTexts(
   store: ProjectStore,
   kind: 'lines' | 'ends',

@@ -57,6 +57,7 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
   const { request, store, pair } = parts;
   const { scan, nodeName, isPeriodic, isThorough, jobs, prepared, installed, kind } = request;
   const depth = isPeriodic ? 'hinted' : 'watched';
+  // The globs of `--out` count once a job has ended. The fault `rests` pauses rounds; `starting` jobs await this one.
   const outputs = [...new Set(jobs.flatMap((job) => (job.stage === 'running' ? [] : job.outputs)))];
   let isNewFolder = false;
   for (const untilMs = Date.now() + (isPeriodic ? 0 : GIT_WAIT_MS_MAX); ; await pause(GIT_POLL_MS)) {
@@ -149,7 +150,6 @@ export interface Compared extends RoundScope {
   readonly isInDoubt: (path: string) => boolean;
 }
 
-/** Finds the paths that the round exchanges, and hashes those whose content decides. */
 export async function compare(parts: RoundParts, scans: Scans): Promise<Compared> {
   const { request, store, pair, tree } = parts;
   const lacksAgreedState = request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
@@ -202,7 +202,7 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
     if (isChangedThere || !isSame(here.entries.get(path), old)) changed.add(path);
   }
   for (const path of changedByInstall(parts, scans, { ...scope, there: there.entries, changed })) {
-    // Once the version there counts as the agreed one, the one here is sent like any edit.
+    // After the install, the version there counts as the agreed one, so the one here is sent like any edit.
     if (request.followsInstall) pair.agreed.set(path, there.entries.get(path) ?? null);
     else changed.delete(path);
     for (const marked of [unsteady, here.grew, there.grew]) marked.delete(path);
@@ -216,6 +216,7 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
  * commands may have changed the tree, too, only paths in the folders that the install makes are counted.
  */
 function changedByInstall({ request, pair }: RoundParts, scans: Scans, scope: RoundScope): string[] {
+  // A job `isPreparing` until its command begins. `pending` paths are changes of earlier jobs, yet to come home.
   const preparing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
   if (preparing.length === 0) return [];
   const all = [...request.jobs.map(({ job }) => job), ...scans.there.running];
@@ -223,6 +224,7 @@ function changedByInstall({ request, pair }: RoundParts, scans: Scans, scope: Ro
   const [made, pending] = [new Set(request.prepared), new Set(pair.pending.all.keys())];
   const { agreed, there, changed, ignoredRootOf } = scope;
   const sinceUs = (Math.min(...request.jobs.map(({ sinceMs }) => sinceMs)) + scans.skewMs) * 1000;
+  // `mayHoldMore`: the last full round trusted the file watcher, and may have missed changes of its jobs.
   const isOfEarlierJob = (path: string): boolean =>
     pair.facts.mayHoldMore && (fileOf(there.get(path))?.timeUs ?? sinceUs) < sinceUs;
   return [...changed]
@@ -248,6 +250,7 @@ function resetAgreedState({ request, pair }: RoundParts, { here, there }: Scans)
   pair.update({ begun });
   // The node may have installed these dependencies itself, so they don't count as changes of a job.
   const isInstalled = (path: string): boolean => here.isInstalled(there.entries.get(path)?.top ?? '');
+  // `newer` paths changed there since all last came home; `newerThere` are ignored folders known to be newest there.
   const newer = new Set(isKept ? there.newer.filter((path) => !isInstalled(path)) : []);
   const products = new Set(isKept ? request.newerThere : []);
   for (const path of products) pair.pending.set(path, true);

@@ -1,7 +1,9 @@
 // The second step of a round makes the plan, which says what each changed path is to hold afterwards. It finds the
 // changes to hold (`waits`), reconciles the rest, merges conflicting texts, postpones files open for writing, fetches
 // what comes home, and sets file times. The rules are in `../rules/round`; this file does their I/O. A "unit" is a
-// build folder or a database, whose files go together. A "second copy" is a batch's duplicate of a slow job.
+// build folder or a database, whose files go together. A "second copy" is a batch's duplicate of a slow job. `pair` is
+// the stored state of project and tree, whose `pending` paths are changes that have yet to come home. An entry's `top`
+// is its ignored root, and its `twin` a hard link to the same file.
 import { bytesOfText, KIB, normalisedText } from '../../util/index.ts';
 import { mergeKindOf } from '../rules/round/merge-kinds.ts';
 import { notOutward, postponedPaths, blockedWhileOpen } from '../rules/round/postponed.ts';
@@ -151,7 +153,7 @@ export async function holdRulesOf(
 ): Promise<HoldRules> {
   const { fullSinceMs, mayHoldMore, deletions } = pair.facts;
   const [root, sinceMs] = [bytesOfText(store.project.root), firstStartMs(jobs)];
-  // File watchers see no write through `mmap`, so a round that trusted the watcher may have missed an older change.
+  // A round that trusted the file watcher (`mayHoldMore`) may have missed an older change, such as one by `mmap`.
   const wasOverlooked = (path: string): boolean =>
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
   // Hooks count even if their repository does not travel, and protected links even if the scan leaves them out.
@@ -299,6 +301,7 @@ function raiseTimes(
   const { pair, request } = parts;
   const winnerAt = winnerOf(parts, states);
   const endedMs = firstStartMs(jobs.filter(({ stage }) => stage !== 'running'));
+  // `arrived` has when sources were sent while jobs ran, and `renewed` those that an earlier round could not raise.
   const arrived = [...pair.arrived.all].filter(([, atMs]) => request.kind === 'full' && atMs > endedMs);
   return raiseSources(states, plan, {
     ...rules,
@@ -345,7 +348,7 @@ async function checkContents(
   // A file that could not be fetched counts as dangerous.
   const unread = new Set(wanted.length === 0 ? [] : await fetcher.fetch(wanted));
   const textThere = (path: string): string => Buffer.from(fetcher.bytesOf(path) ?? []).toString('latin1');
-  // Dependencies in a folder that the command removes with `rm -r` are deleted too, so they can't be exposed.
+  // Dependencies in a folder that the command removes with `rm -r` (`cleared`) go too, so they can't be exposed.
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
   const stays = (why: string, path: string): boolean => why !== 'dependency' || !isWithin(path, cleared);
   const withheld = ruleFiles.length === 0 ? [] : pathsWhere(withheldIn(scan, agreed), stays);

@@ -1,6 +1,6 @@
 // Shows a job's changes as patches, for `meshwork diff`. They are read from the shelf, which has a "set" of files, each
 // with its version before and after, for every round and reason (came home, conflict, held). An entry with a `top` is
-// ignored by git.
+// ignored by git. A change `isApplied` while the project has it, and a set `isGone` once the shelf has dropped it.
 import { KIB, textOfBytes } from '../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { type MaybeEntry, fileOf, isFileOrLink, isNewFolderMode, isEquivalent } from '../rules/round/path-states.ts';

@@ -19,7 +19,7 @@ import { fillInHashes } from './agreed-texts.ts';
 /** A tool writes its record after its products, or at most this long before them. */
 const RECORD_EARLIER_US_MAX = 60_000_000;
 
-/** Deletes the records of build tools that the plan would outdate. It runs before placing, so a crash leaves none stale. */
+/** Deletes the tool records that the plan would outdate. It runs before placing, so a crash leaves none stale. */
 export async function dropToolRecords(
   parts: RoundParts,
   situation: Situation,
@@ -36,7 +36,8 @@ export async function dropToolRecords(
   await clearOn(tree, [...(await notInUse(tree, theirs.files)), ...theirs.folders], () => 'remakeable');
   await clearOn(store.endpoint, await notInUse(store.endpoint, mine.files), () => 'remakeable');
 
-  // A tool's folder may hold other files. So only those as new as the replaced build are deleted, after being shelved.
+  // A tool's folder may hold other files. So only those as new as the replaced products that were built here (no node
+  // sent them, by `provenance`) are deleted, after being shelved.
   const built = mine.replaced.filter(
     (path) => store.provenance.get(path)?.hash !== fileOf(states.here.get(path))?.hash,
   );

@@ -1,3 +1,10 @@
+// A write-ahead log that keeps the agreed state and the shelf correct if a round, `undo` or `apply` is interrupted. A
+// "placing" changes one path from `seen` to `entry`. Before each call with placings, its intention is stored: what will
+// hold for each path once it is placed. The call's answer concludes the intention; without an answer, the next round
+// reads the endpoint's receipt (`endpoint/receipts.ts`). The `holder` of an intention is the `Pair` (the stored state
+// of project and tree) if it is about the tree, and the project's store if it is about files here. Of a placed path,
+// `made` notes that its content came from a node, and `turns` is its new record on the shelf after `undo` or `apply`. A
+// path with an unknown outcome becomes `doubted`.
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { type MaybeEntry, fileOf, isEquivalent, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
@@ -9,14 +16,6 @@ import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { Intent, Intention, Pair, ProjectStore } from './project-store.ts';
 import { CLOCK_SKEW_MS_MAX } from '../../platform/disk-clock.ts';
 import type { ScanCall, ScanThere, TreeClient } from './tree-client.ts';
-
-/**
- * A write-ahead log that keeps the agreed state and the shelf correct if a round, `undo` or `apply` is interrupted. A
- * "placing" changes one path from `seen` to `entry`. Before each call with placings, its intention is stored: what will
- * hold for each path once it is placed. The call's answer concludes the intention; without an answer, the next round
- * reads the endpoint's receipt (`endpoint/receipts.ts`). The `holder` of an intention is the `Pair` (the stored state
- * of project and tree) if it is about the tree, and the project's store if it is about files here.
- */
 
 /** Whether a placing happened; null if that is unknown. */
 type Outcome = boolean | null;

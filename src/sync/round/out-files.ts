@@ -1,5 +1,6 @@
 // `--out GLOB` asks for files that a round would leave on the node, such as a binary built for another platform. They
-// are fetched one way after the round, through the same checks and the same shelf as other changes.
+// are fetched one way after the round, through the same checks and the same shelf as other changes. `waits` has the
+// held changes, and `folded` the names that would collide on a disk that ignores case. A file's `twin` is a hard link.
 import {
   type MaybeEntry,
   fileOf,

@@ -1,6 +1,8 @@
 // Tells the user what a round did not sync, and why. A job that has ended learns which of its changes stayed on the
 // node; a starting job learns which files it is missing. "Unportable" build folders work only on their own platform and
-// path. "Folded" names collide on a disk that ignores case. `pair` is the stored state of project and tree.
+// path. "Folded" names collide on a disk that ignores case. `pair` is the stored state of project and tree. Its
+// `pending` paths have yet to come home, and `owesGit` says the same of commits. A request's `newerThere` are the
+// ignored folders whose newest version the node has. `open` files are being written.
 import { formatDuration } from '../../util/index.ts';
 import { pinsProject } from '../rules/newest-products.ts';
 import { leftThereOf, newestUnportable } from '../rules/round/carried-products.ts';
@@ -93,7 +95,7 @@ export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { ther
   return tree === SHARED_TREE && large.length + pathsWhere(there.excluded, isMadeThere).length > 0;
 }
 
-/** Writes the notices about what starting jobs do not get. */
+/** Writes the notices about what starting jobs do not get. `boundHere`: unportable builds that are newer here. */
 export function startNoticesOf(
   { nodeName: node, budget }: RoundRequest,
   { states, scans }: Situation,

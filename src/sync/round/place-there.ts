@@ -247,7 +247,8 @@ export class Sender {
     for (const [at, { path, content, seen, isUnchecked }] of placings.entries()) {
       const result = placed[at] ?? false;
       if (result !== true) this.unplaced.set(path, result);
-      // The cached chunk list may be damaged, or the file there changed unnoticed. The next try asks the node for one.
+      // A file built from the tree's own chunks (`isUnchecked`) has its hash checked there. The cached chunk list may
+      // be damaged, or the file there changed unnoticed. The next try asks the node for one.
       if (result !== true && isUnchecked) this.#parts.store.chunkLists.drop(fileOf(seen)?.hash);
       if (content !== undefined) this.progress.files += 1;
     }

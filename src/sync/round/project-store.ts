@@ -33,7 +33,7 @@ export interface Provenance {
   readonly isSecondCopy?: true;
 }
 
-/** A placing, and what is to be stored once it has happened. */
+/** A placing, which changes one path from `seen` to `entry`, and what is to be stored once it has happened. */
 export interface Intent {
   readonly path: string;
   readonly seen: MaybeEntry;

@@ -1,3 +1,7 @@
+// Repeats one endpoint's renames on the other, so that a renamed folder is not sent again and keeps its unsynced files.
+// A folder is renamed before the plan is made, and the round scans again. A file is renamed in place of a planned
+// deletion and copy. A rename that this file skips is still synced, as a deletion and a copy. `pair` is the stored
+// state of project and tree, and an entry's `top` is its topmost ignored folder.
 import { bytesOfText } from '../../util/index.ts';
 import {
   afterRenames,
@@ -33,14 +37,7 @@ import type { ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
 
-/**
- * Repeats one endpoint's renames on the other, so that a renamed folder is not sent again and keeps its unsynced files.
- * A folder is renamed before the plan is made, and the round scans again. A file is renamed in place of a planned
- * deletion and copy. A rename that this file skips is still synced, as a deletion and a copy. `pair` is the stored
- * state of project and tree, and an entry's `top` is its topmost ignored folder.
- */
-
-/** The version of the protocol from which a node renames files in its trees. */
+/** The protocol from which a node renames files in its trees. A mirror, which stands for an older node, does not. */
 const RENAMES_PROTOCOL = 4;
 
 const canRenameThere = ({ request, tree }: RoundParts): boolean =>
@@ -123,7 +120,7 @@ export async function renameFolders(
 const leavesOut = (here: ScanHere, path: string): boolean =>
   here.excluded.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
 
-/** Whether a path that the user keeps from travelling would still be kept back under its new name. */
+/** Whether an excluded path would still be kept back under its new name. The reason `option` is `--exclude`. */
 function staysExcluded(here: ScanHere, { secrets }: ScanRequest, moved: Moved<ExclusionReason>): boolean {
   const { from, to, value: why } = moved;
   if (why === 'ignore_file' || why === 'option') return leavesOut(here, to);
@@ -231,7 +228,7 @@ async function bringFolders(
   return [...made];
 }
 
-/** Marks renamed sources to get new times, if an unsynced build folder has output of an older folder of that name. */
+/** Marks renamed sources for new times (`renewed`), if an `unportable` (unsynced) build has a folder of their name. */
 function forceRebuild({ pair }: RoundParts, states: Compared, on: EndpointName, made: readonly Rename[]): void {
   if (states.unportable.size === 0 || made.length === 0) return;
   const built = [...states[on]].filter(([, { kind, top }]) => kind === 'folder' && states.unportable.has(top ?? ''));
@@ -240,7 +237,7 @@ function forceRebuild({ pair }: RoundParts, states: Compared, on: EndpointName, 
   for (const { to, value } of movedBy(stale, states[on])) if (value.top === undefined) pair.renewed.set(to, true);
 }
 
-/** After `undo` or `apply` moved a folder's recorded files, moves its other contents. @param here the scan from before */
+/** After `undo` or `apply` moved a folder's recorded files, moves the rest. @param here the scan from before */
 export async function moveUnrecordedFiles(
   { store, scan, report, isUndo }: { store: ProjectStore; scan: ScanRequest; report: Report; isUndo: boolean },
   here: ScanHere,

@@ -6,7 +6,7 @@ import { folderOf } from '../../protocol/sync/tree-path.ts';
 
 const NOTICES_MAX = 16;
 const ADVISED_PATHS_MAX = 8;
-/** If more paths change in a folder of dependencies, only the folder is listed, so that they crowd out no source. */
+/** If more paths change in a folder of dependencies (their `top`), only it is listed, so they crowd out no source. */
 const PATHS_PER_INSTALL_MAX = 20;
 
 /** Collects what a round, `apply` or `undo` did, for people and for the `changes` of jobs. Paths come as bytes. */
@@ -19,7 +19,7 @@ export class Report {
   /** Why files there were not fetched, as a message. */
   whyNoRoom: string | null = null;
   readonly notices = new Set<string>();
-  /** See `RoundOutcome.advice`. */
+  /** The notices that ask the user to run `apply`. They are outdated as soon as it has run. */
   readonly advice: string[] = [];
   readonly #filled = new Set<string>();
   readonly #emptied = new Set<string>();

@@ -113,7 +113,8 @@ class Round {
     if (request.kind === 'overwrite' && request.budget === null && (await this.#clearIgnored(scans))) return 'raced';
     if (await clearOtherInstalls(parts, scans.here, scans.there)) return 'raced';
     const states = await compare(parts, scans);
-    // Jobs that this node does not know may have run, too: those of an earlier release, or of a lost journal.
+    // Jobs that this node does not know may have run, too: those of an earlier release, or of a lost journal. A tree
+    // `isUnsettled` if a job has run in it, and no round has brought all of its changes home since.
     const mayHaveRun = running.length > 0 || (states.lacksAgreedState && scans.there.isUnsettled);
     const ofJobs = jobs.length === 0 && mayHaveRun ? null : whyAllHeld(jobs);
     const ofState: Situation['verdict'] =
@@ -250,6 +251,7 @@ class Round {
     const { plan, postponed, renewed, deleted } = decided;
     const { atMs, running } = this.result;
     const { facts } = pair;
+    // `renewed` sources must still get times above all products; `arrived` ones were sent while a job ran.
     const stillToRenew = renewed.filter((path) => postponed.has(path));
     replaceKeys(pair.renewed, stillToRenew);
     const unexchanged = [...postponed, ...states.folded, ...states.overBudget.flatMap(({ paths }) => paths)];
@@ -288,6 +290,7 @@ class Round {
       fullSinceMs: scans.there.nowMs,
       isRestored: false,
       lastJobs: jobs.length > 0 ? jobs.map(({ job }) => job) : facts.lastJobs,
+      // A scan that trusted the file watcher may have missed changes of these jobs.
       mayHoldMore: !request.isThorough && (jobs.length > 0 || facts.mayHoldMore),
       owesGit,
       deletions: [...facts.deletions, { atMs, count }].filter((one) => one.atMs > oldestMs && one.count > 0),
@@ -360,7 +363,8 @@ function newlyExcluded({ store }: RoundParts, { scans, states }: Situation, isQu
   const { agreed, there } = states;
   const isFromHere = (path: string): boolean =>
     (store.provenance.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;
-  // After `npm link`, the published package must not stand in for the linked one.
+  // After `npm link`, the published package must not stand in for the linked one. As a reason to exclude a path,
+  // `outward` is a symbolic link out of the project, and `option` is `--exclude`.
   const isLinked = (path: string, why: string): boolean =>
     why === 'outward' && scans.here.isInstalled(agreed.get(path)?.top ?? '');
   const isWithdrawn = ([path, why]: readonly [string, string]): boolean =>

@@ -18,7 +18,6 @@ import { closing } from '../../platform/descriptors.ts';
 /** At most this many losing versions of a round are also copied to `conflicts/JOB`, where people can open them. */
 const CONFLICT_COPIES_MAX = 1000;
 
-/** Puts the sets of one round on the shelf, one for each reason, and writes the notices about them. */
 export class ShelfWriter {
   /** Whose version lost the conflict at each path. `first copy`, a job beaten by its duplicate, is not reported. */
   readonly losses = new Map<string, EndpointName | 'first copy'>();

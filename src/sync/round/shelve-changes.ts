@@ -1,6 +1,7 @@
 // The steps of a round that change this machine. `shelve` first saves all that would otherwise be lost: held changes
 // (`waits`), the losers of conflicts, and the files about to be replaced. `placeHere` then writes the plan into the
 // project. A "unit" is a build folder or a database, kept whole. An entry's `top` is its topmost ignored folder.
+// `provenance` has the hashes of the files here that came from a node. A "second copy" duplicates a slow job.
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
   fileOf,

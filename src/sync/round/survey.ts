@@ -1,7 +1,8 @@
 // Before a job is given to a node, the scheduler needs to know what sending the project would cost. A "survey" sums up
 // one scan: the bytes that each node is missing, the build folders and the dependencies. A `warm` node has a tree of
 // the project, and a `cold` one has none. An `alike` node has this platform and path, so it also gets build folders. An
-// entry's `top` is its topmost ignored folder.
+// entry's `top` is its topmost ignored folder. `isBuilt` marks machine code or a build tool's state, and `buildTree` is
+// a file that works only at the project's own path. `rests` says why rounds with a node are paused.
 import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -50,10 +51,9 @@ interface Summary {
   readonly last: WeakMap<Entries, { readonly inputs: string; readonly lacks: SendCosts }>;
 }
 
-/** Scans a project before a job is placed, and works out how much each node would have to be sent. */
 export async function survey(store: ProjectStore, request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
   const { scan, isBusy, budget, warm } = request;
-  // The first `watched` scan is thorough all the same, and starts the file watcher.
+  // While other jobs run (`isBusy`) the file watcher is trusted. The first `watched` scan is thorough, and starts it.
   const scanned = await store.scanner.scan(scan, isBusy || store.repositories === null ? 'watched' : 'thorough');
   if (!scanned.ok) return scanned;
   const snapshot = scanned.value;

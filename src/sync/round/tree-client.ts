@@ -51,7 +51,7 @@ export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
 export class TreeClient implements Endpoint {
   /** The round's progress, which is reported to the daemon with each call. */
   progress: RoundProgress | null = null;
-  /** The tree's answer to `advanceCount`. The field is null until `advanceCount` is called; a lost answer resolves to null. */
+  /** The tree's answer to `advanceCount`. It is null until that is called; a lost answer resolves to null. */
   confirmedCount: Promise<string | null> | null = null;
   #hasScanAhead: boolean;
   /** These came with the last scan, and save calls: file contents, and the files that nobody has open for writing. */
@@ -82,7 +82,7 @@ export class TreeClient implements Endpoint {
     return seen;
   }
 
-  /** Returns the scan that the node sent unasked at a job's end, if it matches `call`. It is given out only once. */
+  /** Gives, only once, the scan that the node sent unasked at a job's end, if its `question` is the hash of `call`. */
   async scanSentAhead(call: ScanCall): Promise<ScanThere | null> {
     const known = this.#known.list;
     if (!this.#hasScanAhead || known === null) return null;

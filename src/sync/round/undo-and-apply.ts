@@ -58,6 +58,7 @@ export async function undoOrApply(store: ProjectStore, request: UndoRequest): Pr
     const files = dueFiles(taking, set).filter((file) => Number(id) >= Number(lastLoss.get(unitName(file)) ?? id));
     if (files.length === 0 && (paths !== null || set.git.every(({ isApplied }) => isApplied !== isUndo))) continue;
     isAnyDue = true;
+    // Dangerous changes that were shelved since `unwarnedSinceMs` stay held: the user has not been warned of them.
     if (needsWarning(set.why) && set.atMs >= unwarnedSinceMs) {
       for (const path of shownPaths(files)) report.held.add(path);
       continue;
@@ -163,7 +164,8 @@ async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFil
     const put = (half: Map<string, Entry>, entry: MaybeEntry): void => {
       if (entry === undefined) half.delete(path);
       else if (entry.kind !== 'file') half.set(path, entry);
-      // Times and hard links on the shelf are outdated, so only contents and permission bits count.
+      // Times and hard links (`twin`) on the shelf are outdated, so only contents and permission bits count. A file
+      // that the job changed in place (`isRewritten`) is written in place here, too.
       else if (mine && hasSameContent(mine, entry)) half.set(path, { ...mine, mode: entry.mode });
       else half.set(path, { ...entry, twin: undefined, isRewritten });
     };
@@ -244,6 +246,7 @@ async function reconcileAndMerge(
 ) {
   const rules = { units, waits: new Set(), winnerAt: () => 'here' as const, merged: new Map<string, FileEntry>() };
   for (const { path, entry } of reconcile(states, rules).losers) {
+    // An interrupted `undo` or `apply` may have changed a file that `isInDoubt`, so it has no base for a merge.
     const there = units.has(path) || files.get(path)?.isInDoubt ? null : store.contents.read(fileOf(entry)?.hash ?? '');
     const both = there && (await mergeFile(store, states, path, there));
     if (both === null || both === 'changed' || !isText(both.text)) continue;

@@ -274,7 +274,7 @@ const LEFT_OUT_ANYWHERE = new Set(
   RECIPES.flatMap(({ leftOut }) => (leftOut?.startsWith('/') === false ? leftOut : [])),
 );
 
-/** What a project without git ignores, and (below) excludes. `!NAME/` in a `.meshworkignore` overrides it. */
+/** What a project without git ignores, and what it excludes. `!NAME/` in a `.meshworkignore` overrides both. */
 export const PLAIN_IGNORED = [...LEFT_OUT_ANYWHERE, ...OTHER_CACHE_PATTERNS, ''].join('\n');
 export const PLAIN_EXCLUDES = [...SELF_CHECKING_PATTERNS, ...OTHERS_LEFT_OUT, ''].join('\n');
 

@@ -192,7 +192,6 @@ export interface GitStates {
   readonly there: GitState;
 }
 
-/** Whether a key is HEAD, the stash or a local branch. */
 export const isOfHistory = (key: string): boolean => key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES);
 
 /** Whether the endpoints work on different branches, so that the node's files don't belong in the folder here. */

@@ -1,5 +1,8 @@
 // Compares the packages that an executor has installed (there) with those at the origin (here). It describes the
-// differences to the user, and builds the command that removes those that it can.
+// differences to the user, and builds the command that removes those that it can. A package's `kind` is `generated` for
+// files that are no package, and `link` for a linked folder, whose `version` is its target. `script` says what that
+// machine does with its install script, if it has one. `hash` leaves out machine code (`is_native`), and is '' if the
+// files are not compared.
 import { namesOf, quoteWord, textOfBytes } from '../../util/index.ts';
 import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-session.ts';
 
@@ -23,7 +26,6 @@ function isRoughlySame(here: InstalledPackage, there: InstalledPackage): boolean
   return here.kind === 'generated' ? here.hash === there.hash : here.files === there.files;
 }
 
-/** The strict comparison, in which any change counts. */
 export const isIdentical = (here: InstalledPackage, there: InstalledPackage): boolean =>
   here.hash === there.hash && here.is_native === there.is_native;
 

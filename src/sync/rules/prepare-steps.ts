@@ -84,7 +84,7 @@ function namesByFolder(files: readonly string[]): Names {
 /** Whether the folder may be missing at the executor if no lockfile shows how to make it. */
 const isProduct = (folder: string): boolean => recipesFor(folder).some((recipe) => recipe.isProduct);
 
-/** The step that makes a folder, by a lockfile beside it or above; null if none shows how. */
+/** The step that makes a folder, by a lockfile beside it or, for a recipe `isForAllBelow`, above; else null. */
 function stepFor(folder: string, files: Names, { used, lists }: DependencyFacts): PrepareStep | null {
   const makers = recipesFor(folder);
   const part = makers[0] && matchedSuffix(makers[0], folder);

@@ -43,7 +43,7 @@ const NAMES = [...new Set(RECIPES.flatMap(({ makes, makesFiles }) => (makesFiles
 /** Whether a topmost ignored folder holds dependencies, as far as its name tells. */
 export const hasDependencyName = (top: string): boolean => recipesFor(top).length > 0 && !isBuildFolder(top);
 
-/** Only the folder's name is checked. */
+/** Judges by the folder's name. Only a virtual environment's recipe says that a copy at another path `is removed`. */
 export const isVirtualEnv = (folder: string): boolean => recipesFor(folder).some(({ copy }) => copy === 'is removed');
 
 /**

@@ -1,9 +1,6 @@
+// Recognises the caches and records of build tools. Only a cache that is known to be safe to leave behind does not
+// travel. All others travel like any product.
 import { nameOf } from '../../protocol/sync/tree-path.ts';
-
-/**
- * Recognises the caches and records of build tools. Only a cache that is known to be safe to leave behind does not
- * travel. All others travel like any product.
- */
 
 /** Caches that validate each entry against its input files, and record nothing about products outside the cache. */
 const SELF_CHECKING: ReadonlySet<string> = new Set([

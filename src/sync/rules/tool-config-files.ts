@@ -1,8 +1,5 @@
-/**
- * Decides whether a dotfile, or a file in a dot folder, may configure ("steer") a tool. Jobs' changes to it are held.
- * No list of such names stays complete, so each is suspected, and classified by its name or content.
- */
-
+// Decides whether a dotfile, or a file in a dot folder, may configure ("steer") a tool. Jobs' changes to it are held.
+// No list of such names stays complete, so each is suspected, and classified by its name or content.
 const anyOf = (words: string): string => words.trim().split(/\s+/).join('|');
 
 /** Release notes, files that only name other files, and what builds and test runs write. */

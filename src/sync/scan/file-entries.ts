@@ -33,10 +33,9 @@ export interface HashedFile {
   readonly readMs?: number;
 }
 
-/** The fields of an entry that don't come from the file's `stat` or hash. */
+/** `isBuilt`: the file is machine code or a build tool's state. `isRewritten`: its last change was made in place. */
 type EntryFlags = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
 
-/** Makes the entries of files from the walker's `stat` results and the cached hashes. */
 export class FileEntries {
   readonly entries = new SnapshotMap<Entry>();
   /** This scan has found a new hard link. The file watcher does not report that for the file's first path. */

@@ -1,7 +1,10 @@
 // Gives each path one of three verdicts: a source (`src/a.c`), ignored by git but listed (`build/a.o`, whose `top` is
 // `build`), or excluded with a reason (a cache, or a match of `.meshworkignore`). A `Scope` has the rules of one
 // folder; `enter` makes the scope of a subfolder. The "parts" of a project are its root, or the folders that `--sync`
-// joins. Dependencies are "installed" if their files are listed, and "prepared" if the node installs them itself.
+// joins. Dependencies are "installed" if their files are listed, and "prepared" if the node installs them itself. Among
+// the rules, `asIs` is `[ship] ignored`, which sends ignored files as sources. For a node of another platform, it is
+// `ofThisPlatform` and keeps them here. `sent` has the paths that the user decided to send, and `typedExclude` is
+// `--exclude`. Without `sendsCaches`, as before protocol 4, no cache travels.
 import { isUtf8, normalisedText } from '../../util/index.ts';
 import {
   excludesBeside,
@@ -33,7 +36,6 @@ const PNPM_STORE = '.pnpm-store';
 const LOCKS_WITH_EXCLUDES = [...new Set(RECIPES.flatMap(({ locks }) => locks))].filter(excludesBeside);
 const NO_RULES: OwnRules = { names: [], gitignore: '', meshworkignore: '', repository: null, fault: null };
 
-/** What the rules say about a path. */
 export interface Verdict {
   readonly excluded: ExclusionReason | null;
   /** The topmost ignored folder above the path, or the path itself if only that is ignored. Null for a source. */
@@ -47,7 +49,7 @@ export interface Verdict {
 export interface FolderVerdict extends Verdict {
   /** Something in the folder may be listed, even if the folder is `excluded`. */
   readonly isEntered: boolean;
-  /** `enter` copies these three flags to the folder's inner scope. */
+  /** Include patterns may match in it; the user decided to send it; it is or lies in listed dependencies. */
   readonly mayInclude: boolean;
   readonly isSent: boolean;
   readonly isInstalled: boolean;

@@ -215,6 +215,7 @@ function scanRulesHere(
   env: Readonly<Record<string, string>>,
 ): ScanRules {
   const { project, ship, typedExclude = [], filesMax, bytesMax, isForOtherPlatform = false } = request;
+  // `[ship] ignored` sends ignored files as they are (`asIs`), but only to nodes of this platform.
   const asIs = ship.ignored.map(bytesOfText);
   const decided = new DecidedSecrets(request.secrets);
   const parts = project.parts ?? [{ folder: '', kind: project.kind }];
@@ -245,7 +246,6 @@ function scanRulesHere(
   return { classifier, secretFilter, repositoryAt, isOtherWorkTree, filesMax, bytesMax };
 }
 
-/** Makes the scanner for a tree on an executor. */
 export function scannerThere(options: ScannerOptions): Scanner<RulesThere, Scan> {
   return new Scanner(options, (rules: RulesThere) => scanRulesThere(bytesOfText(options.root), rules), ok<Scan>);
 }

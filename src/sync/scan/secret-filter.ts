@@ -22,7 +22,10 @@ const INTERPRETER = /(?:^\/bin|\/node_gyp_bins)\/(?:python|pypy|graalpy)[^/]*$/;
 /** The files by which Python finds code that is installed as editable. */
 const LEADS_TO_CODE = /\/site-packages\/(?:[^/]+\.pth|[^/]+\.dist-info\/direct_url\.json)$/;
 
-/** Why a path may need a notice. `decided`: the user decided on a tracked file, but git's copy travels anyway. */
+/**
+ * Why a path may need a notice. A secret is `sent` or `withheld` by the user's decision, or else `undecided`. Nobody is
+ * asked about one in an ignored folder (`withheld_inside`). `decided`: it is tracked, so git's copy travels anyway.
+ */
 export type Remark =
   | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
   | { readonly notice: string; readonly isOutward?: true };
@@ -31,7 +34,6 @@ export interface FilterResult extends Pick<Verdict, 'excluded' | 'top'> {
   readonly remark?: Remark;
 }
 
-/** Keeps back what the ignore rules would send: secrets without the user's consent, and links out of the project. */
 export class SecretFilter {
   readonly #decided: DecidedSecrets;
   readonly #root: string;

@@ -1,6 +1,8 @@
 // Derives from a finished walk what others need: the refusal of a project that is too large, facts and notices for the
 // user, and the rules by which an executor scans its tree (`TreeRules`). `scopes` has the rules of each folder, and
-// `remarks` what is to be said about single paths, such as withheld secrets. An entry without a `top` is a source.
+// `remarks` what is to be said about single paths, such as withheld secrets. An entry without a `top` is a source. A
+// secret is `withheld_inside` if it lies in an ignored folder, and `decided` if git tracks it and the user chose to
+// send or skip it. `outward` paths lead out of the project, and `recurring` notices are the same for every job.
 import { escapeControls, textOfBytes } from '../../util/index.ts';
 import { isDependencyFile } from '../rules/dependency-recipes.ts';
 import { whyTooLarge } from '../rules/largest-folders.ts';

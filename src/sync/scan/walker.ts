@@ -93,7 +93,6 @@ interface Folder {
   fault: (Fault & { readonly around: object; readonly untilMs: number }) | null;
 }
 
-/** The state that a walk passes down from a folder to its contents. */
 interface Inherited {
   /** Paths that the file watcher did not report count as unchanged. */
   readonly trusts: boolean;
@@ -119,7 +118,6 @@ interface Walk extends ScanRules {
   refusal: ScanRefusal | null;
 }
 
-/** Lists a folder recursively for each scan. It remembers the last walk, and redoes only what has changed. */
 export class Walker {
   readonly files: FileEntries;
   readonly #root: string;

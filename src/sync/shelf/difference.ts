@@ -1,3 +1,5 @@
+// A large file can be stored as its difference to another version, the base. Such a file has a record for each chunk:
+// the chunk's size, its offset in the base or else -1, and in that case its bytes.
 import { fstatSync, fsyncSync, openSync } from 'node:fs';
 import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
 import { Chunker, offsetsOf } from '../files/chunker.ts';
@@ -5,11 +7,6 @@ import { hashSteps } from '../files/file-content.ts';
 import { closingAsync, readAt, writeWhole } from '../../platform/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
-
-/**
- * A large file can be stored as its difference to another version, the base. Such a file has a record for each chunk:
- * the chunk's size, its offset in the base or else -1, and in that case its bytes.
- */
 
 const HEADER_BYTES = 12;
 const NOT_IN_BASE = -1;

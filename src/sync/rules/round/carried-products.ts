@@ -1,6 +1,7 @@
-// Decides which paths take part in a round (its `RoundScope`): all changed sources, and those products that would work at
+// Decides which paths take part in a round (its `RoundScope`): all changed sources, and the products that would work at
 // the other endpoint and fit the budget. A Linux `target/`, for example, is "unportable" to a Mac. A path that one scan
-// excludes is left alone on both endpoints. An entry's `top` is its ignored root: `target` for `target/debug/app`.
+// excludes is left alone on both endpoints. An entry's `top` is its ignored root: `target` for `target/debug/app`. A
+// file `isBuilt` if it is machine code or a build tool's state. A folder `isHollow` if it holds only excluded paths.
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
@@ -118,7 +119,7 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   return { ...states, unportable, unportableRootOf, overBudget, folded, records };
 }
 
-/** A folder that is excluded for one of these reasons may hold products that no scan lists. */
+/** A folder left out by `.meshworkignore`, by `--exclude` or as too large may hold products that no scan lists. */
 const HIDES_PRODUCTS: ReadonlySet<ExclusionReason> = new Set(['ignore_file', 'option', 'too_many']);
 
 const CMAKE_CACHE = '/CMakeCache.txt';

@@ -1,7 +1,9 @@
 // Decides which changes of a node are held on the shelf instead of coming home. Either their cause is doubtful (no job
 // ran, the job was cut off, the agreed state is unknown), or they are dangerous: they make programs here run things,
 // let secrets be sent, or delete most sources. A "protected" path is one that tools obey, such as `.envrc`. A command
-// that names such a path consents to its change. "Link" means a symbolic link in this file.
+// that names such a path consents to its change. "Link" means a symbolic link in this file. A dot file "steers" if its
+// name shows it to be a tool's settings. An entry without a `top` (ignored root) is a source. The members of one of the
+// `units`, a build folder or a database, are held together.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { childPath, foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { isPortableTarget } from '../own-path.ts';
@@ -24,7 +26,6 @@ export type HoldReason =
 /** `apply` leaves such changes on the shelf until somebody has been warned of them. */
 export const needsWarning = (why: string): boolean => ['runs things', 'sends more', 'mass deletion'].includes(why);
 
-/** What a path holds in some state. */
 type EntryAt = (path: string) => MaybeEntry;
 
 /** A job that has run in a tree since the last full round. It is `cut` if it was cancelled, timed out or lost. */
@@ -47,7 +48,6 @@ export interface HoldRules {
   readonly isInDoubt?: (path: string) => boolean;
   /** The paths that an earlier round was to bring home, and had to postpone. */
   readonly pending: ReadonlySet<string>;
-  /** The two sides are on different branches. */
   readonly isOnOtherBranch: boolean;
   readonly units: AtomicUnits;
   /** The project's path here, as bytes. */

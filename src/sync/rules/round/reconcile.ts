@@ -23,6 +23,7 @@ import {
  * `postponedPaths` leaves some of them to a later round, and `raiseSources` gives some files later times.
  *
  * For each path the first row that fits holds. "Changed" means that the content or the kind is not the agreed one.
+ * A change "waits" if it is held. A "unit" is a build folder or a database. A file's `twin` is a hard link to it.
  *
  * | here                | there               | both sides get                              | goes on the shelf |
  * |---------------------|---------------------|---------------------------------------------|-------------------|
@@ -99,7 +100,6 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
   return { plan, losers };
 }
 
-/** What the three states have at one path. */
 type Versions = Readonly<Record<'agreed' | EndpointName, MaybeEntry>>;
 
 interface Decision {
@@ -139,7 +139,7 @@ function decideContent(path: string, { agreed, here, there }: Versions, rules: R
   return winner === 'here' ? { entry: here, lost: 'there' } : { entry: there, lost: 'here' };
 }
 
-/** Whether both sides changed one file, or a build tool's state of one build tree, and came to different results. */
+/** Whether the sides came to different results in one file, or in build tools' state files in one or nested folders. */
 function buildsClash({ here, there }: States, mine: readonly string[], theirs: readonly string[]): boolean {
   const differs = (path: string): boolean => !hasSameContent(here.get(path), there.get(path));
   const changedThere = new Set(theirs);

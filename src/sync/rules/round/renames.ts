@@ -1,14 +1,11 @@
+// Detects renames. No scan sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout
+// gives them new times. A rename that is missed or ambiguous is synced as a deletion and a new file. An entry names two
+// other paths: `top`, its topmost ignored folder, and `twin`, another path of the same hard-linked file.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import type { MaybeEntry, EndpointName, States } from './path-states.ts';
 import { fileOf, foldersAbove, isSame, pathsWhere } from './path-states.ts';
 import { append } from '../../../util/index.ts';
-
-/**
- * Detects renames. No scan sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout
- * gives them new times. A rename that is missed or ambiguous is synced as a deletion and a new file. An entry names two
- * other paths: `top`, its topmost ignored folder, and `twin`, another path of the same hard-linked file.
- */
 
 export interface Rename {
   readonly from: string;
