@@ -29,7 +29,7 @@ type Failed = TreeMessageOf<'ws.failed'>;
 /** How a read over one link ended. `cut_off`: the link was lost or silent, which says nothing about the pack. */
 type ReadEnd = 'ended' | 'cut_off' | Failed;
 
-/** Fetches change packs from executors. An interrupted fetch goes on over the next link from the same offset. */
+/** Fetches a job's changes as one file (a pack) from an old executor. A cut-off fetch resumes over the next link. */
 export class ChangeFetch {
   readonly #link: (node: NodeId) => TreeLink | null;
   readonly #readings = new Map<string, { readonly node: NodeId; readonly fail: (failed: Failed) => void }>();

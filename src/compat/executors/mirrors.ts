@@ -54,6 +54,7 @@ export function requestOf(
     isThorough: true,
     conflicts,
     scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
+    // The node may have a real tree, too. Then a spare mirror is used, so that the tree's agreed state stays.
     tree: link !== null && isOldExecutor(link) && strandedJob(mirrors, terms) === null ? SHARED_TREE : SPARE_MIRROR,
     isFar: false,
     newerThere: registry.productsOn(scan.project, node).map(bytesOfText),

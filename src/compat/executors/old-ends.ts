@@ -50,7 +50,9 @@ const notBrought = (why: string): PackOutcome => ({ code: 'bad', why: `it could 
 
 /**
  * Extends `JobEnds` to jobs that were sent as a manifest, by this release or an earlier one. Such a job leaves a change
- * pack on its executor. This class fetches the pack, and a round with the mirror applies it to the project.
+ * pack on its executor. This class fetches the pack, and a round with the mirror applies it to the project. In a job's
+ * record, `held` describes that pack once the job has ended, `why_cut` says why its changes are to wait on the shelf,
+ * and `home` is the result of bringing them.
  */
 export class AllJobEnds extends JobEnds {
   readonly #options: OldEndsOptions;

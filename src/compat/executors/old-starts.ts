@@ -1,3 +1,5 @@
+// An executor of protocol 1 or 2 has no rounds, so a round fills a mirror, a stand-in tree here. The node gets its
+// manifest (file list) unless it has that (`ws.base`), and then packs of the contents that it lacks (`ws.want`).
 import { attemptKey, attemptName, MeshError, type NodeId } from '../../util/index.ts';
 import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
 import type { RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
@@ -13,7 +15,6 @@ import type { Offer } from '../thread-interface.ts';
 /** How long a transfer may stall. It is bounded because the project's other jobs on that node wait for it. */
 const STALL_MS_MAX = 10 * 60_000;
 
-/** Starts jobs on old executors: a round fills the mirror, which is then sent as a manifest and packs. */
 export class OldStarts implements OldStarter {
   readonly isOld = isOldExecutor;
   readonly #mirrors: Mirrors;

@@ -143,15 +143,11 @@ class FrameInbox {
     });
   }
 
-  /** Lets the sender begin with its manifest. */
   begin(): void {
     this.#stream.grant(STREAM_CREDIT_BYTES_MAX);
   }
 
-  /**
-   * Returns the manifest, then each pack, then null. The refusal is `expired` if hardly anything came for SLOW_MS_MAX,
-   * and `busy` if there is no room for the manifest.
-   */
+  /** Gives the manifest, each pack, then null. Refuses with `expired` (too slow) or `busy` (no room for a manifest). */
   async next(): Promise<Result<Uint8Array | null, TreeRefusal>> {
     if (this.#usedBytes) this.#stream.consumed(this.#usedBytes);
     while (this.#frames.length === 0) {

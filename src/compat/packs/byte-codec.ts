@@ -61,7 +61,6 @@ export class ByteReader {
     return value;
   }
 
-  /** Reads what `magic` writes. */
   magic(name: string): void {
     if (this.byteString(name.length) !== name) throw new Malformed(`it doesn't begin with ${name}`);
     const version = this.byte();
@@ -86,5 +85,4 @@ export const varint = (value: number): string =>
     ? String.fromCharCode(0x80 + (value % 128)) + varint(Math.floor(value / 128))
     : String.fromCharCode(value);
 
-/** The start of a file: the name of its format, and the version. */
 export const magic = (name: string): string => name + String.fromCharCode(FORMAT_VERSION);

@@ -124,7 +124,11 @@ interface Context extends Omit<DependencyInstallerOptions, 'runner'>, PrepareReq
   readonly reader: InstallReader;
 }
 
-/** One pass over a job's install steps. A step's "stamp" is a hash of its inputs, kept in the tree's PrepareNote. */
+/**
+ * One pass over a job's install steps. The tree's PrepareNote keeps three hashes for each: of its inputs (`stamp`), of
+ * the origin's install then (`print`), and of the packages that it `left`. `step.here` is the origin's install now;
+ * with `must_match`, a difference refuses the job. A recipe's `copy` says what becomes of its folder at another path.
+ */
 class Preparation {
   hasRun = false;
   readonly #context: Context;

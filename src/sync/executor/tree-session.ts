@@ -30,7 +30,7 @@ const SYSTEM_PYTHON = /^(?:\/usr(?:\/local)?)?\/bin\/python[\d.]*$/;
 export type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
 export type SessionRequest = TreeMessageOf<'ws.tree' | 'ws.open'>;
 
-/** Fills a tree for an origin that speaks version 1 or 2 of the protocol, and so runs no round. */
+/** Fills a tree for an origin of protocol 1 or 2, which sends `ws.open` in place of `ws.tree`, and runs no round. */
 export interface Filler {
   fill(id: string, onProgress: (progress: Progress) => void): Promise<Result<null, TreeRefusal>>;
   close(why: string): void;
@@ -138,7 +138,7 @@ export class TreeSession {
     this.#link.send({ t: 'ws.failed', ...attemptKey(this.key), ...refusal, message });
   }
 
-  /** Call this when the origin's round has ended. */
+  /** Call this after the origin's round. `starts_in`: `job.start` comes early. `last_look`: scan when the job ends. */
   async filled(filled: TreeMessageOf<'ws.filled'>, channel: ServedChannel | undefined): Promise<void> {
     if (this.#filled !== null || this.#isReady || this.#filler !== null) return;
     const { prepare = this.#wish.prepare, after_call: lastCall = 0, last_look: look } = filled;
@@ -186,6 +186,7 @@ export class TreeSession {
     // the view shows only the project's top folders, since a round never replaces those.
     for (const part of parts ?? []) ensureFolder(openedTree.tree, part, user);
     const early = (leased.place = await this.#placeOf({ root, folder: '', parts, home }, openedTree.tree));
+    // `build_tree` names a file of a configured build, or a link, that works only at the project's own path.
     if (wish.build_tree !== undefined && early.root !== root) {
       const message = `${wish.build_tree} works at ${root} only, and this node cannot show the project there`;
       return { code: 'refused', message };
@@ -259,14 +260,12 @@ export class TreeSession {
     });
   }
 
-  /** A new phase is reported at once, and other progress at a limited rate. */
   #noteProgress(progress: Progress): void {
     const isNewPhase = progress.phase !== this.#progress.phase;
     this.#progress = progress;
     if (isNewPhase || nowMs() - this.#reportedAtMs >= PROGRESS_MS_MIN) this.#reportProgress();
   }
 
-  /** Reports the progress to the origin, and renews the lease. */
   #reportProgress(): void {
     if (this.#isClosed || this.#isReady) return;
     if (this.#progress.phase === 'receiving' && nowMs() - this.#startedMs > FILL_MS_MAX) return;

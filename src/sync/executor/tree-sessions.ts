@@ -168,7 +168,7 @@ export class TreeSessions {
     }
   }
 
-  /** See `changed_dependencies` of an attempt's result. Never throws. */
+  /** Names, for an attempt's result, the packages that have changed since they were installed for it. Never throws. */
   async changedDependencies(key: AttemptKey): Promise<{ readonly changed_dependencies?: string }> {
     try {
       const names = await this.#inUse.get(attemptName(key))?.changesSince?.();
@@ -179,7 +179,7 @@ export class TreeSessions {
     }
   }
 
-  /** Serves a new session until its tree is ready, or tells the origin why there is none. */
+  /** Serves a new session until its tree is ready, or refuses it. A `wasted` lease counts against the origin. */
   async #open(from: NodeId, wish: SessionRequest, link: TreeLink): Promise<void> {
     const { job, attempt, lease } = wish;
     const [key, name] = [{ job, attempt, lease }, attemptName(wish)];

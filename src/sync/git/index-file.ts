@@ -122,10 +122,8 @@ export function normalisedIndex(content: Uint8Array): Uint8Array | null {
   return read?.ok === true ? read.value.bytes : null;
 }
 
-/**
- * Tracked files are sent without asking the user, so a node could obtain a secret by adding it to the index. Such paths
- * are noted in the git folder, so that the note lasts as long as the index does, wherever the project is moved.
- */
+// Tracked files are sent without asking the user, so a node could obtain a secret by adding it to the index. Such paths
+// are noted in the git folder, so that the note lasts as long as the index does, wherever the project is moved.
 
 /** If more paths than this are noted, their files are not read, and all of them count as untracked. */
 const COMPARED_MAX = 256;

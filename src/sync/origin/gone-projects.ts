@@ -1,4 +1,5 @@
-// Tells other nodes that a project no longer exists here (`ws.gone`), so that they can delete their trees of it.
+// Tells other nodes that a project no longer exists here (`ws.gone`), so that they can delete their trees of it. `warm`
+// lists the nodes that have one. With `for_good` they delete it even if it has changes that never came home.
 import { dirname, join, resolve } from 'node:path';
 import { isAtOrBelow, MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';

@@ -1,6 +1,7 @@
 // If `node_modules` or the like can't be sent, the node installs it from the lockfile, and may get other packages than
 // those here. So the origin adds its own list of packages to each install step, for the node to compare. A node whose
-// install differed or failed is avoided for a while, unless the job has to leave this machine (`mustGo`).
+// install differed or failed is avoided for a while, unless the job has to leave this machine (`mustGo`). With
+// `must_match`, a difference makes the node refuse the job. `print` is a hash of the packages and patches here.
 import type { NodeId, Result, Variables } from '../../util/index.ts';
 import { bytesOfText, MIB, namesOf, ok, RecentMap } from '../../util/index.ts';
 import { isAgentCredential, looksSecret } from '../../commands/rules/environment/variable-tables.ts';
@@ -46,7 +47,7 @@ export interface Comparison {
   readonly note: (difference: string | null) => void;
 }
 
-/** The result of the last comparison with a node's install. */
+/** The last comparison with a node's install. `changed` hashes the install here then, and the times of its inputs. */
 interface Outcome {
   readonly planned: readonly PrepareStep[];
   readonly steps: readonly PrepareStep[];
@@ -56,7 +57,6 @@ interface Outcome {
   readonly atMs: number;
 }
 
-/** Tells nodes that install dependencies themselves what is installed here, and remembers whose install differed. */
 export class Installs {
   readonly #reader: InstallReader;
   readonly #outcomes = new RecentMap<string, Map<NodeId, Outcome>>(PROJECTS_MAX);

@@ -1,6 +1,7 @@
 // Brings a job's changes home when it ends, and tells the user if that fails. The job's `stage` is `running`, then
 // `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is `home`, or `owed` while changes are still
-// there. Its `terms` name the tree and its node. A "second copy" is a batch's duplicate of a slow job.
+// there. Its `terms` name the tree and its node. A "second copy" is a batch's duplicate of a slow job. A round fails
+// with `away` (node unreachable), `gone` (tree removed), `locked` (git is busy) or `rests` (rounds are paused).
 import { type AttemptKey, type JobId, MeshError, namesOf, type NodeId, cliCommand } from '../../util/index.ts';
 import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
 import { pause } from '../../platform/pause.ts';
@@ -38,7 +39,6 @@ export interface ReturnResult {
   readonly advice?: RoundOutcome['advice'];
 }
 
-/** Runs a round after each job that ends in a tree, and reports which changes came home. */
 export class JobEnds {
   readonly #rounds: RoundQueue;
   readonly #jobs: TreeJobs;
@@ -130,10 +130,7 @@ export class JobEnds {
     return `what it changed last on ${name} may not be here yet, since its end came late: \`${cliCommand(`apply ${job.job}`)}\` brings the rest`;
   }
 
-  /**
-   * Runs the round that a finished job still needs, before its changes are applied or shown. @returns what that round
-   * brought; null if none was needed @throws MeshError `job_unreachable`, `io`
-   */
+  /** Runs any round that a finished job needs before `apply` or `diff`. @throws MeshError `job_unreachable`, `io` */
   async catchUp(job: JobId): Promise<ReturnResult | null> {
     const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'home');
     if (due === undefined) return null;

@@ -49,7 +49,6 @@ const REPOSITORY_KEY_CHARS = 32;
 const PREPARE_STALL_MS_MAX = 35 * 60_000;
 /** An install that takes this long to fail, as without a network, is remembered, so that not every job retries it. */
 const COSTLY_FAILURE_MS = 20_000;
-/** Minimum time between two messages about progress that are passed on. */
 const PROGRESS_MS_MIN = 200;
 /** A round begun on a guess (`#guessOf`) blocks the project's other rounds, so it waits only so long for `ws.taken`. */
 const GUESS_MS_MAX = 2000;
@@ -61,7 +60,6 @@ const REMEMBERED_MAX = 1024;
 type TreeGrant = Omit<TreeMessageOf<'ws.taken'>, 't' | 'job' | 'attempt'>;
 export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
 
-/** The number and total size of the files that had to be sent to the executor. */
 export type SentFiles = RoundOutcome['sent'];
 
 /** A start on an executor of protocol 1 or 2, which has no rounds. */
@@ -305,10 +303,7 @@ export class JobStarts {
     });
   }
 
-  /**
-   * Builds the terms of the job's rounds, and sets and announces its install steps.
-   * @returns null, after failing the start, if no steps can install the project's dependencies
-   */
+  /** Builds the terms, and sets and announces the install steps. If none will do, fails the start and gives null. */
   #termsOf(start: Start, project: JobProject, tree: string, isOwnPath: boolean, to: Receiver | null): TreeTerms | null {
     const { node, name, spec } = start;
     const { names, staying, prepare } = dependenciesTo(to, project);
@@ -354,6 +349,7 @@ export class JobStarts {
       folder,
       typed: shownAs(key.job, spec.cwd),
       ...(project.parts === undefined ? {} : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
+      // A file that works only at the project's own path. One in a build folder does not count: it can stay here.
       ...(survey.buildTree === null || survey.isBuildTreeBound ? {} : { build_tree: survey.buildTree }),
       prepare: [...prepare],
       ...(builds.length === 0 ? {} : { builds }),
@@ -459,7 +455,10 @@ export class JobStarts {
     this.#onReady(start, { cwd: ahead.starts_in, notices: [] });
   }
 
-  /** The fields of `ws.filled` that save two waits: for `ws.ready`, and for the tree's scan after the job's end. */
+  /**
+   * The fields of `ws.filled` that save waits. The tree counts as filled after the call `after_call`. With `starts_in`,
+   * `job.start` follows without waiting for `ws.ready`. With `last_look`, the node scans unasked when the job ends.
+   */
   #aheadFields(start: Start, project: JobProject, job: TreeJob, isAlone: boolean): Partial<TreeMessageOf<'ws.filled'>> {
     const { terms, outputs, returns } = job;
     const channel = this.#options.rounds.channelOf(start.link);

@@ -1,5 +1,7 @@
 // Keeps a tree in sync while jobs run in it, so that a dev server there sees edits here. A periodic round is a "tick".
 // The rounds of a batch trust the file watcher, so a thorough `closing` round follows them. `terms` identify the tree.
+// A job's `stage` is `done` once it has ended, `lost` if its fate is unknown, and `home` once its changes are here. A
+// job gets no ticks if it `returns` no changes, or is a batch's second copy of a slow job.
 import type { JobId } from '../../util/index.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
@@ -29,7 +31,6 @@ interface TickSchedule {
   durationsMs: number[];
 }
 
-/** Asks for a round every second with each tree in which jobs run, and for a last one after a batch. */
 export class LiveRounds {
   readonly #options: LiveRoundsOptions;
   readonly #trees = new Map<string, TickSchedule>();

@@ -1,5 +1,5 @@
 // A round holds back a job's changes to "protected" files (which tools here obey), and deletions of most sources,
-// unless the user's command names the paths, as `rm -r src` does. This file finds them in a parsed command (`TypedParts`).
+// unless the user's command names them, as `rm -r src` does. This file finds them in a parsed command (`TypedParts`).
 import { join, relative, resolve, sep } from 'node:path';
 import { bytesOfText, escapeControls, isAtOrBelow, cliCommand, quoteWord, textOfBytes } from '../../util/index.ts';
 import { directoryAt, type TypedParts } from '../../commands/rules/command-walk.ts';
@@ -19,7 +19,7 @@ const REMOVERS: ReadonlySet<string> = new Set(['rm', 'rmdir', 'unlink']);
 const RECURSIVE = /^(?:-[a-z]*r[a-z]*|--recursive)$/i;
 
 interface ConsentedPaths {
-  /** Protected files and folders that the command names. */
+  /** The paths that the command names, if they are protected or have a hidden name that is not known as harmless. */
   readonly named: string[];
   /** The paths that an `rm` in the command names. */
   readonly removed: string[];

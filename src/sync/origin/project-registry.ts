@@ -109,7 +109,6 @@ export class ProjectRegistry {
     return this.#projects.get(key)?.prepared?.includes(fingerprint) === true;
   }
 
-  /** @param fingerprint the result of `installFingerprint` */
   notePrepared(project: ProjectRef, fingerprint: string): void {
     if (this.hasPrepared(project, fingerprint)) return;
     const facts = this.#factsOf(project);
@@ -148,7 +147,6 @@ export class ProjectRegistry {
     this.#save({ ...facts, warm: [...others, { node }].slice(-NODES_MAX) });
   }
 
-  /** @param at is null if the products are here, or if there are none */
   setProductsAt(project: ProjectRef, at: ProductsAt | null): void {
     if (at === null) return this.#save({ ...this.#factsOf(project), products_at: null });
     // The values come from another node. If they broke the schema, the whole file could not be read again.

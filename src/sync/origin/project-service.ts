@@ -1,6 +1,8 @@
 // Tells the scheduler what each job's files mean for placement (its `terms`): how many bytes each node needs, and what
 // keeps the job here, such as undecided secrets. The answers come from a "survey", a summary of one scan. "Preparation"
-// is a node's own install of the dependencies that are not sent. The `budget` limits the ignored files that are sent.
+// is a node's own install of the dependencies that are not sent. The `budget` limits the ignored files that are sent. A
+// survey has the costs of sending to a node without a tree (`cold`) and to each with one (`warm`), and in them the
+// ignored files beyond the budget (`missed`). `mustLeave` is set if this machine can't run the job.
 import { join, posix, relative, resolve } from 'node:path';
 import {
   bytesOfText,
@@ -111,7 +113,6 @@ export interface JobProject extends Scanned {
   readonly outputs: readonly string[];
 }
 
-/** Finds and scans the projects of jobs submitted here, and tells the scheduler what speaks against sending them. */
 export class ProjectService {
   readonly installs: Installs;
   readonly #options: ProjectServiceOptions;
@@ -385,7 +386,7 @@ export class ProjectService {
     };
   }
 
-  /** Whether the job could run on another node, so that its files would be sent. */
+  /** Whether the job could run on another node. The target `bash` is automatic routing, as by `--auto`. */
   mayLeave({ target, requires }: JobSpec, { class: jobClass, mustLeave }: ClassifiedCommand): boolean {
     if (this.#options.mesh().trust.members.size <= 1) return false;
     if (mustLeave !== undefined) return true;

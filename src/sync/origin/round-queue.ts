@@ -1,7 +1,9 @@
-// A project has one round at a time. Callers queue a `Demand`, whose `terms` identify a tree, and all requests for
-// one tree share the next round. In a batch, further items may reuse a recent round, and ended items "linger" (wait
-// briefly) to share one. A job's `stage` is `running`, then `done`, `cut` or `lost`; after a full round it is `home`,
-// or `owed` while changes are still there. The fault `rests` means that rounds are paused, as during a rebase.
+// A project has one round at a time. Callers queue a `Demand`, whose `terms` identify a tree, and all requests for one
+// tree share the next round. In a batch, further items may reuse a recent round, and ended items "linger" (wait
+// briefly) to share one. A job's `stage` is `running`, then `done`, `cut` (cancelled or timed out) or `lost`; after a
+// full round it is `home`, or `owed` while changes are still there. The fault `rests` means that rounds are paused, as
+// during a rebase. A job that `isLive`, such as a dev server, needs full rounds while it runs. The `budget` limits the
+// ignored files that travel. The `installed` dependencies are sent, and the node makes the `prepared` ones itself.
 import { attemptName, bytesOfText, type JobId, MeshError, messageOf, namesOf, RecentMap } from '../../util/index.ts';
 import { pinsProject } from '../rules/newest-products.ts';
 import type {

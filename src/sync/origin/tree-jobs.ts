@@ -78,10 +78,7 @@ export class TreeJobs {
     this.#jobs.set(attemptName(job), job);
   }
 
-  /**
-   * Updates a job's record, unless the job has been forgotten.
-   * @param isWritten false skips the write to disk, for a change that a restarted daemon would make again by itself
-   */
+  /** Ignores a forgotten job. @param isWritten false for a change that a restarted daemon would make again by itself */
   update(key: AttemptKey, change: Partial<TreeJob>, isWritten = true): void {
     const known = this.get(key);
     if (known === null) return;

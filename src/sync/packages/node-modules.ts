@@ -78,7 +78,7 @@ export class NodeModules {
     }
   }
 
-  /** All packages that `read` has found, with one entry for each name and version. */
+  /** All packages that `read` has found, once per name and version. `is_optional`: only some platforms get it. */
   packages(folder: string): InstalledPackage[] {
     const read = [...this.memory.values()].filter(({ found }) => found.files !== 0);
     const optional = withAllNeeded(

@@ -14,7 +14,6 @@ export interface PackageContext {
   readonly folder: string;
 }
 
-/** A short fingerprint (hash) of a JSON value. */
 export const fingerprintOf = (value: unknown): string =>
   hash('sha256', JSON.stringify(value), 'base64url').slice(0, FINGERPRINT_CHARS);
 

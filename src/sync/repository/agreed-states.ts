@@ -9,6 +9,7 @@ export interface Agreement {
   readonly here: string | null;
   /** The fingerprint of the repository there in the agreed state; null if none is known. */
   readonly there: string | null;
+  /** Tells the repository there from another one that a job puts in its place. */
   readonly identity: string;
   readonly format: ObjectFormat;
 }
@@ -18,7 +19,6 @@ export type GitAgreed = string | readonly (readonly [repository: string, agreeme
 
 const AGREEMENTS = '/';
 
-/** The state of each repository that a folder and one node last had in common. */
 export class AgreedStates {
   readonly #stored: StoredMap<GitAgreed>;
   readonly #agreements: Map<string, Agreement>;

@@ -1,7 +1,8 @@
 // `.git` is never copied as files. Each repository is read as a state (a map of refs, index entries, stashes and
 // settings), and the states here and there are merged against the agreed one. The node's changes come home first, or go
 // on the shelf; then the result is sent there. A `mark` is a fingerprint of a state, '' if unknown. In mode `full`
-// changes go both ways, in `outward` only there, and `overwrite` discards those of the node.
+// changes go both ways, in `outward` only there, and `overwrite` discards those of the node. An `identity` changes when
+// a job replaces the repository. `HOOK` and `REFUSED` keys name hooks and settings there that never come home.
 import { cliCommand } from '../../util/index.ts';
 import {
   areOnOtherBranches,
@@ -73,7 +74,7 @@ export interface CommittedFile {
 /** An endpoint that lacks the repository has no fingerprint. */
 type Fingerprints = Readonly<Record<'here' | 'there', GitFingerprints[string] | undefined>>;
 
-/** Syncs one repository in a round. Call `open`, `beforePlacing` (files are placed next) and `afterPlacing`; stop at a failure. */
+/** Syncs one repository in a round. Call `open`, `beforePlacing` and `afterPlacing`, and stop at a failure. */
 export class Exchange {
   readonly folder: string;
   hasMovedHere = false;

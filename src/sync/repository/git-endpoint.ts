@@ -1,6 +1,7 @@
 // The repositories of one endpoint. On an executor it also reads, makes and changes them when the origin asks. A state
-// is a map of refs, index entries and settings, a `delta` lists changed keys, and a `mark` is a state's fingerprint. To
-// `applyDelta` a repository is to apply a delta. `places` has its `own` git folder, and the one `shared` by its work trees.
+// is a map of refs, index entries and settings, a `delta` lists changed keys, and a `mark` is a state's fingerprint.
+// `places` has a repository's `own` git folder, and the one `shared` by its work trees. The calls `put` and `get` carry
+// pieces of a large request or answer, `move` applies a delta, and `store` takes a pack file as it is.
 
 import { randomUUID } from 'node:crypto';
 import { constants, copyFileSync, openSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';

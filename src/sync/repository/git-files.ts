@@ -164,10 +164,8 @@ export class GitFiles {
   }
 }
 
-/**
- * Removes the locks and temporary files that a killed daemon left in `.git`. Each is noted in MESHWORK_HOME before it
- * is made, with what proves it to be ours: a random name, or its content. Anybody else's lock has other content.
- */
+// Removes the locks and temporary files that a killed daemon left in `.git`. Each is noted in MESHWORK_HOME before it
+// is made, with what proves it to be ours: a random name, or its content. Anybody else's lock has other content.
 
 const LOCK_BYTES_MAX = 256 * 1024 * 1024;
 

@@ -39,10 +39,7 @@ export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mod
 
 export const agreedRepositories = (agreed: StoredMap<GitAgreed>): string[] => [...new AgreedStates(agreed).all.keys()];
 
-/**
- * Git's part of one round, for all repositories of a project. If git fails for one, that one is skipped with a notice.
- * Methods throw only if the link is lost.
- */
+/** Git's part of one round. A repository for which git fails is skipped with a notice. Only a lost link throws. */
 export class GitRound {
   readonly #options: GitRoundOptions;
   readonly #exchanges: Exchange[] = [];
@@ -175,7 +172,7 @@ export class GitRound {
     return { isSettled, hasMovedHere: this.#exchanges.some((exchange) => exchange.hasMovedHere) };
   }
 
-  /** The reason for a notice, when `afterPlacing` has returned `isSettled: false`: git's changes there have not come home. */
+  /** Says, for a notice, why git's changes there have not come home, if `afterPlacing` returned `isSettled: false`. */
   get whyChangesStayedThere(): string {
     const unsettled = this.#exchanges.filter(({ isSettled }) => !isSettled);
     const busy = unsettled.map(({ folder }) => this.#options.fingerprints.here[folder]?.busy);

@@ -1,5 +1,6 @@
 // Lets `undo`, `apply` and `diff` handle what a job did in git, such as a commit or a new branch. The shelf keeps each
-// changed ref, index entry or setting with its value before and after. The objects stay in the repository.
+// changed ref, index entry or setting with its value before and after. The objects stay in the repository. A key is
+// "incidental" if git writes it as a side effect, as it does ORIG_HEAD.
 import { countOf, err, escapeControls, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
   BRANCHES,

@@ -1,6 +1,6 @@
 // Writes a `delta` (changed refs, index entries, stashes and settings) into a real repository, by git's plumbing and
 // under git's own locks. A `mark` is a fingerprint of the repository's state. `places.own` is the work tree's git
-// folder, and `places.shared` the one that all work trees share.
+// folder, and `places.shared` the one that all work trees share. `excludes` has the user's global ignore rules.
 import { randomUUID } from 'node:crypto';
 import { renameSync, lutimesSync } from 'node:fs';
 import { isUtf8 } from '../../util/index.ts';

@@ -1,5 +1,6 @@
 // The origin's handle on one repository in a tree. A state is a map of refs, index entries and settings, a `delta`
-// lists changed keys, a `mark` is a state's fingerprint, and `tips` are what refs point to. Objects are sent as packs.
+// lists changed keys, a `mark` is a state's fingerprint, and `tips` are what refs point to. The `identity` changes if a
+// job replaces the repository. `missed` has the keys that git there did not set as asked. Objects travel as packs.
 import { z } from 'zod';
 import {
   CONFIG,
@@ -31,7 +32,7 @@ export interface NodeSnapshot extends Snapshot {
 
 type NodeReading = NodeSnapshot & { readonly isLinked: boolean; readonly refused: readonly string[] };
 
-/** The origin's client for a repository in a tree. It checks all data from the node before returning it. */
+/** Checks all data from the node before returning it. */
 export class NodeRepository {
   readonly #link: GitLink;
   readonly #folder: string;

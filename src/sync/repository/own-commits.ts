@@ -16,7 +16,6 @@ const COMPARED_BYTES_MAX = 16 * MIB;
 /**
  * Returns the changed paths whose new version is in one of the user's commits or stashes. The node's state only selects
  * among the commits reachable from `own`; their contents are read from the objects here.
- * @param states.own is the state here without what the jobs have brought home
  * @param changes are named by their paths in this repository
  */
 export async function matchingUserCommits(

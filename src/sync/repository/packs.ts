@@ -178,6 +178,7 @@ async function withMissingParents(repository: Repository, commits: string[]): Pr
 function checkTypes({ delta, blobs, tips }: Needs, types: ReadonlyMap<string, string>, isPartial: boolean): void {
   const asked = new Set([...blobs, ...tips]);
   for (const [key, value] of delta) {
+    // Keys such as ORIG_HEAD are incidental. A partial clone may lack the blobs of skip-worktree entries (flag `s`).
     if (isIncidental(key) || (isPartial && isIndex(key) && stagesOf(value)[0]?.flags.includes('s') === true)) continue;
     const type = isIndex(key) ? 'blob' : NAMES_ANY_TYPE.test(key) ? null : 'commit';
     const wrong = objectsOf(key, value).find((id) =>

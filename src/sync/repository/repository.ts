@@ -1,6 +1,7 @@
 // Reads a git repository as one state (a map of its refs, index entries, stashes and settings), and runs git in it
 // without hooks, filters or network. `top` is the work tree's folder, `places.own` its git folder, and `places.shared`
-// the one that all work trees share. `isHere` is true for the user's own repository, and false for one in a tree.
+// the one that all work trees share. `isHere` is true for the user's own repository, and false for one in a tree. A
+// `REFUSED` key names a setting in a tree that never comes home. `excludes` has the user's global ignore patterns.
 import { join, posix } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -121,7 +122,6 @@ export class Repository {
     return ran.value.stdout.toString('latin1');
   }
 
-  /** Unlike `run`, this returns a failure of git instead of throwing it. */
   tryRun(args: readonly string[], { input, env = {}, ...streams }: RunOptions = {}): Promise<GitResult> {
     const all = [...this.#safetyOptions(), ...args];
     const odd = [this.top, ...all].find((arg) => !isUtf8(arg));
@@ -291,7 +291,6 @@ export class Repositories {
     return repository;
   }
 
-  /** Folders without a repository are left out. */
   among(folders: readonly string[]): Repository[] {
     return folders.flatMap((folder) => this.find(folder) ?? []);
   }

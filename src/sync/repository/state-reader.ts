@@ -143,10 +143,7 @@ export class StateReader {
     return { value: read.value, digest: digestOf(read.value.bytes.subarray(-OBJECT_BYTES[format])) };
   }
 
-  /**
-   * Git renames refs into place, which changes their folder's stats, so folders can be cached.
-   * Folders of branches are always read, since branches are also written by hand.
-   */
+  /** Git renames refs into place, so a folder's stats can guard its cache. But branches are also written by hand. */
   #refsBelow(folder: string): Parsed<RefFolder>[] {
     const read = (): Parsed<RefFolder> => this.#refFolder(folder);
     const isOfBranches = /^refs\/heads(?:\/|$)/.test(folder);

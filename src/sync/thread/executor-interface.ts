@@ -71,7 +71,7 @@ export interface ScanRefusal {
 }
 
 export interface TreeRefusal {
-  /** See `ws.failed`. */
+  /** The dependencies that the node has installed differ from those of the origin. */
   readonly differs?: true;
   readonly code: WsFailure;
   readonly message: string;
@@ -105,6 +105,7 @@ export interface TreeSummary {
   readonly name: string;
   readonly origin: NodeId;
   readonly root: string;
+  /** How many trees the project has on this node; `inUse` counts the attempts that use them. */
   readonly slots: number;
   readonly inUse: number;
   readonly bytes: number;

@@ -21,8 +21,9 @@ const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as con
 
 /**
  * The executor's file operations on trees. They run in the sync thread, because they would block the daemon. Every
- * method may reject with MeshError `io`, or `internal` if the thread ended. Expected refusals are returned.
- * The trees are below `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`.
+ * method may reject with MeshError `io`, or `internal` if the thread ended. Expected refusals are returned. The trees
+ * are below `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`. A tree's `leases` are the attempts that
+ * use it. It `isSpare` if it has none, and holds nothing that its origin lacks.
  */
 export interface ExecutorFiles extends Pick<ExecutorOperations, keyof ExecutorOperations> {
   /** Packs a job's changes for an origin of protocol 1 or 2. @param isCut the job did not end by itself */
@@ -37,7 +38,6 @@ export class ExecutorOperations {
   protected readonly earlier: LegacyState = { newerIn: () => Promise.resolve(null), forget: () => undefined };
   /** The least recently used comes first. */
   readonly #served = new Map<Tree, TreeServer>();
-  /** Serialises the work on each tree. */
   protected readonly queue = new KeyedQueue();
 
   constructor(settings: ThreadSettings) {
@@ -220,7 +220,6 @@ export class ExecutorOperations {
     );
   }
 
-  /** @throws MeshError `io` if the tree is gone */
   protected treeOf(id: string): Tree {
     const tree = this.trees.find(id);
     if (tree === null) throw new MeshError('io', 'the workspace is not there any more; run the command again');
@@ -254,7 +253,6 @@ function frameOf(answer: Answer, isFar: boolean): Uint8Array {
   return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
 }
 
-/** The id of an opened tree consists of the tree's id and the attempt's name. */
 const openedTreeOf = ({ id, root, name }: Tree, attempt: string): OpenedTree => ({
   id: `${id}/${attempt}`,
   tree: root,

@@ -1,3 +1,6 @@
+// A project's "store" is all that this node keeps about it: agreed states, the shelf, and file contents. A "set" is one
+// entry of the shelf. Its `why` is `came home`, `conflict`, or why it is held, such as `no job` (no job made it). Of a
+// set that `isGone`, only a marker is left.
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { bytesOfText, DAY_MS, KeyedQueue, ok, type Result, textOfBytes } from '../../util/index.ts';
@@ -67,7 +70,7 @@ export class OriginOperations {
     );
   }
 
-  /** Runs one round between a project and a tree. Rounds, `undoOrApply` and `sweepProjects` of a project never overlap. */
+  /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project never overlap. */
   round(request: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
     return this.enqueue(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();

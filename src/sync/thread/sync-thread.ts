@@ -82,7 +82,6 @@ export class SyncThread<MoreFiles = object> {
       throw new MeshError('limit', `${op}: ${CALLS_OPEN_MAX} calls wait for the workspace thread; nothing was done.`);
     }
     clearTimeout(this.#idleTimer);
-    // An open call keeps the process alive.
     worker.ref();
     try {
       return await calls.call(op, args);

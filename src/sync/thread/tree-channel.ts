@@ -9,11 +9,9 @@ import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-sessio
 import { nowMs } from '../../platform/machine-loop.ts';
 import { type FrameFormat, FrameReader } from '../../protocol/framing.ts';
 
-/**
- * Two streams of a link that carry an origin's calls to an executor, and the answers back. Each frame is `u32 number |
- * u32 length (big endian) | bytes`; the daemons pass the bytes to their sync threads unread. While calls are open, the
- * executor sends empty frames with the number 0, so that slow work is not taken for silence.
- */
+// Two streams of a link that carry an origin's calls to an executor, and the answers back. Each frame is `u32 number |
+// u32 length (big endian) | bytes`; the daemons pass the bytes to their sync threads unread. While calls are open, the
+// executor sends empty frames with the number 0, so that slow work is not taken for silence.
 
 export interface TreeLink {
   readonly mux: StreamMux;
@@ -100,7 +98,6 @@ export class TreeChannel {
     return this.#isSilent;
   }
 
-  /** The number of the newest call that has no answer yet. */
   get lastOpenCall(): number | undefined {
     return this.#calls.entries().findLast(([, { endsAt }]) => endsAt > 0)?.[0];
   }

@@ -12,7 +12,6 @@ import { TreeRegistry } from './tree-registry.ts';
 const NOTE = 'secrets';
 const SECRETS_MAX = 1024;
 
-/** Records the paths that an origin has sent into a tree, if they look like secrets. */
 export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
   const secrets = paths.filter((path) => classifySecret(path, true) !== 'plain');
   if (secrets.length > 0)

@@ -74,7 +74,7 @@ export class TreeQuota {
     }
   }
 
-  /** Removes a tree. @returns the freed bytes; 0 if the tree is in use or gone by now */
+  /** Removes a tree. @returns the freed bytes; 0 if it is gone by now, or if attempts use it (its `leases`) */
   async remove(tree: Tree): Promise<number> {
     if (this.#trees.find(tree.id) !== tree || tree.leases.size > 0) return 0;
     await this.#trees.discard(tree);

@@ -183,7 +183,7 @@ export class TreeRegistry {
     this.#known.delete(tree.id);
   }
 
-  /** Names the spare private tree that was used last, or else a new one. */
+  /** Names the last used private tree that is spare (unused, with nothing that its origin lacks), or else a new one. */
   #privateName(origin: NodeId, project: string): string | null {
     const trees = this.of(origin, project).filter(({ name }) => name !== SHARED_TREE);
     const [free] = trees.filter(({ isSpare }) => isSpare).sort((a, b) => b.record.usedMs - a.record.usedMs);

@@ -1,3 +1,6 @@
+// The call `look` scans the tree, `stage` assembles a file aside, and `uv` writes a package manager's records. A tree
+// is "settled" once its origin has all that jobs changed in it. An ignored entry has a `top`: the topmost ignored path
+// at or above it. One file that `isBuilt`, such as machine code, makes its `top` a build folder.
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { bytesOfText, err, type JobId, KIB, ok, type Result, unreachable } from '../../util/index.ts';

@@ -47,7 +47,7 @@ export class Tree {
   readonly origin: NodeId;
   readonly project: string;
   readonly name: string;
-  /** `parentFolder` is the folder `NAME` that contains the tree's root, and `meta` the folder `NAME.slot` of its records. */
+  /** `parentFolder` is the folder `NAME` around the tree's root, and `meta` the folder `NAME.slot` of its records. */
   readonly parentFolder: string;
   readonly meta: string;
   /** This thread has made the tree, and no round has scanned it since. */

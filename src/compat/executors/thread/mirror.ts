@@ -139,7 +139,6 @@ export class SentStore {
     return hash;
   }
 
-  /** Null if it is missing or damaged. */
   read(hash: string): Buffer | null {
     const content = ifThere(() => readFileSync(join(this.folder, hash)));
     return content !== null && hashOf(content) === hash ? content : null;

@@ -32,7 +32,9 @@ import { GIT_FILE_MODE, isGitState, type Mirror, type SentStore } from './mirror
 import type { Offer } from '../../thread-interface.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';
 
-/** Describes a mirror as old executors expect a project: as a manifest that has `.git` as files, and ignore rules. */
+// Describes a mirror (a local stand-in for an old executor's tree) as such a node expects a project: as a manifest that
+// has `.git` as files, and ignore rules. Only an ignored entry has a `top`: the topmost ignored path at or above it.
+// Without a `budget`, no ignored file is sent. The executor keeps its own versions of the paths in `apart`.
 
 /** The folders of git that a manifest names even if they are empty. */
 const GIT_FOLDER = /\/?\.git\/(?:objects(?:\/info|\/pack)?|refs(?:\/heads|\/tags)?|hooks|info|branches)$/;

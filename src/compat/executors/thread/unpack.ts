@@ -127,7 +127,9 @@ const STASH_REF = 'refs/stash';
 /**
  * Writes a job's changes into the mirror. Later rounds may have changed the mirror since the job got its files. So the
  * agreed state of each path in the pack is first reset to what the job started with. The next round then sees edits
- * made in the project meanwhile as changes, and merges or keeps them.
+ * made in the project meanwhile as changes, and merges or keeps them. The mirror is a tree on this machine that stands
+ * in for the old executor. `base` lists the files that the job was sent. The pack's `earlier` paths were made by
+ * earlier jobs. `isInOrder` says that no pack of a later job has come yet.
  */
 export class PackApplier {
   readonly #notices: string[] = [];

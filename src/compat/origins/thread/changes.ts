@@ -21,7 +21,9 @@ const identityOf = ({ size, mtimeMs, ino }: Stats): string => `${size} ${mtimeMs
 
 /**
  * Finds what has changed in a tree compared with its old origin, and chooses which changes to send back. The ledger
- * (tree-state.ts) says which version of each path that origin has.
+ * (tree-state.ts) says which version of each path that origin has. A row's `stamp` is the file's size, mtime, ctime and
+ * inode then. `sinceMs` is when the idle tree was last filled. `job.bring` is the budget for ignored files; with null,
+ * only outputs and files that the origin has go home. The `top` of a lone ignored file is ''.
  */
 export class TreeChanges {
   changed: Found[] = [];

@@ -1,3 +1,6 @@
+// The ledger has a row for each path: the version that the old origin has, or gets `by` an attempt's change pack. Its
+// facts say if the tree may have changes that no pack has (`isBusy`), whose packs the origin may lack (`awaited`), and
+// the newest mtime of unsent products (`leftMs`). `job.bring` is the budget for ignored files, or null.
 import type { Stats } from 'node:fs';
 import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, readlinkSync, renameSync, rmSync } from 'node:fs';
 import { createHash } from 'node:crypto';

@@ -1,4 +1,6 @@
 // Fills a tree for an old origin (protocol 1 or 2): gets its manifest, asks for missing contents, and places the files.
+// The ledger records what that origin has. A tree `isBusy` if jobs may have changes in it that no change pack has yet.
+// `soleUser` is the attempt for which an idle tree was filled: if that never starts, the tree is idle again.
 import { join } from 'node:path';
 import { attemptName, err, KIB, ok, type Result } from '../../../util/index.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';

@@ -25,7 +25,9 @@ export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'
 
 /**
  * Adds to an executor's operations those for old origins (protocols 1 and 2), and for trees that an earlier release
- * left here. An old origin runs no rounds: it sends a manifest, and later fetches a pack of the job's changes.
+ * left here. An old origin runs no rounds: it sends a manifest, and later fetches a pack of the job's changes. The
+ * facts of a tree's ledger say if it may have changes that no pack has (`isBusy`), and whose packs the origin may lack
+ * (`awaited`). With neither, the tree is "settled" and may be removed.
  */
 export class AllExecutorOperations extends ExecutorOperations implements ExecutorFiles {
   protected override readonly earlier: LegacyState = { newerIn: (tree, all) => this.#newerIn(tree, all), forget };

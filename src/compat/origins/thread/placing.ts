@@ -1,3 +1,6 @@
+// Makes a tree match an old origin's file list (manifest); the ledger's `rows` note each placed version. If the tree
+// `isBusy`, jobs may have changes in it that the origin lacks, and a step that `isDisputed` would overwrite one. The
+// tree keeps its own versions of the ignored paths in `apart`.
 import { renameSync, rmdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';

@@ -6,10 +6,11 @@ import { contentOf, FOLDER, DELETED, type HashedManifest, type Ledger, type Row,
 import { isInGit, type TreeReader } from './tree-reader.ts';
 import { type FileEntry, isSameContent, type ManifestEntry } from '../../packs/manifest-codec.ts';
 
-/**
- * Plans what to write and delete so that a tree matches an old origin's manifest. An idle tree is made equal to it. In
- * a tree that jobs use, only what the origin has changed is placed, and nothing that jobs have changed is lost.
- */
+// Plans what to write and delete so that a tree matches an old origin's manifest. An idle tree is made equal to it. In
+// a tree that jobs use, only what the origin has changed is placed, and nothing that jobs have changed is lost. A
+// ledger row has the version of a path that the origin has, or gets `by` an attempt's change pack, and the `earlier`
+// ones. A pack is pending until it is fetched. `open.ignored` is absent if the origin sends no ignored files, and the
+// tree keeps its own versions of those in `apart`. `leftMs` is the newest mtime of the products that never went home.
 
 /** New mtimes (see `timesOf`) lie 1 ms apart, or less to fit in this span, since the command waits for the last one. */
 const SPREAD_MS_MAX = 200;

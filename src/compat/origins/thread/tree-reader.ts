@@ -87,10 +87,7 @@ export class TreeReader {
     return this.#topOfFolder(folderOf(path)) ?? (this.matcher.isIgnored(path, false) ? '' : null);
   }
 
-  /**
-   * Lists what lies below a folder, each folder before what is in it.
-   * @param enters says whether a folder is listed and entered @param onFault gets paths that can't be read
-   */
+  /** Lists all below `top`, each folder that it `enters` before its content. @param onFault gets unreadable paths */
   async walk(top: string, enters: (folder: string) => boolean, onFault: (path: string, why: string) => void) {
     const found: Found[] = [];
     const waiting: Pick<Found, 'path' | 'stat'>[] = [];
