@@ -25,7 +25,7 @@ const REACHED_AT: Readonly<Record<Listener['on'], readonly LoopbackHost[]>> = {
 
 type Ports = ReadonlyMap<number, readonly LoopbackHost[]>;
 
-/** Finds out on which ports of localhost the commands here listen. */
+/** Finds the localhost ports on which commands listen. A "cookie" is a variable that marks an attempt's processes. */
 export class JobListeners {
   readonly #running: () => readonly JobTree[];
   #found = new Map<string, Ports>();

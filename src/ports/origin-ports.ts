@@ -29,6 +29,7 @@ export interface RemoteJob extends AttemptKey {
   readonly comeHere: boolean;
   /** The ports of this machine that the job may reach. */
   readonly back: readonly number[];
+  /** Set by `ports open`: `port` here, or else a free one, leads to `port_there`, whoever listens on that. */
   readonly forward?: JobSpec['forward'];
   /** Shows a notice to the job's client, if the job has one. */
   readonly notify: (line: string) => void;

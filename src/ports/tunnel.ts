@@ -85,7 +85,7 @@ export class Tunnel {
     this.#sendFrom(theyHave);
   }
 
-  /** Handles `port.done` of the other node. */
+  /** Handles the other node's `port.done`. `isWhole`: it has all bytes and their end; else the connection failed. */
   onDone(isWhole: boolean): void {
     if (!isWhole) return this.#close();
     this.#isDelivered = true;

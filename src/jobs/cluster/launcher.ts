@@ -56,7 +56,7 @@ export function genericLauncher(words: readonly string[], home: Pick<Home, 'path
   return {
     ...LOCAL_LAUNCHER,
     elsewhere: { whyNoViews: () => 'exec.launcher runs commands on other machines', onViews: () => undefined },
-    // Without `jobs_slotless`, origins know that every job takes a slot.
+    // Without `jobs_slotless`, origins know that every job takes a slot. `cluster`, a note for users, marks a cluster.
     load: ({ jobs_slotless: _slotless, memory_room_bytes: _room, ...own }) => ({ ...own, cluster: '' }),
     // The slots limit how many jobs the cluster is given, and the cluster finds memory for them.
     adaptReserve: ({ slotless: _slotless, memory_peak_bytes: _peak, ...reserve }) => reserve,

@@ -15,7 +15,6 @@ const OTHER_MEMORY = ['--mem-per-cpu', '--mem-per-gpu'];
 /** Keeps srun's own messages out of the output: they go to the file $0, and the real stderr becomes descriptor 3. */
 const SPLIT_STDERR = 'exec "$@" 3>&2 2>"$0"';
 
-/** What a job needs of a machine of the cluster. */
 export interface JobNeeds {
   readonly cpus: number | null;
   readonly memoryBytes: number | null;

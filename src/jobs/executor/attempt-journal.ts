@@ -1,5 +1,5 @@
 // A restarted daemon must know which attempts it gave to the runner, so that it never starts one twice. So the executor
-// writes each start and end to a journal. Ended attempts are "dropped" when they exceed `RetentionLimits`; a short entry
+// writes each start and end to a journal. Ended attempts are "dropped" if they exceed `RetentionLimits`; a short entry
 // then keeps their ids. If the file was damaged, a `lacking` entry says that attempts of one runner may be missing.
 // The entry is valid until another runner process, with another id (`instance`), has replaced that runner.
 import { z } from 'zod';
@@ -55,10 +55,7 @@ export class AttemptJournal {
     return this.notice === null && this.#missingMarker === null;
   }
 
-  /**
-   * Rewrites the file with only what is still kept.
-   * @param mesh is given to attempts of the first release, which name none
-   */
+  /** Rewrites the file with what is still kept. Attempts of the first release name no mesh, and get this one. */
   compact(mesh: MeshId): void {
     this.records.assignMissingMesh(mesh);
     this.#journal.rewrite();

@@ -18,7 +18,6 @@ const CHECK_BLOCKED_MS = 10_000;
 type Variables = ContextTarget['env'];
 export const NOTHING_APPLIED: Required<Applied> = { variables: {}, lines: [] };
 
-/** Applies the submitter's context (such as limits, locale and shell functions) to commands that run here. */
 export class CallerContexts {
   readonly #options: ExecutorServiceOptions;
   readonly #identities: IdentityFiles;

@@ -27,10 +27,7 @@ export interface ExecutorServiceOptions extends ThisNode {
 export interface ExecutorJobs {
   /** The jobs whose ids begin with `prefix`. Each record is built from the job's newest attempt here. */
   records(prefix: string, endedSinceMs?: number): readonly JobRecord[];
-  /**
-   * Returns the time at which the record of a job with this id prefix was deleted, or null if that is not known.
-   * @param only the job's mesh; null accepts every mesh
-   */
+  /** When the record of a job with this id prefix was deleted; null if not known. `only`: its mesh; null: any. */
   droppedAt(prefix: string, only: MeshId | null): number | null;
   /** Ends the job's processes, whoever its origin is. @returns false if no attempt of it runs here */
   cancel(job: JobId): boolean;

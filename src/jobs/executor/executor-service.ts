@@ -1,7 +1,8 @@
 // The executor's I/O. The pure `Executor` decides; this class checks requests, hands attempts to the runner, connects
 // their streams, and writes the journal and the audit log. A `durable` job runs in the background and outlives its
 // client. `workspaces` manages the trees, and a job `isShipped` if it runs in one. A `launcher`, such as Slurm's
-// `srun`, starts commands on another machine. `instance` is the id of the runner's process.
+// `srun`, starts commands on another machine. `instance` is the id of the runner's process. The journal entry
+// `detached` says that a job became durable, not that a link is lost.
 import { leftoverGroups, type JobTree, killTrees, type RunHandlers, type Runner } from '../../processes/index.ts';
 import type { AttemptKey, JobId, MeshId, NodeId, Result } from '../../util/index.ts';
 import { attemptKey, attemptName, err, MS_PER_SECOND, ok, cliCommand, unreachable } from '../../util/index.ts';
@@ -44,7 +45,6 @@ interface Deadline extends AttemptKey {
   readonly awayMs?: number | undefined;
 }
 
-/** Runs jobs on this node: carries out the effects of the `Executor` state machine, and writes the journal. */
 export class ExecutorService implements ExecutorJobs {
   readonly memory: MemoryWatch;
   readonly items: GroupItems;
@@ -61,7 +61,6 @@ export class ExecutorService implements ExecutorJobs {
   readonly #killedDirectly = new Set<string>();
   readonly #refusals: AuditedRefusals;
   #idle: (() => void)[] = [];
-  /** Passes an input to the `Executor` state machine. */
   readonly post: (input: ExecutorInput) => void;
   readonly #retention = setInterval(() => this.#dropExpired(), RETENTION_MS).unref();
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
@@ -154,6 +153,7 @@ export class ExecutorService implements ExecutorJobs {
   receive(from: NodeId, message: JobMessage): void {
     const asked = message.t === 'job.reserve' ? this.#options.launcher.adaptReserve(message) : message;
     const post = (): void => this.post({ kind: 'message', from, message: asked });
+    // An origin may send these before the job's tree is ready. They then wait for it.
     const needsTree = message.t === 'job.start' || message.t === 'job.detach' || message.t === 'job.resize';
     if (!needsTree || this.#options.workspaces?.tryDefer(from, message, post) !== true) post();
   }
@@ -239,7 +239,7 @@ export class ExecutorService implements ExecutorJobs {
     await this.#options.attempts.close();
   }
 
-  /** Carries out an effect. If its attempt waits until the runner answers, the effect waits with it, in `#postponed`. */
+  /** Carries out an effect. If its attempt waits for the runner to answer, the effect waits too, in `#postponed`. */
   #carryOut(effect: ExecutorEffect): void {
     const key = 'attach' in effect ? effect.attach : 'job' in effect ? effect : null;
     const postponed = key === null ? undefined : this.#postponed.get(attemptName(key));

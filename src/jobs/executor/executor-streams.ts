@@ -60,7 +60,6 @@ export function runAttempt(
   return pipes;
 }
 
-/** The streams of one attempt between its runner and its origin. */
 class JoinedStreams {
   outputsOpen = 0;
   readonly #origin: StreamMux;

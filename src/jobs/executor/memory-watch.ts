@@ -82,7 +82,7 @@ export class MemoryWatch {
 
   #updateMemory({ rows: table, bytesOf }: ProcessTable): void {
     for (const watched of this.#watched.values()) {
-      // The runner starts each command as the leader of a session.
+      // Each command leads a session. Its processes inherit a variable that names the attempt: the "cookie".
       watched.leaderPid ??= table.find(({ pid }) => carriesCookie(environmentOf(pid), watched))?.sid ?? null;
       if (watched.leaderPid === null) continue;
       const members = membersOf(table, watched.leaderPid, new Map(), () => false);

@@ -1,5 +1,6 @@
 // Builds the request by which the runner starts an attempt. If the job runs in a tree (`isShipped`), or is submitted by
 // one that does, its `place` wraps the command so that it enters the view and sees the project at the origin's path.
+// `keeps_leftovers` spares the processes that the command leaves running; an `unrecorded` shell gets no log.
 import { droppedByShell, isDyldVariable, MS_PER_SECOND, wrapInShell, type Variables } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
 import { type Command, executionOf } from '../../protocol/job-spec.ts';

@@ -107,7 +107,6 @@ interface JobClient {
   readonly resolve: (result: RunObject) => void;
 }
 
-/** Everything that the daemon keeps about an unfinished job. */
 export interface ActiveJob {
   readonly job: JobId;
   /** The journal entry as of the submission, or as of this daemon's start if an earlier daemon accepted the job. */

@@ -47,7 +47,7 @@ export function notifyFollowers(node: OriginServiceOptions, active: ActiveJob, t
   const notice = isRepeated ? `${text} (again at ${new Date().toTimeString().slice(0, 'hh:mm:ss'.length)})` : text;
   if (active.news.includes(notice)) return;
   active.news = [...active.news, notice].slice(-NEWS_MAX);
-  // Clients act on the state of every event, for example by leaving the terminal's raw mode, so it must be the true one.
+  // Clients act on the state of every event, for example by leaving the terminal's raw mode, so it must be true.
   const { state, executed_on: name } = recordOfActive(node, active);
   if (state !== 'finished') active.client?.onEvent({ kind: 'state', state, node: name, detail: notice, notice });
 }
@@ -55,6 +55,7 @@ export function notifyFollowers(node: OriginServiceOptions, active: ActiveJob, t
 /** Answers the client's `submit` with the job's current state. The client gets no further events. */
 export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob): void {
   const { stage } = active;
+  // The job has not been sent, so the client would miss the notice about its tunnels `back` to servers here.
   const back = stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
   const run = runObjectOf(recordOfActive(node, active));
   active.client?.resolve(back.length === 0 ? run : { ...run, notices: [...run.notices, earlyTunnelNotice(back)] });

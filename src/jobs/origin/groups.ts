@@ -57,10 +57,7 @@ export function resultSoFar(job: JobId, view: JobView | null): EndedResult | nul
   return { kind: 'ended', place, ended, attempts: attempt, ...times, route, automatic, reruns };
 }
 
-/**
- * Chooses the outcome that decides whether a group's changes come home. Its items share one tree, so all their changes
- * come home if at least one item has ended by itself.
- */
+/** The outcome that decides if a group's changes come home. Its items share a tree: all do if one ended by itself. */
 export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefined {
   const whole = items.map(({ outcome }) => outcome).filter(endedByItself);
   return whole.find((outcome) => outcome.kind !== 'exited' || outcome.code !== 0) ?? whole[0];

@@ -34,7 +34,6 @@ export async function submitDurable(parts: IntakeParts, active: ActiveJob, resul
   if (parts.jobs.get(job) === active) answerUnfinished(parts, active);
 }
 
-/** Examines the job, and gives it to the scheduler. */
 export async function schedule(parts: IntakeParts, active: ActiveJob): Promise<void> {
   const { job, spec, entry } = active;
   // The job may have been cancelled while its entry was written.

@@ -1,7 +1,9 @@
 // Examines a submitted job before it is placed: classifies the command, finds the tools and versions that it needs, has
 // the project scanned, and looks for reasons to stay on this machine, such as a file outside of the project. The
 // `caller` is the submitter's environment with the programs that the command calls. `workspace` is what placement needs
-// to know of the project's files, or null if none are sent. `mustLeave` says why this machine can't run the job.
+// to know of the project's files, or null if none are sent. `mustLeave` says why this machine can't run the job. A job
+// `isNamed` if the user named a node or required what this machine lacks, and `mayLeave` if automatic routing may send
+// it away. `served` is a reason to stay: the command needs a local server that no tunnel would reach.
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
@@ -199,7 +201,6 @@ function releaseNeeds(
 const notAlike = (): MeshError =>
   new MeshError('refused', 'these commands are not judged alike, so they cannot run as a group');
 
-/** What the analysis found for all items of a group together. */
 interface GroupFindings {
   readonly classified: Classification;
   readonly caller: Caller & { readonly cwd: string };
@@ -222,6 +223,7 @@ async function checkAlike(
 ): Promise<void> {
   if (spec.group === undefined) return;
   const programs = new Set(calls.map(({ name }) => name));
+  // Alike reasons agree in having a warning for other nodes (`there`), and in refusing a named node (`bindsNamed`).
   const kindOf = (one: ReasonToStay | null): string =>
     one === null ? '' : `${one.there === null} ${one.reason.bindsNamed}`;
   const isAlike = async (command: JobSpec['command']): Promise<boolean> => {
@@ -415,10 +417,7 @@ async function classifyInProject(
   return classified();
 }
 
-/**
- * The locks of a job: those that it asks for, and those that its project gives its commands, wherever they run.
- * @throws MeshError `bad_config`
- */
+/** A job's own locks, and those that its project gives its commands, wherever they run. @throws `bad_config` */
 async function locksOf(
   { cwd, command, group, locks = [] }: JobSpec,
   reader: SmallFileReader,

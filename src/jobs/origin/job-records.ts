@@ -1,4 +1,5 @@
-// Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its result.
+// Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its result. A `durable` job
+// runs in the background. `serves` names the meshwork command, such as `cp`, for which a job works.
 import { homedir } from 'node:os';
 import type { ErrorCode, JobId, MeshId, NodeId } from '../../util/index.ts';
 import { bounded, countOf, escapeControls, isAtOrBelow } from '../../util/index.ts';

@@ -1,3 +1,7 @@
+// A job is `open` until it has `finished`, and `dropped` once its record is deleted. `late` replaces the record when an
+// outcome or notice comes afterwards. `place` is the node and lease of an attempt. `requeued` means that the attempt
+// did not start, `rerun` that its outcome is unknown and another follows. Unless the executor said that it is `over`,
+// it may still run: it is then `loose` until it is `settled`, which means that no more news of it is expected.
 import { type AttemptKey, attemptName, type JobId, type MeshId, RecentMap } from '../../util/index.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { DroppedEntry, OpenEntry, OriginEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
@@ -8,6 +12,7 @@ const NESTED_KNOWN_MAX = 4096;
 /** An attempt for which the origin no longer waits, but which may still run. Its journal entry is called `loose`. */
 export interface UnresolvedEntry extends AttemptKey {
   readonly place: PlaceEntry;
+  /** Its node is told to end it once that node is in reach, since nobody needs its result. */
   readonly unwanted: boolean;
 }
 
@@ -109,6 +114,8 @@ function withChange(open: OpenEntry, entry: Change): OpenEntry {
     case 'cancel':
       return { ...open, cancel_asked: true };
     case 'detached': {
+      // Here this means that the job went to the background (`durable`), not that a link is lost. With `values_apart`,
+      // its variables, which may be secrets, are stored in a file of their own instead of the journal.
       const { environment = open.environment, values_apart: apart = open.values_apart } = entry;
       return { ...open, spec: { ...open.spec, durable: true }, environment, values_apart: apart };
     }

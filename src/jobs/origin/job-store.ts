@@ -23,7 +23,7 @@ export interface JobStoreOptions {
 
 /**
  * The jobs submitted here, in a journal: unfinished (`open`) ones for the next daemon, and finished ones for `jobs`. A
- * job's environment variables may be secrets, so they are stored in a file that is deleted when the job ends.
+ * job's variables may be secrets, so they go to a file that is deleted when it ends; its entry then has `values_apart`.
  */
 export class JobStore {
   readonly #options: JobStoreOptions;

@@ -23,7 +23,7 @@ export function longWaitMsAt(
 export const olderLimitNotice = (node: string, origin: string): string =>
   `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(false)}`;
 
-/** Notices for a new shell: earlier shells that still run, and a warning if the node is too old to wait long. */
+/** Notices for a new shell: earlier ones in the background (`durable`), and if its node is too old to wait long. */
 export function noticesAtStart(active: ActiveJob, place: AttemptPlace, { jobs, origin, name }: OriginParts): string[] {
   if (!outlastsClient(active.spec)) return [];
   const notices = [...jobs.values()]

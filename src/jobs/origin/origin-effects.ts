@@ -1,7 +1,8 @@
-// The origin's I/O. The pure scheduler returns effects such as `start` or `attach`; this class writes them to the
-// journal, sends the messages and tells the client. A `place` is the node and lease of an attempt. An "unresolved"
-// attempt was given up with an unknown outcome, and may still run. A `durable` job runs in the background. A "way back"
-// is a tunnel by which the command reaches a server on this machine.
+// The origin's I/O. The pure scheduler returns effects such as `start` or `attach`; this class first writes them to the
+// journal, then sends the messages and tells the client. A `place` is the node and lease of an attempt. An "unresolved"
+// attempt was given up with an unknown outcome, and may still run. Its end may come `late`, or never (`given_up`);
+// either way it is then `settled`. A `durable` job runs in the background. A "way back" is a tunnel by which the
+// command reaches a server on this machine.
 import { type AttemptKey, type JobId, messageOf, type NodeId, unreachable } from '../../util/index.ts';
 import type { AttemptPlace, OriginEffect } from '../rules/scheduling/origin-job.ts';
 import { executionOf, type JobContext } from '../../protocol/job-spec.ts';
@@ -21,7 +22,6 @@ import type { IntakeParts } from './job-intake.ts';
 
 type EffectOf<K extends OriginEffect['kind']> = Extract<OriginEffect, { kind: K }>;
 
-/** Carries out the effects of the origin's scheduler: first the journal, then messages, streams and answers. */
 export class OriginEffects {
   readonly #options: IntakeParts;
 
@@ -250,7 +250,7 @@ export class OriginEffects {
       this.#endAsLost(active, 'part of its stdin was lost with the link to its executor: it ran in part and was ended');
   }
 
-  /** Prepares a retry: writes to the journal why this attempt was given up, and how much output it produced. */
+  /** Journals why an attempt is retried, and its output's size. `over`: its executor has reported that it ended. */
   #rerun({ unresolved, over, text }: EffectOf<'rerun'>): void {
     const { job, attempt, place } = unresolved;
     const { jobs, store } = this.#options;

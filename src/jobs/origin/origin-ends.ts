@@ -1,6 +1,10 @@
 // An executor keeps an attempt's result until the origin acknowledges it. So a job ends in this order: its changes come
 // home, its record is written, and only then the end is acknowledged. If the outcome is unknown, the journal keeps the
-// attempt as `loose` (unresolved), since its end may still come late. A `durable` job runs in the background.
+// attempt as `loose` (unresolved), since its end may still come late. A `durable` job runs in the background. An
+// `unwanted` attempt is ended once its node is back, and a `settled` one is no longer awaited. A `late` entry replaces
+// the job's record, which is `untold` until a notice has reported it. `marks` learns which commands must stay here:
+// from failures of those routed automatically (target `bash`), and from processes left running by those typed without
+// meshwork (`keeps_leftovers`). A record's `again` is what is needed to repeat the job.
 import { type AttemptKey, type JobId, messageOf, type NodeId, cliCommand, RecentMap } from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/groups.ts';
@@ -38,7 +42,6 @@ async function withVariablesNamed([job, ...items]: JobRecords, passed: SentEnvir
   return [anew(job), ...items.map(anew)];
 }
 
-/** Ends the jobs that were submitted here: brings changes back, writes records, answers clients and tells executors. */
 export class OriginEnds {
   readonly #options: OriginParts;
   /** The last acknowledgements of each executor. Those lost with a link are repeated over the next one. */
@@ -257,10 +260,7 @@ const workOf = (record: JobRecord): MeasuredRun => ({
   outputBytes: record.stdout_bytes + record.stderr_bytes,
 });
 
-/**
- * How long the job's work takes on this node, in ms; null if the job ran here or failed, or no earlier runs show that.
- * @param cwd the job's folder on this node
- */
+/** How long the job's work takes here, by earlier runs in `cwd`; null if unknown, or if it ran here or failed. */
 function timeHereOf(record: JobRecord, cwd: string, { finished }: JobStore): number | null {
   const isHere = (one: JobRecord): boolean => one.executed_on_id === record.origin_id;
   if (isHere(record) || !hasSucceeded(record)) return null;

@@ -1,3 +1,7 @@
+// A `durable` job runs in the background, and the journal entry `detached` makes it so. A `loose` entry is an attempt
+// that was given up but may still run; if `unwanted`, its node is told to end it. `late` replaces a finished job's
+// record, which is `untold` until the user has heard of it. A job's `stage` is `reading` while its command and project
+// are examined, `scheduled` once the scheduler has it, and `returning` while its changes come home.
 import { randomBytes } from 'node:crypto';
 import { isJobId, type JobId, makeJobId, MeshError, type MeshId, messageOf, type NodeId } from '../../util/index.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
@@ -281,10 +285,7 @@ export class OriginService {
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
 
-  /**
-   * When the record of a job with this id prefix was deleted, in wall-clock ms; null if that is not known.
-   * @param only the job's mesh; null accepts every mesh
-   */
+  /** When the record of a job with this id prefix was deleted (wall clock), if known. `only`: its mesh; null: any. */
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
     return droppedAt(this.#parts.store.dropped, prefix, only);
   }

@@ -1,6 +1,7 @@
 // After a restart, the journal lists the jobs that were unfinished. A background (`durable`) job goes back to the
 // scheduler at once, and a foreground job when its client has reconnected. An entry's `place` is the node that its
-// attempt was sent to, or null if it was still queued.
+// attempt was sent to, or null if it was still queued. The entry `detached` moves a job to the background, while the
+// state `detached` means a lost link. `restore_loose` hands over an attempt that was given up but may still run.
 import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
 import type { JobView, RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';

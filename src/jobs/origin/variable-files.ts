@@ -1,3 +1,5 @@
+// A job's variables come with its `open` entry, at submission, or with `detached`, when it goes to the background.
+// `values_apart` marks an entry whose variables are in a file. Those that all jobs inherit, like LANG, are not moved.
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -38,7 +38,7 @@ export class LocalJobs {
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
         const load = seconds === undefined ? undefined : await this.#options.state?.loadOfDay(seconds);
-        // Unlike `list`, this does not filter by `isListed`: a watcher must also learn that a group has ended.
+        // `list` hides ended groups (`isListed`), but a watcher must also learn that a group has ended.
         const changed = origin.records(({ finished_ms: atMs }) => (atMs ?? sinceMs) >= sinceMs);
         const page = watchedPage(this.#merged(changed, '', sinceMs), question);
         return { kind: 'records', ...page, dropped_ms: null, now_ms: Date.now(), load };

@@ -37,6 +37,7 @@ export class LocalSteering {
     await Promise.all(checks ?? []);
   }
 
+  /** `look` only asks for the command's state, so even a node that may not steer gets it, with why it is `barred`. */
   async answer(from: NodeId, { job, attempt, steering }: SteerQuestion): Promise<JobAnswer> {
     const { self, name: nodeName, mesh, executorJobs, audit } = this.#options;
     const [record] = executorJobs.records(job);

@@ -33,10 +33,7 @@ export class JobSteering {
     this.#options = options;
   }
 
-  /**
-   * @throws MeshError as JobDirectory.find does, and `job_finished`, `job_unreachable`, `not_permitted` or
-   * `protocol_mismatch`
-   */
+  /** @throws as `JobDirectory.find`, and `job_finished`, `job_unreachable`, `not_permitted`, `protocol_mismatch` */
   async steer({ job, steering }: ApiParams<'steer'>, signal: AbortSignal): Promise<Steered> {
     if (steering.act === 'stop' || steering.act === 'continue') return this.#sendWithRetry(job, steering, signal);
     const known = steering.act === 'look' ? undefined : this.#places.get(job);

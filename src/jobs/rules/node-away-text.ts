@@ -8,7 +8,7 @@ export const DAEMON_DOWN = 'the daemon of this node went down: what had been sta
 export const executorDownText = (node: string): string =>
   `${node} ended the command before it was done, as it went down: it ran in part`;
 
-/** Whether the longer wait `jobs.terminal_reconnect_s` applies to a job. It does not if the job may be retried. */
+/** Whether `jobs.terminal_reconnect_s` applies: to shells and commands `typed` at a terminal, unless they retry. */
 export const waitsLong = ({ shell, typed, retries = 0 }: Partial<JobSpec>): boolean =>
   (shell === true || typed === true) && retries === 0;
 

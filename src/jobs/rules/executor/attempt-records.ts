@@ -74,6 +74,7 @@ export class AttemptRecords {
         if (known === undefined) this.#running.set(name, factsOf(entry));
         return;
       case 'detached':
+        // Here this means that the job went to the background (`durable`), not that a link is lost.
         if (known !== undefined) this.#put({ ...known, durable: true });
         return;
       case 'ended':
@@ -137,10 +138,7 @@ export class AttemptRecords {
     return droppedAt(this.#dropped, prefix, only);
   }
 
-  /**
-   * Records the ends that came while no daemon ran, `unknown` if the runner lost the attempt.
-   * The caller must write the returned `entries` to the journal.
-   */
+  /** Records ends that came while no daemon ran, `unknown` if the runner lost one. The caller journals `entries`. */
   restore(runner: readonly KeptAttempt[], nowWallMs: number): Restored {
     const has = new Map(runner.map((attempt) => [attemptName(attempt), attempt]));
     const message = 'the runner that ran it is gone';

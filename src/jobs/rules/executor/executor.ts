@@ -139,6 +139,7 @@ export class Executor {
         }
         return;
       case 'restored':
+        // `given` attempts are over and must never start again. Unless the journal `isWhole`, others may have run, too.
         for (const key of input.given) this.#attempts.remember(key);
         if (!input.isWhole) this.#attempts.markIncomplete();
         for (const attempt of input.attempts) this.#attempts.restore(attempt, nowMs);

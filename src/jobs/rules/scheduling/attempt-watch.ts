@@ -1,3 +1,5 @@
+// `place` is an attempt's node, and its `instance` the runner process there. A detached job is `asked` once
+// `job.attach` was sent. An `unwanted` attempt is cancelled when its node is back, since nobody needs its result.
 import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
 import { limitAdvice } from '../node-away-text.ts';
 import { withAvoided, type OriginJob, termsOf, withRefusal } from './job-table.ts';

@@ -1,6 +1,7 @@
 // One step of placement: of the nodes that could run a job, picks those that automatic routing considers. The target
 // `any` takes the best node; `bash` also keeps light and short commands here. `hard` and `tools` are a node's reasons
-// against the job, `mustLeave` says why this machine can't run it, and `why` becomes the explanation for the user.
+// against the job, and `why` becomes the explanation for the user. `mustLeave` says why this machine can't run it: it
+// lacks the tool for `containers`, or it fails a `requirement`, which counts as the user's choice (`isUserPlaced`).
 import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { freeSlots, type Candidate } from './candidate.ts';

@@ -1,4 +1,5 @@
-// One step of placement: collects the reasons why a node can't or shouldn't run a job.
+// One step of placement: collects the reasons why a node can't or shouldn't run a job. `workspace` describes the
+// project's files, if they are sent. `mustLeave` is set if this machine fails a requirement or lacks a container tool.
 import type { NodeId, Random } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
@@ -71,7 +72,12 @@ function routingReasons(node: Candidate, self: Candidate, request: PlacementRequ
   return [reasonOf('other', `${why}, so what it builds could not come home`)];
 }
 
-/** The reasons against sending the project's files to the node. There are none for this node, which has the files. */
+/**
+ * The reasons against sending the project's files to the node. There are none for this node, which has the files.
+ * `binding` collects those that count. `refused` (the files can't be sent) always does. The others count if the job
+ * `isGuarded`: the user neither named a node nor required what this machine lacks. `staysHere` also counts against a
+ * named node if it has `bindsNamed`, which is set where the command would only seem to succeed there.
+ */
 function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
   if (node.isSelf) return [];
   const refused = request.workspace?.refused ?? request.workspace?.refusedBy?.(node.id) ?? null;
@@ -121,6 +127,7 @@ const listsTool = (node: Candidate, tool: string): boolean => Object.hasOwn(node
 
 export const reasonsOf = (item: Assessment): Reason[] => [...item.hard, ...item.tools, ...item.platform];
 
+/** Whether meshwork picks the node. Unlike `any`, the target `bash` (`--auto`) keeps light and short commands here. */
 export const isAutomatic = ({ target }: Pick<PlacementRequest, 'target'>): boolean =>
   target.kind === 'bash' || target.kind === 'any';
 

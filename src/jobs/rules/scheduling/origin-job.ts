@@ -1,4 +1,5 @@
-// The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
+// The states of a job at its origin, and the inputs and effects of the `Origin` state machine. A `route` tells the user
+// why a node was chosen. A job `isShipped` if its project's files are sent; a `durable` one runs in the background.
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import type { NodeAway } from '../../../protocol/job-record.ts';

@@ -128,6 +128,7 @@ export class Origin {
         assert(this.#shared.table.get(input.job.submission.job) === undefined, 'a job was restored twice');
         return this.#attempts.onRestore(input.job, nowMs);
       case 'restore_loose':
+        // An earlier daemon had stopped waiting for this attempt, which may still run.
         return this.#attempts.onRestoreUnresolved(input.unresolved);
       case 'message':
         this.#reach.onReceived(input.from);

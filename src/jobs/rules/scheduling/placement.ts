@@ -1,6 +1,7 @@
 // Picks the nodes to ask for a slot. It collects each node's reasons against the job (`node-objections.ts`), narrows
 // the rest by the command's class (`eligible-nodes.ts`), and orders them by estimated finish (`ranking.ts`). A `route`
-// is the sentence that tells the user why a node was chosen.
+// is the sentence that tells the user why a node was chosen. `hard` reasons always exclude a node, `tools` are programs
+// that it lacks, and `platform` reasons yield to `--os any`: a node with only those is `relaxable`.
 import type { ErrorCode, NodeId } from '../../../util/index.ts';
 import { assert, formatDuration, ID_CHARS_SHOWN, MS_PER_SECOND } from '../../../util/index.ts';
 import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
@@ -23,10 +24,10 @@ export interface RankedCandidate {
   readonly score: ScoreTerms;
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
-  /** See `FittedVersions`. Both are absent for this node. */
+  /** The tool versions that its version managers are to provide, and those that still differ. Absent for this node. */
   readonly installed?: readonly string[];
   readonly differs?: readonly string[];
-  /** See `optionalTools`. Absent if there are none. */
+  /** Tools that the node need not have, since only this platform's variables name them. Absent if there are none. */
   readonly spared?: readonly string[];
 }
 
@@ -95,7 +96,7 @@ function placeOn(
 
 function placeAutomatically(self: Candidate, request: PlacementRequest, context: PlacementContext): Placement {
   const strict = context.nodes.map((node) => assessNode(node, self, request, context));
-  // A job that can't run on this machine may go to another platform, but only if no node of this platform can run it.
+  // A job that can't run here (`mustLeave`) may go to another platform, but only if no node of this one can run it.
   const isAnyPlatform = request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
   const assessed = isAnyPlatform
     ? strict.map((item) => (hasCapabilities(item) ? { ...item, platform: [] } : item))

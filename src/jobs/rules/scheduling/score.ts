@@ -49,7 +49,6 @@ const ROUND_TRIPS = { noFiles: 2, unchanged: 3, edited: 4 };
 /** The time to scan an unchanged tree on the executor, before and after the command. */
 const SYNC_SCAN_S = 0.3;
 
-/** What to expect of a job: from earlier runs (`known`), or else by its class. */
 export function expectationOf(
   jobClass: keyof typeof PROFILES,
   coresHere: number,

@@ -1,6 +1,7 @@
 // No node knows all free slots, so an origin asks: it sends `job.reserve` to the best node, and after a refusal to the
 // next. A full node sends `job.slot_free` later. A refusal is temporary if waiting helps, else final. Jobs with one
-// `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's slot.
+// `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's slot. A node
+// is `avoided` if an attempt of the job was lost there. A job `wasPlaceable` if some node could once take it.
 import { assert, formatSize, isProvidedBy, type JobId, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
 import { GROUP_MS_MIN } from '../../../protocol/groups.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
@@ -356,6 +357,7 @@ export class SlotSearch {
     if (job.wasPlaceable && placement.rejected.some(({ drained }) => drained))
       return keep({ ...job, impossibleSinceMs: null });
     const isTemporary = job.wasPlaceable && placement.rejected.some((one) => one.isTemporary);
+    // After a restart or a lost link, the job waits until `patientUntilMs`, unless its named node has refused it.
     const isAnswered = job.submission.placement.target.kind === 'node' && job.refusals.size > 0;
     const isPatient = (nowMs < job.patientUntilMs && !isAnswered) || this.#waitsForLinks(job, placement, nowMs);
     if (isPatient || (isTemporary && (sinceMs === null || nowMs - sinceMs < this.#shared.timings.impossibleMs)))

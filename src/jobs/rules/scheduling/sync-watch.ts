@@ -8,7 +8,7 @@ import type { OriginState } from './origin-state.ts';
 import { isPermanent, reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { SlotSearch } from './slot-search.ts';
 
-/** After so many failures to send a job's files to a node, the node is not asked again. Lost links don't count. */
+/** A node is given up after so many failures to send a job's files, or after a `final` one. Lost links don't count. */
 export const SYNC_FAILURES_MAX = 16;
 
 type SyncingState = Extract<OriginJobState, { kind: 'syncing' }>;
