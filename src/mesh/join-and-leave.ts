@@ -204,6 +204,7 @@ export class JoinAndLeave {
       throw refused(`that is this node: \`${cliCommand('leave')}\` takes it out of its mesh; nothing was changed`);
     requireAdmin(mesh, this.id, 'revoke');
     const revoke = this.#revocationOf(node);
+    // `kept` lists the grants by which the revoked node let others in, and which stay valid.
     const { kept = [] } = revoke.statement;
     mesh.roster.add(revoke);
     this.#options.audit.append({ event: 'trust', by: this.id, outcome: `revoked ${node}` });
@@ -323,7 +324,6 @@ function nodeNamed(typed: string, nodes: Nodes): Nodes[number] {
   return found.value;
 }
 
-/** @returns false if the condition is still not met after `msMax` */
 const waitUntil = async (holds: () => boolean, msMax: number): Promise<boolean> =>
   (await pollFor(() => holds() || null, LINK_POLL_MS, msMax)) !== null;
 

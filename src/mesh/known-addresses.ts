@@ -102,6 +102,7 @@ export class KnownAddresses {
     this.#known.set(id, { ...known, candidates: kept.slice(0, 2 * ADDRESSES_MAX) });
   }
 
+  /** Best first: the last link's host (`packet`), where a dial worked (`known_good`), others (`hint`); ssh last. */
   #ordered(known: Known): Address[] {
     const candidates = known.candidates.map((one): AddressCandidate =>
       one.host === known.lastHost ? { ...one, source: 'packet' } : one,

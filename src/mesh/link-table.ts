@@ -17,6 +17,7 @@ export interface Peer {
   readonly number: number;
   readonly mux: StreamMux;
   readonly protocol: number;
+  /** Whether commands at the peer see a project at the same path as on its origin. */
   readonly ownPaths: boolean;
   /** Identifies a run of the peer's daemon: grows with every start. */
   readonly instance: number;

@@ -84,6 +84,7 @@ export class Inviter {
     }
     if (!adminsOf(mesh.trust).includes(inviter))
       return refusal('not_permitted', 'the inviting node is no admin of its mesh any more');
+    // There is a grant already if this joiner asks again because the reply was lost.
     if (redeemed.value.grant === null) {
       const grant = this.#makeGrant(mesh, request, context, redeemed.value);
       // The grant contains fields that the joiner sent. A malformed one would make the roster unreadable for all.

@@ -29,7 +29,7 @@ const membersSchema = z.strictObject({
     .max(PEERS_KEPT_MAX),
 });
 
-/** Stores and returns an incarnation above all earlier ones. If the file is damaged, it uses the seconds since 1970. */
+/** Stores and returns a number for this start, above all earlier ones; after a damaged file, the seconds since 1970. */
 export function nextIncarnation(path: string, log: Logger): number {
   const stored = readOrLog(path, stateSchema, log);
   const incarnation =
@@ -50,7 +50,6 @@ export function loadAddresses(path: string, log: Logger): ReadonlyMap<NodeId, re
   return new Map(stored.peers.map(({ id, addresses }) => [id, addresses]));
 }
 
-/** Stores the last known addresses of peers. A failure is only logged. */
 export function saveAddresses(path: string, byNode: ReadonlyMap<NodeId, readonly Address[]>, log: Logger): void {
   const peers = [...byNode].slice(0, PEERS_KEPT_MAX).map(([id, addresses]) => ({ id, addresses }));
   const write = (): void => writeJsonFile(path, { version: 1, peers }, { indent: 1, flush: true });

@@ -27,7 +27,7 @@ export interface TrustServiceOptions {
   readonly onChanged: (trust: TrustSet, removed: readonly NodeId[]) => void;
 }
 
-/** Carries out the trust machine's effects: signatures are checked, the roster is written, statements are passed on. */
+/** Carries out the trust machine's effects: checks, stores (as the roster) and sends signed grants and revocations. */
 export class TrustService {
   /** For read-only queries. Inputs must go through `post`, which carries out their effects. */
   readonly machine: Omit<TrustMachine, 'step'>;

@@ -42,8 +42,8 @@ export const TRIAL_PREFIX = ': meshwork doctor --try;';
 const TRIAL_COMMAND = new RegExp(`^\\W*sh\\W+c\\W+${TRIAL_PREFIX}`);
 
 /**
- * Job lists show the items of an ended group, and the group itself only if its items' outcomes are unknown. They show
- * no ended job of `doctor --try`.
+ * Job lists show the items of an ended group, and the group itself (its `group` is its own id) only if its items'
+ * outcomes are unknown. They show no ended job of `doctor --try`.
  */
 export const isListed = (record: {
   job: JobId;

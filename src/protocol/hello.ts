@@ -82,5 +82,4 @@ export function readHelloAnswer(
   return readHello(text, mesh, protocol);
 }
 
-/** Undefined if the text is too long or not JSON. */
 const boundedJson = (text: string): unknown => (text.length > HELLO_CHARS_MAX ? undefined : parseJson(text));

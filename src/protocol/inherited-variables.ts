@@ -6,7 +6,6 @@ const VARIABLE_NAME = /^[A-Za-z_][A-Za-z0-9_]*$/;
 
 export const isInheritedVariable = (name: string): boolean => INHERITED.test(name);
 
-/** The variables of the submitter that are sent with every job. */
 export function inheritedVariables(from: Variables): Record<string, string> {
   const env: Record<string, string> = {};
   for (const [name, value] of Object.entries(from)) {
@@ -51,7 +50,6 @@ export function withoutWrappers<T extends Variables>(variables: T): T {
   return Object.fromEntries(kept) as T;
 }
 
-/** The exported functions that a command gets, which are all but the wrappers. */
 export function exportedFunctions(variables: Variables): Functions {
   const found: [string, string][] = [];
   for (const variable of Object.keys(variables)) {

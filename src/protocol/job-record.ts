@@ -124,6 +124,7 @@ export const jobRecordSchema = z.object({
   detail: text,
   /** Place in the origin's queue, from 1; null if the job doesn't wait. */
   queue_position: z.int().positive().nullable(),
+  /** The outcome was first reported as unknown, and came later. */
   late: z.boolean(),
   error: z.object({ code: z.string().max(64), message: z.string().max(ERROR_CHARS_MAX) }).nullable(),
   attempt: z.int().min(0).max(ATTEMPTS_MAX),

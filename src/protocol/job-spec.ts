@@ -157,6 +157,7 @@ export const syncSpecSchema = z.object({
   exclude: globs,
   /** Patterns relative to `cwd` for ignored products that come back. */
   outputs: globs,
+  /** False with `--no-return`: the job's changes do not come back. */
   returns: z.boolean(),
   /** Removes ignored products that earlier jobs left at the executor. */
   clean: z.boolean(),

@@ -109,7 +109,7 @@ export type ItemEnd = z.infer<typeof itemEndSchema>;
 export const itemEndsSchema = z.array(itemEndSchema).max(GROUP_ITEMS_MAX);
 
 export const runResultSchema = itemEndSchema.extend({
-  /** Output was dropped: by the executor's `limits.output_max`, a full disk, or a full log that nobody read in time. */
+  /** Output was dropped: by the executor's `exec.output_max_bytes`, a full disk, or a full log not read in time. */
   truncated: z.boolean(),
   /** Unread output was dropped because of a fault of the disk, not because of a limit. */
   lost: z.boolean().optional(),

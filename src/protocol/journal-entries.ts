@@ -13,7 +13,7 @@ const at_ms = z.number();
 /** The mesh in which a job was submitted. The first release did not write it. */
 const mesh = meshIdSchema.optional();
 
-/** Set if the values of `--env` and of the environment are in a file of `variable-files.ts` until the job has ended. */
+/** The values of `--env` and of the environment are left out here: a file of their own has them until the job ends. */
 const values_apart = z.literal(true).optional();
 
 /** Where an attempt was placed. `instance` identifies the runner process on that node. */
@@ -43,6 +43,7 @@ export const originEntrySchema = z.discriminatedUnion('e', [
     nesting: count,
     place: placeEntrySchema.nullable(),
     queue_ms: z.number().nonnegative(),
+    /** `reruns` has a text for each lost attempt, `avoided` their nodes, and `lost_at` the place of the last one. */
     reruns: texts,
     avoided: z.array(nodeIdSchema).max(ATTEMPTS_MAX),
     lost_at: placeEntrySchema.nullable(),
@@ -59,6 +60,7 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   }),
   /** Written before `job.start` is sent. */
   ofAttempt('started', { place: placeEntrySchema, queue_ms: z.number().nonnegative() }),
+  /** The executor did not start the attempt, so the job waits again. */
   ofAttempt('requeued', {}),
   /** The outcome is unknown and another attempt follows. `over`: the executor said that no outcome will come. */
   ofAttempt('rerun', { over: z.boolean(), text: z.string().max(4096), stdout_before: count, stderr_before: count }),
@@ -74,10 +76,11 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   z.strictObject({ e: z.literal('finished'), record: jobRecordSchema, parent: jobIdSchema.optional() }),
   /** Replaces an earlier `finished`, because the outcome or a notice came late. */
   z.strictObject({ e: z.literal('late'), record: jobRecordSchema }),
-  /** The outcome is unknown. The executor is asked once it is reachable, and told to end an `unwanted` attempt. */
+  /** The outcome is unknown, so the executor is asked once it is back. `unwanted`: it is told to end the attempt. */
   ofAttempt('loose', { place: placeEntrySchema, unwanted: z.boolean() }),
   /** The origin expects no further report about an attempt that was `loose`. */
   ofAttempt('settled', {}),
+  /** The record of a finished job was deleted, for its age or because there were too many. */
   z.strictObject({ e: z.literal('dropped'), job: jobIdSchema, at_ms, mesh }),
 ]);
 export type OriginEntry = z.infer<typeof originEntrySchema>;
@@ -86,7 +89,7 @@ export type DroppedEntry = Extract<OriginEntry, { e: 'dropped' }>;
 
 /** Entries of `jobs/executor.journal`: what an executor must know of its attempts after a restart of its daemon. */
 export const attemptEntrySchema = z.discriminatedUnion('e', [
-  /** Written before the runner gets the attempt. */
+  /** Written before the runner gets the attempt. `durable`: in the background. `lender`: whose slot it borrows. */
   ofAttempt('started', {
     mesh,
     from: nodeIdSchema,
@@ -106,6 +109,7 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     unrecorded: z.boolean().optional(),
     at_ms,
   }),
+  /** `detached`: it went on in the background, as in the origin's journal. `acked`: its origin has stored the end. */
   ofAttempt('detached', {}),
   ofAttempt('ended', { ...attemptResultSchema.shape, at_ms }),
   ofAttempt('acked', {}),

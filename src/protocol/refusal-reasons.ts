@@ -1,4 +1,3 @@
-// Helpers for the reasons with which a node refuses a job.
 import { bounded, cliCommand } from '../util/index.ts';
 import { REASON_CHARS_MAX, REASONS_MAX, type Reason } from './jobs.ts';
 
@@ -25,6 +24,6 @@ export const isKnownReason = ({ code, text }: Reason, known: readonly Reason[]):
 
 export const reasonsText = (reasons: readonly Reason[]): string => reasons.map((reason) => reason.text).join('; ');
 
-/** A node that refuses a job for a permanent reason is not asked again for that job. */
+/** A node that refuses for a permanent reason is not asked again for that job. The codes listed here may pass. */
 export const isPermanent = ({ code }: Reason): boolean =>
   !['state', 'unreachable', 'memory', 'full', 'locked', 'other'].includes(code);

@@ -3,6 +3,7 @@
 import { z } from 'zod';
 import { isMeshId, isNodeId, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 
+/** `submit` may send jobs, `run` may run those of others, and `admin` may invite, promote, revoke, drain, upgrade. */
 export const ROLES = ['submit', 'run', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -44,7 +45,7 @@ const grantSchema = z.object({
   name: nodeNameSchema.optional(),
   roles: rolesSchema,
   by: nodeIdSchema,
-  /** Milliseconds since 1970 on the signer's clock, for people only. */
+  /** Milliseconds since 1970 on the signer's clock. It picks the newest name and a renewal's length, never a right. */
   at: wallMs,
   /** Milliseconds since 1970. Receivers check it by their own clock, with a day of tolerance. */
   expires: wallMs.optional(),

@@ -11,7 +11,7 @@ const sha256 = z.string().regex(/^[0-9a-f]{64}$/);
 /** Chosen by the sender. It tells the steps of one upgrade from those of another. */
 const id = z.uuid();
 
-/** `pending`: take the next step, or ask again. After `refused` nothing was changed. */
+/** `pending`: take the next step, or ask again. `refused`: nothing changed. `went_back`: the new daemon failed. */
 export const upgradeAnswerSchema = z.object({
   kind: z.literal('upgrade'),
   outcome: z.enum(['pending', 'upgraded', 'same', 'newer', 'refused', 'went_back', 'failed']),

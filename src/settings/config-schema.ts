@@ -96,7 +96,6 @@ const decimal = (min: number, max: number, fallback: number, what: string) =>
   withNote(z.number().min(min).max(max).default(fallback), numberNote('a number', min, max, what));
 const flag = (fallback: boolean) =>
   withNote(z.boolean().default(fallback), { accepts: 'true or false', fromText: asFlag });
-/** A text that is empty unless it is set. */
 const optionalText = (schema: z.ZodString, accepts: string) =>
   withNote(schema.default(''), { accepts, fromText: asText });
 

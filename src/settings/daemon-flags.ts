@@ -26,7 +26,6 @@ export function daemonArguments(cliPath: string, home: Home, flags: readonly str
   return [YOUNG_SPACE, OLD_SPACE, GROWTH, SWEEPING, cliPath, '--home', home.path, 'up', '--foreground', ...flags];
 }
 
-/** The variables whose names begin with `MESHWORK_`. */
 export function settingsOfEnv(env: NodeJS.ProcessEnv): Record<string, string> {
   const ours = Object.entries(env).filter(([name]) => name.startsWith('MESHWORK_'));
   return Object.fromEntries(ours.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));

@@ -95,7 +95,6 @@ function describeSelf(path: string): Holder {
   };
 }
 
-/** Makes the lock file. @returns false if there is one already */
 function createLockFile(path: string, self: Holder): boolean {
   const draft = `${path}.${self.nonce}.new`;
   try {
@@ -138,7 +137,6 @@ async function isHeld(holder: Holder, self: Holder, options: LockOptions): Promi
   return holder.start === '' ? system.process(holder.pid) !== null : system.isStillRunning(holder.pid, holder.start);
 }
 
-/** Removes the lock file if it is that holder's. */
 function release(path: string, holder: Holder): void {
   if (readHolder(path)?.nonce === holder.nonce) unlinkSync(path);
 }

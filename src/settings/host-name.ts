@@ -18,7 +18,6 @@ export function givenName(home: Home): string | null {
   return isNodeName(name) ? name : null;
 }
 
-/** Like `firstHostName`, but also saves the name at the first start. */
 export function ensureHostName(home: Home): string {
   const name = firstHostName(home);
   if (!existsSync(home.hostName)) replaceFile(home.hostName, `${name}\n`);

@@ -109,7 +109,6 @@ function merge(base: Table, overrides: Table): Table {
   return merged;
 }
 
-/** Flags replace values, but add to the peers and labels. */
 function mergeFlags(values: Table, flags: ConfigFlags): Table {
   const merged: Record<string, unknown> = { ...values };
   for (const key of ['name', 'listen', 'mdns', 'slots'] as const) {

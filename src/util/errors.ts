@@ -75,7 +75,6 @@ export const hasCode = <Code extends ErrorCode>(
   ...codes: Code[]
 ): error is MeshError & { code: Code } => error instanceof MeshError && codes.some((code) => code === error.code);
 
-/** The code to report for anything that was thrown. */
 export const errorCodeOf = (error: unknown): ErrorCode => (error instanceof MeshError ? error.code : 'internal');
 
 /** For the `catch` of a promise: turns an error with this code into null, and throws all others. */

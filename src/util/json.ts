@@ -8,6 +8,5 @@ export function parseJson(text: string): unknown {
   }
 }
 
-/** Whether a value is an object with named fields, and neither null nor a list. */
 export const isTable = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);

@@ -1,4 +1,3 @@
-/** Environment variables by their names. */
 export type Variables = Readonly<Record<string, string>>;
 
 /** Quotes a word for a POSIX shell. */

@@ -46,7 +46,6 @@ export const shortened = (text: string, charsMax: number): string =>
 export const bounded = (text: string, charsMax: number): string =>
   text.length > charsMax ? shortened(text, charsMax - 1) : text;
 
-/** `1 file`, `2 files`. */
 export const countOf = (count: number, one: string, several = `${one}s`): string =>
   `${count} ${count === 1 ? one : several}`;
 

@@ -31,7 +31,6 @@ export class TokenBucket {
     this.#tokens = Math.max(0, this.#tokens - 1);
   }
 
-  /** Takes a token if there is one. Returns false if the rate is exceeded. */
   take(nowMs: number): boolean {
     if (!this.has(nowMs)) return false;
     this.charge(nowMs);

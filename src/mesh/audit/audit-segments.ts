@@ -36,7 +36,6 @@ export function openSegments(path: string): readonly Segment[] {
   throw new MeshError('io', `there is no ${path}: ${why}. ${remedy}`);
 }
 
-/** @returns null if it does not exist */
 function openForReading(path: string): number | null {
   requireFile(path);
   return explainingFaults(path, () => ifThere(() => openSync(path, 'r'), MISSING));

@@ -24,6 +24,7 @@ const GOODBYE_MS_MAX = 500;
 type PresenceState = { readonly kind: 'opening' | 'up' } | { readonly kind: 'failed'; readonly message: string };
 
 interface PresenceOptions {
+  /** The network interface, not a link between nodes. */
   readonly link: LanInterface;
   readonly settings: Announcement;
   /** Addresses to announce on this interface. If empty, this node only searches. */
@@ -258,7 +259,6 @@ export class InterfacePresence {
     this.#options.onChange();
   }
 
-  /** Closes the socket for good, and keeps the reason for `state`. */
   #fail(error: unknown): void {
     if (this.#fatal !== null || this.#isClosed) return;
     this.#fatal =

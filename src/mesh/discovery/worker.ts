@@ -22,7 +22,7 @@ const settings = workerData as Announcement;
 const { nodeId, onlyHost } = settings;
 const filter = new HintFilter(nodeId, performance.now());
 const gate = new DatagramGate(nodeId, performance.now());
-/** This map and the next are keyed by `LanInterface.key`. */
+/** The mDNS socket of each network interface (here called a link). This map and the next use its `key`. */
 const presences = new Map<string, InterfacePresence>();
 const schedules = new Map<string, QuerySchedule>();
 let links: readonly LanInterface[] = [];
@@ -110,7 +110,6 @@ function reportState(): void {
   reported = JSON.stringify(state);
 }
 
-/** Reports dropped packets, at most once in NOTICE_EVERY_MS. */
 function reportDropped(): void {
   if (excess === 0 || performance.now() - noticeMs < NOTICE_EVERY_MS) return;
   noticeMs = performance.now();

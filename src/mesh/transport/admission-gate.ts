@@ -168,7 +168,6 @@ export class PeerLimits {
     if (entry !== undefined && entry.links > 0) entry.links--;
   }
 
-  /** Null if there are too many peers. */
   #entry(peer: NodeId, nowMs: number): PeerEntry | null {
     const known = this.#peers.get(peer);
     if (known !== undefined) return known;
@@ -298,7 +297,6 @@ export class RefusalLog {
     this.#log.warn('refused a connection', { kind, ...fields, ...(suppressed > 0 ? { suppressed } : {}) });
   }
 
-  /** Logs the numbers of refusals that were left out so far. */
   flush(): void {
     for (const [kind, state] of this.#kinds) {
       if (state.suppressed > 0) this.#log.warn('refused connections', { kind, suppressed: state.suppressed });

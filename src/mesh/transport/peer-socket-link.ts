@@ -139,7 +139,6 @@ export class PeerSocketLink implements PeerLink {
     return false;
   }
 
-  /** Drops the frame if the link has ended or lacks its bulk socket. */
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void {
     if (this.endReason !== null || this.#bulk === null) return;
     this.#unsent.push([header, payload ?? new Uint8Array()]);

@@ -36,6 +36,7 @@ export const changePackSchema = z.object({
     .max(LEFT_THERE_MAX)
     .refine((left) => fitsIntoMessage(left.map(({ path }) => path)), TOO_LONG),
   left_more: count,
+  /** `unmatched`: the job's output globs that fit no file. `problem`: why some changes are not in the pack. */
   unmatched: z.array(z.string().max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX),
   problem: z.string().max(CHANGE_PROBLEM_CHARS_MAX).nullable(),
   /** The manifest that the changes are relative to: the one that was placed last, maybe for a later job. */
@@ -87,7 +88,6 @@ export const isUnchanged = (changes: Changes): boolean =>
 
 const pathOf = (item: string | LeftThere): string => (typeof item === 'string' ? item : item.path);
 
-/** Cuts each list to what a message holds, and counts the rest. */
 export function cappedChanges(all: Changes): Changes {
   const more = { ...NONE_OMITTED, ...all.more };
   const capped = <T extends string | LeftThere>(

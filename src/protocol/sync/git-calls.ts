@@ -51,7 +51,7 @@ const requestSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('unpack'), repository }),
   /** The body is a file for `objects/pack`, which is stored as it is. */
   z.object({ kind: z.literal('store'), repository, name: z.string().regex(/^pack-[0-9a-f]+\.(?:pack|idx|promisor)$/) }),
-  /** The body is a delta, which is applied if the repository still has the mark `from`. */
+  /** The body is a delta, applied if the mark is still `from`. `endsRebase` first drops an unfinished rebase. */
   z.object({ kind: z.literal('move'), repository, from: mark, endsRebase: z.boolean() }),
 ]);
 export type GitRequest = z.infer<typeof requestSchema>;
@@ -79,6 +79,7 @@ export const readAnswerSchema = z.object({
   /** If this differs from the last answer's, the repository was replaced. */
   identity: mark,
   format,
+  /** It is a linked work tree (git-worktree(1)). */
   isLinked: z.boolean(),
   /** The delta is either the whole state, or its difference from the known one. */
   isWhole: z.boolean(),

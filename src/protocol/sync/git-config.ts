@@ -33,7 +33,6 @@ const FIRST_SECTIONS = ['core', 'extensions'];
 export const isDiskSetting = (key: string): boolean =>
   /^core\.(?:ignorecase|precomposeunicode|trustctime|checkstat)$/.test(key);
 
-/** Keeps the settings that may be sent, with passwords removed from their values. */
 export function allowedValues(settings: readonly GitSetting[]): Map<string, string[]> {
   const kept = new Map<string, string[]>();
   for (const setting of settings.slice(0, SETTINGS_MAX)) {

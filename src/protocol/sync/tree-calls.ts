@@ -83,7 +83,7 @@ const uvRecordSchema = z.object({
   /** Only for pnpm's state, from protocol 4 on: the origin's root as JSON spells it, and when pnpm wrote the file. */
   ofPnpm: z.object({ root: anyPath, timeUs: count }).optional(),
 });
-/** See `sync/endpoint/install-records.ts`. */
+/** A file in which uv or pnpm notes an install, to be fitted to the tree (`sync/endpoint/install-records.ts`). */
 export type UvRecord = z.infer<typeof uvRecordSchema>;
 
 /** The calls by their names on the wire: `look` scans the tree, and `writing` asks which files are open for writing. */
@@ -93,10 +93,11 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     rules: treeRulesSchema,
     outputs: outputGlobsSchema,
     prepared: shortList(anyPath),
-    /** The names of the folders of dependencies that travel. Absent: none do. */
+    /** Folders of dependencies with these names travel, except the `prepared` paths, which the executor installs. */
     installed: shortList(anyPath).optional(),
     /** Folders for which the origin wants fingerprints of git's state, besides those that the scan finds. */
     repositories,
+    /** Trust in the file watcher: none (`thorough`), if it reports at once (`watched`), even if late (`hinted`). */
     depth: z.enum(['thorough', 'watched', 'hinted']),
     /** The version of the tree's list that the origin has, so that a difference suffices as the answer. */
     version: z.string().max(64).nullable(),
@@ -130,6 +131,7 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({
     op: z.literal('place'),
     placings: shortList(placingSchema),
+    /** The clocks of the two nodes differ, so no file gets a time in the executor's future. */
     areClocksApart: z.boolean(),
     id: stagedName.optional(),
   }),
@@ -165,9 +167,10 @@ export const TREE_ANSWERS = {
     /** False: `entries` is the difference from the list that the origin has, with null for what is gone. */
     isWhole: z.boolean(),
     entries: longList(z.tuple([filePathSchema, entrySchema.nullable()])),
-    /** Null: as in the list that the origin has. */
+    /** The paths that the scan left out, and why. Null: as in the list that the origin has. */
     out: longList(z.tuple([anyPath, z.enum(EXCLUSION_REASONS)])).nullable(),
     repositories,
+    /** `foldsNames`: the disk ignores the case of names. `marks`: a fingerprint of each git repository's state. */
     foldsNames: z.boolean(),
     marks: gitFingerprintsSchema,
     /** False if git's state changed during the scan. */

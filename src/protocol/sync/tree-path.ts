@@ -46,6 +46,7 @@ export function filePathProblem(bytes: string): string | null {
   return partsProblem(bytes) ?? (insideGit(bytes) === null ? null : 'lies in .git');
 }
 
+/** Like `filePathProblem`, but allows those files of `.git` that nodes of protocols 1 and 2 send as files. */
 export function treePathProblem(bytes: string): string | null {
   const plain = partsProblem(bytes);
   if (plain !== null) return plain;
@@ -85,7 +86,7 @@ const isValidTarget = (target: string): boolean => target.length <= TREE_PATH_BY
 /** Whether a link has a valid absolute target. Nodes of the first release refuse such links. */
 export const isAbsoluteLink = (target: string): boolean => target.startsWith('/') && isValidTarget(target);
 
-/** Whether a link's text is relative and stays below the root. That suffices, since nothing is written through links. */
+/** Whether a link's text is relative and stays below the root. That suffices, as nothing is written through links. */
 export function isPortableLink(path: TreePath, target: string): boolean {
   if (target === '' || target.startsWith('/') || !isValidTarget(target)) return false;
   let depth = path.split('/').length - 1;

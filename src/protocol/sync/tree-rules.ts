@@ -20,13 +20,14 @@ const patterns = z.array(z.string()).refine((all) => charsOf(all) <= RULES_CHARS
 export const treeRulesSchema = z.object({
   /** The folders that belong to the project. Mostly that is '', the root. */
   parts: z.array(z.object({ folder: path, kind: z.enum(['git', 'plain']) })).max(PARTS_MAX),
-  /** `[ship] git`. */
+  /** `[ship] git` of the project's settings: whether its git repositories travel, too. */
   git: z.boolean(),
-  /** `include` has the patterns of `--include` and `[ship] include`, and `asIs` those of `[ship] ignored`. */
+  /** What is sent despite other rules: `--include` and `[ship] include`, and in `asIs` those of `[ship] ignored`. */
   include: patterns,
   asIs: patterns,
   /** Replaces `asIs` if the executor has another platform. Ignored files that it matches are then not sent. */
   ofThisPlatform: patterns.optional(),
+  /** What is left out. `typedExclude` repeats the patterns of `--exclude`, so that a scan can name that reason. */
   exclude: patterns,
   typedExclude: patterns,
   /** Each repository has its own rules. `excludes` adds to its .gitignore files; `foldsCase` is core.ignoreCase. */

@@ -155,6 +155,7 @@ const treeRequestSchema = z.object({
   /** The job's variables, for preparation, which runs before `job.start`. */
   env: envSchema,
   umask: z.int().min(0).max(0o777),
+  /** False with `--no-return`: the job's changes do not come back. */
   returns: z.boolean(),
 });
 export type TreeRequest = z.infer<typeof treeRequestSchema>;

@@ -10,7 +10,7 @@ export interface CommandArg {
   readonly dynamic: boolean;
   /** The word as it was typed, if it names a program by a variable: `$CC`. */
   readonly written?: string;
-  /** What a shell may make of the word, with PLACEHOLDER placeholders. Absent if no shell reads the word. */
+  /** What a shell may make of the word, with a mark (NUL and a sign) for each part it fills in. Absent: no shell. */
   readonly paths?: readonly string[];
 }
 

@@ -30,7 +30,11 @@ interface MemberView {
   readonly learnedMs: number;
 }
 
-/** All members but this node, dead and left ones included, with the deadlines that change their states. */
+/**
+ * All members but this node, with the deadlines that turn a silent one from alive to suspect ("accuse") to dead. Dead
+ * and left ones are "tombstones" until they are forgotten. A record is what a member signs about itself, and it raises
+ * its incarnation to override all earlier claims about it. A digest lists only the state and versions of each member.
+ */
 export class MemberTable {
   readonly #views = new Map<NodeId, MemberView>();
   readonly #contacts: Contacts;

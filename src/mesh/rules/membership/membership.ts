@@ -41,7 +41,7 @@ type GracePeriod = { readonly kind: 'none' } | { readonly kind: 'catching_up' | 
  * "incarnation" is a counter that a member raises to override older claims. To "accuse" is to call it suspect or dead.
  *
  * 1. Only records of trusted ids, verified against their member's key, make rows (`#recordVerified`).
- * 2. Silence before or during a freeze or sleep of this process never counts against a member (`#afterFreeze`, `#woke`).
+ * 2. Silence before or during a freeze or sleep of this process counts against no member (`#afterFreeze`, `#woke`).
  * 3. A heartbeat alone does not clear a suspect. This node sends it `member.accuse`, and the member answers with a
  *    record of a higher incarnation.
  * 4. Load is not passed on from node to node, since every node has a link to every other.
@@ -209,7 +209,6 @@ export class Membership {
     this.#grace = { kind: 'syncing', untilMs: Math.max(this.#grace.untilMs, this.#nowMs + CATCH_UP_MS) };
   }
 
-  /** Counts silence from now on, and accuses nobody for CATCH_UP_MS. */
   #catchUp(): void {
     this.#table.restartClocks(this.#nowMs);
     this.#grace = { kind: 'catching_up', untilMs: this.#nowMs + CATCH_UP_MS };

@@ -6,7 +6,7 @@ import type { MembershipEffect } from './membership-types.ts';
 import { recordText, recordFits, type SignedRecord } from './record.ts';
 
 /**
- * This node's own member record. Each change is signed and then announced.
+ * What this node says of itself. Each change is signed, then announced. A higher incarnation overrides older claims.
  *
  * 1. An incarnation is announced only once it is on the disk (`persisted`).
  * 2. At most one signature and one write are under way. Changes made meanwhile go into the next record.

@@ -102,7 +102,7 @@ function nextAuthorities(
   return [...next.values()];
 }
 
-/** A grant is void if a revocation of its signer omits it in `kept`. A `leave` counts only if nobody else revoked it. */
+/** Builds `Rulings.isVoid`. If a signer has left and was also revoked by others, only their `kept` lists count. */
 function makeIsVoid(inForce: Rulings['inForce']): Rulings['isVoid'] {
   const keptBy = new Map<StatementHash, ReadonlySet<StatementHash>>();
   return (grant) => {

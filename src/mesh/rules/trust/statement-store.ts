@@ -10,7 +10,7 @@ export const REVOKES_MAX = 2048;
 export const GRANTS_PER_ISSUER_MAX = 1024;
 /** How long an expired grant is kept: clocks differ, and nodes that dropped it must not get it again from others. */
 const EXPIRED_KEPT_MS = 2 * EXPIRY_TOLERANCE_MS;
-/** Limit for the hashes in the `kept` lists of all revocations together. That many take less than 1 MiB. */
+/** A revocation lists in `kept` its node's grants to others that stay valid. All lists together stay below 1 MiB. */
 const KEPT_TOTAL_MAX = 16_384;
 
 export interface OfferResult {
@@ -21,7 +21,8 @@ export interface OfferResult {
 }
 
 /**
- * The verified statements of one mesh. Only what an authority signed gets in, so other members can't fill the store.
+ * The verified statements (grants and revocations) of one mesh. Only what an "authority", a present or former admin,
+ * signed gets in, and a member's revocation of itself, so other members can't fill the store.
  * Statements stay, because a grant counts again when the revocation that voided it is overruled. There are two
  * exceptions. Of several revocations of one node by one signer, all nodes keep the one with the smallest hash. And
  * superseded grants are deleted (see `isSuperseded`), so that renewals don't fill the store.
@@ -49,11 +50,12 @@ export class StatementStore {
     return [...this.#entries.values()];
   }
 
-  /** Null until the genesis is stored. */
+  /** Who is an authority, and which revocations count. Null until the mesh's first grant is stored. */
   get rulings(): Rulings | null {
     return this.#rulings;
   }
 
+  /** The statements that count at present, and so are passed on. Each comes after the grant of its signer. */
   get relevant(): readonly VerifiedStatement[] {
     return this.#relevant;
   }

@@ -66,13 +66,13 @@ interface Peer {
 }
 
 /**
- * Keeps the statements of one mesh equal at all nodes. The daemon passes events to `step` and carries out the effects.
+ * Keeps a mesh's signed grants and revocations (statements) equal at all nodes. The daemon carries out the effects.
  *
- * On a new link, and on `sync`, two nodes compare the hashes of their statements, and each sends what the other lacks.
+ * On a new link, and on `sync`, two nodes compare digests (lists of hashes), and each sends what the other lacks.
  * New statements go to all other peers once they are on the disk.
  * 1. Nothing is stored, passed on or counted before its signature was checked (`verify`).
- * 2. Nothing is stored that no authority signed (`StatementStore.offer`).
- * 3. Nodes with the same statements and time derive the same `trust` (`evaluate`).
+ * 2. Only what a present or former admin signed is stored, and a member's own leaving (`StatementStore.offer`).
+ * 3. Nodes with the same statements and time derive the same `trust` (`trustSetOf`).
  */
 export class TrustMachine {
   readonly #self: NodeId;
@@ -229,7 +229,6 @@ export class TrustMachine {
     return [{ kind: 'persist', statements: this.#store.all.map(({ statement }) => statement) }];
   }
 
-  /** Sends the saved statements to all peers but the one from which they came. */
   #persisted(): TrustEffect[] {
     const saved = this.#unsentSaving.splice(0);
     this.#persisting = false;

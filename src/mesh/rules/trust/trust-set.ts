@@ -1,3 +1,5 @@
+// A signed statement is a grant of roles to a node, or a revocation. `Rulings` says which of them count: `genesis` is
+// the founder's grant to itself, and `inForce` holds revocations, so `inForce.has(node)` means that `node` is revoked.
 import { append, DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
 import { type Grant, type Role, ROLES, type StatementHash, type UnsignedGrant } from '../../../protocol/trust.ts';
 import { evaluateStatements, grantedNodes, type Rulings, type VerifiedStatement } from './authority.ts';
@@ -47,7 +49,10 @@ export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: n
 export const adminsOf = ({ members }: TrustSet): NodeId[] =>
   [...members.values()].filter(({ roles }) => roles.includes('admin')).map(({ node }) => node);
 
-/** A grant counts only if its signer has a valid one (as in RFC 5280 §6) and, if revoked, has it listed in `kept`. */
+/**
+ * The grants that count, by the node that got them: unexpired ones whose signer is an admin by such a grant (as in
+ * RFC 5280 §6). Revoking a signer voids its grants (`isVoid`), except those that the revocation lists in `kept`.
+ */
 function validGrants(rulings: Rulings, nowWallMs: number): Map<NodeId, VerifiedStatement<Grant>[]> {
   const valid = new Map<NodeId, VerifiedStatement<Grant>[]>([[rulings.genesis.statement.node, [rulings.genesis]]]);
   const admins = new Set([rulings.genesis.statement.node]);
@@ -75,7 +80,7 @@ function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]
   return { node, spki: newest[0]?.statement.spki ?? '', name, roles, expiresWallMs };
 }
 
-/** The `kept` list for a revocation of `node`: the grants by which it let others in. Sorted, to make it canonical. */
+/** The grants by `node` that its revocation is to keep: those not void, to nodes not revoked. Sorted, so canonical. */
 export function keptGrants(rulings: Rulings, node: NodeId): StatementHash[] {
   const hashes = (rulings.grantsBy.get(node) ?? [])
     .filter((grant) => !rulings.isVoid(grant) && !rulings.inForce.has(grant.statement.node))
