@@ -91,6 +91,7 @@ const FILTERS: ReadonlyMap<string, { readonly options: RegExp; readonly words: n
 /**
  * Whether Claude Code would run the original line without a permission prompt; false if that can't be known. The hook
  * has to check this, because Claude Code itself sees only the rewritten line.
+ * `commands` is null unless the line has only plain commands. `rules.stop` holds the `deny` and `ask` rules.
  * @param texts the whole line as typed, and as rewritten: a rule may stop either
  */
 export function runsUnasked(

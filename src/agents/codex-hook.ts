@@ -7,6 +7,7 @@ import { readSessionShell, textOrEmpty } from './claude-settings.ts';
 import { allowChanged, hookCommand } from './hook-command.ts';
 import { rewriteLine } from './shell-call.ts';
 
+/** A line that begins so bypasses meshwork, unless it has just failed on another node: see `hasFailedThere`. */
 const OFF = 'MESHWORK=off ';
 
 export const codexHome = (env: NodeJS.ProcessEnv): string => env['CODEX_HOME'] || join(env['HOME'] ?? '/', '.codex');

@@ -1,7 +1,8 @@
+// The process that codex-hook.sh starts. It loads nothing but the hook, from one file.
 import { loadBundle } from '../platform/code-cache.ts';
 import type { answerCodexHook } from './codex-hook.ts';
 
-/** The process that codex-hook.sh starts. It loads nothing but the hook, from one file: see scripts/build.mjs. */
+/** The name of the file that holds the bundled hook. scripts/build.mjs fills it in. */
 declare const HOOK_FILE: string;
 
 const hook = loadBundle<{ readonly answerCodexHook: typeof answerCodexHook }>(HOOK_FILE);

@@ -50,6 +50,7 @@ export async function reportEndedJobs(env: NodeJS.ProcessEnv): Promise<number> {
       isStop ? session === `claude:${String(event['session_id'])}` : named.some((id) => job.startsWith(id));
     const asked = new Set(jobs.filter(isOwn).map(callOf));
     const calls = new Map<string, JobRecord[]>();
+    // A group's own record names itself as `group`, and is left out. `seenBy` has the ends that a session knows.
     for (const record of jobs.filter((one) => asked.has(callOf(one)) && one.background && one.group !== one.job)) {
       const isNews = Date.now() - record.submitted_ms < SEEN_KEPT_MS && !seenBy(record).has(record.job);
       if (isNews && (record.state === 'finished' || !(await isServer(api, record))))
@@ -79,7 +80,8 @@ async function isServer(api: ApiClient, { command, cwd, again, ports = [] }: Job
   const template = jobTemplateOf({ cwd: folder, env: {}, submitter: 'hook', requires: {}, sync: null });
   const spec = { ...template, command: { kind: 'line', line: command } } as const;
   const classified = await api.call('classify', { spec }).catch(nullOn('bad_config'));
-  // A test suite may listen on a port, too, but it ends, so a heavy command does not count as a server.
+  // Besides known servers (`serves`), a job counts if a tunnel leads to a port that it listens on. A test suite may
+  // listen on a port, too, but it ends, so a heavy command does not count as a server.
   return classified?.serves ?? (classified?.class !== 'heavy' && ports.some(({ leads }) => leads === 'there'));
 }
 

@@ -27,7 +27,9 @@ interface OutgoingJob {
   readonly classified: { readonly servesOrWatches: boolean };
   /** Null if no files are sent. `settings` are the project's settings files, as the scan found them. */
   readonly sent: { readonly root: string; readonly settings: readonly string[] } | null;
+  /** The constraints that the project's files put on the choice of a node; null if no files are sent. */
   readonly terms: WorkspaceTerms | null;
+  /** The user has chosen the node. A port that can't be tunnelled there then gives only a notice. */
   readonly isNamed: boolean;
 }
 
@@ -89,6 +91,7 @@ export async function findLocalServers(outgoing: OutgoingJob, access: ServerAcce
   // Automatic routing can avoid older nodes, which have no tunnels, only through `terms`, which need a project.
   const mayLead = access !== undefined && spec.ports !== 'none' && (terms !== null || isNamed);
   const knownThere = mayLead ? [...localPortsNamedBy(access.sent(outgoing)), ...ofLine] : [];
+  // `isUsual` is false for an address such as 127.0.0.2, which a tunnel on localhost does not serve.
   const usable = knownThere.filter(({ port, isUsual }) => isUsual && listening.has(port));
   const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
   const left = needed.find(({ port }) => !back.includes(port));

@@ -1,4 +1,6 @@
-// Finds the files outside the project that a command reads or changes, which tie the command to this machine.
+// Finds the files outside the project that a command reads or changes, which tie the command to this machine. A file's
+// `access` is `search` if the word may be a mere pattern, and `name` if nobody knows whether the file is read or
+// written. In a path, `*` stands for names that a shell fills in, and a final `…` for any text.
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { escapeControls, isAtOrBelow, namesOf } from '../util/index.ts';
@@ -108,7 +110,7 @@ const VERBS = [
   ['mode', 'changes the mode of'],
 ] as const;
 
-/** Finds the changes of a command that would not be synced back from another node; null if there are none. */
+/** Finds changes that would not be synced back; else null. `doubt` says why the line may change more than `files`. */
 export async function whatItChanges(
   place: JobFolders,
   { files, doubt }: Pick<LineNeeds, 'files' | 'doubt'>,
@@ -203,6 +205,7 @@ export async function gitReasonToStay(
   roots: readonly string[] | null,
   inherited: GitCaller['env'] | null,
 ): Promise<StaysHere | null> {
+  // With `bindsNamed`, a node that the user has named is refused, too.
   const held = (text: string): StaysHere => ({ code: 'files', text, bindsNamed: true });
   const valueOf = (name: string): string => (env[name] === inherited?.[name] && env[name]) || '';
   const set = Object.entries(GIT_VARIABLES).filter(([name]) => valueOf(name) !== '');

@@ -14,10 +14,7 @@ import { watchChild, type WatchedProcess, watchPid } from './watched-process.ts'
 const SOCKET_PATH_BYTES_MAX = 103;
 /** An earlier runner may first have to end its processes, which takes less than this. */
 const START_DEADLINE_MS = 10_000;
-/**
- * A runner that does not answer within this time is killed with all its commands. `meshwork up` waits longer than this
- * plus END_DEADLINE_MS.
- */
+/** A runner silent this long is killed with its commands. `meshwork up` waits longer than this + END_DEADLINE_MS. */
 const ANSWER_DEADLINE_MS = 8000;
 const CONNECT_RETRY_MS = 5;
 /** How long an earlier runner gets to end its processes: it sends SIGTERM, waits 5 s, then sends SIGKILL. */
@@ -85,7 +82,6 @@ async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
   }
 }
 
-/** Opens the log to append to it. If it has grown too long, it is emptied first. */
 function openLog(logPath: string): number {
   const size = statSync(logPath, { throwIfNoEntry: false })?.size ?? 0;
   return openSync(logPath, size > LOG_BYTES_MAX ? 'w' : 'a', 0o600);

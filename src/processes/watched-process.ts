@@ -7,7 +7,6 @@ import { system } from '../platform/system/this-system.ts';
 
 const POLL_MS = 20;
 
-/** A process whose end can be waited for, whether it was started by this one or only found. */
 export interface WatchedProcess {
   readonly pid: number;
   /** How the process ended; null while it lives. */

@@ -21,7 +21,6 @@ interface Plan {
   readonly notices: readonly string[];
 }
 
-/** What `meshwork setup` can do for one coding agent, such as Claude Code or Codex. */
 export interface AgentClient {
   readonly name: string;
   readonly isSetUp: () => boolean;

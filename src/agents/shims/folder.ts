@@ -68,6 +68,7 @@ function writeIfChanged(path: string, text: string): void {
  */
 export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): Shims {
   const parts = JSON.parse(readFileSync(join(dirname(cliPath), 'shims.json'), 'utf8')) as ShimParts;
+  // A program's rule is shell code that succeeds if a call may be heavy. Only programs with a rule get a shim.
   const rules = new Map(Object.entries(parts.rules));
   const locked = lockedPrograms(shownFolder());
   for (const name of locked.map((path) => canonicalName(basename(path)))) rules.set(name, rules.get(name) ?? 'false');

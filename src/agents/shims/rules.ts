@@ -42,6 +42,7 @@ const branch = (patterns: readonly string[], command: string): string =>
 
 function ruleOf(name: string, isHeavyAlone: boolean, isLauncher: boolean): string {
   const own = (patterns: readonly CommandPattern[]): CommandPattern[] =>
+    // These patterns have more words than the name (`weight` counts them), or end in `$`: no operand may follow.
     patterns.filter((pattern) => pattern.name === name && (pattern.weight > 1 || pattern.ends));
   const branches = [
     branch(own(HEAVY).map(isHeavyAlone ? prefixPattern : anywhere), 'true'),
@@ -58,6 +59,7 @@ const spellings = (name: string): string[] => [
 ];
 
 export function shimParts(template: string): ShimParts {
+  // `programs` may be heavy by their name alone, and `tools` only with a certain subcommand or option.
   const { programs, tools } = heavyWords();
   const launchers = new Set([...projectLaunchers(), TIMEOUT]);
   // Version managers (launchers of the class `bound`) get no shim, since they must see the PATH unchanged.

@@ -141,6 +141,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       return { variables: await identities.variables(identity, { ...at, keepsGlobal }) };
     },
   },
+  // `back` lists the ports to tunnel to the origin. If they are `required`, a node that can't open one refuses.
   ports: {
     capture: ({ ports }) => ports,
     async check({ back, required }, { openBackPorts }) {

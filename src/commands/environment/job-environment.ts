@@ -29,6 +29,7 @@ export function jobEnvironment(
   rules: EnvironmentRules,
 ): Record<string, string> {
   const env: Record<string, string> = { ...login.env };
+  // `odd_env` has variables with names such as `a.b`. `named_locales` were set by `--env`, and are never replaced.
   if (spec.path_first !== undefined && maySet('PATH', rules)) {
     env['PATH'] = [...new Set([...spec.path_first, ...(env['PATH'] ?? '').split(':')])].join(':');
   }

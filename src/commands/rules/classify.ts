@@ -94,7 +94,6 @@ function readBuiltIn(tool?: string): PatternTable {
 
 export const defaultClassLists: ClassLists = { settings: new Map(), builtIn: builtInTable() };
 
-/** Puts the patterns of the settings above the built-in ones. Returns an error for an invalid pattern. */
 export function classListsWith(settings: Partial<ClassPatterns>): Result<ClassLists, string> {
   const count = CLASS_ORDER.reduce((sum, name) => sum + (settings[name]?.length ?? 0), 0);
   if (count > CLASS_PATTERNS_MAX) return err(`more than ${CLASS_PATTERNS_MAX} patterns`);
@@ -229,7 +228,10 @@ function stricterIfUnread(verdict: Verdict, walk: Walk): Verdict {
   return verdict;
 }
 
-/** The class of one command, or null if the commands that it runs decide. Settings win over all else. */
+/**
+ * The class of one command; null if it is `transparent`, so that the commands which it runs decide, as with `env`.
+ * Settings win over all else. Next comes its `verdict`, a class that the walk has derived from its arguments.
+ */
 function classifyInvocation(invocation: Invocation, lists: ClassLists, isAttended: boolean): Verdict | null {
   const { name, args, via } = invocation;
   const setting = matchClass(lists.settings, name, args);

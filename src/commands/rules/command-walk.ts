@@ -46,7 +46,7 @@ const VARIABLE_CHARS_MAX = 256;
 
 type Argv = readonly CommandArg[];
 
-/** One call of a program in the line. inner-commands.ts explains `transparent` and `verdict`. */
+/** One call of a program. If `transparent`, the commands that it runs decide the class, as with `env`. */
 export interface Invocation {
   readonly name: string;
   readonly argv: Argv;
@@ -55,6 +55,7 @@ export interface Invocation {
   /** The program may come from node_modules, a virtualenv or the like, so PATH need not have it. */
   readonly privatePath: boolean;
   readonly transparent: boolean;
+  /** A class that follows from its arguments or its script's name, rather than from the class lists. */
   readonly verdict: Verdict | null;
   /** The package script or wrapper that runs it, named in reasons. */
   readonly via: string | null;
@@ -62,7 +63,7 @@ export interface Invocation {
   readonly scripts: readonly string[];
   /** The directory that an earlier `cd` chose, as `directoryAt` returns it. */
   readonly directory: string | null;
-  /** All directories in which the command may run, with variables filled in. */
+  /** All directories in which it may run, with variables filled in. `fed` has the paths that xargs or find adds. */
   readonly folders: Paths;
   readonly fed: FedPaths | null;
   readonly hereDoc: string | null;
@@ -116,7 +117,7 @@ interface ShellFunction {
   readonly exported?: boolean;
 }
 
-/** The shell's state at a command. Subshells get a copy. */
+/** The shell's state at a command; subshells copy it. `values` has all that a variable may hold, `stream` stdin. */
 interface Scope extends ShellState {
   /** The text that positions in the syntax tree refer to: a line, or the `source` of a script within backquotes. */
   readonly source: string;
@@ -137,7 +138,6 @@ interface Scope extends ShellState {
   readonly piped: boolean;
 }
 
-/** Lists every command that a command line or argv runs, as far as its words tell. */
 export function walkCommand(command: Command, context: WalkContext): Walk {
   const walker = new Walker(context);
   const scope: Scope = {

@@ -46,13 +46,14 @@ export function whyNoInput(command: Command, deny: readonly string[]): string | 
 function mayRunItsInput({ name, argv, args, hereDoc }: Invocation): boolean {
   if (STDIN.test((name === '.' || name === 'source' ? args : argv)[0]?.text ?? '')) return true;
   if ((!SHELLS.has(canonicalName(name)) && argv[0]?.dynamic !== true) || asksForHelpOrVersion(args)) return false;
+  // A shell has a `verdict` only if it runs a program that another command writes, as into a pipe.
   return seeThroughWrappers('sh', args, { piped: true, hereDoc }).verdict !== null;
 }
 
 const refuse = (code: Reason['code'], text: string): Result<never, Reason> =>
   err({ code, text: text.replace(/[\p{C}]/gu, '?').slice(0, REASON_TEXT_CHARS_MAX) });
 
-/** Refuses a command that fits a pattern of `deny`, or that can't be searched whole. Null: it is not denied. */
+/** Refuses a command that fits a pattern of `deny`, or that can't be searched whole (`unseen`). Else null. */
 function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | null {
   if (deny.length === 0) return null;
   if (walk.unseen) return refuse('denied', 'it is nested too deeply to hold against exec.deny');

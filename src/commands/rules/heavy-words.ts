@@ -17,6 +17,7 @@ export function heavyWords(): HeavyWords {
   const patterns = defaultClassPatterns.heavy
     .map(parsePattern)
     .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
+  // A pattern of weight 1 is a program's name alone.
   for (const { name, weight } of patterns) if (weight === 1) programs.add(name);
   const tools = new Set(['node']);
   // `node --run SCRIPT` is in none of the lists.

@@ -11,7 +11,6 @@ export interface Verdict {
   readonly reason: string;
 }
 
-/** The commands that a command runs, as argvs and as shell lines. */
 export interface InnerCommands {
   readonly argvs: readonly (readonly CommandArg[])[];
   readonly lines: readonly string[];
@@ -19,7 +18,9 @@ export interface InnerCommands {
   readonly parameters?: readonly CommandArg[];
   /** The words that name the outer command in reasons: `poetry run`. */
   readonly label: string;
+  /** The inner commands may come from node_modules, a virtualenv or the like, so PATH need not have them. */
   readonly privatePath: boolean;
+  /** They get another PATH, by an assignment or from an environment that brings its own basic tools. */
   readonly assignsPath: boolean;
   /** True if the inner commands decide the class (`env`). The outer one then counts only if it is stricter (`sudo`). */
   readonly transparent: boolean;

@@ -37,6 +37,7 @@ const tailsDevNull = ({ name, args }: Invocation): boolean => name === 'tail' &&
 /**
  * Whether files move both ways while a job runs: with `--live`, for a known server or watcher, and for an interactive
  * shell. Such a job runs until somebody ends it, so its end is too late for its changes.
+ * `sync.returns` says that the job's changes come back at all. `typed` is the command without its package scripts.
  */
 export function isLive(
   { terminal, sync }: Pick<JobSpec, 'terminal' | 'sync'>,

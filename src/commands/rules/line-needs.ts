@@ -1,4 +1,7 @@
-// Works out from a command's arguments which files it reads, writes or removes, and which tools it needs.
+// Works out from a command's arguments which files it reads, writes or removes, and which tools it needs. Each word
+// gets a role. `text` is no path, `code` is source code, and `folder` is the program's working directory. A `search`
+// word is read, but may be a mere pattern; a `name` may be read or written. In the paths that a word may become, a NUL
+// begins a placeholder for what a shell fills in: `\0?` is unknown text, and `\0t` a temporary file.
 import { canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import type { Invocation, OtherWord, Walk } from './command-walk.ts';
 import { toolsOf } from './tools/needed-tools.ts';
@@ -127,6 +130,7 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   const canonical = canonicalName(invocation.name);
   const name = canonical === 'git' && invocation.args[0]?.text === 'grep' ? 'git:grep' : canonical;
   const own = invocation.args.slice(name === canonical ? 0 : 1).filter(isOwn);
+  // `fed` are the paths that xargs or find hands over. A `transparent` command, such as `env`, only runs another.
   const args = withFed(name === 'tar' ? withDashes(own) : own, transparent ? null : invocation.fed);
   const itself = argv.slice(0, 1).filter(({ text }) => text.includes('/'));
   const uses = itself.map((word): Use => ({ word, role: 'search', folders }));
@@ -189,7 +193,6 @@ interface ParsedArgs {
   readonly values: readonly Omit<Use, 'folders'>[];
 }
 
-/** Sorts the words of a command into operands and values of options, and says what the program does with each. */
 function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boolean): ParsedArgs {
   const takesValue = (option: string): boolean => roleOfOption(option, entry, isUtility) !== undefined;
   const options: { readonly option: string; readonly value: CommandArg | undefined }[] = [];
@@ -221,6 +224,7 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
   const isGiven = (some: string | undefined): boolean => options.some(({ option }) => listsOption(some, option));
   const changes = Object.entries(entry.with ?? {}).flatMap(([some, change]) => (isGiven(some) ? change : []));
   const program: Program = Object.assign({}, entry, ...changes);
+  // `here` says that the program writes into its directory. An option of `instead` replaces the first operand.
   const roles = program.operands
     .split(' ')
     .filter((role) => role !== 'here')

@@ -32,7 +32,7 @@ const isCheckName = (name: string): boolean => CHECK_NAME.test(name) && !BUILD_N
 /** Arguments of make that are not goals: `CC=gcc`, and the number in `-j 4`. */
 const NO_GOAL = /=|^\d+$/;
 
-/** @param pattern the built-in pattern that fits the invocation, if one does */
+/** `scripts` names the package scripts that the call is part of. @param pattern the built-in one that fits, if any */
 export function purposeOf({ name, args, argv, scripts }: Invocation, pattern: string | null): Purpose {
   const tool = canonicalName(name);
   const script = scriptCallOf(tool, args);

@@ -29,10 +29,7 @@ const QUOTES: Partial<Record<SyntaxNode['type'], Quoting['within']>> = {
 };
 const IN_COMMENT = /(?:^|[\s;&|(])#[^\n]*$/;
 
-/**
- * Finds the place of each of `count` marks in a line, by its index. A place that is not known here has no entry.
- * @returns null if the line can't be parsed
- */
+/** The context of each of `count` marks, by index; an unknown one has no entry. Null if the line can't be parsed. */
 export function quotingsOf(line: string, count: number): (Quoting | undefined)[] | null {
   const places = Array.from({ length: count }, (_, index): Quoting | undefined =>
     IN_COMMENT.test(line.slice(0, line.indexOf(markOf(index)))) ? { ...IN_LINE, within: 'comment' } : undefined,

@@ -13,16 +13,15 @@ const SUBSTITUTION = /[$<>](?:\\\n)*\(/g;
 const STRANGE_DELIMITER = /(?<!<)<<-?(?:[ \t]|\\\n)*[^\s;&|<>]*(?:\$(?:\\\n)*\(|`)/;
 
 /**
- * Parses one or more lines as bash(1) reads them. If bash would refuse them, the result has `errors` and the commands
- * that could be read. Returns null if parsing might take too long. Throws RangeError if functions are nested too
- * deeply.
+ * Parses one or more lines as bash(1) does. If bash would refuse them, the result has `errors` and the commands that
+ * could be read. Returns null if parsing might take too long. Throws RangeError if functions nest too deeply.
  */
 export function parseShellLine(text: string): ParsedScript | null {
   const substitutions = text.match(SUBSTITUTION)?.length ?? 0;
   return substitutions * text.length > PARSE_WORK_MAX || STRANGE_DELIMITER.test(text) ? null : parse(text);
 }
 
-/** Reads a word without its quotes. A substitution becomes `$(…)`. */
+/** Reads a word without its quotes. A substitution becomes `$(…)`. `dynamic`: a shell would still change the word. */
 export function readWord(word: Word | Assignment): CommandArg {
   if (word.type === 'Assignment') return { text: word.text, dynamic: true };
   return word.parts === undefined

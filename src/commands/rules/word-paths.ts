@@ -43,7 +43,7 @@ export const pathsOf = ({ text, paths }: CommandArg): Paths => paths ?? [text];
 const isAnchored = (path: string): boolean => /^(?:\/|\0[~.t?])/.test(path);
 const staysBelow = (path: string): boolean => !isAnchored(path) && !/(?:^|[/\s])\.\.|\s\//.test(path);
 
-/** Bounds a list of paths. If it is too long, paths below the directory become LOCAL_NAMES, or else all become UNKNOWN. */
+/** Bounds a list of paths. If it is too long, those below the directory become LOCAL_NAMES, or else all UNKNOWN. */
 export function capPaths(paths: Paths): Paths {
   if (paths.some((path) => path.length > PATH_CHARS_MAX)) return UNKNOWN;
   if (paths.length <= 1) return paths;
@@ -123,9 +123,7 @@ function partPaths(part: WordPart, known: ShellState, isQuoted: boolean): Paths 
 const SET_TO_NAMES =
   /^(?:[$!?#0]|S?RANDOM|PPID|BASHPID|E?UID|(?:EPOCH)?SECONDS|HOSTNAME|MESHWORK_JOB_ID|npm_package_\w+)$/;
 
-/**
- * A variable's values; undefined if it is unset. The line may skip an assignment, so the caller's value counts, too.
- */
+/** A variable's values; undefined if unset. The line may skip an assignment, so the caller's value counts, too. */
 function valueOf(name: string, { values, folders, callerEnv: callerHas }: ShellState): Paths | undefined {
   if (name === 'PWD') return folders;
   const own = values.get(name === '*' ? '@' : name);
@@ -229,7 +227,6 @@ export interface FedPaths {
   readonly paths: Paths;
 }
 
-/** The paths that a program hands to the command that it runs; null for a program that hands on no paths. */
 export function fedBy(name: string, args: readonly CommandArg[], known: ShellState): FedPaths | null {
   const token = args.some(({ text }) => /\{[\d./]*\}/.test(text)) ? '{}' : null;
   const before = (end: number): readonly CommandArg[] => args.slice(0, end < 0 ? undefined : end);

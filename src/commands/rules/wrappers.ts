@@ -3,7 +3,6 @@ import { splitAtEquals } from '../../util/index.ts';
 import { type CommandArg, nextOperand } from '../../settings/rules/command-pattern.ts';
 import { byNames, phrasesIn, wordSet } from './word-lists.ts';
 
-/** Describes a command that runs another one, as `timeout` does, so that `unwrap` finds the inner command. */
 export interface Wrapper {
   /** Options whose value is the next word. */
   readonly valued?: string;

@@ -25,9 +25,7 @@ export interface ToolCall {
   readonly invocation: Invocation;
   /** What the call's makefile or shell script writes and removes. Relative paths begin at `folder`. */
   readonly changes?: readonly NamedFile[];
-  /**
-   * The variables that the line, a makefile or the call's words set. Parts that only a shell knows are `${UNKNOWN}`.
-   */
+  /** The variables that the line, a makefile or the call's words set. What only a shell knows is `${UNKNOWN}`. */
   readonly variables: Variables;
   /** The variables that the call's makefile uses, that its words set, or that name its program, as in `$CC x.c`. */
   readonly taken: ReadonlySet<string>;
@@ -58,7 +56,6 @@ const ACCEPTS_FOLDER = new Set('make cargo go git npm pnpm yarn bun uv poetry mv
 /** Caches what each makefile or script runs, by its path and goals. */
 const walks = new RecentMap<string, { readonly of: string; readonly found: Followed }>(WALKS_KEPT_MAX);
 
-/** Lists the programs that these commands run, as far as makefiles and shell scripts tell. */
 export async function callsOf(
   invocations: readonly Invocation[],
   cwd: string,
@@ -89,6 +86,7 @@ function callOf(invocation: Invocation, from: string, inherited: Variables, home
   const program = canonicalName(name);
   const args = program === 'make' ? invocation.args.flatMap(splitMakeOption) : invocation.args;
   const words = args.map(({ text }) => text);
+  // `directory` is where a `cd` led. A NUL marks it as unknown, and in a value it begins a PLACEHOLDER.
   const start = directory === null || directory.includes('\0') ? from : directoryFrom(from, directory);
   const folder = ACCEPTS_FOLDER.has(program) ? folderOf(program, words, start) : start;
   const given = (ACCEPTS_VARIABLES.has(program) ? args : []).flatMap((word) => {

@@ -103,6 +103,8 @@ async function toolNeeds({ roots, cwd }: JobFolders, { calls, reader, env, machi
 /**
  * Finds a config file above the project, as the tool would. It is ignored if the project has an identical one, as a
  * linked git work tree does.
+ * The search ends in a folder that has a file of `until`, and the variable `unless` turns it off.
+ * With `like`, a file has the form of those user settings, and counts only if it can change a result.
  */
 async function foundAbove(search: Search, call: ToolCall, context: CallContext): Promise<string | null> {
   const { finds, until = finds, like, unless } = search;
@@ -153,6 +155,7 @@ function manifestWalk(project: JobFolders, { reader, isInProject, agentText }: C
     if (outside.length > 0) return `${shown} names ${namesOf(outside)}, outside the project`;
     const agent = agentText(`${shown} names a git repository by ssh`);
     if (agent !== null && manifest.ssh?.test(text) === true) return agent;
+    // In a folder that is named, the manifest `leadsTo` is read. With `namesFiles`, a path may be a manifest itself.
     const { leadsTo = name } = manifest;
     const inner = paths.map(async (path) => {
       const place = resolve(folder, path);

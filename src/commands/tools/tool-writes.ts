@@ -1,4 +1,6 @@
-// Looks up the output paths and the programs that variables and settings choose for the tools of TOOL_READS.
+// Looks up the output paths and the programs that variables and settings choose for the tools of TOOL_READS. Such a
+// "choice" counts only if the call's words match `when` and the project has a file of `needs`. If the words have its
+// `option`, it is skipped, since words are checked elsewhere. `otherwise` is the tool's default.
 import { dirname, join, relative, resolve } from 'node:path';
 import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
 import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
@@ -58,7 +60,6 @@ export async function whatToolsChange(place: JobFolders, { calls, reader, env }:
   return whatItChanges(place, { files, doubt: null });
 }
 
-/** Says for each output path outside the project which tool writes to it, and which setting chose it. */
 async function outputsOutside(calls: readonly ToolCall[], cwd: string, context: ReadContext): Promise<string[]> {
   const texts = new Map<string, string>();
   for (const call of calls) {
@@ -163,6 +164,7 @@ async function chosenFor(choice: ToolOption, call: ToolCall, context: ReadContex
 /**
  * Reads a choice from the nearest settings file. A tool that also has user settings reads on until it finds a value: in
  * all folders above, and then in the user's files.
+ * `inherits` finds the files whose value counts if this one has none, and `members` those whose values count as well.
  */
 async function inFiles(choice: ToolOption, { folder, words: all }: ToolCall, context: ReadContext): Promise<Chosen[]> {
   const { reader, env, roots } = context;

@@ -31,7 +31,7 @@ const withTarget = ({ words, machine: { os, arch } }: Subject): string[] => [
   `${arch === 'arm64' ? 'aarch64' : 'x86_64'}-${os === 'darwin' ? 'apple-darwin' : 'unknown-linux-gnu'}`,
 ];
 
-/** The paths at which a tool with these variables looks for the file. */
+/** The paths at which a tool looks for the file: the `places` whose variable is set, or else those in the home. */
 export function settingsPaths({ places }: UserSettings, env: Variables): string[] {
   const filled = (mark: string): string[] =>
     places.flatMap((place) => {

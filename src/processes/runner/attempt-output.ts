@@ -38,7 +38,7 @@ export interface OutputHandlers {
   readonly onReaderGone: (stream: LogStream) => void;
 }
 
-/** An attempt's output log and its readers. Slow readers pause the command, unless it runs in the background. */
+/** An attempt's output log and its readers. Slow readers pause the command, unless it is `durable` (background). */
 export class AttemptOutput {
   readonly log: OutputLog;
   readonly #holders = new Map<LogStream, BlockingReader>();

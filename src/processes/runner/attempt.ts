@@ -184,7 +184,7 @@ export class Attempt {
     this.#command?.steering.resize(size);
   }
 
-  /** Serves `attach` and Ctrl-Z. Never rejects. Before the command has a process, only `look` has any effect. */
+  /** Serves `attach` and Ctrl-Z. Never rejects. Until there is a process, it only reports the state, as `look` does. */
   async steer(steering: Steering): Promise<Steered> {
     await this.#command?.steering.steer(steering, this.output.isDurable ? null : this.#size);
     const isAsked = steering.act === 'look' && steering.asks_reading === true;
@@ -282,7 +282,7 @@ export class Attempt {
     return { ...throughShell(cwd, found.file, found.args), argv0: '/bin/sh' };
   }
 
-  /** Starts the command's process. @returns null if the attempt was ended before */
+  /** Starts the command's process, with `contain` in a control group. @returns null if the attempt was ended before */
   async #spawn(): Promise<Spawned | null> {
     const wasKnown = this.#programs.size > 0;
     const program = await this.#findProgram();
@@ -360,8 +360,7 @@ export class Attempt {
 
   /**
    * Ends the processes that the command left behind, once they are silent and none is still working on piped input, as
-   * in `> >(sort)`. With `keeps_leftovers` they go on.
-   * @returns how many it ended
+   * in `> >(sort)`. With `keeps_leftovers` they go on. @returns how many it ended
    */
   async #endLeftovers(processTree: ProcessTree, found: readonly ProcessRow[], mayWait: () => boolean): Promise<number> {
     let left = found;

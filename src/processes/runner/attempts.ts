@@ -47,7 +47,7 @@ export class Attempts {
     return this.#running.size === 0 && this.#lost.size === 0;
   }
 
-  /** Messages that tell a new daemon about all attempts here. */
+  /** Messages that tell a new daemon about all attempts here. `durable` says that one runs in the background. */
   kept(): FromRunner[] {
     const kept: FromRunner[] = [];
     for (const { key, attempt } of this.#running.values())
@@ -61,10 +61,7 @@ export class Attempts {
     return this.#running.get(attemptName(key))?.attempt;
   }
 
-  /**
-   * Loads the unacknowledged results of earlier runners, and ends their processes.
-   * @param leftovers the control groups that those runners left, by attempt name. Their processes are ended, too
-   */
+  /** Loads earlier runners' unacknowledged results. Ends their processes, and those in their `leftovers` (cgroups). */
   restore(leftovers: ReadonlyMap<string, ControlGroup>): void {
     for (const name of readdirSync(this.#journal)) {
       const key = parseAttemptName(name);
@@ -177,7 +174,6 @@ export class Attempts {
     }
   }
 
-  /** Ends the process trees of attempts whose runner was killed, and then reports their outcome as unknown. */
   async #endLost(keys: readonly AttemptKey[], leftovers: ReadonlyMap<string, ControlGroup>): Promise<void> {
     await this.#endTrees(keys, leftovers);
     for (const key of keys) {

@@ -92,7 +92,6 @@ export class DaemonConnection {
     process.umask(umaskBefore);
   }
 
-  /** Closes the server, and the connections that have not authenticated yet. */
   #stopListening(): void {
     this.#server?.close();
     this.#server = null;
@@ -126,6 +125,7 @@ export class DaemonConnection {
     }
     if (order.t === 'runner.connect') return 'it showed the key twice';
     if (order.t === 'runner.run') return this.#attempts.run(order, from.mux);
+    // This is no request, but the answer that `parseOrder` has made for one that it does not understand.
     if (order.t === 'runner.refused') {
       this.#options.log.warn('an order of another version is not understood', { order: order.order });
       from.sendControl(order);
@@ -136,7 +136,6 @@ export class DaemonConnection {
     return null;
   }
 
-  /** Makes this connection the daemon's, and tells the daemon about all attempts. */
   #serve(daemon: FrameSocket): void {
     this.#removeUnverified(daemon);
     this.#daemon = daemon;
@@ -151,6 +150,7 @@ export class DaemonConnection {
   #dispatch(order: Exclude<ToRunner, { t: 'runner.connect' | 'runner.run' }>, daemon: FrameSocket): void {
     const attempt = 'job' in order ? this.#attempts.running(order) : undefined;
     switch (order.t) {
+      // Only daemons of earlier releases send this.
       case 'runner.expect':
         return;
       case 'runner.cancel':
@@ -185,7 +185,6 @@ export class DaemonConnection {
     if (daemon === this.#daemon) daemon.sendControl({ t: 'runner.steered', id: order.id, steered });
   }
 
-  /** If the closed connection was the daemon's, listens for another daemon. */
   #onClose(from: FrameSocket, reason: string | null): void {
     this.#removeUnverified(from);
     if (reason !== null) this.#options.log.warn('a connection was lost', { reason });

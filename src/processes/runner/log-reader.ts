@@ -55,6 +55,7 @@ export class LogReader implements LogFollower {
     this.stream = stream;
     this.#log = log;
     this.#handlers = handlers;
+    // A read ends at the offset `until`, or else at the log's present end, unless it is to `follow` new output.
     this.#limit = order.until ?? (follow ? Number.POSITIVE_INFINITY : offsetIn(log.ends, stream));
     this.#firstOffset = offset;
     this.#cursor = new LogCursor(log, stream, offset);

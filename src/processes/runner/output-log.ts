@@ -204,7 +204,6 @@ export class OutputLog {
     if (space.bytes < bytes) throw new Error('the disk has only its reserve left');
   }
 
-  /** Starts a new segment file. If the log then exceeds its size limit, earlier segments are dropped. */
   #startSegment(): Segment {
     const number = (this.segments.at(-1)?.number ?? -1) + 1;
     this.#closeFile();

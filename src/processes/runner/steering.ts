@@ -105,6 +105,7 @@ export class CommandSteering {
   async #type({ typist, count, keys }: Extract<Steering, { act: 'type' }>): Promise<void> {
     const { stdin } = this.#command;
     if (this.#modes === null || stdin === null) return;
+    // Each client (`typist`) numbers its pieces of input (`count`), so that a resent piece is typed only once.
     const last = this.#typists.get(typist);
     if (last !== undefined && count <= last.count) return last.typed;
     // A client sends its next keys only after the last ones were taken, so only a faulty client reaches this limit.

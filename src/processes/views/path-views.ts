@@ -170,7 +170,7 @@ export class PathViews {
 
   #planOf(tree: string, shown: readonly ShownFolder[]): ViewPlan {
     const real = realpathSync(tree);
-    // The path may lead through a link that other machines do not have.
+    // `kept` is where the tree's build servers keep files. The tree's path may have a link that other machines lack.
     const kept = serverFolderOf(this.#options.elsewhere ? real : tree);
     mkdirSync(join(kept, 'own'), { recursive: true });
     const { user } = this.#options;

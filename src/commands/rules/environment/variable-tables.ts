@@ -40,9 +40,7 @@ const TOOLCHAIN = [
   'CARGO_TARGET_*_RUSTFLAGS BINDGEN_EXTRA_CLANG_ARGS LIBCLANG_PATH OPENSSL_DIR OPENSSL_*_DIR JAVA_HOME GOROOT NIX_CC',
   'NIX_CFLAGS_* npm_config_arch npm_config_target_arch npm_config_platform',
 ].join(' ');
-/**
- * Folders of installed programs, which another platform has elsewhere or not at all, and flags of Apple's compilers.
- */
+/** Folders of installed programs, which other platforms have elsewhere or lack, and flags of Apple's compilers. */
 const OF_ONE_PLATFORM =
   /(?:^|[\s"'=:,;]|(?:^|\s)-[A-Za-z])\/(?:opt\/(?:homebrew|local)|usr\/local\/(?:Cellar|opt)|home\/linuxbrew|Applications|Library|System|nix\/store|snap|usr\/lib(?:64|\/\w+-linux-\w+))(?![\w.-])|(?:^|[\s"'=])-(?:arch|isysroot|framework) /;
 

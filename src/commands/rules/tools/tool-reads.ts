@@ -25,15 +25,13 @@ export interface ToolReads {
   readonly programs?: readonly ToolOption[];
 }
 
-/** A value that a tool takes from an option, else a variable, else the nearest settings file, else the user's file. */
+/** A "choice": a value from an option, else a variable, else the nearest settings file, else the user's file. */
 export interface ToolOption {
   /** The choice counts only if the words of the call, joined by spaces, match. */
   readonly when?: RegExp;
   /** The choice counts only if the project has one of these files, in the tool's folder or above. */
   readonly needs?: Files;
-  /**
-   * Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` checks the option's value.
-   */
+  /** Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` checks its value. */
   readonly option?: RegExp;
   readonly variables?: string;
   /**

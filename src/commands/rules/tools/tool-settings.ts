@@ -36,7 +36,6 @@ const NO_RESULT = new RegExp(
     nodedir disturl binary-site global-dir global-bin-dir tmp unicode color colors
     progress loglevel logs fund notifier telemetry`.replaceAll(/\s+/g, '|')})(?![a-z])`,
 );
-/** Makes a rule by which all keys count, except those that match NO_RESULT or the given pattern. */
 const allBut =
   (harmless: RegExp) =>
   (key: string): boolean => {

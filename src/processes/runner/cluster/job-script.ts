@@ -19,6 +19,7 @@ const NAMES = { begun: BEGUN, signalPrefix: SIGNAL_PREFIX, ignoreSignals: IGNORE
 export function jobScript(order: RunnerRun, { folder, command, env: given }: NonNullable<RunnerRun['launch']>): string {
   const env = { ...given, ...cookieOf(order) };
   const isName = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name);
+  // `order.env` is the launcher's environment, which the script inherits. The command's own is `env`.
   const unwanted = Object.keys(order.env).filter((name) => isName(name) && !(name in env) && !name.startsWith('SLURM'));
   const words = wrapInShell(command, { carried: droppedByShell(env) });
   return [

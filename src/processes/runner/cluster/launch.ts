@@ -79,10 +79,7 @@ export class Launch {
     await rm(this.#spec.folder, { recursive: true, force: true }).catch(this.#warn);
   }
 
-  /**
-   * Makes the folder BEGUN, so that a script that has not begun yet gives up.
-   * @returns true if the script has made the folder first, or may have
-   */
+  /** Makes BEGUN, so that a script that has not begun gives up. @returns true if the script made it, or may have */
   #hasBegunElsePrevent(): Promise<boolean> {
     this.#hasBegun ??= mkdir(this.#path(BEGUN)).then(
       () => false,
