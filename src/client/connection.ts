@@ -148,7 +148,7 @@ export const connectionLost = (reason: string): MeshError =>
 export const daemonRestarting = (): MeshError =>
   new MeshError('daemon_restarting', "this machine's daemon is being restarted; nothing was run");
 
-/** Whether a request has an option that a daemon without `rounds` in its hello would silently ignore. */
+/** Whether a request has an option that a daemon from before rounds (no `rounds` in its hello) would ignore. */
 function needsRounds(method: ApiMethod, params: unknown): boolean {
   if (method === 'apply') return (params as ApiParams<'apply'>).paths !== undefined;
   if (method !== 'submit' && method !== 'explain') return false;
@@ -156,7 +156,7 @@ function needsRounds(method: ApiMethod, params: unknown): boolean {
   return sync?.live === true || shell === true || group !== undefined || (durable && terminal !== null);
 }
 
-/** Whether a job has an option that a daemon without `locks` in its hello would ignore, such as `unrecorded`. */
+/** Whether a job uses locks, `shell --no-record` or `ports open`, which a daemon without `locks` in hello ignores. */
 function needsLockSupport(method: ApiMethod, params: unknown): boolean {
   const { locks, unrecorded, forward } = (params as Partial<ApiParams<'submit'>>).spec ?? {};
   return method === 'submit' && (locks !== undefined || unrecorded === true || forward !== undefined);

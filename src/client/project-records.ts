@@ -10,6 +10,7 @@ export function projectRecords({ workspaces }: Home) {
   const jobs = existsSync(folder) ? new TreeJobs(folder, silentLogger).all : [];
   return {
     projects: new ProjectRegistry(join(workspaces, 'projects.json'), silentLogger).all,
+    // No changes are expected with `--no-return`, or from a batch's duplicate of a slow job (`isSecondCopy`).
     pending: jobs.filter(({ returns, stage, terms }) => returns && stage !== 'home' && !terms.isSecondCopy),
   };
 }

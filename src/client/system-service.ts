@@ -71,7 +71,6 @@ function readRecord(home: Home): ServiceRecord | null {
 
 /** Installs, starts and removes the systemd or launchd service of this node's daemon. */
 export class SystemService {
-  /** Controls this service through systemd or launchd. */
   readonly host: ServiceHost;
   readonly scope: ServiceScope;
   readonly #home: Home;

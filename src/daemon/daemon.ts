@@ -180,7 +180,6 @@ async function serveUntilStopped(node: LocalNode, { home, flags }: DaemonOptions
   }
 }
 
-/** Ends the process after STOP_MS_MAX at the latest, whatever still keeps it running. */
 function endSoon(code: number): void {
   process.once('exit', dieIfBlocked);
   setTimeout(() => process.exit(code), STOP_MS_MAX).unref();

@@ -30,7 +30,7 @@ export interface Ending {
   readonly comesBack: boolean;
 }
 
-/** Starts and stops the parts of this node in the right order, and answers the requests of its clients. */
+/** Starts and stops this node's parts in order, and answers clients. The part `control` joins and leaves meshes. */
 export class LocalNode {
   readonly #parts: NodeParts;
   #settleDown: (ending: Ending) => void = () => undefined;
@@ -65,6 +65,7 @@ export class LocalNode {
     if (views.problem !== null && user === null && launcher.elsewhere === null) moveToPlainPath(home.trees, login.home);
     await executorJobs.restore();
     await control.start();
+    // If a cluster runs the commands and gains or loses views, peers must link anew: only the hello tells them.
     launcher.elsewhere?.onViews(() => mesh().links.closeAll('this node has something new to say in its hello'));
     for (const part of [executorJobs, originJobs]) part.compact();
     jobs.begin();

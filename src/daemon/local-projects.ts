@@ -41,7 +41,11 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 
-/** Connects the sync parts of this node: for its own projects as an origin, and for others' as an executor. */
+/**
+ * Connects the sync parts of this node. As an origin, `sync` fills a tree before a job and `returns` brings its changes
+ * home. As an executor, `sessions` serves trees and `preparer` installs dependencies. "Old" nodes have no rounds: for
+ * an old executor, rounds use a mirror (a stand-in tree here), and `shipped` records the jobs that were sent from it.
+ */
 export class LocalProjects implements ProjectSync {
   readonly service: ProjectService;
   readonly secrets: SecretDecisions;
@@ -113,6 +117,7 @@ export class LocalProjects implements ProjectSync {
     });
   }
 
+  /** What decides which installed dependencies a node may be sent. Null if none: another platform or an old node. */
   #receiverOf(node: NodeId): Receiver | null {
     const { link, factsOf, probe, hasThisPlatform } = this.#options;
     const linked = link(node);

@@ -67,6 +67,7 @@ export interface NodeSetup extends Pick<ThisNode, Opened> {
 export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   readonly daemon: { readonly isGoingDown: boolean };
   readonly prepare: OriginServiceOptions['prepare'];
+  /** `state` has this node's facts and load, `control` its id and its mesh, which it joins and leaves. */
   state: OwnLoad;
   drain: DrainControl;
   upgrades: UpgradeControl;
@@ -78,6 +79,7 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   views: PathViews;
   projects: LocalProjects;
   environments: EnvironmentFilter;
+  /** Remembers the commands that proved to need this machine, so that they stay here. */
   marks: CommandMarks;
   ports: PortService;
   /** The pure scheduler, and the service that carries out what it decides. */
@@ -150,6 +152,7 @@ function preparationContext(parts: NodeParts): PreparationContext {
   const { environments, link, ports, projects } = parts;
   const servers: ServerAccess = {
     sent: (submitted) => environments.sent(submitted),
+    // A linked node without a link for tunnels runs a release that can't lead ports back here.
     isOlder: (node) => link(node) !== null && ports.tunnels.linkTo(node) === null,
   };
   return { ...parts, projects: projects.service, servers };

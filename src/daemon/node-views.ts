@@ -60,7 +60,6 @@ export const nodesWithNames = ({ mesh, self, name }: ThisNode) => [
   ...unseenMembers(mesh(), self()).map((member) => ({ ...member, state: 'dead' as const })),
 ];
 
-/** An object with this one field, or with none if the value is missing. */
 const optionalField = <K extends string, V>(key: K, value: V | null | undefined) =>
   (value === null || value === undefined ? {} : { [key]: value }) as Partial<Record<K, V>>;
 

@@ -105,6 +105,7 @@ export class OwnLoad {
     const { cpu_percent: cpu, load_per_core: perCore, memory_percent: memory } = config.overloaded;
     const cores = this.#detected?.cores ?? 1;
     const usableMemory = executor.usableMemory(measured.memory_available_bytes);
+    // A node that hands its commands to a cluster adapts this machine's load before it is reported.
     return this.#options.launcher.load({
       ...measured,
       jobs_running: executor.jobsRunning,
@@ -143,6 +144,7 @@ export class OwnLoad {
     };
   }
 
+  /** Tells the mesh this node's load, with the free slots that any other origin (`null`) may have now. */
   reportLoad(): void {
     const { mesh, executor, drain } = this.#options;
     const slotsFree = drain.isDrained ? 0 : executor.slotsFreeFor(null, nowMs());

@@ -45,6 +45,8 @@ export class ProjectRequests {
     workspaces: () => this.workspaces(),
     workspaces_rm: (params) => this.remove(params),
     secrets: (params, _signal, environment) => this.secrets(params, environment),
+    // A command runs here without a job; the code is null at its start. If it failed elsewhere and now passes on the
+    // same files, it gets a mark, which keeps it on this machine until `unmark`.
     run_in_place: async ({ spec, exit_code: code }) => {
       if (code !== null) return { notices: this.#options.marks.onEnded(spec, code === 0) };
       await this.#options.marks.onBeginsHere(spec);
@@ -63,13 +65,14 @@ export class ProjectRequests {
     const job = await this.#jobOf(name);
     const giveUp = (): void => returns.giveUp(job);
     const askedMs = Date.now();
-    // A round for a job that still runs would bring its half-written files.
+    // `late` is that round's result, or null. A round for a job that still runs would bring its half-written files.
     const isRunning = this.#isUnfinished(job);
     if (!isRunning) signal.addEventListener('abort', giveUp);
     const stopListening = (): void => signal.removeEventListener('abort', giveUp);
     const late = isRunning ? null : await returns.catchUp(job).finally(stopListening);
     const roundChanges = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
     const followsRound = roundChanges.returned.length + roundChanges.deleted.length > 0;
+    // Dangerous changes that this very round held stay held unless paths are named: the user has had no warning yet.
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
     const taken = await this.#applyOrUndo({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths, cwd);
     const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
@@ -79,6 +82,7 @@ export class ProjectRequests {
     // Changes that the round above held have just been applied, or are reported as conflicts, so they are left out.
     const changes = taken === null ? roundChanges : joinedChanges({ ...roundChanges, held_back: [] }, taken.changes);
     if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.originJobs.noteApplied(job);
+    // `advice` are the notices that ask the user to run `apply`, which is outdated once all has been applied.
     const reported =
       late?.notices.filter((notice) => paths !== undefined || late.advice?.includes(notice) !== true) ?? [];
     const isNews = followsRound || roundChanges.held_back.length > 0;

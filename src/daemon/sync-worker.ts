@@ -12,7 +12,7 @@ import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';
 
 /** Entry point of the worker thread that reads and writes projects' files. It is built as a bundle of its own. */
 
-/** A new thread needs seconds to load and classify a project with this many paths. */
+/** A new thread needs seconds to load and classify a project this large, so `large` keeps an idle thread longer. */
 const LARGE_PROJECT_PATHS = 20_000;
 
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
@@ -24,6 +24,7 @@ setLeftoversFolder(settings.folder);
 removeLeftovers();
 process.on('exit', removeLeftovers);
 const origin = new OriginOperations(settings);
+/** A mirror is a stand-in tree on this machine, for an executor whose release has no rounds. */
 const mirrors = new MirrorOperations(settings, (project, work) => origin.enqueue(project, work));
 let executor: AllExecutorOperations | undefined;
 let isLarge = false;

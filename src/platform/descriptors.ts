@@ -1,5 +1,4 @@
-// Helpers for open files. One call of the system may read or write fewer bytes than were asked for, so `readAt` and
-// `writeWhole` go on until all are done.
+// Helpers for open files. A system call may move fewer bytes than asked for, so `readAt` and `writeWhole` repeat it.
 import { closeSync, readSync, writeSync } from 'node:fs';
 
 /** Reads `size` bytes at `offset`, or fewer if the file ends. @param into the buffer to fill; the result shares it */

@@ -44,7 +44,6 @@ export function fileFault(error: unknown, place: string): MeshError | null {
   return new MeshError('io', `${path}: ${closed === null ? remedy : own} (${code})`, error);
 }
 
-/** Runs a file operation, and throws what `fileFault` makes of its error. */
 export function explainingFaults<T>(place: string, act: () => T): T {
   try {
     return act();

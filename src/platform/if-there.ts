@@ -20,7 +20,6 @@ export function ifThere<T>(read: () => T, codes = ABSENT): T | null {
   }
 }
 
-/** Like `ifThere`, for an asynchronous operation. */
 export async function whenThere<T>(read: Promise<T>, codes = ABSENT): Promise<T | null> {
   try {
     return await read;

@@ -1,6 +1,5 @@
-// Since macOS 15 a launch agent needs its user's permission to connect to the local network, while programs that
-// Terminal or ssh has started don't (Apple's TN3179). Without it connections fail with EHOSTUNREACH, as to a machine
-// that is off.
+// Since macOS 15 a launch agent needs its user's permission for the local network; programs that Terminal or ssh has
+// started don't (Apple's TN3179). Without it connections fail with EHOSTUNREACH, as to a machine that is off.
 import { basename } from 'node:path';
 import type { DialAnswer } from '../protocol/doctor.ts';
 

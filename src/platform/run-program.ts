@@ -94,10 +94,7 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
   return { kind: 'exited', code: child.exitCode, stdout: out, stderr: error };
 }
 
-/**
- * Reads a pipe, and closes it once it has given more than `bytesMax`.
- * @returns a function that gives the bytes, or null if there were too many
- */
+/** Reads a pipe, and closes it beyond `bytesMax`. @returns a function that gives the bytes, or null if too many */
 function collectOutput(pipe: Readable, bytesMax: number, onOverflow: () => void): () => Buffer | null {
   const chunks: Buffer[] = [];
   let size = 0;

@@ -60,7 +60,6 @@ function flagsOf(fd: number): number {
   return octal === undefined ? fs.constants.O_RDWR : Number.parseInt(octal, 8);
 }
 
-/** Returns null if the call fails with a system error. */
 function orNull<T>(ask: () => T): T | null {
   try {
     return ask();

@@ -253,10 +253,7 @@ function blockerOf(near: string, startMs: number, afterMs: number): string | und
   );
 }
 
-/**
- * Starts work that touches users' files, and calls `report` once if it hangs meanwhile.
- * @param near the folder that the work is about
- */
+/** Starts work on users' files, which is about the folder `near`, and calls `report` once if it hangs meanwhile. */
 export async function reportIfBlocked<T>(
   work: () => Promise<T>,
   near: string,

@@ -28,7 +28,7 @@ export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
   readonly onHalt?: (failed: number, finished: number) => void;
   /** Called for each job as it ends, in any order. If it throws, the batch ends. */
   readonly onEnd?: (job: BatchJob<T, O>, run: RunReport) => void;
-  /** Called for one job after the other in the order of the items. The job may still run: see `Job.ended`. */
+  /** Called for one job after the other in the order of the items. The job may still run: see `BatchJob.ended`. */
   readonly print: (job: BatchJob<T, O>) => Promise<void>;
   /** True while the buffer for unprinted output is full. Only the job that is printed next may start then. */
   readonly isFull?: () => boolean;

@@ -53,6 +53,7 @@ interface SentJob {
 
 /** Whether an item may join a group, whose items share one attempt and tree, get no stdin and can't be detached. */
 function fitsGroup({ retries, idempotent, durable, terminal, stdin, sync }: JobSpec): boolean {
+  // `--clean` and `--no-return` give a job a private tree. A `durable` job is one that runs in the background.
   const hasOwnTree = sync?.clean === true || sync?.returns === false;
   return retries === 0 && !idempotent && !durable && terminal === null && !stdin && !hasOwnTree;
 }

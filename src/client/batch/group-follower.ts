@@ -81,7 +81,7 @@ export class GroupFollower<M extends GroupMember> {
     return this.#members;
   }
 
-  /** The member that gets the group's state events: the first one until `isCountKnown`, then the last that has begun. */
+  /** The member that gets the group's state events: the first until `isCountKnown`, then the last that has begun. */
   get current(): M | undefined {
     return this.isCountKnown ? this.#members.at(-1) : this.#members[0];
   }
@@ -110,6 +110,7 @@ export class GroupFollower<M extends GroupMember> {
     }
   }
 
+  /** `begun` says that `count` items have begun and no more will. `sizes` has their bytes of stdout and stderr. */
   #onGroupEvent(event: GroupEvent): void {
     if (event.kind === 'item') this.#runs.set(event.index, event.run);
     else {

@@ -1,4 +1,6 @@
-// Adapters (see `Runner` in runner.ts) that let a suite of vitest, jest or `node --test` be split across nodes.
+// Adapters that let a suite of vitest, jest or `node --test` be split. Each gives shell lines that `list` the units,
+// `run` some, and `merge` the coverage files in "$parts"; "$mw" is a line's temporary folder. `Arguments` is told the
+// options without a value (`flags`), with one (`valued`), and that forbid a split (`whole`). FILTERS are the operands.
 import { basename, dirname } from 'node:path';
 import { z } from 'zod';
 import { type RunnerCall, type ResultFiles, type Report, type Runner, CannotSplit, type TestCase } from './runner.ts';

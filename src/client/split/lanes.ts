@@ -1,6 +1,7 @@
 /**
  * Tracks the nodes of a split run, and decides which units go into the next part. A cost is the time that a unit adds
- * to a run on the first node, which is this one if it takes part. A speed is relative to that node.
+ * to a run on the first node, which is this one if it takes part. A speed is relative to that node. "Runner" means the
+ * test runner here. A unit `isTied` if it depends on others; `alsoRuns` says that asking for one unit runs another.
  */
 import { MS_PER_SECOND } from '../../util/index.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
@@ -128,7 +129,7 @@ export interface Node {
   readonly done: { readonly costMs: number; readonly workMs: number; readonly times: Map<string, number> }[];
 }
 
-/** The nodes that automatic routing would take, this one first. */
+/** The nodes that automatic routing would take, this one first. `slowness`: the time there divided by that here. */
 export function nodesOf(explained: ExplainReport, status: StatusReport, runner: Runner, history: SuiteHistory): Node[] {
   const nodes = explained.candidates.flatMap(({ id, name, slowness, slowness_source, terms, sync_bytes }): Node[] => {
     const member = status.nodes.find((one) => one.id === id);

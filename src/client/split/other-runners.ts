@@ -1,4 +1,7 @@
-// Adapters (see `Runner` in runner.ts) for pytest, `go test`, ctest, and the commands under a project's `[split]`.
+// Adapters for pytest, `go test`, ctest, and a project's `[split]`. Each gives shell lines that `list` the units, `run`
+// some, and `merge` the coverage files in "$parts"; "$mw" is a line's temporary folder, and `ownFiles` must not travel.
+// `Arguments` is told the options without a value (`flags`), with one (`valued`), and that forbid a split (`whole`).
+// FILTERS are the operands. With `keepsFilters` they stay in each part's line, and need not be told from values.
 import { basename, join } from 'node:path';
 import { z } from 'zod';
 import { literalGlob, MS_PER_SECOND } from '../../util/index.ts';

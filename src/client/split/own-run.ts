@@ -43,6 +43,7 @@ export function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: r
     exclude: sync?.exclude,
   };
   const flags = {
+    // The target `bash` routes as the MCP tool `cluster_bash` does: only commands that are worth sending leave.
     auto: target.kind === 'bash',
     local: target.kind === 'local',
     'no-sync': sync === null,

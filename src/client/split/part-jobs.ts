@@ -112,7 +112,7 @@ function withFiles({ setup }: Step, text: string, mark: string): string {
   ].join('\n');
 }
 
-/** A request to run one shell line (`text`) of a split run as a job. */
+/** A job of a split run: the shell line `text`, after `step.setup`. If it `leavesFiles`, "$mw/out" is fetched. */
 export interface PartRequest {
   /** What the job is within the run, such as `part 2, 14 files`. */
   readonly what: string;

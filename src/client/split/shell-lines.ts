@@ -1,4 +1,4 @@
-/** Helpers that build the shell lines which list and run units, and that parse their reports. */
+/** Helpers for the shell lines that list and run tests, and for their reports. "$mw" is a line's temporary folder. */
 import { quoteWord } from '../../util/index.ts';
 
 export const REPORT = '"$mw/out/report"';

@@ -1,7 +1,9 @@
 /**
  * Runs one test suite on all capable nodes: the steps before the test runner, the listing of its units, the parts, the
  * merge of their coverage, and the steps after it. A part is a job that runs some of the units. A unit is pending, in a
- * part, or judged (it has a result). If its part is lost, it is pending again.
+ * part, or judged (it has a result). If its part is lost, it is pending again. A piece is units that can't run apart.
+ * `runner` adapts the test runner, and has `merge` only if there is coverage. `#lanes` plans the parts: its `active`
+ * nodes still get some, and a node's `done` lists those that it has finished. A job with `live` prints as it runs.
  */
 import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';

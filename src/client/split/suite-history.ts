@@ -12,13 +12,14 @@ import { lineOf } from './own-run.ts';
 const SUITES_MAX = 200;
 
 const historySchema = z.object({
-  /** The cost of each unit, by its id. lanes.ts defines costs and speeds. */
+  /** By unit, such as a test file: the time that it adds to a run on the first node, which is usually this one. */
   costs_ms: z.array(z.tuple([z.string(), z.number().nonnegative()])).default([]),
-  /** The speed of each node, by its id. */
+  /** The speed of each node, by its id, relative to that first node. */
   speeds: z.record(z.string(), z.number().positive()).default({}),
   failed: z.array(z.string()).default([]),
   /** The duration of the longest unit. No split run can be faster than that. */
   longest_ms: z.number().default(0),
+  /** The user has been told of `--split` for this suite, or has used it. */
   was_hinted: z.boolean().default(false),
 });
 export type SuiteHistory = z.infer<typeof historySchema>;

@@ -45,7 +45,7 @@ export class ExplainService {
     this.#send = send;
   }
 
-  /** @returns true if the message answers a dry run of this service. The sender may be this node itself */
+  /** @returns true if the message answers a dry run, maybe of this node. A node that is only `full` has not refused */
   receive(from: NodeId, message: JobMessage): boolean {
     if (message.t !== 'job.reserved' && message.t !== 'job.refused') return false;
     const key = `${message.job} ${from}`;
@@ -78,7 +78,8 @@ export class ExplainService {
     const keep = (id: NodeId, reasons: readonly Reason[]): void => {
       if (reasons.length > 0) refusals.set(id, reasons);
     };
-    // A `bound` command takes its project along only to a named node, so a missing directory there is irrelevant.
+    // A `bound` command takes its project along only to a named node, so a missing directory there is irrelevant,
+    // unless this machine lacks what the job requires (`mustLeave`): then automatic routing sends it away, too.
     const isIrrelevant = ({ code }: Reason): boolean =>
       request.jobClass === 'bound' && request.mustLeave === undefined && (code === 'files' || code === 'cwd_missing');
     const ordered = first.kind === 'candidates' ? first.ordered : [];
@@ -111,6 +112,7 @@ export class ExplainService {
 
   /** Sends a node a dry run. @returns why it refuses the job, or `unreachable`; empty if it would run the job */
   async #ask(node: NodeId, submission: Submission, ranked: Partial<RankedCandidate> = {}): Promise<readonly Reason[]> {
+    // The tool versions that the node's version managers are to provide, and the tools that it need not have.
     const { installed, spared } = ranked;
     if (this.#pending.size >= PENDING_MAX) return [{ code: 'other', text: 'too many questions at once' }];
     const key = `${submission.job} ${node}`;

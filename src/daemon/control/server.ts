@@ -166,6 +166,7 @@ class ControlSession {
     });
     this.#helloTimer = deadline(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
     const { version } = node;
+    // `rounds` and `locks` tell clients that this release obeys the job options that came with those features.
     this.#send({ t: 'hello', protocol: PROTOCOL_VERSION, pid: process.pid, version, rounds: true, locks: true });
   }
 

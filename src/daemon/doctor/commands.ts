@@ -61,7 +61,6 @@ export async function noViewsFinding(problem: string, settingOf: typeof kernelSe
   return fault(name, `${found}. ${why}`, `${lasting} && ${cliCommand('restart')}`);
 }
 
-/** Why projects of other nodes can't be shown here at their own paths; null if they can. */
 async function whyNoOwnPaths(home: Home): Promise<string | null> {
   const views = new PathViews({ user: null, madeList: join(home.workspaces, 'folders-made'), log: silentLogger });
   await views.probe();

@@ -96,7 +96,6 @@ export function diskFindings({ path, trees }: Home): Finding[] {
   return places.slice(0, isOther ? 2 : 1).map(diskFinding);
 }
 
-/** The real path of the folder, or of the nearest one above it that exists. */
 function nearestExisting(path: string): string {
   return existsSync(path) ? realpathSync(path) : nearestExisting(dirname(path));
 }

@@ -144,7 +144,7 @@ async function tryInProject(trial: Trial, execUser: string): Promise<Finding[]> 
   const { api, node } = trial;
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-try-')));
   const remove = (): void => rmSync(root, { recursive: true, force: true });
-  // A second Ctrl-C ends this process at once. The daemon then has the nodes remove their copies.
+  // A second Ctrl-C ends this process at once. Nodes remove a `passing_project` then, or once it `is_over`.
   process.once('exit', remove);
   try {
     writeProject(root);

@@ -27,10 +27,7 @@ export class LocalDirectories {
     this.#checkouts = createGitCheckouts(options);
   }
 
-  /**
-   * Collects at the origin what the executor needs to match a directory. @throws MeshError `cwd_missing`
-   * `git: false` skips the git state, which takes milliseconds and is not needed for explicit targets.
-   */
+  /** Describes `cwd`. The `git` state takes milliseconds; named nodes need none. @throws MeshError `cwd_missing` */
   async evidence(cwd: string, options = { git: true }): Promise<CwdEvidence> {
     if (!isAbsolute(cwd))
       throw new MeshError('cwd_missing', `The directory "${cwd}" is not an absolute path; nothing was run.`);
@@ -50,10 +47,7 @@ export class LocalDirectories {
     };
   }
 
-  /**
-   * Finds the directory at the executor. If `explicit`, it has the same path, relative to the home if it lies there.
-   * Otherwise it must provably be the same directory, or both must be clean checkouts of one commit.
-   */
+  /** Finds the directory at the executor. @param explicit whether the user named this node, so no proof is needed */
   async resolve(evidence: CwdEvidence, explicit: boolean): Promise<Resolved> {
     return explicit ? this.#resolveExplicit(evidence) : this.#resolveProven(evidence);
   }

@@ -79,10 +79,7 @@ export class MachineProbe {
     );
   }
 
-  /**
-   * Resolves with the facts that are known after at most START_WAIT_MS. `onFacts` gets all later ones, whenever they
-   * change: tools were scanned again, or MESHWORK_FACTS_FILE was edited.
-   */
+  /** Resolves with the facts known within START_WAIT_MS. `onFacts` gets each later change, by a scan or facts file. */
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
     if (system.readMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
     this.#firstProbe = this.#detect();
@@ -157,7 +154,6 @@ export class MachineProbe {
     this.#timers.push(setInterval(() => void this.#logFailure(act), intervalMs).unref());
   }
 
-  /** Runs a check. If it fails, that is only logged, and the known facts remain. */
   async #logFailure(act: () => void | Promise<void>): Promise<void> {
     try {
       await act();

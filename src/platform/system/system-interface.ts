@@ -80,10 +80,7 @@ export interface System {
   isInForeground(): boolean;
   /** The id of this boot of the kernel, which containers on one host share; null if the system doesn't tell. */
   bootId(): string | null;
-  /**
-   * Those of the files that a process has open for writing, as far as this account may see other processes.
-   * @throws MeshError `io` if the system does not answer
-   */
+  /** The files that a process visible to this account has open for writing. @throws MeshError `io` if unanswered */
   filesBeingWritten<T extends FileIdentity>(files: readonly T[]): T[];
   /** Whether a type of statfs(2) is that of a usual disk in this machine, and not one of a network or of FUSE. */
   isOwnDisk(type: number): boolean;
