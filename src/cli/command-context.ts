@@ -99,7 +99,6 @@ export async function withApi<T>(open: Connect, use: (api: ApiClient) => Promise
   }
 }
 
-/** Makes one request on a connection of its own. */
 export const askDaemon = <M extends PlainMethod>(open: Connect, method: M, params: ApiParams<M>) =>
   withApi(open, (api) => api.call(method, params));
 

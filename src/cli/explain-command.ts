@@ -18,7 +18,6 @@ const TERM_TEXTS: Readonly<Record<string, string>> = {
   rtt: 'on the network',
 };
 
-/** `explain`: shows where a command would run, with the score of each node that could take it. Runs nothing. */
 export async function explainCommand({ connect, json, words }: CliContext, options: JobOptions): Promise<number> {
   const spec = { ...jobSpecOf(words, options, false), terminal: getsTerminal(options, json) ? terminalSize() : null };
   const open = referencedFds(words);
@@ -63,6 +62,7 @@ export function explainView(report: ExplainReport): string {
       candidate.slowness_source === 'history' && round(candidate.slowness) !== '1'
         ? `  (takes ${round(candidate.slowness)} × as long as here)`
         : '';
+    // `memory_room_bytes` is present only if the command would have to wait for memory on that node.
     const { sync_bytes: bytes, memory_room_bytes: usableBytes } = candidate;
     const memory = usableBytes === undefined ? '' : `  (waits for memory: ${formatSize(usableBytes)} are free)`;
     const files = bytes === null ? '' : bytes === 0 ? '  (has the files)' : `  (${formatSize(bytes)} of files to send)`;

@@ -10,10 +10,7 @@ export const QUICK = ['run', 'map', 'explain', 'jobs', 'logs', 'wait', 'cancel',
 export const runsDaemon = (words: readonly string[]): boolean =>
   firstWord(words) === 'up' && words.includes('--foreground');
 
-/**
- * Finds the name of the command, which may follow `--home DIR` and `--json`. `--version` counts as a command only if no
- * word follows it.
- */
+/** Finds the command's name, which may follow `--home DIR` and `--json`. `--version` is one only as the last word. */
 export function firstWord([word = '', ...rest]: readonly string[]): string {
   if (word === '--home') return firstWord(rest.slice(1));
   if (word === '--json' || word.startsWith('--home=')) return firstWord(rest);

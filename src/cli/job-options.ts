@@ -107,11 +107,10 @@ export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'
 export const badArgument = (message: string): MeshError => new MeshError('bad_argument', `${message}; nothing was run`);
 const badCommand = (message: string): MeshError => new MeshError('bad_command', `${message}; nothing was run`);
 
-/** The error for two options that can't be given together. */
 export const clash = (one: string, other: string, why?: string): MeshError =>
   badArgument(`${one} and ${other} exclude each other${why === undefined ? '' : `: ${why}`}`);
 
-/** Makes a job of the options and the user's command: one word is a shell line, several are an argv without a shell. */
+/** Makes a job of the options and the user's command. A `durable` job goes on without its client and its origin. */
 export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: boolean): JobSpec {
   const env = options.env ?? [];
   const command = jobCommandOf(words, options);
@@ -161,7 +160,6 @@ export function jobCommandOf(words: readonly string[], options: JobOptions): Com
   return { kind: 'line', line: [...exports, commandText(words)].join('; ') };
 }
 
-/** Reads the number of an option. @returns 0 if the option is missing */
 export function wholeNumber(flag: string, text: string | undefined, least: number, most: number): number {
   if (text === undefined) return 0;
   const number = Number(text);
@@ -203,6 +201,7 @@ function targetOf(options: JobOptions): Target {
   if (options.local === true && options.on !== undefined) throw clash('--local', '--on');
   const named = options.local === true ? '--local' : options.on === undefined ? null : '--on';
   if (options.auto === true && named !== null) throw clash('--auto', named);
+  // The kind `bash` chooses no shell. It lets the daemon choose the node, but keeps commands that are not heavy here.
   if (options.auto === true) return { kind: 'bash' };
   if (options.local === true) return { kind: 'local' };
   if (options.on === '') throw badArgument('--on is empty: give the name of a node, or the start of its id');

@@ -1,4 +1,6 @@
 // Formats the table that `meshwork jobs` prints, and the texts for a job's state and age that other commands share.
+// A job is `late` if its outcome came after it was reported as unknown, and `untold` until a command has reported that.
+// `away` is set while its node is out of reach, `stopped` after Ctrl-Z, and `cluster_wait` says why Slurm has it wait.
 import { escapeControls, formatDuration, HOUR_MS, namesOf, cliCommand, withShortIds } from '../util/index.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
@@ -42,7 +44,7 @@ export function jobsView(report: JobsReport, nowMs: number, columns: number | nu
   return lines.join('\n');
 }
 
-/** Says at which local ports a job's servers can be reached, since a background job can't print that itself. */
+/** Says which ports of the origin lead `there`, to a job's servers, since a background job can't print that itself. */
 function portLines({ job, origin, ports = [] }: JobRecord, idChars: number): string[] {
   const open = ports.filter(({ leads }) => leads === 'there').map(({ port }) => `localhost:${port}`);
   if (open.length === 0) return [];
@@ -55,7 +57,7 @@ export const awayNotices = (jobs: readonly JobRecord[]): string[] => [
   ...new Set(jobs.flatMap(({ away }) => (away === undefined ? [] : [awayText(away)]))),
 ];
 
-/** Whether to mention a late result: until a command has reported it, or for LATE_SHOWN_MS if changes may wait. */
+/** Whether to mention a late result: while untold, or for LATE_SHOWN_MS if the job advises `apply` or `wait`. */
 function needsLateNotice(job: JobRecord, nowMs: number): boolean {
   const mayWait = hasPendingChanges(job) || (job.late && adviceOf(job) !== undefined);
   return job.untold === true || (mayWait && nowMs - (job.finished_ms ?? 0) < LATE_SHOWN_MS);
@@ -69,7 +71,6 @@ export function ageText(job: JobRecord, nowMs: number): string {
   return formatDuration(Math.max(0, nowMs - job.submitted_ms - job.queue_ms - job.sync_ms - job.dispatch_ms));
 }
 
-/** Cuts commands to fit, and leaves out columns if that is not enough. */
 const fittedTo = (rows: readonly (readonly Cell[])[], columns: number | null, leaveOut: readonly string[]) =>
   narrowed(rows, columns, leaveOut, (some, isLastTry) =>
     fitted(some, columns, { charsMin: isLastTry ? 1 : COMMAND_CHARS_MIN, kept: 'start' }),

@@ -75,7 +75,6 @@ function addUiCommand(program: CliCommand, start: StartUi): void {
     .runs((context, flags: UiFlags) => uiCommand(context, flags, start));
 }
 
-/** `ui`: serves the mesh's web page on localhost, and opens it in the browser. */
 async function uiCommand(context: CliContext, { print, port }: UiFlags, start: StartUi): Promise<void> {
   const ui = await start(context, wholeNumber('--port', port, 1, PORT_MAX));
   const ended = new Promise((resolve) => onSignal(resolve));

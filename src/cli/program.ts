@@ -114,7 +114,6 @@ function addStatusCommand(program: CliCommand): void {
     .runs(statusCommand);
 }
 
-/** Adds the commands for jobs that were submitted before, on any node of the mesh. */
 function addJobRecordCommands(program: CliCommand): void {
   const jobId = 'its id, or the beginning of it';
   program

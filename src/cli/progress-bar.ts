@@ -21,7 +21,7 @@ export class ProgressBar {
     this.#stream = stream;
   }
 
-  /** Draws at most every REDRAW_MS. Without a terminal, prints a line every `NO_TTY_EVERY_MS` and every 10% of the work. */
+  /** Draws at most every REDRAW_MS. Without a terminal, prints a line every NO_TTY_EVERY_MS and 10% of the work. */
   show(line: () => string, share: number | null, last: boolean): void {
     const nowMs = performance.now();
     if (this.#stream.isTTY) {
@@ -100,7 +100,7 @@ export class WaitLine {
   /** Shows what the job waits for, if that takes longer than a moment, and removes the line once it runs. */
   onEvent(event: JobEvent): void {
     if (event.kind !== 'state') return;
-    // While the node is unreachable nothing is transferred, so the progress line is removed.
+    // `away` is set when the node goes out of reach, and null when it is back. Nothing is transferred meanwhile.
     if (event.away != null) this.clear();
     if (event.away !== undefined) return this.#reach.onEvent(event);
     if (event.state === 'running') return this.clear();

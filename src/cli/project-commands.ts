@@ -69,7 +69,6 @@ export function addProjectCommands(program: CliCommand): void {
   }
 }
 
-/** `workspaces [ls]`: what this node keeps of the projects of others, and for its own. */
 export async function workspacesCommand(context: CliContext): Promise<void> {
   const report = await askDaemon(context.connect, 'workspaces', {});
   printReport(context, report, () => workspacesView(report, Date.now(), terminalColumns(), colourWanted()));
@@ -179,7 +178,6 @@ const EXIT_CONFLICTS = 1;
 /** Ids of jobs begin with a digit. A file with such a name is given as `./NAME`. */
 const JOB_NAME = /^\d[0-9A-Za-z]*$/;
 
-/** Adds the commands that show, undo and apply a job's changes to a project. */
 export function addShelfCommands(program: CliCommand): void {
   const jobId = 'its id, or the beginning of it';
   const lastJob = `${jobId}; default: the last job or map that changed sources of this project`;

@@ -192,7 +192,6 @@ function howToInvite({ nodes, local_node: own }: StatusReport): string {
 
 type Rows = readonly (readonly Cell[])[];
 
-/** Shortens names if the table is too wide, but to no less than NAME_CHARS_MIN. */
 function withShortNames(rows: Rows, columns: number | null): Rows {
   const excess = columns === null ? 0 : widthOf(rows) - columns;
   if (excess <= 0) return rows;
@@ -247,8 +246,8 @@ function percentText(percent: number, hasBar: boolean): string {
 }
 
 /**
- * Shows an overloaded node as `overloaded` instead of `alive`, and says why a node is gone if that is known. A state is
- * one word, since scripts split the table at spaces.
+ * Shows an overloaded node as `overloaded`, not `alive`. A state is one word, since scripts split the table at spaces.
+ * `stopped`: its daemon said that it was told to stop. `away`: it is out of reach with a job of this node.
  */
 function stateCell({ state, status, stopped, away }: NodeReport): Cell {
   if (stopped === true && state !== 'left') return { text: 'stopped', colour: 'dim' };
@@ -259,11 +258,11 @@ function stateCell({ state, status, stopped, away }: NodeReport): Cell {
 
 const queued = ({ jobs_queued: jobs }: NodeReport): string => (jobs === null || jobs === 0 ? '' : ` +${jobs} queued`);
 
-/** Text for the column ADDRESS: the node's first address, whose port is left out if it is the usual one. */
 function addressOf({ addresses: [first = '-'] }: NodeReport): string {
   return first.endsWith(DEFAULT_PORT) ? first.slice(0, -DEFAULT_PORT.length) : first;
 }
 
+/** `other_paths`: its jobs don't see their projects' own paths. `overridden`: MESHWORK_FACTS_FILE sets its facts. */
 function notesOf(node: NodeReport, isLocal: boolean): string {
   const labels = Object.entries(node.labels)
     .slice(0, LABELS_SHOWN_MAX)

@@ -1,4 +1,5 @@
-// Describes a job for the MCP tools, and names it as an MCP resource.
+// Describes a job for the MCP tools, and names it as an MCP resource. A job is `late` if its outcome came after it had
+// been reported as unknown. `route` says why it runs where it does, and `detail` why it waits or what it does.
 import { listedCommand } from '../jobs/rules/part-title.ts';
 import type { JobRecord } from '../client/types.ts';
 import { brief, briefChanges, briefError, briefNotices, NOTICES_MAX } from './run-report.ts';
@@ -14,7 +15,6 @@ const ERROR_CHARS_MAX = 4000;
 /** The URI of a job as an MCP resource begins with this. MCP clients show that URI. */
 export const JOB_URI_PREFIX = 'meshwork://jobs/';
 
-/** The job id in an argument, which may also be a resource's address. */
 export const jobNameOf = (given: string): string =>
   given.startsWith(JOB_URI_PREFIX) ? given.slice(JOB_URI_PREFIX.length) : given.trim();
 

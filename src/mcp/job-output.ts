@@ -35,6 +35,7 @@ export async function outputDocument(api: DaemonApi, query: OutputQuery, program
   const { job, hasEnded } = reading;
   const record = await (hasEnded ? api.call('wait', { job, wait_ms: END_WAIT_MS_MAX }) : api.call('job', { job }));
   const { state, batch, command } = record;
+  // The job that submits the parts of a split suite has a title with WHOLE_RUN in its command.
   const isSplit = state === 'finished' && batch !== undefined && readPartTitle(command)?.what === WHOLE_RUN;
   const split = isSplit ? await splitReportOf(program, batch) : null;
   const facts = { ...(split === null ? {} : { tests: split.tests }), ...jobFacts(record) };

@@ -45,6 +45,7 @@ export const explainRoute = defineTool({
   answer: ({ command: line, auto_route, ...placement }, call) => {
     const command = shellLineOf(line);
     return call.connection.ask(async ({ api, settings }) => {
+      // The kind `bash` lets the daemon choose the node as for cluster_bash: commands that are not heavy stay here.
       const target = { kind: auto_route ? 'bash' : 'local' } as const;
       const template = await requestedJob(placement, target, { ...call, settings });
       const report = await api.call('explain', { spec: { command, ...template } });

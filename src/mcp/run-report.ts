@@ -42,7 +42,6 @@ export function meshworkFailed({ error, reason }: RunReport): boolean {
 
 export const brief = (text: string, charsMax: number): string => fitText(text, null, ' … ', charsMax).text;
 
-/** The field `error` of a result, with a shortened message; no field if there is no error. */
 export const briefError = (error: RunReport['error'] | null, charsMax: number): Pick<RunReport, 'error'> =>
   error ? { error: { code: error.code, message: brief(error.message, charsMax) } } : {};
 

@@ -1,4 +1,5 @@
-// The MCP tools that run commands, one at a time or as a batch.
+// The MCP tools that run commands, one at a time or as a batch. With the target `bash` the daemon chooses the node but
+// keeps commands that are not heavy here; `any` sends those, too. A `durable` job goes on without this process.
 import { assert, MeshError, messageOf, MIB } from '../util/index.ts';
 import { endJob, type Halt, enforceHalt, parseHalt } from '../client/batch/halt.ts';
 import { batchDocument } from './batch-report.ts';
@@ -100,7 +101,7 @@ const SUBMIT_EACH_MS = 5;
 /** How many streams of one batch get their own file. Other long streams keep only their beginning and end. */
 const STREAM_FILES_MAX = 16;
 
-/** Takes the output of one command, and describes for progress messages what the command is doing. */
+/** Takes a command's output, and says for progress messages what it does, or that its node is out of reach (`away`). */
 class CommandOutput implements JobOutput {
   readonly stdout: OutputCapture;
   readonly stderr: OutputCapture;
@@ -257,7 +258,7 @@ async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: T
       begun += 1;
       if (!isDetached) scheduleDetach();
       const spec = { ...template, command: shellLineOf(command), durable: isDetached };
-      // The ports of a batch's jobs are not opened here, since another of its jobs may run here and need the same port.
+      // Only ports that lead `back` here are tunnelled: another job of the batch may run here and need the others.
       return commands.length > 1 ? { ...spec, ports: 'back' } : spec;
     },
     outputOf: () => (latest = new CommandOutput(keptBytesMax, openOne)),

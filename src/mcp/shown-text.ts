@@ -28,7 +28,6 @@ export const textChars = (text: string): number => jsonChars(escaped(text)) - 2;
 export const textCharsUpTo = (text: string, enough: number): number =>
   text.length > enough ? text.length : textChars(text);
 
-/** Escapes control characters in every string of a document, keys too, as `escaped` does. */
 export function escapeDeep<T>(value: T): T {
   if (typeof value === 'string') return escaped(value) as T;
   if (Array.isArray(value)) return value.map(escapeDeep) as T;
@@ -161,6 +160,5 @@ function condensedValue(key: string, value: unknown): unknown {
 const shortIds = (value: unknown): unknown =>
   Array.isArray(value) ? value.map(shortIds) : String(value).replaceAll(LONG_JOB_ID, (id) => id.slice(0, JOB_ID_CHARS));
 
-/** True for null, and for a text, list or object without content. 0 and false are not empty. */
 const isEmpty = (value: unknown): boolean =>
   value === null || value === '' || (typeof value === 'object' && Object.keys(value).length === 0);

@@ -105,8 +105,8 @@ async function folderAt(path: string): Promise<string | null> {
 const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREADABLE);
 
 /**
- * Finds the top of a folder's repository, and the real paths of its work trees, the main one first; null outside of git.
- * It reads git's files, and does not run git (gitrepository-layout(5), git-worktree(1)).
+ * Finds the top of a folder's repository, and the real paths of its work trees, the main one first; null outside of
+ * git. It reads git's files, and does not run git (gitrepository-layout(5), git-worktree(1)).
  */
 export async function repositoryAround(folder: string): Promise<{ top: string; worktrees: string[] } | null> {
   for (const top of withParents(folder).slice(0, LEVELS_UP_MAX)) {

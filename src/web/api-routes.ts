@@ -1,4 +1,5 @@
-// The requests that the page of `meshwork ui` sends, and how its server answers them.
+// The requests that the page of `meshwork ui` sends, and how its server answers them. A record's `again` has what is
+// needed to repeat its command: the folder, the node if one was named, the time limit, and the `activated` venv.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { KIB, MeshError, namesOf, sharedRuns, withoutShims } from '../util/index.ts';
@@ -121,8 +122,8 @@ async function runAgain(api: ApiClient, id: string, seen: string): Promise<strin
   if (digestOf(own) !== seen)
     throw new MeshError('refused', `job ${id} is not what this page shows: reload the page; nothing was run`);
   const { command, again, executed_on_id: ranOn } = own;
-  // The record does not say which rules placed the job. If it ran here, the kind `bash` is taken, whose rules keep more
-  // commands here.
+  // The record does not say which rules placed the job. Unless it ran elsewhere, the kind `bash` is taken, which keeps
+  // commands that are not heavy here, while `any` sends them. A `durable` job goes on without this process.
   const kind = ranOn === null || ranOn === self ? 'bash' : 'any';
   const target = again.node === null ? ({ kind } as const) : ({ kind: 'node', node: again.node } as const);
   const asked = { cwd: again.cwd, submitter: 'page', target, timeout_ms: again.timeout_ms, durable: true };

@@ -181,6 +181,7 @@ export class Feed {
     const isOfOrigin = by === record.origin_id;
     const isOriginAway = this.#status?.nodes.find(({ id }) => id === record.origin_id)?.reachable !== true;
     if (known?.isOfOrigin === true && !isOfOrigin && !(isOriginAway && known.row?.endMs === null)) return;
+    // Lists leave out ended jobs of `doctor --try`, and an ended group if the outcomes of its items are known.
     if (!isListed(record)) return known?.row == null ? undefined : this.#set(record.job, null, isOfOrigin);
     // A queued job has no position while it asks for a slot. Its row is kept then, so that the page does not flicker.
     if (record.state === 'queued' && record.queue_position === null && known?.row?.queue !== undefined) return;

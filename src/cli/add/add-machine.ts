@@ -81,7 +81,7 @@ export async function link(id: string, sshUrl: string, { api, host, say }: AddSt
   return address;
 }
 
-/** Waits until the status of a node has what `find` looks for. @throws MeshError `timeout` after `EXIT_SEEN_MS_MAX` */
+/** Waits until a node's status has what `find` looks for. @throws MeshError `timeout` after STATUS_WAIT_MS_MAX */
 async function waitForStatus<T>(api: ApiClient, id: string, find: (node: NodeReport) => T | null): Promise<T> {
   const findIn = ({ nodes }: StatusReport): T | null => nodes.filter((one) => one.id === id).map(find)[0] ?? null;
   const found = await pollFor(() => api.call('status', {}).then(findIn), POLL_MS, STATUS_WAIT_MS_MAX);
@@ -157,7 +157,6 @@ export async function addMachine(
   }
 }
 
-/** Makes the machine a node: surveys it, installs, starts, joins and links. A member is only updated. */
 async function takeSteps(token: string, adding: AddState): Promise<Steps> {
   const { to, host, options, before, sshKey, stop } = adding;
   const survey = await checkedSurvey(adding);

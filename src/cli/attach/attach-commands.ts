@@ -106,7 +106,10 @@ async function waitForStart(api: ApiClient, found: JobRecord): Promise<JobRecord
   return record;
 }
 
-/** Asks the job's node for the state of its terminal and its output offset. @returns null if the command has ended */
+/**
+ * Asks the job's node how the command stands; null if it has ended. `offset` is how far its output has come, `modes`
+ * are those set at its terminal (null without one), and `barred` says why this client may only watch, not type.
+ */
 async function inspectJob(api: ApiClient, job: string): Promise<Steered | null> {
   try {
     return await api.call('steer', { job, steering: { act: 'look' } });
@@ -193,7 +196,7 @@ async function steerWithRetry(steer: Steer, steering: Steering, stop: AbortSigna
   }
 }
 
-/** Sends `keys` to the job's terminal, in order and once each. The end of `keys` is not passed on. Never rejects. */
+/** Sends `keys` in order, numbered so that a resent piece is typed once. Their end is not passed on. Never rejects. */
 async function forwardKeys(keys: Readable, steer: Steer, stop: AbortSignal): Promise<void> {
   const typist = randomUUID();
   let count = 0;

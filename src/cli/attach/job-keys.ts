@@ -44,7 +44,7 @@ export class Suspension {
     process.off('SIGTSTP', this.#onSignal);
   }
 
-  /** Called after Ctrl-Z was sent to the job's terminal as a key. The job's node says if that stops the command. */
+  /** Called after Ctrl-Z was typed to the job. Unlike `stop`, `suspend` does nothing if a program uses that key. */
   async onKey(): Promise<void> {
     if (this.#state !== 'running') return;
     this.#state = 'stopping';

@@ -109,7 +109,6 @@ function completionText(completion: Completion, last: string): string {
     .join('');
 }
 
-/** Adds `completion` and two hidden commands: `complete`, which its scripts call, and `manual`. */
 export function addCompletionCommands(program: CliCommand): void {
   const connect: Connect = () => program.invocation.context().connect();
   program

@@ -1,3 +1,7 @@
+// Fills the placeholders of `map`. In a shell line, a `Quoting` describes the place of each. `within` is the open quote
+// or what else surrounds it: '' is nothing, `document` a here-document, `quoted document` one with a quoted delimiter.
+// `isNested`: it is in backquotes, a here-document or `${…}`. `isSyntax`: bare letters may be a keyword, an operator or
+// a pattern there. For parsing, and in `document.text`, a placeholder is a mark: a character of the private use area.
 import { basename, dirname } from 'node:path';
 import { MeshError } from '../../util/index.ts';
 import { indexOfMark, markOf, MARKS, type Quoting, quotingsOf } from '../../commands/rules/quoting-contexts.ts';

@@ -52,7 +52,7 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   return round.exitCode;
 }
 
-/** Pins the job to a node. Its ports are not forwarded here, since the job on this node may need the same port. */
+/** Pins the job to a node. Only ports that lead `back` here are tunnelled: the job on this node may need the others. */
 const specOn = ({ id }: NodeReport, spec: JobSpec): JobSpec => ({
   ports: 'back',
   ...spec,
@@ -115,6 +115,7 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
     ...plan,
     outputOf: () => new SpooledJob(spool, () => undefined, reach),
     width: plan.items.length,
+    // The jobs get no batch id, so each is treated like a job of `run`: a light command needs no slot.
     areAlone: true,
     print: async (job) => {
       const run = await (json ? withJsonOutput(job) : printOutput(job, () => end('SIGPIPE')));

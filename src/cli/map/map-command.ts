@@ -152,6 +152,7 @@ export class MapBatch {
     this.#spool = spool;
     this.#batch = new Batch<Argument, SpooledJob>(api, {
       items: this.#arguments(),
+      // With this, the batch looks up how long each command took before, for the order and for the time left.
       commandOf: width > 1 || bar !== null ? (item) => commandText(command.wordsFor(item)) : undefined,
       specOf: (item) => this.#specOf(item),
       outputOf: () => new SpooledJob(spool, (notice) => this.#announce(notice), this.#reach),
@@ -229,7 +230,7 @@ export class MapBatch {
       throw new MeshError('bad_argument', 'the arguments end with null bytes: give `-0`; nothing was run');
     const fault = this.#plan.command.faultOf(item);
     if (fault !== null) throw new MeshError('bad_argument', `${fault}; it was not run`);
-    // Ports of these jobs are not forwarded here, since a job that runs here may need to listen on the same port.
+    // Only ports that lead `back` here are tunnelled, since a job that runs here may need to listen on the others.
     return { ports: 'back', ...this.#plan.specOf(this.#plan.command.wordsFor(item)) };
   }
 
@@ -253,6 +254,7 @@ export class MapBatch {
       this.#spool.whenFull(resolve);
       void job.ended.then(() => resolve());
     });
+    // A slow job may run twice at once (`--idempotent`). Only one output can be printed, so the second is cancelled.
     job.keepOneCopy();
     try {
       if (this.#signal !== 'SIGPIPE') {

@@ -67,7 +67,6 @@ export class Spool {
     return { kind: 'memory', bytes };
   }
 
-  /** Releases the space of a piece, and wakes the outputs that wait for space. */
   free(piece: Piece): void {
     if (piece.kind === 'memory') this.#memoryBytes -= piece.bytes.byteLength;
     else this.#freeBlocks.push(piece.block);
@@ -175,7 +174,6 @@ export class SpooledOutput {
     return bytes.byteLength;
   }
 
-  /** Moves the buffer to the spool's memory or file. @returns false if there is no space */
   #moveToSpool(): boolean {
     const piece = this.#spool.keep(this.#buffer.parts().head);
     if (piece === null) return false;

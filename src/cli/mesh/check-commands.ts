@@ -70,7 +70,6 @@ export function addAuditCommand(program: CliCommand): void {
     .runs(verifyCommand);
 }
 
-/** `audit verify`. @returns `EXIT_TAMPERED` if lines of the audit log were changed, removed, inserted or moved */
 async function verifyCommand({ home, json, connect }: CliContext): Promise<number> {
   const check = await verifyAudit(home, () => lastHash(connect));
   const { segments, lines, faults, cut, gaps, more } = check;

@@ -233,7 +233,7 @@ async function leaveCommand(context: CliContext, options: LeaveOptions): Promise
     return printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
   }
   const isPassing = purge && !(await isDaemonRunning(context));
-  // A daemon started only for this gets the `NO_LISTEN_FLAGS` flags, unless a service would keep them for later starts.
+  // A daemon started only for this gets NO_LISTEN_FLAGS, unless a service would keep them for later starts.
   const flags = isPassing && (await installedService(context.home)) === null ? NO_LISTEN_FLAGS : [];
   const leave = (api: ApiClient) => api.call('leave', { force, purge });
   const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch((error: unknown) =>
@@ -313,7 +313,7 @@ async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string>
   return tokenIn(text, isIncomplete).token;
 }
 
-/** Reads the token at a text's start. A terminal may have wrapped it, so lines are joined while `isIncomplete` is true. */
+/** Reads the token at a text's start. A terminal may have wrapped it, so lines are joined while it is incomplete. */
 function tokenIn(text: string, isIncomplete: (token: string) => boolean): { token: string; isOver: boolean } {
   const lines = text.split('\n').map((line) => line.replaceAll(/\s/g, ''));
   const unfinished = lines.pop() ?? '';
@@ -367,6 +367,7 @@ export async function restartDaemon(context: CliContext, options: UpOptions) {
     }
     if (isOfService) service.requireDiskSpace();
     const released = await handOver(before);
+    // `detached`: `up` started it in the background. One that is not ours is restarted by whatever started it.
     return { ...released, isOurs: released.detached || isOfService };
   });
   const api = answer.isOurs ? await startAgain(context, answer, options) : await waitForSupervisor(context);

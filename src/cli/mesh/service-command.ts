@@ -1,4 +1,5 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
+// A service `isForeign` if its file was changed by hand or is not meshwork's, and `requireOwnFile` then throws.
 import { MeshError, messageOf, cliCommand, countOf } from '../../util/index.ts';
 import { checkSettings, ensureDaemon, isDefaultHome, linkNotices, settingsOfEnv } from '../../client/daemon-control.ts';
 import { stableSearchPath, SystemService } from '../../client/system-service.ts';
@@ -118,7 +119,6 @@ async function startDaemon({ home, cliPath }: CliContext, { flags, env }: Starte
   return api.daemon.pid;
 }
 
-/** Has the service start at boot if the system allows it, then prints `summary` and how the service is installed. */
 async function finishInstall(context: CliContext, service: SystemService, summary: string, done: Installed) {
   const refusal = await service.host.requestStartAtBoot();
   const startsAt = await service.startsAt();

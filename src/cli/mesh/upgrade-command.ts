@@ -84,7 +84,7 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
   });
 }
 
-/** Offers the package to one node, sends it and awaits the result. @throws MeshError only before anything changed */
+/** Offers, sends and installs the package while the node answers `pending`. @throws MeshError only before any change */
 async function upgradeNode(
   { name, reachable, protocol }: NodeReport,
   { build, pack }: { readonly build: string; readonly pack: () => Buffer },

@@ -86,6 +86,7 @@ export async function runAutoSplit(call: JobCall): Promise<number | null> {
   return runInPlace({ ...spec, command: { kind: 'argv', argv } }, options, '');
 }
 
+/** Whether the daemon says that the command `stays` here without a slot, as light and bound ones mostly do. */
 async function needsNoSlot(api: ApiClient, spec: JobSpec): Promise<boolean> {
   // A daemon that is older than this program has no such request.
   return (await api.call('classify', { spec }).catch(nullOn('protocol_mismatch')))?.stays === true;
@@ -155,8 +156,8 @@ export async function runWithoutJob({ connect, words, options }: JobCall, why: s
 
 /**
  * Runs the command here, as a child with the environment, terminal and streams of this process. `why` is shown unless
- * it is ''. `stdinRead` is what this process has read of its stdin already, which the command gets first. The command also
- * inherits the descriptors in `open`.
+ * it is ''. `stdinRead` is what this process has read of its stdin already, which the command gets first. The command
+ * also inherits the descriptors in `open`.
  */
 export async function runInPlace(
   spec: JobSpec,

@@ -59,7 +59,6 @@ export function addChanges(
   };
 }
 
-/** Says how many files came back, were deleted, were in conflict or were held back; null if none were. */
 export function returnedLine(seen: ChangeTotals): string | null {
   const { returned, deleted, conflicts, heldBack } = seen;
   const named = (count: number, name: string | null): string =>

@@ -11,7 +11,6 @@ const EXIT_CANCELLED = 130;
 const SIGNAL_BASE = 128;
 const FAILURES_SHOWN_MAX = 100;
 
-/** Exit code of `run`: the command's own, 128+n for a signal, 124, 125 or 130. */
 export function exitCodeOf({ reason, return_code: code, signal, error }: RunReport): number {
   // An error after an exit means that a part of its output or changes did not arrive.
   if (reason === 'exited' && error === undefined) return code ?? EXIT_MESHWORK;

@@ -59,7 +59,7 @@ const ASK_AGAIN_MS = 500;
 
 interface Loss {
   readonly fate: NodeAway['fate'];
-  /** The time at which the job's `fate` takes effect, on this process's clock. */
+  /** When `fate`, what becomes of the job if its node stays away, takes effect, on this process's clock. */
   readonly atMs: number;
   /** Null once the line was printed. */
   timer: NodeJS.Timeout | null;

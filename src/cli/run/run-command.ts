@@ -90,6 +90,7 @@ async function runInBackground(call: JobCall): Promise<number> {
   return isAccepted ? 0 : exitCodeOf(result);
 }
 
+/** A `typed` job survives a lost link as long as a shell. With `keeps_leftovers`, processes that it leaves go on. */
 const inForeground = (spec: JobSpec, { shim, auto }: JobOptions, terminal: JobTerminal | null): JobSpec => ({
   ...(terminal === null ? spec : withTerminal(spec, terminal.stty)),
   ...(isUserTyped() ? { typed: true } : {}),

@@ -126,7 +126,7 @@ async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<s
   return node === (await ownNameOf(api)) ? null : node;
 }
 
-/** One line on where a command ran, how long it took and how much time that saved; null if that is not known. */
+/** One line on where a command ran, how long, and what that saved against earlier runs here; null if not known. */
 export function summaryOf(result: RunObject, ownName: string | null): string | null {
   const { executed_on: node, duration_ms: tookMs, queue_ms: queuedMs } = result;
   if (node === null || result.state !== 'finished' || result.reason === 'refused') return null;

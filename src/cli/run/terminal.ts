@@ -18,7 +18,7 @@ const CTRL_C = 3;
 const CTRL_Z = 0x1a;
 const CTRL_BACKSLASH = 0x1c;
 const FOREGROUND_POLL_MS = 200;
-/** Pressing Ctrl-C `CANCEL_PRESSES` times within `CANCEL_WINDOW_MS` cancels the job, whatever its command does with the key. */
+/** So many Ctrl-C within CANCEL_WINDOW_MS cancel the job, whatever its command does with the key. */
 const CANCEL_PRESSES = 3;
 const CANCEL_WINDOW_MS = 1000;
 
@@ -76,8 +76,8 @@ interface JobControls {
 
 /**
  * The user's terminal as a job uses it. While the command waits for a node, Ctrl-C ends the wait. Once it runs and
- * reads keys (see `ReadDetector`), the terminal is in raw mode, so that the command gets every key, Ctrl-C too. In the end
- * that mode is always reset. While this process is stopped or in the background, the terminal is the shell's.
+ * reads keys (see `ReadDetector`), the terminal is in raw mode, so that the command gets every key, Ctrl-C too. In the
+ * end that mode is always reset. While this process is stopped or in the background, the terminal is the shell's.
  */
 export class JobTerminal {
   /** Whether the user has cancelled the job by three quick Ctrl-C. */

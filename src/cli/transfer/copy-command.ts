@@ -85,6 +85,7 @@ async function copy(api: ApiClient, from: Place, to: Place): CopyProcess['done']
   const unrecorded = await canLeaveUnrecorded(api, from);
   const receiver = start(api, to, { serves, words: ['receive', to.path, name, token], stdin: archive, write });
   const sender = start(api, from, { serves, words: ['send', from.path], stdin: null, write, unrecorded });
+  // The receiver places files only if the token follows the archive: tar takes some cut archives for whole ones.
   void sender.done.then(({ ok }) => archive.end(ok ? token : ''));
   const received = await receiver.done;
   if (received.ok) return { ok: true, lines: [...(await sender.done).lines, ...received.lines] };

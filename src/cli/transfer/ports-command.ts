@@ -1,4 +1,5 @@
 // `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, and opens or closes one.
+// A port is `by_hand` if `ports open` opened it. Its job is `durable`, so it outlives this process, and only sleeps.
 import { escapeControls, JOB_ID_CHARS, MeshError, cliCommand, PORT_MAX } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import { requireNode } from '../../client/nodes.ts';
@@ -11,7 +12,7 @@ import { cutToWidth, headerOf, painter, textTable, widthOf } from '../text-table
 const COMMAND_CELLS_MIN = 12;
 const OPEN_MS_MAX = 30_000;
 const POLL_MS = 100;
-/** The job of `ports open` only sleeps. While it runs, its origin may forward the port, also after a restart. */
+/** While the job of `ports open` runs, its origin may forward the port, also after a restart. */
 const SLEEP_ARGV = ['sleep', '2147483647'];
 
 export function addPortsCommand(program: CliCommand): void {

@@ -172,6 +172,7 @@ async function leaveMesh(api: ApiClient, jobs: readonly string[]): Promise<strin
       .catch(nullOn('job_unreachable'));
   const left = await api.call('leave', { force: true, purge: true });
   await bringDown(api, false);
+  // `already` means that the node was alone in its mesh.
   return 'already' in left ? [] : [...left.notices];
 }
 
@@ -198,6 +199,7 @@ async function storedFindings(home: Home, running: readonly string[] = []): Prom
     .map(
       ({ job, terms }) => `changes of job ${job} are still on ${terms.nodeName}: ${advice('apply', job)} brings them`,
     );
+  // `products_at` is set if jobs left a project's newest products on another node.
   const products = projects.flatMap(({ root, products_at: at }) =>
     at === null ? [] : `${root} lacks ${at.what}: ${advice('cp', 'NODE:PATH PATH')} fetches such files`,
   );

@@ -30,7 +30,6 @@ export interface Bar {
 export const pxOf = ({ fromMs, toMs, widthPx }: View, atMs: number): number =>
   Math.min(widthPx, Math.max(0, ((atMs - fromMs) / (toMs - fromMs)) * widthPx));
 
-/** When a job's bar begins: at its start, or at its submission if it has not started. */
 export const beginOf = ({ startMs, submittedMs }: Row): number => startMs ?? submittedMs;
 
 export function barsOf(rows: readonly Row[], view: View): Bar[] {

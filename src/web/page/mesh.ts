@@ -38,7 +38,6 @@ export function withChanges(mesh: Mesh, { rows: changed, gone, isNew, ...reporte
   return { ...reported, rows, samples: { ...before.samples, ...reported.samples }, nowMs };
 }
 
-/** Whether all words of a search are in the job's command, project, node, id or result. */
 export function matches(row: Row, words: readonly string[]): boolean {
   const text = `${row.command} ${row.project} ${row.nodeName} ${row.id} ${row.result} ${row.text}`.toLowerCase();
   return words.every((word) => text.includes(word));
@@ -60,6 +59,7 @@ export const isWork = ({ command }: Row): boolean => command !== 'shell';
 
 /** The last failure of each command in each project, unless it has succeeded there since. The latest comes first. */
 export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
+  // A job that failed by a mistyped name, and a shell, have no `isFailure`.
   const ended = rows
     .filter(({ result, isFailure, endMs }) => (isFailure === true || result === 'ok') && (endMs ?? 0) > sinceMs)
     .sort((a, b) => (a.endMs ?? 0) - (b.endMs ?? 0));

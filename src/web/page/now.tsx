@@ -16,7 +16,10 @@ const NO_SAMPLES: readonly LoadSample[] = [];
 
 const slotsTaken = ({ jobs_running: all, jobs_slotless: beside }: Machine): number => (all ?? 0) - (beside ?? 0);
 
-/** Builds the SVG path of a load curve, POINTS wide and 100 high. Each point is the highest of its samples. */
+/**
+ * Builds the SVG path of a load curve, POINTS wide and 100 high. Each point is the highest of its samples.
+ * A sample has the seconds since 1970, then the fields: percent of the processor and of the memory, and slots in use.
+ */
 function outlineOf(samples: readonly LoadSample[], field: 1 | 2 | 3, most: number): string {
   const points = new Map<number, number>();
   const nowS = Date.now() / 1000;

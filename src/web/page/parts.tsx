@@ -71,7 +71,6 @@ export const Section = ({ id, title, tools, children }: SectionProps): JSX.Eleme
   </section>
 );
 
-/** Renders a message of meshwork. Text between backquotes is shown as code. */
 export const Message = ({ text }: { readonly text: string }): JSX.Element => (
   <>
     {withShortIds(text)

@@ -37,7 +37,6 @@ function autoSpanMs({ rows, nowMs }: Mesh): number {
   return AUTO_SPANS_MS.find((ms) => ms > ageMs) ?? longest;
 }
 
-/** The props that all lanes and bars get: the visible range, and a function that zooms in on some jobs. */
 interface ViewProps {
   readonly view: View;
   readonly zoomTo: (rows: readonly Row[]) => void;
