@@ -9,7 +9,7 @@ const NAME_CHARS = 8;
 
 /**
  * If the path of `folder` has a space or a hidden folder, at which many tools fail, moves it to `~/meshwork-projects`
- * (or makes it there) and leaves a symlink. Not needed if `PathViews` shows projects at their original paths.
+ * (or makes it there) and leaves a symlink. Not needed if a view shows each tree at its project's path.
  */
 export function moveToPlainPath(folder: string, home: string): void {
   const found = lstatSync(folder, { throwIfNoEntry: false });

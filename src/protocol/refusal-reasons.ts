@@ -24,6 +24,6 @@ export const isKnownReason = ({ code, text }: Reason, known: readonly Reason[]):
 
 export const reasonsText = (reasons: readonly Reason[]): string => reasons.map((reason) => reason.text).join('; ');
 
-/** A node that refuses for a permanent reason is not asked again for that job. The codes listed here may pass. */
+/** A node that refuses for a permanent reason is not asked again for that job. These codes are temporary. */
 export const isPermanent = ({ code }: Reason): boolean =>
   !['state', 'unreachable', 'memory', 'full', 'locked', 'other'].includes(code);

@@ -86,7 +86,7 @@ function callOf(invocation: Invocation, from: string, inherited: Variables, home
   const program = canonicalName(name);
   const args = program === 'make' ? invocation.args.flatMap(splitMakeOption) : invocation.args;
   const words = args.map(({ text }) => text);
-  // `directory` is where a `cd` led. A NUL marks it as unknown, and in a value it begins a PLACEHOLDER.
+  // `directory` is where a `cd` led. A NUL in it means unknown. In a variable's value, a NUL begins a PLACEHOLDER.
   const start = directory === null || directory.includes('\0') ? from : directoryFrom(from, directory);
   const folder = ACCEPTS_FOLDER.has(program) ? folderOf(program, words, start) : start;
   const given = (ACCEPTS_VARIABLES.has(program) ? args : []).flatMap((word) => {

@@ -50,9 +50,10 @@ const notBrought = (why: string): PackOutcome => ({ code: 'bad', why: `it could 
 
 /**
  * Extends `JobEnds` to jobs that were sent as a manifest, by this release or an earlier one. Such a job leaves a change
- * pack on its executor. This class fetches the pack, and a round with the mirror applies it to the project. In a job's
- * record, `held` describes that pack once the job has ended, `why_cut` says why its changes are to wait on the shelf,
- * and `home` is the result of bringing them.
+ * pack on its executor. This class unpacks it into the mirror, a local copy of that executor's tree, and a round
+ * applies it from there. In a job's record, `held` describes the pack on the node, `why_cut` says why its changes are
+ * to wait on the shelf, and `home` is the result of bringing them. `terms` are the job's sync settings. A pack
+ * `isInOrder` if none of a job that ended later has come before it.
  */
 export class AllJobEnds extends JobEnds {
   readonly #options: OldEndsOptions;
@@ -73,7 +74,7 @@ export class AllJobEnds extends JobEnds {
     if (message.t === 'ws.failed') this.#fetch.failed(from, message);
   }
 
-  /** Fetches held changes whose node is reachable now, such as those of an earlier release, and shelves them. */
+  /** Fetches and shelves the packs that still wait on a node that is reachable now, also those of earlier releases. */
   shelveHeld(): void {
     for (const shipped of this.#shipped.all) {
       const isInReach = existsSync(this.#shipped.packOf(shipped)) || this.#options.link(shipped.node) !== null;
@@ -119,6 +120,7 @@ export class AllJobEnds extends JobEnds {
     const problem = pack?.problem == null ? null : `${name}: ${pack.problem}`;
     if (pack !== null) this.#noteProducts(terms, shipped.outputs, pack);
     const why = isWhole ? null : whyCut(outcome, isNodeDown);
+    // A batch's duplicate of a slow job is cut off when the first copy wins, and nobody wants its changes then.
     const held = terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, why);
     const brought = held === null ? null : await this.#bring(held, CHANGES_WAIT_MS, true);
     if (brought !== null && 'why' in brought) {
@@ -251,7 +253,7 @@ export class AllJobEnds extends JobEnds {
     return outcome;
   }
 
-  /** Earlier releases stored no terms. Their packs hold only what was meant to come here, so no budget applies. */
+  /** Earlier releases stored no sync settings. Their packs hold only wanted files, so no limit on size applies. */
   async #termsOf({ terms, project, node, node_name: nodeName, shared }: ShippedJob): Promise<TreeTerms> {
     if (terms !== undefined) return terms;
     const scan = this.#options.projects.scanRequest(project, await settingsOf(project));
@@ -289,7 +291,7 @@ export class AllJobEnds extends JobEnds {
       .catch((error: unknown) => log.warn('mirrors could not be looked through', { error: messageOf(error) }));
   }
 
-  /** Notes which products the job left on its node, and forgets earlier ones there that its outputs have fetched. */
+  /** Notes the products left on the node that later jobs should follow. Forgets older ones that `outputs` cover. */
   #noteProducts(terms: TreeTerms, outputs: readonly string[], { left_there: left }: ChangePack): void {
     const { registry } = this.#options;
     const earlier = registry.productsOn(terms.scan.project, terms.node);

@@ -135,7 +135,7 @@ export class TreeChannel {
     return answer.value;
   }
 
-  /** An answer frees the call's buffer for reuse. One that comes before the call is fully sent could leak data. */
+  /** Closes the channel if a call is answered before it is fully sent: its buffer, once reused, could leak data. */
   #onAnswer(number: number, bytes: Uint8Array): void {
     for (const expected of this.#expected.values()) if (expected.number === number) expected.answer = bytes;
     if ((this.#calls.contextOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
