@@ -51,7 +51,7 @@ export class PeerDiagnostics {
     return this.#stopped.has(peer);
   }
 
-  /** Forgets the clock and the load, which may change while there is no link, and the dials from before the loss. */
+  /** Forgets the peer's clock, its load and the results of earlier dials, since a lost link outdates them. */
   linkDown(peer: NodeId, reason: string): void {
     if (STOP_REASONS.includes(reason)) this.#stopped.set(peer, true);
     this.#dials.delete(peer);

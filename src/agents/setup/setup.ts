@@ -83,11 +83,11 @@ function tryUndo({ path, undo }: Change): string[] {
 /** Tests an agent's hook with a heavy command; null if it works. `isMended`: running setup again should fix it. */
 export async function testHook({
   name,
-  intercepts: takes,
+  intercepts,
   todo,
 }: AgentClient): Promise<{ why: string; isMended: boolean } | null> {
   try {
-    if (await takes(TRIAL_COMMAND)) return null;
+    if (await intercepts(TRIAL_COMMAND)) return null;
     const reason = todo() ?? `settings of ${name} or of its shell keep them`;
     return { why: `a test shows that heavy commands still run without meshwork: ${reason}`, isMended: false };
   } catch (error) {

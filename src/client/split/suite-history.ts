@@ -14,7 +14,7 @@ const SUITES_MAX = 200;
 const historySchema = z.object({
   /** By unit, such as a test file: the time that it adds to a run on the first node, which is usually this one. */
   costs_ms: z.array(z.tuple([z.string(), z.number().nonnegative()])).default([]),
-  /** The speed of each node, by its id, relative to that first node. */
+  /** The speed of each node, by its id. The node on which `costs_ms` were measured has the speed 1. */
   speeds: z.record(z.string(), z.number().positive()).default({}),
   failed: z.array(z.string()).default([]),
   /** The duration of the longest unit. No split run can be faster than that. */

@@ -124,7 +124,7 @@ const HERE = literal('.');
 /** Every node has these folders, and only the line itself learns the name of what `mktemp` makes in them. */
 const IN_TEMPORARY_FOLDER = /^(?:--tmpdir=)?(?:(?:\/var)?\/tmp|\$TMPDIR|\$\{TMPDIR[^}]*\})(?:\/[^/]*)?$/;
 
-/** Lists what one command does with its arguments. @param isOwn returns false for the words of an inner command */
+/** Lists how a command uses its arguments. @param isOwn is false for words of a command that this one starts */
 function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): Use[] {
   const { argv, folders, transparent, hereDoc } = invocation;
   const canonical = canonicalName(invocation.name);

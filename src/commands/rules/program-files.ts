@@ -7,7 +7,7 @@ import { byNames, wordSet } from './word-lists.ts';
  * - `mode`, `owner`: the program changes only the mode or the owner. An ACL and other attributes count as the owner.
  */
 export type Access = 'search' | 'read' | 'name' | 'write' | 'remove' | 'mode' | 'owner';
-/** `text` is not a path. `code` is source code, as after `python -c`. `folder` is the program's working directory. */
+/** What an argument is to a program: a file, plain `text`, `code` as after `python -c`, or its working `folder`. */
 export type Role = Access | 'text' | 'code' | 'folder';
 
 /**

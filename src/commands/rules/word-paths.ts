@@ -123,13 +123,13 @@ function partPaths(part: WordPart, known: ShellState, isQuoted: boolean): Paths 
 const SET_TO_NAMES =
   /^(?:[$!?#0]|S?RANDOM|PPID|BASHPID|E?UID|(?:EPOCH)?SECONDS|HOSTNAME|MESHWORK_JOB_ID|npm_package_\w+)$/;
 
-/** A variable's values; undefined if unset. The line may skip an assignment, so the caller's value counts, too. */
-function valueOf(name: string, { values, folders, callerEnv: callerHas }: ShellState): Paths | undefined {
+/** The values that a variable may have, or undefined. The caller's counts too, since an assignment may not run. */
+function valueOf(name: string, { values, folders, callerEnv }: ShellState): Paths | undefined {
   if (name === 'PWD') return folders;
   const own = values.get(name === '*' ? '@' : name);
   if (SET_TO_NAMES.test(name)) return own ?? LOCAL_NAMES;
   if (name === 'HOME' || name === 'OLDPWD') return own ?? (name === 'HOME' ? [PLACEHOLDER.home] : UNKNOWN);
-  const given = callerHas(name);
+  const given = callerEnv(name);
   return given === undefined ? own : capPaths([...(own ?? []), given + PLACEHOLDER.ofCaller]);
 }
 
@@ -185,9 +185,9 @@ const PRINTERS = byNames<Printer>({
   find: (args) => startsOfFind(args).flatMap((start) => joined([pathsOf(start), [`/${PLACEHOLDER.names}`]])),
   'sort uniq head tail tac shuf cat': (args, { stream }) =>
     args.every(({ text }) => /^-|^\d+$/.test(text)) ? stream : UNKNOWN,
-  go: (args, { callerEnv: callerHas }) =>
+  go: (args, { callerEnv }) =>
     operandPaths(args).join(' ') === 'env GOPATH'
-      ? [(callerHas('GOPATH') ?? `${PLACEHOLDER.home}/go`) + PLACEHOLDER.ofCaller]
+      ? [(callerEnv('GOPATH') ?? `${PLACEHOLDER.home}/go`) + PLACEHOLDER.ofCaller]
       : UNKNOWN,
   git: (args) => {
     const words = args.map(({ text }) => text).join(' ');

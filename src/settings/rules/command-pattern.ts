@@ -10,7 +10,7 @@ export interface CommandArg {
   readonly dynamic: boolean;
   /** The word as it was typed, if it names a program by a variable: `$CC`. */
   readonly written?: string;
-  /** What a shell may make of the word, with a mark (NUL and a sign) for each part it fills in. Absent: no shell. */
+  /** The word's possible expansions, if a shell reads it. NUL and a sign stand for a part that the shell fills in. */
   readonly paths?: readonly string[];
 }
 
