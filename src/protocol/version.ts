@@ -15,8 +15,9 @@ export interface ProtocolRange {
  * - 2: the header; unknown fields are ignored.
  * - 3: project files are exchanged in rounds, and ports of jobs are tunnelled through the link.
  * - 4: a tree counts its rounds and records what it places; renames and writes in place arrive as such.
+ * - 5: a tree keeps a record of what was agreed, and answers the calls of `workspaces check`.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 4 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 5 };
 /** Before version 4, nodes accept no `odd_env` and compare fewer tool settings. A link to itself has no version. */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean => (link?.protocol ?? 4) < 4;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };

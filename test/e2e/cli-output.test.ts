@@ -264,7 +264,7 @@ describe('help', () => {
     for (const command of COMMANDS) expect(help.stdout.toString()).toMatch(new RegExp(`  ${command} `));
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
     const lines = (await run('/nowhere', ['--version'])).stdout.toString().split('\n');
-    expect(lines).toEqual([version, expect.stringMatching(/^commit ([0-9a-f]{8}|unknown), protocol 4$/), '']);
+    expect(lines).toEqual([version, expect.stringMatching(/^commit ([0-9a-f]{8}|unknown), protocol 5$/), '']);
   });
 
   it('MESHWORK_HOME is the home where no --home is given', async () => {
