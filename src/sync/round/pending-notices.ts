@@ -1,20 +1,18 @@
 // Tells the user what a round did not sync, and why. A job that has ended learns which of its changes stayed on the
-// node; a starting job learns which files it is missing. "Unportable" build folders work only on their own platform and
+// node. "Unportable" build folders work only on their own platform and
 // path. "Folded" names collide on a disk that ignores case. `pair` is the stored state of project and tree. Its
 // `pending` paths have yet to come home, and `owesGit` says the same of commits. A request's `newerThere` are the
 // ignored folders whose newest version the node has. `open` files are being written.
-import { formatDuration } from '../../util/index.ts';
 import { pinsProject } from '../rules/newest-products.ts';
-import { leftThereOf, newestUnportable } from '../rules/round/carried-products.ts';
-import { isSame, pathsWhere, withWholeUnits } from '../rules/round/path-states.ts';
-import { otherPlaceText, type RoundOutcome, type RoundRequest } from '../thread/origin-interface.ts';
+import { leftThereOf } from '../rules/round/carried-products.ts';
+import { pathsWhere, withWholeUnits } from '../rules/round/path-states.ts';
+import { otherPlaceText, type RoundRequest } from '../thread/origin-interface.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
-import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { Compared, Scans, RoundParts } from './compare.ts';
 import { type Decided, type Situation, firstStartMs } from './decide.ts';
-import { quoted, Report, pluralize } from './report.ts';
+import { quoted, pluralize } from './report.ts';
 
 const BUILDS_NAMED_MAX = 3;
 
@@ -93,28 +91,6 @@ export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { ther
     pinsProject({ path, files: 1, bytes: 0 });
   const large = leftThereOf(states, Number.POSITIVE_INFINITY, () => false);
   return tree === SHARED_TREE && large.length + pathsWhere(there.excluded, isMadeThere).length > 0;
-}
-
-/** Writes the notices about what starting jobs do not get. `boundHere`: unportable builds that are newer here. */
-export function startNoticesOf(
-  { nodeName: node, budget }: RoundRequest,
-  { states, scans }: Situation,
-  { postponed, open }: Decided,
-): Pick<RoundOutcome, 'startNotices' | 'boundHere'> {
-  const report = new Report();
-  const offBy = formatDuration(Math.abs(scans.skewMs));
-  if (scans.skewMs !== 0 && budget !== null && states.overBudget.length > 0)
-    report.notify(`ignored files do not travel, since the clock of ${node} is off by ${offBy}: set the clocks`);
-  const older = open.there.filter(
-    (path) => postponed.has(path) && !isSame(states.here.get(path), states.agreed.get(path)),
-  );
-  report.notifyOf(older, (names) => `${names} on ${node} is older than here, since a program there is writing to it`);
-  const folded = states.folded.filter((path) => states.here.has(path) && !states.there.has(path));
-  const why = `the disk of ${node} takes each for another name of the project`;
-  report.notifyOf(folded, (names) => `${names} did not go along: ${why}`);
-  const [mine, theirs] = [newestUnportable(states, 'here'), newestUnportable(states, 'there')];
-  const newer = pathsWhere(mine, (timeUs, top) => timeUs > (theirs.get(top) ?? -1));
-  return { startNotices: [...report.notices], boundHere: newer.map((top) => shownPath(top)) };
 }
 
 /** Reports to a job that has ended, or to `apply`, that its commits are still on the node. */

@@ -28,7 +28,8 @@ import { renameFiles, renameFolders, recoverRenames } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { Sender } from './place-there.ts';
 import { ShelfWriter } from './shelf-writer.ts';
-import { holdsOnlyCopies, startNoticesOf, reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
+import { holdsOnlyCopies, reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
+import { startNoticesOf } from './start-notices.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change during a round that somebody waits for, its steps are repeated, up to this many passes in all. */
