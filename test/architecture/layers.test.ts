@@ -36,7 +36,7 @@ function bypassesIndex(from: string, target: string): boolean {
 }
 
 /** The folders of `sync` that run in its thread, from the top: a lower one imports nothing of a higher one. */
-const SYNC_THREAD = 'thread trees packages round shelf endpoint scan repository git files patterns'.split(' ');
+const SYNC_THREAD = 'thread trees packages audit round shelf endpoint scan repository git files patterns'.split(' ');
 
 /** The packages that each subject may use besides Node.js itself. */
 const MAY_USE: Record<string, RegExp> = {

@@ -1,0 +1,67 @@
+import { execFileSync } from 'node:child_process';
+import { hash } from 'node:crypto';
+import { rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { type Found, type NextStep, walkAfresh } from '../../../../src/sync/audit/fresh-walk.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+
+const temporaryFolder = temporaryFolders();
+
+async function walked(root: string, next: (found: Found) => NextStep = () => 'go on'): Promise<string[]> {
+  const seen: string[] = [];
+  await walkAfresh(root, 'tree', (found) => {
+    seen.push(`${found.kind} ${found.path}`);
+    return next(found);
+  });
+  return seen;
+}
+
+test('a fresh walk finds ignored files, git and special files, and follows no link', async () => {
+  const root = temporaryFolder();
+  writeTree(root, { '.gitignore': 'out\n', '.git/HEAD': '', 'out/a': '' });
+  symlinkSync('out', join(root, 'link'));
+  execFileSync('mkfifo', [join(root, 'pipe')]);
+  expect((await walked(root)).toSorted()).toEqual([
+    'file .git/HEAD',
+    'file .gitignore',
+    'file out/a',
+    'folder .git',
+    'folder out',
+    'link link',
+    'special pipe',
+  ]);
+});
+
+test('a fresh walk stays out of a folder that is skipped, and ends when it is stopped', async () => {
+  const root = temporaryFolder();
+  writeTree(root, { 'a/1': '', 'b/1': '' });
+  const skipping = await walked(root, ({ path }) => (path === 'a' ? 'skip' : 'go on'));
+  expect(skipping).toEqual(['folder a', 'folder b', 'file b/1']);
+  expect(await walked(root, () => 'stop')).toEqual(['folder a']);
+});
+
+test('a fresh walk does not enter a folder that was replaced by a link after it was found', async () => {
+  const root = temporaryFolder();
+  const outside = temporaryFolder();
+  writeTree(root, { 'a/1': '' });
+  writeTree(outside, { private: '' });
+  const seen = await walked(root, () => {
+    rmSync(join(root, 'a'), { recursive: true });
+    symlinkSync(outside, join(root, 'a'));
+    return 'go on';
+  });
+  expect(seen).toEqual(['folder a']);
+});
+
+test('a fresh walk hashes what a file holds now, and finds nothing below a missing root', async () => {
+  const root = temporaryFolder();
+  writeTree(root, { a: 'text' });
+  const hashes: (string | null)[] = [];
+  await walkAfresh(root, 'project', async (found): Promise<NextStep> => {
+    if (found.kind === 'file') hashes.push(await found.hash());
+    return 'go on';
+  });
+  expect(hashes).toEqual([hash('sha256', 'text', 'hex')]);
+  expect(await walked(join(root, 'missing'))).toEqual([]);
+});
