@@ -22,6 +22,10 @@ export interface Scan {
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
   /** Folders with a `.git` that are not ignored or left out; '' is the root. None with `[ship] git = false`. */
   readonly repositories: readonly string[];
+  /** Like `repositories`, but the folders that git ignores. Their files are products, and so is their `.git`. */
+  readonly clones: readonly string[];
+  /** All listed folders with a `.git`, also those whose `.git` never travels. */
+  readonly foldersWithGit: readonly string[];
   /** The disk treats names that differ only in case or in their Unicode form as the same. */
   readonly foldsNames: boolean;
 }

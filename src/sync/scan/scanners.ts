@@ -20,7 +20,7 @@ import { type TreeScanOptions, PathClassifier, type Verdict } from './path-class
 import type { Scan, ScanDepth, ScanHere } from './scan-types.ts';
 import { RepositoryReader } from './repository-reader.ts';
 import { NO_GIT, PathSet, type Repository, type Scope } from './path-set.ts';
-import { syncedRepositories, factsOfEntries, refusalOfSize, summaryOf } from './summaries.ts';
+import { clonesAmong, syncedRepositories, factsOfEntries, refusalOfSize, summaryOf } from './summaries.ts';
 import { type ScanRules, type WalkResult, Walker } from './walker.ts';
 
 /** File watchers miss some changes. So a thorough scan is repeated after this many times its own duration. */
@@ -155,7 +155,10 @@ export class Scanner<Rules, Seen extends Scan> {
     const scopeIn = this.#scopeFinder(classifier, scopes);
     this.#ignoredRootOf = (path) => classifier.file(scopeIn(folderOf(path)), path, false).top;
     const repositories = this.#syncedRepositories(classifier, scopes);
-    const scan = { identity, entries, excluded, repositories, foldsNames: this.#foldsNames(identity) };
+    const foldersWithGit = [...walked.withDotGit.keys()].toSorted();
+    const clones = clonesAmong(classifier, foldersWithGit, scopeIn);
+    const foldsNames = this.#foldsNames(identity);
+    const scan = { identity, entries, excluded, repositories, clones, foldersWithGit, foldsNames };
     return this.#finishScan(scan, classifier, walked, scopeIn);
   }
 }

@@ -15,7 +15,7 @@ import { charsOf, RULE_PATHS_CHARS_MAX, RULE_REPOSITORIES_MAX } from '../../prot
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Remark } from './secret-filter.ts';
 import { type PathClassifier, mustListAsTracked } from './path-classifier.ts';
-import type { Repository } from './path-set.ts';
+import type { Repository, Scope } from './path-set.ts';
 import type { WalkResult } from './walker.ts';
 import { pathsWhere, sizeOf } from '../rules/round/path-states.ts';
 
@@ -37,6 +37,20 @@ export function syncedRepositories(classifier: PathClassifier, scopes: Scopes): 
     return syncsGit && scope?.excluded === null && !classifier.leavesOutGit(scope, childPath(folder, '.git'));
   };
   return (classifier.rules.git ? repositoriesIn(scopes) : []).filter(travels).map(({ folder }) => folder);
+}
+
+/** The ignored folders whose `.git` may travel, for `Scan.clones`. */
+export function clonesAmong(
+  classifier: PathClassifier,
+  foldersWithGit: readonly string[],
+  scopeIn: (folder: string) => Scope,
+): string[] {
+  if (!classifier.rules.git) return [];
+  return foldersWithGit.filter((folder) => {
+    const scope = scopeIn(folder);
+    const isListedProduct = scope.ignored !== null && scope.excluded === null;
+    return isListedProduct && !classifier.leavesOutGit(scope, childPath(folder, '.git'));
+  });
 }
 
 const isSource = ({ kind, top }: Entry): boolean => top === undefined && kind !== 'folder';

@@ -66,6 +66,8 @@ export interface WalkResult {
   readonly remarks: ReadonlyMap<string, Remark>;
   /** The scopes of those folders in which other rules hold than around them. */
   readonly scopes: ReadonlyMap<string, Scope>;
+  /** The folders that were entered and hold a `.git`, whether git ignores them or not. */
+  readonly withDotGit: ReadonlyMap<string, true>;
 }
 
 /** Why an ignored folder is left out as a whole. `holds` checks whether that reason still applies. */
@@ -125,6 +127,7 @@ export class Walker {
   readonly #excluded = new SnapshotMap<ExclusionReason>();
   readonly #remarks = new SnapshotMap<Remark>();
   readonly #scopes = new SnapshotMap<Scope>();
+  readonly #withDotGit = new SnapshotMap<true>();
   /** Paths that may change without a report from the file watcher, and until when. */
   readonly #alwaysChecked = new Map<string, number>();
   /** The folders here that a round has locked. A folder that the user has locked is never entered. */
@@ -182,6 +185,7 @@ export class Walker {
       excluded: this.#excluded.snapshot(),
       remarks: this.#remarks.snapshot(),
       scopes: this.#scopes.snapshot(),
+      withDotGit: this.#withDotGit.snapshot(),
     };
   }
 
@@ -246,6 +250,7 @@ export class Walker {
       this.#alwaysChecked.set(path, 0);
       return this.#setResult(item, { excluded: 'work_tree', top: null });
     }
+    this.#withDotGit.set(path, folder.names.includes('.git') ? true : null);
     const own = await this.#ownRules(walk, path, folder, scope, first);
     const around = { scope, ino: stat.ino, names: own.names.length, rules: own.meshworkignore };
     const known = folder.fault;
@@ -273,7 +278,7 @@ export class Walker {
     const isOpen = isRuled && verdict.ignored === null;
     const repository = isOpen ? await walk.repositoryAt(path, names.includes('.git')) : null;
     // Nothing in `.git` is watched.
-    if (repository !== null || (isOpen && names.includes('.git'))) this.#alwaysChecked.set(path, 0);
+    if (repository !== null || names.includes('.git')) this.#alwaysChecked.set(path, 0);
     const textOf = (name: string): string =>
       names.includes(name) ? readIgnoreFile(`${this.#root}/${childPath(path, name)}`) : '';
     const gitignore = isOpen ? textOf('.gitignore') : '';
@@ -426,6 +431,7 @@ export class Walker {
     if (folder !== null) {
       for (const child of folder.children) this.#remove(child, watch);
       this.#scopes.set(path, null);
+      this.#withDotGit.set(path, null);
       watch?.remove(path);
     }
     this.files.drop(item);

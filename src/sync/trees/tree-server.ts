@@ -28,6 +28,8 @@ import type { TreeRegistry } from './tree-registry.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
+/** A scan's answer has the fingerprints of this many clones, besides those that the origin asks for. */
+const UNASKED_CLONES_MAX = 256;
 const SECRET_MODE = 0o600;
 
 export interface Served {
@@ -60,6 +62,7 @@ export class TreeServer {
   /** The list of files that was last sent to the origin. */
   #sentList: TreeList | null = null;
   #repositories: readonly string[] = [];
+  #clones: readonly string[] = [];
   #lastScanCall: TreeCallOf<'look'> | null = null;
   /** A round has begun to write, and has not finished. A scan would remove its staged files. */
   #isWriting = false;
@@ -163,14 +166,16 @@ export class TreeServer {
     // After `chmod -R a-w .`, git would fail in this tree for ever.
     for (const top of known.flatMap((folder) => this.#git.repositories.pathOfFolder(folder) ?? []))
       await unlockPermanently(`${top}/.git`, new TimeSlice());
-    if (isUnsettled && running.length === 0) this.#git.removeDeadLocks(known);
+    if (isUnsettled && running.length === 0) this.#git.removeDeadLocks([...known, ...this.#clones]);
     const before = this.#git.fingerprints(known);
     const { rules, outputs, prepared, installed, depth } = call;
     const asked = { rules, outputs, prepared, installed, filesMax: MANIFEST_ENTRIES_MAX };
     const scanned = await this.scanner.scan(asked, depth);
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
     const { identity, entries, excluded, repositories, foldsNames } = scanned.value;
-    const marks = this.#git.fingerprints([...new Set([...call.repositories, ...repositories])]);
+    // Clones show in `marks` alone, where an origin before protocol 5 passes over them.
+    this.#clones = scanned.value.clones.slice(0, UNASKED_CLONES_MAX);
+    const marks = this.#git.fingerprints([...new Set([...call.repositories, ...repositories, ...this.#clones])]);
     const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
     const isAsked = question === undefined;
