@@ -15,6 +15,7 @@ import { askDaemon, type CliCommand, type CliContext, givenJobId, withApi } from
 import { colourWanted, printAnswer, printError, printJson, printLine, printReport, terminalColumns } from './output.ts';
 import { type Cell, type Colour, fitted, headerOf, type Paint, painter, textTable } from './text-table.ts';
 import type { ApiClient } from '../client/api-client.ts';
+import { checkWorkspacesCommand } from './workspace-check.ts';
 import { leftText } from './run/changes-view.ts';
 
 /** The exit code if one of the named workspaces was not removed. rm(1) uses 1, too. */
@@ -24,7 +25,7 @@ const NAMES_MAX = 64;
 
 export function addProjectCommands(program: CliCommand): void {
   const workspaces = program
-    .subcommand('workspaces', "list or remove what this node keeps of other nodes' projects, and for its own")
+    .subcommand('workspaces', 'list, check or remove the copies of projects that nodes keep')
     .example('meshwork workspaces rm');
   workspaces
     .subcommand('ls', 'list these projects, with their size and last use', { isDefault: true })
@@ -38,6 +39,14 @@ export function addProjectCommands(program: CliCommand): void {
     .argument('[name...]', 'projects, as `ls` shows them; default: all that no job uses')
     .example('meshwork workspaces rm')
     .runs(removeWorkspacesCommand);
+  workspaces
+    .subcommand(
+      'check',
+      'compare this project with its copies on other nodes afresh, and give each difference its reason',
+    )
+    .argument('[node]', 'check only the copy on this node')
+    .example('meshwork workspaces check', 'meshwork workspaces check tower --json')
+    .runs(checkWorkspacesCommand);
   program
     .subcommand(
       'unmark',

@@ -8,6 +8,7 @@ import {
   type ExecutorFiles,
   JobStarts,
   LiveRounds,
+  type Project,
   type ProjectFiles,
   type ProjectPlace,
   ProjectRegistry,
@@ -52,6 +53,7 @@ export class LocalProjects implements ProjectSync {
   readonly sessions: TreeSessions;
   readonly preparer: DependencyInstaller;
   readonly sync: JobStarts;
+  readonly rounds: RoundQueue;
   readonly returns: AllJobEnds;
   /** Projects that last only as long as their client, such as those of `doctor --try`. */
   readonly temporary: TemporaryProjects;
@@ -87,6 +89,7 @@ export class LocalProjects implements ProjectSync {
       projects,
       tell: (job, text) => options.originJobs.showNotice(job, text),
     });
+    this.rounds = rounds;
     this.temporary = new TemporaryProjects({ ...shared, projects });
     this.#liveRounds = new LiveRounds({ ...shared, rounds });
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
@@ -209,6 +212,10 @@ export class LocalProjects implements ProjectSync {
       this.#options.log.warn('the products of a job cannot be looked for', { job, error: messageOf(error) });
     });
     this.returns.finished(job);
+  }
+
+  nodesWithTreeOf(project: Project): readonly NodeId[] {
+    return this.#registry.warmNodes(project);
   }
 
   /** Nodes that have, or had, files of this node's projects. */

@@ -13,6 +13,7 @@ import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';
 import { changeCounts } from '../client/run-reports.ts';
 import type { LocalProjects } from './local-projects.ts';
+import { checkWorkspaces } from './workspace-check.ts';
 import type { AttemptJournal, CommandMarks, OriginService } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
@@ -44,6 +45,7 @@ export class ProjectRequests {
     diff: (params) => this.diff(params),
     workspaces: () => this.workspaces(),
     workspaces_rm: (params) => this.remove(params),
+    workspaces_check: (params) => checkWorkspaces(this.#options, params),
     secrets: (params, _signal, environment) => this.secrets(params, environment),
     // A command runs here without a job; the code is null at its start. If it failed elsewhere and now passes on the
     // same files, it gets a mark, which keeps it on this machine until `unmark`.

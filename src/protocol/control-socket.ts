@@ -5,6 +5,7 @@ import { DAY_MS } from '../util/index.ts';
 import { INVITE_TTL_MS_MAX } from './limits.ts';
 import type { ResultName } from './result-fields.ts';
 import type { ArchName, OsName } from './facts.ts';
+import type { AuditReport } from './sync/audit.ts';
 import type { Changes } from './sync/changes.ts';
 import type { DoctorReport } from './doctor.ts';
 import { type LoadHistoryReport, LOG_STREAMS, type LogRead, watchShape } from './job-query.ts';
@@ -110,6 +111,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('workspaces', {}),
   /** `names` are those that `workspaces` shows. An empty list removes all trees that no job uses. */
   request('workspaces_rm', { names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) }),
+  /** Compares the project around `cwd` with its tree on that node, or with all its trees. */
+  request('workspaces_check', { cwd: absolutePath, node: typedNode.optional() }),
   /** The temporary project of `doctor --try` on that node. It is deleted once it `is_over` or this client has gone. */
   request('passing_project', { root: z.string().max(PATH_CHARS_MAX), node: nodeIdSchema, is_over: z.boolean() }),
   /** Sets whether a project's secret files (absolute or relative to `cwd`) and variables are sent, or lists them. */
@@ -511,6 +514,7 @@ export interface ApiResults {
     readonly bytes: number;
     readonly notices: readonly string[];
   };
+  readonly workspaces_check: AuditReport;
   readonly passing_project: Readonly<Record<string, never>>;
   readonly secrets: SecretsReport;
   readonly invite: InviteReport;

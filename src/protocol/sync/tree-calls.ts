@@ -2,6 +2,7 @@
 // of bytes (`sync/endpoint/call-frame.ts`). The executor decides nothing, and the origin trusts no answer.
 import { z } from 'zod';
 import { MIB } from '../../util/index.ts';
+import { diskStateSchema } from './audit.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
 import { gitFingerprintsSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs.ts';
@@ -146,6 +147,14 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     /** With `isSettled`: the tree has the only copy of some products, so it must not be removed for age or quota. */
     holdsOnlyCopies: z.boolean().optional(),
   }),
+  /** Since version 5. Walks the tree afresh, for `workspaces check`. */
+  z.object({
+    op: z.literal('audit'),
+    /** Only these paths are wanted, and the files among them are hashed. Null: all paths, without hashes. */
+    paths: longList(anyPath).nullable(),
+    /** Later scans shall believe these hashes, and the next one shall not trust the file watcher. */
+    corrects: z.boolean(),
+  }),
   z.object({ op: z.literal('git'), args: z.unknown() }),
 ]);
 export type TreeCall = z.infer<typeof treeCallSchema>;
@@ -203,6 +212,7 @@ export const TREE_ANSWERS = {
   rename: shortList(z.boolean()),
   place: shortList(z.union([z.boolean(), z.string().max(32)])),
   finish: z.null(),
+  audit: longList(z.tuple([anyPath, diskStateSchema])),
   git: z.unknown(),
 } as const satisfies Record<TreeCall['op'], z.ZodType>;
 export type TreeAnswer<Op extends TreeCall['op']> = z.infer<(typeof TREE_ANSWERS)[Op]>;

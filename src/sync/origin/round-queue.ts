@@ -7,6 +7,7 @@
 import { attemptName, bytesOfText, type JobId, MeshError, messageOf, namesOf, RecentMap } from '../../util/index.ts';
 import { pinsProject } from '../rules/newest-products.ts';
 import type {
+  AuditRequest,
   CallTree,
   RoundFault,
   RoundJob,
@@ -24,7 +25,7 @@ import { TreeChannel, type TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { decisionsOf, downgradedText, isOldExecutor } from './project-parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
-import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
+import { treeIdOf, type TreeJob, type TreeJobs, type TreeName } from './tree-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long a node may be silent in a round before a job's start, and (the short limit) in rounds that are retried. */
@@ -38,7 +39,7 @@ const TREES_MAX = 256;
 const NOTICES_MAX = 16;
 
 export interface RoundQueueOptions extends ThisNode {
-  readonly files: Pick<ProjectFiles, 'round'>;
+  readonly files: Pick<ProjectFiles, 'round' | 'audit'>;
   readonly jobs: TreeJobs;
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
@@ -117,8 +118,24 @@ export class RoundQueue {
     });
   }
 
+  /** Has the sync thread compare a project with its shared tree on a node, between two rounds. */
+  audit(of: Pick<TreeTerms, 'scan' | 'node' | 'nodeName'>, link: TreeLink): ReturnType<ProjectFiles['audit']> {
+    const { files, config, home } = this.#options;
+    const terms = { ...of, tree: SHARED_TREE };
+    const request: AuditRequest = {
+      ...terms,
+      protocol: link.protocol,
+      isFar: !link.isHere,
+      jobs: this.jobsIn(terms).map(roundJobOf),
+      shelfBytesMax: config.workspaces.shelf_bytes_max,
+      conflicts: home.conflicts,
+    };
+    const channel = this.channelOf(link);
+    return files.audit(request, (call) => channel.call(call, TIMEOUT_MS));
+  }
+
   /** The jobs whose changes no full round has brought yet, the oldest first. */
-  jobsIn(terms: TreeTerms): TreeJob[] {
+  jobsIn(terms: TreeName): TreeJob[] {
     return this.#options.jobs
       .inTree(terms)
       .filter(({ returns, stage }) => returns && stage !== 'home' && stage !== 'owed');

@@ -29,7 +29,9 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly notices: readonly string[];
 }
 
-export const treeIdOf = ({ scan, node, tree }: TreeTerms): string => `${scan.project.key} ${node} ${tree}`;
+export type TreeName = Pick<TreeTerms, 'scan' | 'node' | 'tree'>;
+
+export const treeIdOf = ({ scan, node, tree }: TreeName): string => `${scan.project.key} ${node} ${tree}`;
 
 /** Keeps a file in `MESHWORK_HOME/workspaces/jobs` for each attempt in a tree, until all its changes are home. */
 export class TreeJobs {
@@ -58,7 +60,7 @@ export class TreeJobs {
     return this.all.filter((one) => one.job === job);
   }
 
-  inTree(terms: TreeTerms): TreeJob[] {
+  inTree(terms: TreeName): TreeJob[] {
     const id = treeIdOf(terms);
     return this.all.filter((one) => treeIdOf(one.terms) === id);
   }

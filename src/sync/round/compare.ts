@@ -150,17 +150,8 @@ export interface Compared extends RoundScope {
   readonly isInDoubt: (path: string) => boolean;
 }
 
-export async function compare(parts: RoundParts, scans: Scans): Promise<Compared> {
-  const { request, store, pair, tree } = parts;
-  const lacksAgreedState = request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
-  if (lacksAgreedState) resetAgreedState(parts, scans);
-  const [isRestored, doubted] = [pair.facts.isRestored === true, new Set(pair.doubted.all.keys())];
-  const isInDoubt = (path: string): boolean => request.kind !== 'overwrite' && (isRestored || doubted.has(path));
-  for (const path of doubted) {
-    // A node that dies while it writes a file may leave it empty. That is no version worth keeping.
-    const entry = fileOf(scans.there.entries.get(path));
-    if (entry?.size === 0) pair.agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
-  }
+/** Finds the paths that may take part in a round after these scans. It reads no file, and stores nothing. */
+export function scopeOfScans({ request, pair }: RoundParts, scans: Scans): RoundScope {
   const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
   const budget = scans.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
   const mine = { ...endpointOf(scans.here), entries: withPrivateSecrets(scans.here) };
@@ -179,6 +170,21 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
   const scope = isAsBefore ? last.scope : scopeOf(pair.agreed.all, mine, scans.there, rules);
   if (scope.changed.size === 0) scopes.set(pair, { inputs, scope });
   else scopes.delete(pair);
+  return scope;
+}
+
+export async function compare(parts: RoundParts, scans: Scans): Promise<Compared> {
+  const { request, store, pair, tree } = parts;
+  const lacksAgreedState = request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
+  if (lacksAgreedState) resetAgreedState(parts, scans);
+  const [isRestored, doubted] = [pair.facts.isRestored === true, new Set(pair.doubted.all.keys())];
+  const isInDoubt = (path: string): boolean => request.kind !== 'overwrite' && (isRestored || doubted.has(path));
+  for (const path of doubted) {
+    // A node that dies while it writes a file may leave it empty. That is no version worth keeping.
+    const entry = fileOf(scans.there.entries.get(path));
+    if (entry?.size === 0) pair.agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
+  }
+  const scope = scopeOfScans(parts, scans);
   if (lacksAgreedState) {
     for (const [path, { top }] of scope.unportable.size === 0 ? [] : scope.there)
       if (scope.unportable.has(top ?? '')) pair.agreed.set(path, null);

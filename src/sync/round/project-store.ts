@@ -8,6 +8,7 @@ import type { MaybeEntry, EndpointName } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
+import type { TreeTerms } from '../thread/origin-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { ChunkLists } from '../files/chunk-lists.ts';
 import { StoredMap } from '../files/stored-map.ts';
@@ -178,6 +179,13 @@ export interface PairFacts {
   readonly renaming?: { readonly on: EndpointName; readonly renames: readonly Rename[] } | undefined;
   /** The folders of dependencies that the node installed in the tree. They may be deleted along with their parent. */
   readonly prepared?: readonly string[];
+  /** An audit explains differences by the terms of the last round. Release 1.0.0 stored none. */
+  readonly lastTerms?: LastTerms | undefined;
+}
+
+export interface LastTerms extends Pick<TreeTerms, 'isSamePlace' | 'budget' | 'prepared' | 'installed'> {
+  /** The node has another platform, so it does not get what `[ship] ignored` names. */
+  readonly withholdsIgnored: boolean;
 }
 
 const NO_FACTS: PairFacts = {
@@ -240,13 +248,18 @@ export class Pair {
     this.#facts.set('', { ...this.facts, ...change });
   }
 
+  noteTerms({ isSamePlace, budget, prepared, installed, scan }: TreeTerms): void {
+    const withholdsIgnored = scan.isForOtherPlatform === true;
+    this.update({ lastTerms: { isSamePlace, budget, prepared, installed, withholdsIgnored } });
+  }
+
   flush(): void {
     for (const map of [...this.#maps, this.#facts]) map.flush();
   }
 
   clear(): void {
-    const { atMs, lastJobs, count, nextCount, isRestored } = this.facts;
-    this.#facts.set('', { ...NO_FACTS, atMs, lastJobs, count, nextCount, isRestored });
+    const { atMs, lastJobs, count, nextCount, isRestored, lastTerms } = this.facts;
+    this.#facts.set('', { ...NO_FACTS, atMs, lastJobs, count, nextCount, isRestored, lastTerms });
     this.#facts.flush();
     for (const map of this.#maps) map.clear();
   }

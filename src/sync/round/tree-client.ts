@@ -172,6 +172,10 @@ export class TreeClient implements Endpoint {
     return this.#oneForEach(paths, (await this.#call({ op: 'written', paths, sinceMs })).value);
   }
 
+  async audit(question: Omit<TreeCallOf<'audit'>, 'op'>): Promise<TreeAnswer<'audit'>> {
+    return (await this.#call({ op: 'audit', ...question })).value;
+  }
+
   async clear(paths: readonly string[]): Promise<void> {
     if (paths.length > 0) await this.#call({ op: 'clear', paths });
   }

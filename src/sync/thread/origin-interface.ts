@@ -159,6 +159,10 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly bytesMax: number;
 }
 
+/** Names the tree that `workspaces check` is to compare with its project. */
+export type AuditRequest = ShelfTerms &
+  Pick<RoundRequest, 'scan' | 'node' | 'nodeName' | 'tree' | 'protocol' | 'isFar' | 'jobs'>;
+
 export interface RoundFault {
   /** `away`: the node is unreachable. `locked`: git is busy. `rests`: rounds are paused, and the message says why. */
   readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'locked' | 'rests' | 'gone';

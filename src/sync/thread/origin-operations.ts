@@ -7,7 +7,10 @@ import { bytesOfText, DAY_MS, KeyedQueue, ok, type Result, textOfBytes } from '.
 import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-socket.ts';
+import type { TreeAudit } from '../../protocol/sync/audit.ts';
+import { auditTree } from '../audit/audit.ts';
 import type {
+  AuditRequest,
   CallTree,
   RoundOutcome,
   RoundRequest,
@@ -74,11 +77,18 @@ export class OriginOperations {
   round(request: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
     return this.enqueue(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
+      store.pair(request.node, request.tree).noteTerms(request);
       if (request.isRetry === true) store.git.lastEventMs.clear();
       const onCounted = (count: string | null): void => this.#confirm(request, count);
       const outcome = await runRound(store, { ...request, scan: this.#withSentSecrets(request.scan) }, ask, onCounted);
       return keepWithinLimit(store, request, outcome);
     });
+  }
+
+  /** Compares a project with a tree afresh, while no round runs. @returns as `auditTree` */
+  audit(request: AuditRequest, ask: CallTree): Promise<Result<TreeAudit | null, string>> {
+    const scan = this.#withSentSecrets(request.scan);
+    return this.enqueue(scan.project, (store) => auditTree(store, { ...request, scan }, ask));
   }
 
   /** Saves the tree's confirmed round counter. If that fails, or the project is gone or renamed, a round recounts. */

@@ -10,6 +10,7 @@ import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import type { FilesAhead, TreeAnswer, TreeCall, TreeCallOf, TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { AHEAD_BYTES_MAX, AHEAD_FILE_BYTES_MAX, PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { FinalScan, WantedFiles } from '../../protocol/sync/tree-session.ts';
+import { readDiskStates } from '../audit/disk-states.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { unlockPermanently } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -134,6 +135,8 @@ export class TreeServer {
       case 'finish':
         await this.#finish(call);
         return plain(null);
+      case 'audit':
+        return plain(await readDiskStates({ root: this.#tree.root, side: 'tree', scanner: this.scanner }, call));
       case 'git':
         return ok(await this.#git.serve(call.args, body));
       default:

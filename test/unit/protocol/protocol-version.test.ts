@@ -76,6 +76,7 @@ const LATER_METHODS = new Set<unknown>([
   'upgrade_ended',
   'reach',
   'passing_project',
+  'workspaces_check',
   'undo',
   'diff',
   'ports',

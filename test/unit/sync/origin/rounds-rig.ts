@@ -131,7 +131,10 @@ export class RoundsRig {
     const rounds = new RoundQueue({
       tell: () => undefined,
       ...shared,
-      files: { round: (request, ask) => this.#round(request, ask) },
+      files: {
+        audit: () => Promise.reject(new Error('this rig has no audit')),
+        round: (request, ask) => this.#round(request, ask),
+      },
       projects,
     });
     [this.jobs, this.#service] = [jobs, projects];

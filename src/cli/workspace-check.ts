@@ -1,0 +1,86 @@
+// `meshwork workspaces check`: asks the daemon to audit this project's trees, and prints each difference with its reason.
+import { countOf, escapeControls, formatSize } from '../util/index.ts';
+import { currentFolder } from '../platform/current-folder.ts';
+import type { AuditReport, DifferenceReason, ReportedDifference } from '../protocol/sync/audit.ts';
+import { askDaemon, type CliContext } from './command-context.ts';
+import { colourWanted, printReport } from './output.ts';
+import { type Cell, type Paint, painter, textTable } from './text-table.ts';
+
+const EXIT_UNEXPLAINED = 1;
+const EXIT_UNCHECKED = 125;
+
+const SIDES: Readonly<Record<ReportedDifference['side'], string>> = {
+  here: 'only here',
+  there: 'only there',
+  both: 'differs',
+};
+
+const REASONS: Readonly<Record<DifferenceReason, string>> = {
+  changed_here: 'changed here; the next command there gets it',
+  not_home_yet: 'changed by a command whose changes are not home yet',
+  postponed: 'changed there, and could not come home yet; the next command there tries again',
+  no_agreed_state: 'what both sides last had in common is unknown; the next command there settles it',
+  changing: 'a program changed it during the check',
+  ignore_file: 'left out by .meshworkignore or the settings',
+  option: 'left out by --exclude',
+  secret: 'a secret that is not sent',
+  dependency: 'dependencies, which each side installs itself',
+  cache: 'a cache that its tool makes again',
+  outward: 'a link here that leads out of the project',
+  work_tree: 'a git work tree, which is a project of its own',
+  unreadable: "can't be read",
+  too_many: 'has too many files to travel',
+  special: "a FIFO, socket, device or name that can't travel",
+  other_place: 'a build that works only on the platform and at the path where it was made',
+  over_budget: 'too large to travel unless you name the node',
+  same_name: 'one of the disks takes its name for another one in the project',
+  tool_record: "a tool's record of its work, which holds for one side only",
+  git_stays: 'a repository that does not travel',
+  temporary: 'a temporary file of meshwork',
+};
+
+/** @returns 1 if a difference has no reason, and 125 if there are trees, but none of them could be checked */
+export async function checkWorkspacesCommand(context: CliContext, node: string | undefined): Promise<number> {
+  const params = { cwd: currentFolder(), ...(node === undefined ? {} : { node }) };
+  const report = await askDaemon(context.connect, 'workspaces_check', params);
+  printReport(context, report, () => auditView(report, node, painter(colourWanted())));
+  if (!report.ok) return EXIT_UNEXPLAINED;
+  return report.trees.length === 0 && report.unchecked.length > 0 ? EXIT_UNCHECKED : 0;
+}
+
+function auditView({ root, trees, unchecked }: AuditReport, named: string | undefined, paint: Paint): string {
+  if (trees.length + unchecked.length === 0) {
+    const who = named === undefined ? 'no node has a' : `${named} has no`;
+    return escapeControls(`${who} tree of ${root}, so there is nothing to check`);
+  }
+  const skipped = unchecked.map(({ node, why }) =>
+    paint('yellow', escapeControls(`! ${node} was not checked: ${why}`)),
+  );
+  return [...trees.map((tree) => treeView(tree, paint)), ...skipped].join('\n');
+}
+
+function treeView(tree: AuditReport['trees'][number], paint: Paint): string {
+  const { differences, more, unexplained } = tree;
+  const node = escapeControls(tree.node);
+  const lines = [`${paint('bold', node)}: ${countOf(tree.files_alike, 'file')} alike, ${verdictOf(tree)}`];
+  if (differences.length > 0) lines.push(textTable(differences.map(rowOf), paint).replaceAll(/^/gm, '  '));
+  if (more > 0) lines.push(`  and ${more} more`);
+  if (unexplained > 0) {
+    const mending = `The next command on ${node} gets your version. What it replaces there is kept on the shelf here.`;
+    lines.push(paint('yellow', `! ${mending}`));
+  }
+  return lines.join('\n');
+}
+
+function verdictOf({ differences, more, unexplained }: AuditReport['trees'][number]): string {
+  const count = differences.length + more;
+  if (count === 0) return 'no difference';
+  if (unexplained > 0) return `${countOf(count, 'difference')}, ${unexplained} without a reason`;
+  return count === 1 ? '1 difference, with a reason' : `${count} differences, each with a reason`;
+}
+
+function rowOf({ path, side, files, bytes, reason }: ReportedDifference): Cell[] {
+  const sum = files > 1 ? ` (${countOf(files, 'file')}, ${formatSize(bytes)})` : '';
+  const why: Cell = reason === null ? { text: 'NO REASON', colour: 'red' } : { text: REASONS[reason] };
+  return [{ text: SIDES[side] }, { text: escapeControls(path) + sum }, why];
+}

@@ -1,0 +1,70 @@
+// Carries out `meshwork workspaces check`: finds the nodes that have a tree of a project, and has each tree audited.
+import { cliCommand, err, MeshError, type NodeId, type Result } from '../util/index.ts';
+import type { ThisNode } from '../mesh/index.ts';
+import { lookupNode } from '../mesh/rules/node-lookup.ts';
+import { whenResponsive } from '../platform/user-files.ts';
+import type { ApiParams } from '../protocol/control-socket.ts';
+import { AUDIT_PROTOCOL, type AuditReport, type TreeAudit } from '../protocol/sync/audit.ts';
+import { type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';
+import type { LocalProjects } from './local-projects.ts';
+import { nodesWithNames } from './node-views.ts';
+
+interface WorkspaceCheckOptions extends ThisNode {
+  readonly files: Pick<ProjectFiles, 'findProject'>;
+  readonly projects: LocalProjects;
+}
+
+interface NamedNode {
+  readonly node: string;
+  readonly node_id: NodeId;
+}
+
+/** @throws MeshError if `cwd` lies in no project, or the named node is unknown */
+export async function checkWorkspaces(
+  options: WorkspaceCheckOptions,
+  { cwd, node: typed }: ApiParams<'workspaces_check'>,
+): Promise<AuditReport> {
+  const project = await projectAt(options, cwd);
+  const trees: AuditReport['trees'][number][] = [];
+  const unchecked: AuditReport['unchecked'][number][] = [];
+  for (const node of nodesToCheck(options, project, typed)) {
+    const audited = await auditOn(options, project, node);
+    if (!audited.ok) unchecked.push({ ...node, why: audited.error });
+    else if (audited.value !== null) trees.push({ ...node, ...audited.value });
+  }
+  return { ok: trees.every(({ unexplained }) => unexplained === 0), root: project.root, trees, unchecked };
+}
+
+async function projectAt({ files }: WorkspaceCheckOptions, cwd: string): Promise<Project> {
+  await whenResponsive(cwd);
+  const found = await files.findProject(cwd, null);
+  if (!found.ok) throw new MeshError('no_project', found.error.message);
+  if (found.value !== null) return found.value;
+  throw new MeshError(
+    'no_project',
+    `${cwd} lies in no project, so nothing was checked. Run this in a project's folder`,
+  );
+}
+
+function nodesToCheck(options: WorkspaceCheckOptions, project: Project, typed: string | undefined): NamedNode[] {
+  const members = nodesWithNames(options);
+  const named = typed === undefined ? null : lookupNode(typed, members);
+  if (named?.ok === false) throw new MeshError(named.error.code, `${named.error.message}; nothing was checked`);
+  const withTree = options.projects.nodesWithTreeOf(project);
+  return (named === null ? members : [named.value])
+    .filter(({ id }) => withTree.includes(id))
+    .map(({ id, name }) => ({ node: name, node_id: id }));
+}
+
+async function auditOn(
+  { link: linkTo, projects }: WorkspaceCheckOptions,
+  project: Project,
+  { node: nodeName, node_id: node }: NamedNode,
+): Promise<Result<TreeAudit | null, string>> {
+  const link = linkTo(node);
+  if (link === null) return err('it is not linked to this node now');
+  if (link.protocol < AUDIT_PROTOCOL)
+    return err(`its release can't check a tree. \`${cliCommand(`upgrade ${nodeName}`)}\` brings it this one`);
+  const scan = projects.service.scanRequest(project, await settingsOf(project));
+  return projects.rounds.audit({ scan, node, nodeName }, link);
+}

@@ -1,0 +1,74 @@
+// What `meshwork workspaces check` asks of a tree, and what it reports to the user.
+import { z } from 'zod';
+import type { NodeId } from '../../util/index.ts';
+import { contentHashSchema, type ExclusionReason } from './file-entry.ts';
+import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+
+/** Nodes answer the call `audit` since this version of the protocol. */
+export const AUDIT_PROTOCOL = 5;
+
+const permissions = z.int().min(0).max(0o7777);
+
+export const diskStateSchema = z.discriminatedUnion('kind', [
+  z.object({
+    kind: z.literal('file'),
+    size: z.int().nonnegative(),
+    mode: permissions,
+    /** Absent if the content was not asked for, and null if it could not be read. */
+    hash: contentHashSchema.nullable().optional(),
+  }),
+  z.object({ kind: z.literal('link'), target: z.string().max(2 * TREE_PATH_BYTES_MAX) }),
+  z.object({ kind: z.literal('folder'), mode: permissions }),
+  /** A `.git`, whether it is a folder or a file. What lies in it is not listed. */
+  z.object({ kind: z.literal('repository') }),
+  z.object({ kind: z.literal('special') }),
+  z.object({ kind: z.literal('unreadable') }),
+]);
+/** What a fresh walk found at one path. */
+export type DiskState = Readonly<z.infer<typeof diskStateSchema>>;
+
+/** Reasons that the next command on that node removes. */
+export type PassingReason = 'changed_here' | 'not_home_yet' | 'postponed' | 'no_agreed_state' | 'changing';
+
+/** Reasons that hold until the user changes a rule or a file. */
+export type LastingReason =
+  | ExclusionReason
+  | 'other_place'
+  | 'over_budget'
+  | 'same_name'
+  | 'tool_record'
+  | 'git_stays'
+  | 'temporary';
+
+export type DifferenceReason = PassingReason | LastingReason;
+
+/** A path in which a project and a tree differ. A folder stands for all below it that differs for the same reason. */
+export interface ReportedDifference {
+  readonly path: string;
+  /** The side that alone has the path; `both` if each has something else. */
+  readonly side: 'here' | 'there' | 'both';
+  readonly files: number;
+  readonly bytes: number;
+  /** Null if nothing explains the difference. */
+  readonly reason: DifferenceReason | null;
+}
+
+export interface TreeAudit {
+  /** How many files were found with the same content on both sides. */
+  readonly files_alike: number;
+  /** Those without a reason come first. */
+  readonly differences: readonly ReportedDifference[];
+  /** How many further differences are not listed. */
+  readonly more: number;
+  /** How many differences have no reason, whether they are listed or not. */
+  readonly unexplained: number;
+}
+
+export interface AuditReport {
+  /** False if a difference has no reason. */
+  readonly ok: boolean;
+  readonly root: string;
+  readonly trees: readonly (TreeAudit & { readonly node: string; readonly node_id: NodeId })[];
+  /** The nodes that have a tree of the project, but could not be checked. */
+  readonly unchecked: readonly { readonly node: string; readonly node_id: NodeId; readonly why: string }[];
+}

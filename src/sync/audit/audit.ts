@@ -1,0 +1,123 @@
+// Audits one tree of a project, for `meshwork workspaces check`. What differs is found by fresh walks alone. The engine
+// of rounds is asked only for its reasons, and a difference for which it has none is a fault.
+import { err, MeshError, ok, type Result } from '../../util/index.ts';
+import type { DiskState, TreeAudit } from '../../protocol/sync/audit.ts';
+import {
+  type Difference,
+  differencesOf,
+  type DiskStates,
+  filesOfEqualSize,
+  hasEqualContent,
+  type JudgedDifference,
+  summaryOf,
+  withoutMereContainers,
+} from '../rules/audit/differences.ts';
+import { explainerOf } from '../rules/audit/reasons.ts';
+import type { RoundParts } from '../round/compare.ts';
+import type { ProjectStore } from '../round/project-store.ts';
+import { Report } from '../round/report.ts';
+import { RoundError, TreeClient } from '../round/tree-client.ts';
+import type { AuditRequest, CallTree, RoundRequest } from '../thread/origin-interface.ts';
+import { type DiskQuestion, readDiskStates } from './disk-states.ts';
+import { accountOfRounds } from './rounds-account.ts';
+
+interface BothDisks {
+  readonly here: DiskStates;
+  readonly there: DiskStates;
+}
+
+/**
+ * Compares a project with its shared tree on one node. It changes no file. Where a difference has no reason, it corrects
+ * what both scanners believe, so that the next round sees the difference.
+ * @returns null if that node has no such tree; or, as a message, why the tree can't be checked now
+ */
+export async function auditTree(
+  store: ProjectStore,
+  request: AuditRequest,
+  ask: CallTree,
+): Promise<Result<TreeAudit | null, string>> {
+  const pair = store.pair(request.node, request.tree);
+  const terms = pair.facts.lastTerms;
+  if (terms === undefined) return err('no command of this release has run in its tree yet. Run one, and check again');
+  const scan = terms.withholdsIgnored ? { ...request.scan, isForOtherPlatform: true } : request.scan;
+  const asRound: RoundRequest = { ...request, ...terms, ...NO_JOB_STARTS, scan };
+  const parts = { request: asRound, store, pair, tree: new TreeClient(ask, asRound, pair), report: new Report() };
+  try {
+    return ok(await audit(parts));
+  } catch (error) {
+    if (error instanceof RoundError) return error.fault.code === 'gone' ? ok(null) : err(error.message);
+    if (error instanceof MeshError) return err(error.message);
+    throw error;
+  } finally {
+    pair.flush();
+  }
+}
+
+const NO_JOB_STARTS = {
+  kind: 'full',
+  isPeriodic: false,
+  isThorough: false,
+  isSecondCopy: false,
+  starting: [],
+  newerThere: [],
+  bytesMax: 0,
+} as const;
+
+async function audit(parts: RoundParts): Promise<TreeAudit> {
+  const disks = await readBothDisks(parts);
+  // The engine scans after the walks, so it has had the chance to see every change that they have seen.
+  const { account, privateFiles } = await accountOfRounds(parts);
+  const explain = explainerOf(account);
+  const differences = differencesOf(disks.here, disks.there, privateFiles);
+  const judged = differences.map((one) => ({ ...one, explanation: explain(one) }));
+  return summaryOf(await confirmFaults(parts, judged), countFilesAlike(disks));
+}
+
+async function readBothDisks(parts: RoundParts): Promise<BothDisks> {
+  const listed = await askBothDisks(parts, { paths: null, corrects: false });
+  const paths = filesOfEqualSize(listed.here, listed.there);
+  const hashed = await askBothDisks(parts, { paths, corrects: false });
+  return { here: withUpdates(listed.here, paths, hashed.here), there: withUpdates(listed.there, paths, hashed.there) };
+}
+
+async function askBothDisks({ store, tree }: RoundParts, question: DiskQuestion): Promise<BothDisks> {
+  const project = { root: store.project.root, side: 'project', scanner: store.scanner } as const;
+  const [here, there] = await Promise.all([readDiskStates(project, question), tree.audit(question)]);
+  return { here: new Map(here), there: new Map(there) };
+}
+
+/** A path that was asked for again and not found has vanished meanwhile. */
+function withUpdates(states: DiskStates, asked: readonly string[], found: DiskStates): DiskStates {
+  const updated = new Map(states);
+  for (const path of asked) {
+    const state = found.get(path);
+    if (state === undefined) updated.delete(path);
+    else updated.set(path, state);
+  }
+  return updated;
+}
+
+/**
+ * Reads the differences without a reason once more, and lets both scanners learn the truth about them. One that has
+ * changed since the walk is no fault: a program is at work on it.
+ */
+async function confirmFaults(parts: RoundParts, all: readonly JudgedDifference[]): Promise<JudgedDifference[]> {
+  const suspects = withoutMereContainers(all).filter(({ explanation }) => explanation === null);
+  if (suspects.length === 0) return [...all];
+  const now = await askBothDisks(parts, { paths: suspects.map(({ path }) => path), corrects: true });
+  const changing = new Set(suspects.filter((one) => hasChangedSince(one, now)));
+  return all.map((one) => (changing.has(one) ? { ...one, explanation: { reason: 'changing' } } : one));
+}
+
+const hasChangedSince = ({ path, here, there }: Difference, now: BothDisks): boolean =>
+  !isStill(here, now.here.get(path)) || !isStill(there, now.there.get(path));
+
+/** The first walk did not hash every file. */
+function isStill(before: DiskState | undefined, now: DiskState | undefined): boolean {
+  if (before?.kind !== 'file' || now?.kind !== 'file') return before?.kind === now?.kind;
+  return before.size === now.size && (before.hash === undefined || before.hash === now.hash);
+}
+
+function countFilesAlike({ here, there }: BothDisks): number {
+  return [...here].filter(([path, state]) => state.kind === 'file' && hasEqualContent(state, there.get(path))).length;
+}

@@ -1,0 +1,36 @@
+// Asks the engine of rounds what it believes of a project and a tree, and what its next round would carry. This is the
+// only part of an audit that uses the engine's scans and stored state.
+import { isTemporary } from '../files/byte-files.ts';
+import type { RoundsAccount } from '../rules/audit/reasons.ts';
+import { scopeOfScans, scanBoth, type RoundParts } from '../round/compare.ts';
+
+interface Account {
+  readonly account: RoundsAccount;
+  /** The secrets that the user lets travel. Only their owner can read them there. */
+  readonly privateFiles: ReadonlySet<string>;
+}
+
+/** Takes the first step of a round and no further one, which is as safe as any interrupted round. @throws RoundError */
+export async function accountOfRounds(parts: RoundParts): Promise<Account> {
+  const { request, pair } = parts;
+  const scans = await scanBoth(parts);
+  const { here, there } = scans;
+  const { identities, isRestored, mayHoldMore } = pair.facts;
+  const postponedPaths = new Set(pair.pending.all.keys());
+  // A tree also stays unsettled while a change is postponed, and that must not excuse every other path.
+  const hasUnknownJobs = there.running.length > 0 || (there.isUnsettled && postponedPaths.size === 0);
+  const account: RoundsAccount = {
+    scope: scopeOfScans(parts, scans),
+    excludedHere: here.excluded,
+    excludedThere: there.excluded,
+    leavesOut: (path, isFolder) => here.leavesOut(path, isFolder),
+    isTemporary,
+    repositoriesHere: new Set(here.repositories),
+    agreedRepositories: new Set(pair.repositories),
+    hasAgreedState: identities?.there === there.identity && isRestored !== true,
+    pathsInDoubt: new Set(pair.doubted.all.keys()),
+    postponedPaths,
+    hasUnfinishedJobs: request.jobs.length > 0 || mayHoldMore || hasUnknownJobs,
+  };
+  return { account, privateFiles: here.secrets };
+}

@@ -1,0 +1,114 @@
+// Finds the paths in which two fresh walks differ, and sums them up for people.
+import { textOfBytes } from '../../../util/index.ts';
+import type { DifferenceReason, DiskState, ReportedDifference, TreeAudit } from '../../../protocol/sync/audit.ts';
+import { foldersAbove } from '../round/path-states.ts';
+
+const DIFFERENCES_LISTED_MAX = 200;
+/** An answer of the daemon must fit into one frame, also with the trees of many nodes. */
+const PATH_CHARS_LISTED_MAX = 16 * 1024;
+
+export type DiskStates = ReadonlyMap<string, DiskState>;
+
+export interface Difference {
+  readonly path: string;
+  readonly here: DiskState | undefined;
+  readonly there: DiskState | undefined;
+}
+
+export interface Explanation {
+  readonly reason: DifferenceReason;
+  /** The folder above the path to which the reason applies as a whole, if there is one. */
+  readonly folder?: string;
+}
+
+export interface JudgedDifference extends Difference {
+  readonly explanation: Explanation | null;
+}
+
+/** Only the content of these files decides whether they differ. */
+export function filesOfEqualSize(here: DiskStates, there: DiskStates): string[] {
+  return [...here.keys()].filter((path) => {
+    const mine = here.get(path);
+    const theirs = there.get(path);
+    return mine?.kind === 'file' && theirs?.kind === 'file' && mine.size === theirs.size;
+  });
+}
+
+/** @param privateFiles have another mode there on purpose, so only their content is compared */
+export function differencesOf(here: DiskStates, there: DiskStates, privateFiles: ReadonlySet<string>): Difference[] {
+  const paths = [...new Set([...here.keys(), ...there.keys()])].sort();
+  return paths
+    .map((path) => ({ path, here: here.get(path), there: there.get(path) }))
+    .filter((one) => !hasEqualContent(one.here, one.there) || !(privateFiles.has(one.path) || hasEqualMode(one)));
+}
+
+export function hasEqualContent(one: DiskState | undefined, other: DiskState | undefined): boolean {
+  if (one?.kind === 'file') return other?.kind === 'file' && typeof one.hash === 'string' && one.hash === other.hash;
+  if (one?.kind === 'link') return other?.kind === 'link' && one.target === other.target;
+  return one?.kind === other?.kind && one?.kind !== 'unreadable';
+}
+
+const hasEqualMode = ({ here, there }: Difference): boolean => modeOf(here) === modeOf(there);
+
+const modeOf = (state: DiskState | undefined): number | null => (state && 'mode' in state ? state.mode : null);
+
+const isFolderOfOneSide = ({ here, there }: Difference): boolean =>
+  (here?.kind === 'folder' && there === undefined) || (there?.kind === 'folder' && here === undefined);
+
+/**
+ * Drops the folders that one side has only because of what lies in them. Their contents tell the reason, and stand
+ * for them.
+ */
+export function withoutMereContainers(all: readonly JudgedDifference[]): JudgedDifference[] {
+  const containers = new Set(all.flatMap(({ path }) => foldersAbove(path)));
+  return all.filter((one) => one.explanation !== null || !isFolderOfOneSide(one) || !containers.has(one.path));
+}
+
+/** Joins the differences below a folder that have one reason, if that reason or one side covers the whole folder. */
+export function summaryOf(all: readonly JudgedDifference[], filesAlike: number): TreeAudit {
+  const foldersOfOneSide = new Set(all.filter(isFolderOfOneSide).map(({ path }) => path));
+  const sums = new Map<string, ReportedDifference>();
+  for (const one of withoutMereContainers(all)) {
+    const reason = one.explanation?.reason ?? null;
+    const path =
+      one.explanation?.folder ?? foldersAbove(one.path).findLast((at) => foldersOfOneSide.has(at)) ?? one.path;
+    const key = `${reason}\0${path}`;
+    sums.set(key, addedTo(sums.get(key), { ...sizeOf(one), path: textOfBytes(path), side: sideOf(one), reason }));
+  }
+  const unexplained = [...sums.values()].filter(({ reason }) => reason === null);
+  const explained = [...sums.values()].filter(({ reason }) => reason !== null);
+  // A project may have hundreds of caches, which must not crowd out the rest.
+  const cachesLast = explained.toSorted((one, other) => Number(isCache(one)) - Number(isCache(other)));
+  const differences = firstThatFit([...unexplained, ...cachesLast]);
+  return {
+    files_alike: filesAlike,
+    differences,
+    more: sums.size - differences.length,
+    unexplained: unexplained.length,
+  };
+}
+
+const isCache = ({ reason }: ReportedDifference): boolean => reason === 'cache';
+
+function sideOf({ here, there }: Difference): ReportedDifference['side'] {
+  if (there === undefined) return 'here';
+  return here === undefined ? 'there' : 'both';
+}
+
+function sizeOf({ here, there }: Difference): Pick<ReportedDifference, 'files' | 'bytes'> {
+  const states = [here, there].filter((state) => state !== undefined);
+  const isFolder = states.every(({ kind }) => kind === 'folder' || kind === 'repository');
+  const sizes = states.map((state) => (state.kind === 'file' ? state.size : 0));
+  return { files: isFolder ? 0 : 1, bytes: Math.max(...sizes) };
+}
+
+function addedTo(sum: ReportedDifference | undefined, one: ReportedDifference): ReportedDifference {
+  if (sum === undefined) return one;
+  const side = sum.side === one.side ? one.side : 'both';
+  return { ...one, side, files: sum.files + one.files, bytes: sum.bytes + one.bytes };
+}
+
+function firstThatFit(all: readonly ReportedDifference[]): ReportedDifference[] {
+  let chars = 0;
+  return all.slice(0, DIFFERENCES_LISTED_MAX).filter(({ path }) => (chars += path.length) <= PATH_CHARS_LISTED_MAX);
+}

@@ -1,0 +1,138 @@
+/** `meshwork workspaces check` walks a project and its trees afresh, and gives each difference its reason. */
+import { linkSync, mkdirSync, readFileSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, it } from 'vitest';
+import type { AuditReport } from '../../src/protocol/sync/audit.ts';
+import { differencesIn } from '../fixtures/audit.ts';
+import type { PlayedProject } from '../fixtures/played-project.ts';
+import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { thorough } from '../fixtures/soak.ts';
+
+const mesh = new RoundsMesh(['n1', 'mac']);
+
+async function check(project: PlayedProject, ...words: string[]): Promise<{ code: number; lines: string[] }> {
+  const { code, stdout } = await project.cli('workspaces', 'check', ...words, '--json');
+  return { code, lines: differencesIn(JSON.parse(stdout) as AuditReport, () => true) };
+}
+
+/** Changes a file's content, and leaves its size and its time of modification as they were. */
+function tamperWith(file: string, text: string): void {
+  const { atime, mtimeMs } = statSync(file);
+  writeFileSync(file, text);
+  utimesSync(file, atime, mtimeMs / 1000);
+}
+
+it('a project and its tree have no difference after a command', async () => {
+  const project = await mesh.project({ 'a.txt': 'a', 'src/b.txt': 'b' });
+  await project.run('n1', 'echo c > c.txt');
+  expect(await project.must('workspaces', 'check')).toBe('n1: 4 files alike, no difference\n');
+});
+
+it('each difference that a rule makes is listed with that rule, and folders are summed up', async () => {
+  const project = await mesh.project({ '.gitignore': '.env\n__pycache__/\nbuild/\n', '.meshworkignore': 'logs/\n' });
+  await project.here.only('echo KEY=1 > .env; mkdir __pycache__; echo x > __pycache__/a.pyc; mkfifo pipe');
+  symlinkSync(dirname(project.root), join(project.root, 'outside'));
+  await project.play(
+    'mac',
+    'mkdir -p logs/old build; echo 1 > logs/1; echo 22 > logs/old/2; printf "$MAGIC%64s" > build/app',
+  );
+  expect(await check(project)).toEqual({
+    code: 0,
+    lines: [
+      'mac: .env, here, secret',
+      'mac: build, there, other_place',
+      'mac: logs, there, ignore_file',
+      'mac: outside, here, outward',
+      'mac: pipe, here, special',
+      'mac: __pycache__, here, cache',
+    ],
+  });
+  const text = await project.must('workspaces', 'check', 'mac');
+  expect(text).toContain('6 differences, each with a reason');
+  expect(text).toMatch(/only there +logs \(2 files, 5 B\) +left out by \.meshworkignore/);
+});
+
+it('edits made here since the last command are no fault, and the next command removes the difference', async () => {
+  const project = await mesh.project({ 'edited.txt': 'old', 'deleted.txt': 'old', 'same-size.txt': 'old' });
+  await project.run('n1', 'true');
+  await project.here.line('echo new > edited.txt; rm deleted.txt; mkdir -p new/deep; touch new/1 new/deep/2');
+  tamperWith(join(project.root, 'same-size.txt'), 'new');
+  expect(await check(project)).toEqual({
+    code: 0,
+    lines: [
+      'n1: deleted.txt, there, changed_here',
+      'n1: edited.txt, both, changed_here',
+      'n1: new, here, changed_here',
+      'n1: same-size.txt, both, changed_here',
+    ],
+  });
+  await project.run('n1', 'true');
+  expect(await check(project)).toEqual({ code: 0, lines: [] });
+});
+
+it('what a running command has written is no fault', async () => {
+  const project = await mesh.project({});
+  const job = await project.start('n1');
+  await job.line('echo half > result.txt');
+  expect(await check(project)).toEqual({ code: 0, lines: ['n1: result.txt, there, not_home_yet'] });
+  await job.end();
+  await project.expectOneFolder();
+});
+
+it('a tree that changed without a command makes the check exit with 1, and the next command mends it', async () => {
+  const project = await mesh.project({ 'a.txt': 'right', 'gone.txt': 'right' });
+  await project.run('n1', 'true');
+  tamperWith(join(project.treeOn('n1'), 'a.txt'), 'wrong');
+  await project.stranger('n1', 'rm gone.txt; echo x > stray.txt');
+  expect(await check(project)).toEqual({
+    code: 1,
+    lines: ['n1: a.txt, both, no reason', 'n1: gone.txt, here, no reason', 'n1: stray.txt, there, no reason'],
+  });
+  expect((await project.cli('workspaces', 'check')).stdout).toMatch(/3 without a reason\n +differs +a\.txt +NO REASON/);
+  expect((await project.run('n1', 'cat a.txt gone.txt')).stdout).toBe('rightright');
+  expect(project.text('a.txt')).toBe('right');
+  expect(await check(project)).toEqual({ code: 0, lines: [] });
+});
+
+it('a change here that the file watcher misses makes the check exit with 1, and the next command sends it', async () => {
+  const lock = JSON.stringify({ name: 'p', lockfileVersion: 3, packages: { '': {} } });
+  const project = await mesh.project({
+    '.gitignore': 'node_modules/\n',
+    'package.json': '{}',
+    'package-lock.json': lock,
+  });
+  const installed = join(project.root, 'node_modules/left-pad/index.js');
+  const inStore = join(dirname(project.root), 'store.js');
+  mkdirSync(dirname(installed), { recursive: true });
+  writeFileSync(inStore, 'old');
+  utimesSync(inStore, 1e9, 1e9);
+  linkSync(inStore, installed);
+  await project.play('n1', 'true');
+  await project.settle();
+  writeFileSync(inStore, 'new');
+  expect(await check(project)).toEqual({ code: 1, lines: ['n1: node_modules/left-pad/index.js, both, no reason'] });
+  await project.play('n1', 'true');
+  expect(readFileSync(join(project.treeOn('n1'), 'node_modules/left-pad/index.js'), 'utf8')).toBe('new');
+  expect(await check(project)).toEqual({ code: 0, lines: [] });
+});
+
+it('the check says when there is no tree, no such node or no project', async () => {
+  const project = await mesh.project({});
+  expect(await project.must('workspaces', 'check')).toMatch(
+    /^no node has a tree of .*, so there is nothing to check\n$/,
+  );
+  await project.run('n1', 'true');
+  expect(await project.must('workspaces', 'check', 'mac')).toMatch(/^mac has no tree of /);
+  const unknown = await project.cli('workspaces', 'check', 'nowhere');
+  expect([unknown.code, unknown.stderr]).toEqual([125, expect.stringContaining('[unknown_node]')]);
+  const outside = await mesh.node('here').start(['workspaces', 'check'], { cwd: dirname(project.root) }).done;
+  expect([outside.code, String(outside.stderr)]).toEqual([125, expect.stringContaining('lies in no project')]);
+});
+
+it.runIf(thorough)('a node that is switched off is named as not checked, which is no success', async () => {
+  const project = await mesh.project({});
+  await project.run('n1', 'true');
+  await mesh.node('n1').crash();
+  const { code, stdout } = await project.cli('workspaces', 'check');
+  expect([code, stdout]).toEqual([125, expect.stringMatching(/^! n1 was not checked: /)]);
+});
