@@ -206,7 +206,8 @@ export const TREE_ANSWERS = {
   chunks: z.array(chunkSchema).max(CHUNKS_PER_FILE_MAX).readonly(),
   stage: z.boolean(),
   staged: count,
-  written: shortList(z.object({ files: count, bytes: count })),
+  /** `isPartial`, since version 5: the path has too many files below it, and not all were looked at. */
+  written: shortList(z.object({ files: count, bytes: count, isPartial: z.literal(true).optional() })),
   clear: z.null(),
   uv: z.null(),
   rename: shortList(z.boolean()),

@@ -168,8 +168,12 @@ export class TreeClient implements Endpoint {
 
   /** Counts the files written since `sinceMs` at and below each of these paths, which scans leave out. */
   async countWritten(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
-    if (paths.length === 0) return [];
-    return this.#oneForEach(paths, (await this.#call({ op: 'written', paths, sinceMs })).value);
+    const counts: TreeAnswer<'written'>[number][] = [];
+    for (let at = 0; at < paths.length; at += PATHS_PER_CALL_MAX) {
+      const some = paths.slice(at, at + PATHS_PER_CALL_MAX);
+      counts.push(...this.#oneForEach(some, (await this.#call({ op: 'written', paths: some, sinceMs })).value));
+    }
+    return counts;
   }
 
   async audit(question: Omit<TreeCallOf<'audit'>, 'op'>): Promise<TreeAnswer<'audit'>> {

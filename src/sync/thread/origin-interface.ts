@@ -87,6 +87,8 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly cleared: readonly string[];
   /** Globs of ignored files that come home at its end, whatever their size and place. */
   readonly outputs: readonly string[];
+  /** Those of the `outputs` that the job itself named. The others come from the project's settings. */
+  readonly asked?: readonly string[] | undefined;
   /** The job's command has not begun, and its node may be installing dependencies. */
   readonly isPreparing?: boolean | undefined;
 }
