@@ -11,6 +11,9 @@ export const PIDS_MIN = 32_768;
 const PIDS_TRIED_MAX = 32;
 /** O_WRONLY or O_RDWR. The kernel shows the flags as an octal number. */
 const WRITING = 0o3;
+/** A shared, writable mapping in /proc/PID/maps, see proc(5): permissions, offset, device, inode and path. */
+const WRITABLE_MAPPING = /w[x-]s [\da-f]+ ([\da-f]+):([\da-f]+) (\d+) +(\/[^\n]*)/g;
+const ANY_DISK = '*';
 /** TCP_LISTEN in /proc/net/tcp: see proc(5) and the kernel's tcp_states.h. */
 const LISTENS = '0A';
 /** Localhost and the wildcard address, as /proc/net/tcp has them on x64 and arm64. Java maps IPv4 addresses to IPv6. */
@@ -198,13 +201,15 @@ const socketsOf = (pid: number): string[] =>
   );
 
 /**
- * Finds which of the files another process has open for writing. Compares inodes, since processes may see a tree at
- * other paths. Names are checked first, because reading them never waits for a mount, as `stat` may.
+ * Finds which of the files another process has open or mapped for writing. Compares inodes, since processes may see a
+ * tree at other paths. Names are checked first, because reading them never waits for a mount, as `stat` may.
  */
 function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
   const names = new Set(files.map(({ path }) => basename(path)));
   const hasOtherNames = files.some(({ stat }) => stat.nlink > 1);
-  const wanted = new Set(files.map(({ stat }) => `${stat.dev} ${stat.ino}`));
+  const wanted = new Set(files.map(({ stat }) => `${stat.dev ?? ANY_DISK} ${stat.ino}`));
+  const isWanted = ({ dev, ino }: { readonly dev: number; readonly ino: number }): boolean =>
+    wanted.has(`${dev} ${ino}`) || wanted.has(`${ANY_DISK} ${ino}`);
   const open = new Set<number>();
   for (const pid of allPids()) {
     if (pid === process.pid) continue;
@@ -216,11 +221,27 @@ function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
       const info = ifThere(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8'), UNREADABLE) ?? '';
       if ((Number.parseInt(/^flags:\s*(\d+)/m.exec(info)?.[1] ?? '0', 8) & WRITING) === 0) continue;
       const stat = ifThere(() => statSync(`/proc/${pid}/fd/${fd}`), UNREADABLE);
-      if (stat !== null && wanted.has(`${stat.dev} ${stat.ino}`)) open.add(stat.ino);
+      if (stat !== null && isWanted(stat)) open.add(stat.ino);
     }
+    // On Btrfs and overlayfs a mapping has another device than `stat` gives, so the name may stand in for that.
+    for (const mapped of writableMappingsOf(pid)) if (isWanted(mapped) || names.has(mapped.name)) open.add(mapped.ino);
   }
   return open;
 }
+
+/** The files that a process can write through memory, which needs no open descriptor. */
+function writableMappingsOf(pid: number): { readonly dev: number; readonly ino: number; readonly name: string }[] {
+  const maps = ifThere(() => readFileSync(`/proc/${pid}/maps`, 'latin1'), UNREADABLE) ?? '';
+  return [...maps.matchAll(WRITABLE_MAPPING)].map(([, major = '', minor = '', ino, path = '']) => ({
+    dev: deviceNumber(Number.parseInt(major, 16), Number.parseInt(minor, 16)),
+    ino: Number(ino),
+    name: basename(path),
+  }));
+}
+
+/** As makedev(3): the low byte of the minor number, 12 bits of the major one, and the rest of the minor one. */
+const deviceNumber = (major: number, minor: number): number =>
+  (minor % 2 ** 8) + major * 2 ** 8 + Math.floor(minor / 2 ** 8) * 2 ** 20;
 
 // The functions below need /proc. On macOS they find none, and return their value for "unknown".
 

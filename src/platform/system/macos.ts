@@ -4,7 +4,15 @@ import { totalmem } from 'node:os';
 import { KIB, MeshError, MIB } from '../../util/index.ts';
 import { pause } from '../pause.ts';
 import { isIdInUse } from '../signals.ts';
-import type { FileIdentity, Listener, MemoryReading, ProcessRow, ProcessTable, System } from './system-interface.ts';
+import type {
+  FileIdentity,
+  Listener,
+  MemoryReading,
+  ProcessRow,
+  ProcessTable,
+  System,
+  WriterQuery,
+} from './system-interface.ts';
 
 const PS = '/bin/ps';
 const LSOF = '/usr/sbin/lsof';
@@ -116,17 +124,18 @@ export class Macos implements System {
     return this.#runSync(SYSCTL, '-n', 'kern.bootsessionuuid').trim() || null;
   }
 
-  filesBeingWritten<T extends FileIdentity>(files: readonly T[]): T[] {
+  filesBeingWritten<T extends FileIdentity>(files: readonly T[], query?: WriterQuery): T[] {
     if (files.length === 0) return [];
     const paths = files.map(({ path }) => Buffer.from(path, 'latin1').toString());
     // For more paths, one list of all open files is quicker than lsof's search for each of them.
     const named = paths.length > PATHS_PER_LSOF_MAX ? [] : ['--', ...paths];
     const inodes = new Set<number>();
     // lsof(8), "Output for other programs": `f` begins a file, `a` is its access and `i` its inode.
+    // A mapping is listed as `txt` or `mem`, without an access.
     let isWritten = false;
     for (const line of this.#runLsof(named).split('\n')) {
-      if (line.startsWith('f')) isWritten = false;
-      else if (line.startsWith('a')) isWritten = line === 'aw' || line === 'au';
+      if (line.startsWith('f')) isWritten = query?.countsUnclear === true && (line === 'ftxt' || line === 'fmem');
+      else if (line === 'aw' || line === 'au') isWritten = true;
       else if (line.startsWith('i') && isWritten) inodes.add(Number(line.slice(1)));
     }
     return files.filter(({ stat }) => inodes.has(stat.ino));

@@ -27,7 +27,13 @@ export interface MemoryReading {
 export interface FileIdentity {
   /** An absolute path as a byte string: one latin1 character for each byte. */
   readonly path: string;
-  readonly stat: Pick<Stats, 'dev' | 'ino' | 'nlink'>;
+  /** Without `dev`, a file with this inode number on another disk may be taken for this one. */
+  readonly stat: Pick<Stats, 'ino' | 'nlink'> & { readonly dev?: number };
+}
+
+export interface WriterQuery {
+  /** A mapped file counts even if the system does not say whether the mapping can be written, as macOS does not. */
+  readonly countsUnclear: boolean;
 }
 
 /** A TCP socket that listens on localhost or on all addresses. `both` is IPv6's wildcard, which may also take IPv4. */
@@ -80,8 +86,11 @@ export interface System {
   isInForeground(): boolean;
   /** The id of this boot of the kernel, which containers on one host share; null if the system doesn't tell. */
   bootId(): string | null;
-  /** The files that a process visible to this account has open for writing. @throws MeshError `io` if unanswered */
-  filesBeingWritten<T extends FileIdentity>(files: readonly T[]): T[];
+  /**
+   * The files that a process visible to this account has open or mapped for writing.
+   * @throws MeshError `io` if unanswered
+   */
+  filesBeingWritten<T extends FileIdentity>(files: readonly T[], query?: WriterQuery): T[];
   /** Whether a type of statfs(2) is that of a usual disk in this machine, and not one of a network or of FUSE. */
   isOwnDisk(type: number): boolean;
   /** The TCP ports on which programs listen here, found without connecting to them. */

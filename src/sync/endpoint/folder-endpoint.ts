@@ -51,7 +51,7 @@ const scratch = Buffer.allocUnsafeSlow(READ_BYTES);
 export interface Endpoint {
   /** Gives null for a file that is gone, shorter than it was, or unreadable. */
   hash(files: readonly FileToHash[]): Promise<readonly (Hashed | null)[]>;
-  /** Returns those of the paths that a process has open for writing. */
+  /** Returns those of the paths that a process has open or mapped for writing. */
   beingWritten(paths: readonly string[]): Promise<readonly string[]>;
   /** Gives null for a piece that the file no longer has. The pieces may total BODY_BYTES_MAX. */
   read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]>;
@@ -157,6 +157,7 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async hash(files: readonly FileToHash[]): Promise<readonly (Hashed | null)[]> {
+    this.#options.memory.expectReads(files.map(({ path }) => path));
     const slice = new TimeSlice();
     return this.withFiles(async (open) => {
       const hashed: (Hashed | null)[] = [];

@@ -22,7 +22,7 @@ interface JournalEntry extends Pick<Stats, 'ino' | 'size'> {
 }
 
 /**
- * Writes files in place, so that watchers and `tail -f` keep working. As in a database's rollback journal, the blocks
+ * Writes texts in place, so that watchers and `tail -f` keep working. As in a database's rollback journal, the blocks
  * that change are saved first. A write that a full disk or a crash interrupts is rolled back before the next scan.
  */
 export class InPlaceWriter {

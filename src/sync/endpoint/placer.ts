@@ -22,7 +22,8 @@ import {
   unlinkSync,
   utimesSync,
 } from 'node:fs';
-import { systemCodeOf } from '../../util/index.ts';
+import { KIB, systemCodeOf } from '../../util/index.ts';
+import { isText } from '../rules/round/merge-kinds.ts';
 import { hasDependencyName } from '../rules/sent-dependencies.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '../../protocol/sync/file-entry.ts';
@@ -34,12 +35,13 @@ import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/sparse-files.ts';
 import { pathIn, ownerFor, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { runAtOnce } from '../files/time-slice.ts';
+import type { HashedFile } from '../scan/file-entries.ts';
 import type { Scanner } from '../scan/scanners.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
 import { type ReplacedFiles, NO_LINKS, OTHER_DISK } from './replaced-files.ts';
 import type { Receipts } from './receipts.ts';
 import type { InPlaceWriter } from './in-place-writer.ts';
-import { closing } from '../../platform/descriptors.ts';
+import { closing, readAt } from '../../platform/descriptors.ts';
 
 const US_PER_SECOND = 1_000_000;
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
@@ -48,8 +50,11 @@ const SET_GROUP_ID = 0o2000;
 const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOOP'];
 /** After these errors a file is replaced instead of rewritten: it is running, read-only, or too large to back up. */
 const NOT_IN_PLACE: readonly string[] = ['ETXTBSY', 'EACCES', 'EPERM', 'ENOSPC', 'EDQUOT'];
+/** A file is taken for a text if it has no NUL in this many first bytes. The headers of databases have many. */
+const TEXT_PROBE_BYTES = 8 * KIB;
+const OWN_CONTENT = { isOwnContent: true };
 
-export type ScanCache = Pick<Scanner<never, never>, 'known' | 'note' | 'noteFolder'>;
+export type ScanCache = Pick<Scanner<never, never>, 'known' | 'expectReads' | 'note' | 'noteFolder'>;
 
 export interface PlacerOptions {
   readonly side: 'here' | 'there';
@@ -176,10 +181,7 @@ export class Placer {
     const { staged, isQuiet } = this.#options;
     const { content } = placing;
     if (placing.appends === true) return this.#rewrite(dest, entry, placing, bytes);
-    // A file that was changed in place at the other endpoint (`isRewritten`) is written in place, unless it has another
-    // name: that may lie outside of the project, or be one that must not change.
-    const hasOneName = dest.stat?.isFile() === true && dest.stat.nlink === 1 && entry.twin === undefined;
-    if (entry.isRewritten === true && content !== undefined && hasOneName && this.#canSetTime(dest.stat)) {
+    if (this.#mayRewrite(dest, entry, content, bytes)) {
       const placed = ifThere(() => this.#rewrite(dest, entry, placing, bytes), NOT_IN_PLACE);
       if (placed === true && (entry.top ?? dest.path) !== dest.path) touchFolderOf(dest.where);
       return placed ?? this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
@@ -189,7 +191,7 @@ export class Placer {
       this.#removeOld(dest, true);
       const fd = openSync(dest.where, CREATE, entry.mode);
       try {
-        return this.#cacheHash(dest.path, entry, this.#finish(fd, dest, entry, bytes));
+        return this.#cacheHash(dest.path, entry, this.#finish(fd, dest, entry, bytes), OWN_CONTENT);
       } catch (error) {
         // A half-written file would count as a job's change.
         unlinkSync(dest.where);
@@ -217,7 +219,23 @@ export class Placer {
     if (written === null) return false;
     const stat = lstatSync(dest.where);
     const isUntouched = stat.size === written.size && stat.mtimeMs === written.mtimeMs;
-    return isUntouched ? this.#cacheHash(dest.path, entry, stat) : true;
+    return isUntouched ? this.#cacheHash(dest.path, entry, stat, { isOwnContent: twin === null }) : true;
+  }
+
+  /**
+   * A text that was changed in place at the other endpoint (`isRewritten`) is written in place. Any other content may
+   * be a database, whose readers rely on locks that a round does not take, so it is replaced whole. So is a file with
+   * another name: that may lie outside of the project, or be one that must not change.
+   */
+  #mayRewrite(dest: TargetPath, entry: FileEntry, content: Placing['content'], bytes: Uint8Array | null): boolean {
+    const { stat, where } = dest;
+    if (entry.isRewritten !== true || content === undefined || stat?.isFile() !== true) return false;
+    if (stat.nlink > 1 || entry.twin !== undefined || !this.#canSetTime(stat)) return false;
+    const isNewText =
+      bytes === null
+        ? beginsAsText(Buffer.from(this.#options.staged(String(content))))
+        : isText(bytes.subarray(0, TEXT_PROBE_BYTES));
+    return isNewText && beginsAsText(where);
   }
 
   /** Moves a finished file into place. @returns its `stat` from before anybody could write to it; null after a race */
@@ -251,12 +269,14 @@ export class Placer {
   /**
    * Replaces the file. Where people edit, the old file is moved away and the new one linked in: a reader may briefly
    * find no file, but an editor's save by rename is never lost. Elsewhere the new file is renamed over the old one, so
-   * that a running build always finds a file.
+   * that a running build always finds a file. So it is with what may be a database (`#mayRewrite`): a reader that
+   * found none would make an empty one.
    */
   #swapIn(ready: string | Buffer, dest: TargetPath, entry: FileEntry): void {
     const { side, replacedFiles, isQuiet } = this.#options;
     const { path, where, stat, seen } = dest;
-    if (stat?.isFile() === true && (side === 'there' || entry.top !== undefined)) {
+    const mayBeDatabase = (): boolean => entry.isRewritten === true && !beginsAsText(where);
+    if (stat?.isFile() === true && (side === 'there' || entry.top !== undefined || mayBeDatabase())) {
       if (!isQuiet) replacedFiles.link(path, where, stat, hashOfEntry(seen));
       return renameSync(ready, where);
     }
@@ -277,7 +297,8 @@ export class Placer {
       receipts.mark('placed');
       const stat = this.#setTimeAndMode(fd, entry);
       // Only a verified hash is cached, so that a concurrent write shows as an edit. Appends are not verified.
-      if (appends !== true && runAtOnce(hashSteps(fd)).hash === entry.hash) this.#cacheHash(dest.path, entry, stat);
+      if (appends !== true && runAtOnce(hashSteps(fd)).hash === entry.hash)
+        this.#cacheHash(dest.path, entry, stat, OWN_CONTENT);
     };
     const [isAsSeen, begin] = [(now: Stats) => this.#isExpected(now, dest), () => receipts.mark('doubt')];
     return inPlaceWriter.write(dest, { fresh, offset, kept: staged() }, isAsSeen, begin, finish);
@@ -286,7 +307,8 @@ export class Placer {
   #setAttributes(dest: TargetPath, entry: FileEntry): Placed {
     const open = withReadable(dest.where, dest.stat?.mode ?? 0, () => openRegular(dest.where));
     if (open === null) return false;
-    const stamp = (): true => this.#cacheHash(dest.path, entry, this.#setTimeAndMode(open.fd, entry));
+    const stamp = (): true =>
+      this.#cacheHash(dest.path, entry, this.#setTimeAndMode(open.fd, entry), { before: open.stat });
     return closing(open, () => this.#isExpected(open.stat, dest) && stamp());
   }
 
@@ -372,10 +394,21 @@ export class Placer {
     return stat;
   }
 
-  #cacheHash(path: string, { hash, timeUs }: FileEntry, stat: Stats): true {
-    if (hash !== null) this.#options.memory.note(path, { hash, timeUs }, stat);
+  #cacheHash(
+    path: string,
+    { hash, timeUs }: FileEntry,
+    stat: Stats,
+    proof: Pick<HashedFile, 'isOwnContent' | 'before'>,
+  ): true {
+    if (hash !== null) this.#options.memory.note(path, { hash, timeUs, ...proof }, stat);
     return true;
   }
+}
+
+/** False also for a file that can't be read. */
+function beginsAsText(where: Buffer): boolean {
+  const file = ifThere(() => openRegular(where), NO_ACCESS);
+  return file !== null && closing(file, () => isText(readAt(file.fd, 0, TEXT_PROBE_BYTES)));
 }
 
 /** Folder times are not synced, but `make` may have an ignored folder as a target, so a write updates its time. */

@@ -288,6 +288,8 @@ function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
     const entry = fileOf(here.get(path));
     if (entry === undefined) return false;
     if (entry.hash !== null) return isLog(path) && hasGrown(entry, agreed.get(path));
+    // A file that is open for writing has no cached hash, and only its content shows whether it has changed.
+    if (seemsTheSame(entry, agreed.get(path))) return true;
     const isOnlySent = entry.size > BATCH_BYTES && !isLog(path) && isSame(there.get(path), agreed.get(path));
     if (!isOnlySent && (agreed.has(path) || there.has(path))) return true;
     if (gone.size > 0 && gone.has(stampOf(entry))) return true;

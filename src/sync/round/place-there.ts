@@ -89,6 +89,8 @@ export class Sender {
       else steps.push(this.#stepOf(path, entry, seen));
     }
     pair.agreed.flush();
+    const unhashed = steps.filter((step) => needsContent(step) && step.entry.hash === null);
+    store.scanner.expectReads(unhashed.map(({ path }) => path));
     tree.progress = this.progress;
     // Large files come first: the tree may have their parts in files that are about to be deleted.
     for (const step of steps) if (needsContent(step) && step.size > BATCH_BYTES) await this.#stage(step);

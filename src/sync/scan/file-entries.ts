@@ -1,18 +1,20 @@
 // Turns `stat` results into a scan's entries without reading the files. A cached hash holds while the file's "stamp"
-// (inode, size, times) is the same. A round that reads or writes a file passes its hash to `note`, for later scans. An
-// entry's `top` is its topmost ignored folder, and its `twin` the first path of the same hard-linked file.
-import { openSync, readSync, type Stats } from 'node:fs';
+// (inode, size, times) is the same. A round that reads or writes a file passes its hash to `note`, for later scans. A
+// hash is cached only if it is proved (`hash-proofs.ts`). An entry's `top` is its topmost ignored folder, and its
+// `twin` the first path of the same hard-linked file.
+import { fstatSync, openSync, readSync, type Stats } from 'node:fs';
 import { HEAD_BYTES, isUnportableContent, isBuildState } from '../rules/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
-import { nativePath } from '../files/byte-files.ts';
+import { bufferOf, nativePath } from '../files/byte-files.ts';
 import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
 import { HashCache, type CachedFile } from './hash-cache.ts';
+import { HashProofs, type ScannedFile } from './hash-proofs.ts';
 import { isShallowEqual, SnapshotMap } from './snapshot-map.ts';
-import { closing } from '../../platform/descriptors.ts';
-import { READ_FLAGS } from '../files/file-content.ts';
+import { closing, readAt } from '../../platform/descriptors.ts';
+import { hashOf, openRegular, READ_FLAGS } from '../files/file-content.ts';
 
 const MODE_MASK = 0o777;
 /** Among installed dependencies, only files with these extensions and executables are checked for machine code. */
@@ -31,6 +33,10 @@ export interface HashedFile {
   readonly timeUs: number;
   /** When the reading began. If it is absent, that was at some moment since the last scan began. */
   readonly readMs?: number;
+  /** The round wrote this content itself, so no program has the file mapped. */
+  readonly isOwnContent?: boolean;
+  /** The file's stamp before the round changed only its time or mode. A hash that was proved for it still is. */
+  readonly before?: Stamp;
 }
 
 /** `isBuilt`: the file is machine code or a build tool's state. `isRewritten`: its last change was made in place. */
@@ -43,6 +49,7 @@ export class FileEntries {
   readonly #root: string;
   readonly #all: ReadonlyMap<string, ScannedPath>;
   readonly #hashCache: HashCache;
+  readonly #proofs: HashProofs;
   /** The inodes of the files that have several hard links. */
   readonly #linked = new Map<ScannedPath, string>();
   readonly #ignoredRoots = new Map<string, { readonly files: Set<ScannedPath>; built: ScannedPath | undefined }>();
@@ -50,7 +57,7 @@ export class FileEntries {
   /** The files whose last change was written in place. */
   readonly #rewritten = new Set<string>();
   #noted: string[] = [];
-  /** Hashes of files read in the clock tick of their last change. A write may have followed, so a scan drops them. */
+  /** Hashes that are unproved, or were read in the clock tick of the file's last change. A scan drops them. */
   readonly #racyHashes = new Map<string, string>();
   #scanMs = Date.now();
   /** Files that were written in one tick share their time, so its microseconds are found out once. */
@@ -61,6 +68,7 @@ export class FileEntries {
     this.#root = root;
     this.#all = all;
     this.#hashCache = new HashCache(memory);
+    this.#proofs = new HashProofs(root, (path) => this.#fileAt(path));
   }
 
   /** Begins a scan, and applies the hashes that rounds noted. @returns the noted paths that have to be checked again */
@@ -71,13 +79,15 @@ export class FileEntries {
     this.#scanMs = scanMs;
     this.#lastTime = { mtimeMs: 0, timeUs: 0 };
     this.hasNewLink = false;
-    return noted.filter((path) => {
+    const outdated = noted.filter((path) => {
       const seen = this.#all.get(path);
       if (seen?.entry?.kind !== 'file') return true;
       const known = this.#cached(path, seen);
       if (known !== null) this.set(seen, entryOf(seen.size, seen.entry.mode, known.timeUs, known.hash, seen.entry));
       return known === null;
     });
+    // The file watcher reports no write through a mapping.
+    return [...outdated, ...this.#proofs.unproved];
   }
 
   /** Makes a file's entry. @param isInstalled it is a dependency, whose hard links only save room and are ignored */
@@ -111,7 +121,7 @@ export class FileEntries {
     seen.entry = null;
   }
 
-  /** Ends a scan: marks hard links, and one built file in each topmost ignored folder. */
+  /** Ends a scan: marks hard links and one built file in each topmost ignored folder, and renews unproved hashes. */
   async finish(slice: TimeSlice): Promise<void> {
     const firsts = new Map<string, string>();
     for (const [{ path }, inode] of this.#linked) if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
@@ -121,17 +131,28 @@ export class FileEntries {
     }
     for (const top of this.#changedRoots) await this.#findBuilt(top, slice);
     this.#changedRoots.clear();
+    this.#renewUnproved();
     if (this.#noted.length === 0) this.#hashCache.forgetOthers(this.#all);
     for (const path of this.#rewritten) if (!this.#all.has(path)) this.#rewritten.delete(path);
   }
 
+  expectReads(paths: readonly string[]): void {
+    this.#proofs.expectReads(paths);
+  }
+
   /** Caches the hash of a file that a round has just read or written, for later scans. */
-  note(path: string, { hash, timeUs, readMs = this.#scanMs }: HashedFile, stat: Stats): void {
+  note(path: string, file: HashedFile, stat: Stats): void {
+    const { hash, timeUs, readMs = this.#scanMs, before = stat } = file;
+    const isProved =
+      file.isOwnContent === true || this.#proofs.wasClosed(path, stat) || this.#cached(path, before)?.hash === hash;
+    if (isProved) this.#proofs.forget(path);
+    else this.#proofs.markUnproved(path);
     const { mtimeMs, ctimeMs } = stat;
     // If the file's time is older than its reading, any write gives it a new one; only on a disk that stores whole
     // seconds is there time to write and to set that old time again.
-    const isDoubted =
+    const isRacy =
       mayHaveChangedSince(ctimeMs, readMs) && (mayHaveChangedSince(mtimeMs, readMs) || ctimeMs % 1000 === 0);
+    const isDoubted = isRacy || !isProved;
     if (isDoubted) this.#racyHashes.set(path, hash);
     this.#trackRewrite(path, stat, this.#hashCache.get(path));
     this.#hashCache.set(path, stat, timeUs, isDoubted ? null : hash, this.#cached(path, stat)?.isCode ?? null);
@@ -155,6 +176,31 @@ export class FileEntries {
 
   flush(): void {
     this.#hashCache.flush();
+  }
+
+  /** Gives the files with unproved hashes the hashes that they have now, or none. */
+  #renewUnproved(): void {
+    const toRead = new Set(this.#proofs.toReadAgain().map(({ path }) => path));
+    for (const path of this.#proofs.unproved) {
+      const seen = this.#all.get(path);
+      const known = seen === undefined ? null : this.#cached(path, seen);
+      if (seen?.entry?.kind !== 'file' || known === null) {
+        this.#proofs.forget(path);
+        continue;
+      }
+      const hash = toRead.has(path) ? hashAtStamp(`${this.#root}/${path}`, seen) : null;
+      this.set(seen, entryOf(seen.size, seen.entry.mode, known.timeUs, hash, seen.entry));
+      if (hash === null || !this.#proofs.wasClosed(path, seen)) continue;
+      this.#hashCache.set(path, seen, known.timeUs, hash, known.isCode);
+      this.#proofs.forget(path);
+    }
+  }
+
+  #fileAt(path: string): ScannedFile | null {
+    const seen = this.#all.get(path);
+    if (seen?.entry?.kind !== 'file') return null;
+    const { ino, size, mtimeMs, ctimeMs } = seen;
+    return { path, ino, size, mtimeMs, ctimeMs, hasOtherNames: this.#linked.has(seen) };
   }
 
   /**
@@ -213,7 +259,7 @@ export class FileEntries {
     const known = this.#cached(path, seen);
     if (known !== null && known.isCode !== null) return known.isCode;
     const isCode = isUnportableContent(headOf(`${this.#root}/${path}`));
-    const { timeUs, hash } = known ?? entry;
+    const { timeUs, hash } = known ?? { timeUs: entry.timeUs, hash: null };
     if (!mayHaveChangedSince(seen.ctimeMs, this.#scanMs)) this.#hashCache.set(path, seen, timeUs, hash, isCode);
     return isCode;
   }
@@ -227,6 +273,16 @@ function entryOf(size: number, mode: number, timeUs: number, hash: string | null
   if (flags.isBuilt !== undefined) entry.isBuilt = flags.isBuilt;
   if (flags.isRewritten !== undefined) entry.isRewritten = flags.isRewritten;
   return entry;
+}
+
+/** Reads and hashes a small file. Null if it can't be read, or no longer has this stamp. */
+function hashAtStamp(path: string, stamp: Stamp): string | null {
+  const file = ifThere(() => openRegular(bufferOf(path)), UNREADABLE);
+  if (file === null) return null;
+  return closing(file, () => {
+    const bytes = readAt(file.fd, 0, stamp.size);
+    return isSameStamp(stamp, fstatSync(file.fd)) ? hashOf(bytes) : null;
+  });
 }
 
 /** The first bytes of a file; none if it can't be read. A link or a FIFO may have taken its place by now. */

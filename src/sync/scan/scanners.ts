@@ -95,9 +95,14 @@ export class Scanner<Rules, Seen extends Scan> {
     return this.#walker.files.known(path, stat, this.#ignoredRootOf);
   }
 
+  /** Call this before reading files whose hashes are to be noted, so that those can be proved (`hash-proofs.ts`). */
+  expectReads(paths: readonly string[]): void {
+    this.#walker.files.expectReads(paths);
+  }
+
   /**
-   * Notes the content of a file that a round has just read or placed. Later scans give this hash and this time as long
-   * as `stat` stays the same, even if the disk stores a coarser time.
+   * Notes the content of a file that a round has just read or placed. As long as `stat` stays the same, later scans
+   * give this time, even if the disk stores a coarser one, and this hash if it is proved.
    */
   note(path: string, file: HashedFile, stat: Stats): void {
     this.#walker.files.note(path, file, stat);

@@ -45,6 +45,7 @@ export class PlanPlacer {
       own: ledgerFolderOf(tree),
       memory: {
         known: () => null,
+        expectReads: () => undefined,
         noteFolder: () => undefined,
         note: (path, _file, stat) => void this.#stats.set(path, stat),
       },

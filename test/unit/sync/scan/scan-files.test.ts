@@ -21,6 +21,7 @@ import { Bench, outOf, sourcesOf, topsOf, valueOf } from './bench.ts';
 
 const temporary = temporaryFolders();
 const NOTED = { hash: 'a'.repeat(64), timeUs: 1_000_000_123_456 };
+const PLACED = { ...NOTED, isOwnContent: true };
 const ELF = '\x7fELF\x02';
 const NOBODY = 65_534;
 
@@ -60,7 +61,7 @@ test('a note holds at once, in later scans and after a restart, until the file c
   utimesSync(made.at('out/a'), 1e6, 1e6);
   const stat = lstatSync(made.at('out/a'));
   expect(made.scanner.known('out/a', stat)).toBeNull();
-  made.scanner.note('out/a', NOTED, stat);
+  made.scanner.note('out/a', PLACED, stat);
   const entry = { kind: 'file', size: 1, mode: stat.mode & 0o777, top: 'out', ...NOTED };
   expect(made.scanner.known('out/a', stat)).toEqual(entry);
   // Its time lies in the past, so it is not read again although it changed a moment ago.
@@ -85,11 +86,11 @@ test.each(['thorough', 'watched'] as const)(
       return (await made.scan({}, depth)).entries.get('a');
     };
     await entryAfter(1);
-    made.scanner.note('a', NOTED, stat);
+    made.scanner.note('a', PLACED, stat);
     expect(await entryAfter(2)).toMatchObject({ ...NOTED, hash: null });
-    made.scanner.note('a', NOTED, stat);
+    made.scanner.note('a', PLACED, stat);
     expect(await entryAfter(3000)).toMatchObject({ ...NOTED, hash: null });
-    made.scanner.note('a', NOTED, stat);
+    made.scanner.note('a', PLACED, stat);
     expect(await entryAfter(3001)).toMatchObject(NOTED);
     made.scanner.stopWatching();
   },
