@@ -38,6 +38,9 @@ const PASSES_MAX = 3;
 const RENAMINGS_MAX = 3;
 const SPLIT_NAMES_MAX = 3;
 
+/** Another pass is needed if a file changed meanwhile (`raced`), or if this one only removed old files (`cleared`). */
+type PassEnd = 'done' | 'raced' | 'cleared';
+
 type Result = {
   -readonly [K in Exclude<keyof RoundOutcome, 'fault' | 'changes' | 'notices' | 'advice'>]: RoundOutcome[K];
 };
@@ -59,9 +62,12 @@ export async function runRound(
   let fault: RoundFault | null = null;
   try {
     try {
-      let pass = 1;
-      while (pass <= PASSES_MAX && (await round.pass()) === 'raced' && !request.isPeriodic) pass += 1;
-      if (pass > PASSES_MAX && round.result.running.length === 0 && pair.pending.all.size > 0)
+      let end = await round.pass();
+      for (let passes = 1; end !== 'done' && passes < PASSES_MAX && !request.isPeriodic; passes++)
+        end = await round.pass();
+      if (end === 'cleared' && request.starting.length > 0)
+        throw new RoundError('rests', 'files there came back each time that they were removed');
+      if (end !== 'done' && !request.isPeriodic && round.result.running.length === 0 && pair.pending.all.size > 0)
         round.result.missing ??= `${namesOfPaths([...pair.pending.all.keys()])} kept changing`;
     } finally {
       await round.end();
@@ -95,8 +101,8 @@ class Round {
     this.#shelfWriter = new ShelfWriter(parts, atMs);
   }
 
-  /** Runs all steps once. @returns `raced` if a file changed meanwhile, so that another pass is needed */
-  async pass(renamingsLeft = RENAMINGS_MAX): Promise<'done' | 'raced'> {
+  /** Runs all steps once. */
+  async pass(renamingsLeft = RENAMINGS_MAX): Promise<PassEnd> {
     const parts = this.#parts;
     const { request, pair, report } = parts;
     this.#shelfWriter.closeUndoSet();
@@ -111,8 +117,8 @@ class Round {
     if (request.kind === 'outward' && pair.facts.identities?.there !== scans.there.identity) {
       throw new RoundError('rests', `the tree on ${request.nodeName} is another one`);
     }
-    if (request.kind === 'overwrite' && request.budget === null && (await this.#clearIgnored(scans))) return 'raced';
-    if (await clearOtherInstalls(parts, scans.here, scans.there)) return 'raced';
+    if (request.kind === 'overwrite' && request.budget === null && (await this.#clearIgnored(scans))) return 'cleared';
+    if (await clearOtherInstalls(parts, scans.here, scans.there)) return 'cleared';
     const states = await compare(parts, scans);
     // Jobs that this node does not know may have run, too: those of an earlier release, or of a lost journal. A tree
     // `isUnsettled` if a job has run in it, and no round has brought all of its changes home since.
@@ -147,7 +153,7 @@ class Round {
     await removeEmptied(parts, scans.here.repositories, decided.plan);
     this.#storeState(situation, decided, sent, isSettled);
     if (request.kind === 'full') await this.#reportJobs(situation, decided, unplaced);
-    if (request.starting.length > 0) Object.assign(this.result, startNoticesOf(request, situation, decided));
+    if (request.starting.length > 0) Object.assign(this.result, startNoticesOf(parts, situation, decided));
     await this.#finish(situation, decided, sent);
     if (report.whyNoRoom !== null) return 'done';
     return states.unsteady.size > 0 || [...unplaced.values()].includes(false) ? 'raced' : 'done';

@@ -1,23 +1,31 @@
 // Decides which paths of a round's plan (what each path is to hold afterwards) must wait for a later round, mostly
-// because a program is writing to them. A "unit" is a build folder or a database: its files are placed all or none. An
-// "outward" round runs while a job does: it sends edits there, and brings only logs home.
+// because a program is writing to them. A "unit" is a build folder or a database, and a mix of two versions of it would
+// be damaged. So a file that waits keeps others of its unit waiting, but no more than it must: a test runner has its
+// log open in the build folder for as long as it runs. An "outward" round runs while a job does: it sends edits there,
+// and brings only logs home.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
+import { isBuildState } from '../machine-code.ts';
 import type { Reconciled } from './reconcile.ts';
-import type { EndpointName, States, AtomicUnits } from './path-states.ts';
-import { foldersAbove, isLog, isSame, roleOf, withWholeUnits } from './path-states.ts';
+import type { AtomicUnit, AtomicUnits, EndpointName, States } from './path-states.ts';
+import { DATABASE_SUFFIXES, foldersAbove, isLog, isSame, roleOf } from './path-states.ts';
 
 /** Says whether the file there is new, or begins with the agreed content. */
 type HasGrown = (path: string) => boolean;
 
-/** Returns the `stuck` paths, which can't be placed now, plus their units and dependent paths above or below. */
+/**
+ * Returns the `stuck` paths, which can't be placed now, plus what waits with them in their units, above or below.
+ * @param openThere the files that a program there has open for writing
+ */
 export function postponedPaths(
   states: States,
   { plan }: Reconciled,
   units: AtomicUnits,
   stuck: readonly string[],
+  openThere: readonly string[] = [],
 ): Set<string> {
   const isPlanned = (path: string): boolean => plan.has(path);
-  const left = new Set([...withWholeUnits(stuck.filter(isPlanned), units)].filter(isPlanned));
+  const waiting = withWaitingMembers(states, plan, units, stuck.filter(isPlanned), openThere);
+  const left = new Set(waiting.filter(isPlanned));
   // A folder stays as long as something in it does, and nothing is placed below a file or link that stays.
   const blocking = new Set<string>();
   for (const path of left) {
@@ -33,7 +41,66 @@ export function postponedPaths(
 }
 
 /**
- * Finds the paths that must wait since they, or a file of their unit, are open for writing. An open file is never
+ * Adds the files that wait with the stuck ones. For each stuck file of a unit, the first row that fits holds.
+ *
+ * | the file                                                      | with it wait                        |
+ * |---------------------------------------------------------------|-------------------------------------|
+ * | belongs to a database, or is the state of a build tool        | all files of its unit               |
+ * | was changed here, or is to be replaced there                  | all files of its build folder       |
+ * | is in use there: its program has not finished it              | none                                |
+ * | is a finished change there that can't come home at the moment | the other changes that are to come  |
+ */
+function withWaitingMembers(
+  states: States,
+  plan: Reconciled['plan'],
+  units: AtomicUnits,
+  stuck: readonly string[],
+  openThere: readonly string[],
+): string[] {
+  const isAsThere = (path: string): boolean => isSame(plan.get(path), states.there.get(path));
+  const isUnchangedHere = (path: string): boolean => isSame(states.here.get(path), states.agreed.get(path));
+  const inUse = filesInUse(openThere, units);
+  const whole = new Set<AtomicUnit>();
+  const homeward = new Set<AtomicUnit>();
+  for (const path of stuck) {
+    const unit = units.get(path);
+    if (unit === undefined) continue;
+    if (needsWholeUnit(path, unit) || !isAsThere(path) || !isUnchangedHere(path)) whole.add(unit);
+    else if (!inUse.has(path)) homeward.add(unit);
+  }
+  return [
+    ...stuck,
+    ...[...whole].flatMap(({ members }) => members),
+    ...[...homeward].flatMap(({ members }) => members.filter(isAsThere)),
+  ];
+}
+
+/** A build tool's state describes all of its folder, as a journal does its database. */
+const needsWholeUnit = (path: string, { kind }: AtomicUnit): boolean => kind === 'database' || isBuildState(path);
+
+/** The open files, and those that the programs which hold them may write at any moment. */
+function filesInUse(open: Iterable<string>, units: AtomicUnits): Set<string> {
+  const inUse = new Set<string>();
+  for (const path of open) {
+    const unit = units.get(path);
+    inUse.add(path);
+    if (unit === undefined) continue;
+    // A database in a build folder is no unit of its own.
+    for (const one of needsWholeUnit(path, unit) ? unit.members : databaseFilesOf(path))
+      if (units.has(one)) inUse.add(one);
+  }
+  return inUse;
+}
+
+/** The names of a database and its journals, if the file were one of these. */
+function databaseFilesOf(path: string): string[] {
+  const ending = DATABASE_SUFFIXES.find((one) => path.endsWith(one)) ?? '';
+  const database = path.slice(0, path.length - ending.length);
+  return [database, ...DATABASE_SUFFIXES.map((one) => database + one)];
+}
+
+/**
+ * Finds the paths that must wait since a program has them, or their database or build, in use. An open file is never
  * replaced. One that is open there comes home only if it was appended to, and is a source or a log outside of units.
  */
 export function blockedWhileOpen(
@@ -48,8 +115,8 @@ export function blockedWhileOpen(
   const isStuckThere = (path: string): boolean =>
     isReplaced('there', path) || (isReplaced('here', path) && !mayCome(path));
   return [
-    ...[...withWholeUnits(open.here, units)].filter((path) => isReplaced('here', path)),
-    ...[...withWholeUnits(open.there, units)].filter(isStuckThere),
+    ...[...filesInUse(open.here, units)].filter((path) => isReplaced('here', path)),
+    ...[...filesInUse(open.there, units)].filter(isStuckThere),
   ];
 }
 
