@@ -31,7 +31,7 @@ import { PREPARE_STEPS_MAX, SHARED_TREE } from '../../protocol/sync/tree-session
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
-import { consentedPaths, unsyncedNotices, withheldFrom } from './named-paths.ts';
+import { consentedPaths, redirectedPaths, unsyncedNotices, withheldFrom } from './named-paths.ts';
 import { type Comparison, installFingerprint, missingBuilds, unpreparedNotice, withSecretsHint } from './installs.ts';
 import { progressText } from './progress-text.ts';
 import { rootsOf } from './project-parts.ts';
@@ -431,6 +431,7 @@ export class JobStarts {
       asked: outputs.slice(settings.outputs.length),
       returns: sync.returns,
       ...consentedPaths(scanned.typed, project.root, folder, spec.group?.commands.length),
+      redirected: redirectedPaths(scanned.typed, project.root, folder),
       withheld: withheldOf(scanned),
       boundHere,
       namesBuild: buildsNamedBy(scanned).some((build) => boundHere.includes(build)),

@@ -4,6 +4,7 @@ import { join, relative, resolve, sep } from 'node:path';
 import { bytesOfText, escapeControls, isAtOrBelow, cliCommand, quoteWord, textOfBytes } from '../../util/index.ts';
 import { directoryAt, type TypedParts } from '../../commands/rules/command-walk.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
+import type { Redirected } from '../rules/round/merge-kinds.ts';
 import type { Project, ProjectFacts } from '../thread/executor-interface.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { isProtected, parseChangedPath } from '../../protocol/sync/tree-path.ts';
@@ -15,6 +16,11 @@ import { fromOwnFolder, rootsOf } from './project-parts.ts';
 /** At most this many named paths count as the user's consent. Changes to further ones wait for `meshwork apply`. */
 const CONSENTED_MAX = 64;
 
+/** Of further paths to which a command redirects output, merges do not know how they were written. */
+const REDIRECTED_MAX = 256;
+
+const APPENDING: ReadonlySet<string> = new Set(['>>', '&>>']);
+const OVERWRITING: ReadonlySet<string> = new Set(['>', '>|', '&>']);
 const REMOVERS: ReadonlySet<string> = new Set(['rm', 'rmdir', 'unlink']);
 const RECURSIVE = /^(?:-[a-z]*r[a-z]*|--recursive)$/i;
 
@@ -38,6 +44,21 @@ export function consentedPaths(typed: TypedParts, root: string, folderBytes: str
     named: few(touched.filter((path) => isProtected(path) || fromDotName(path) !== null)),
     removed: few(removals.map(({ path }) => path)),
     cleared: few(removals.flatMap(({ path, isWhole }) => (isWhole ? [path] : []))),
+  };
+}
+
+/** Finds the paths to which a command redirects output. Merges take from it whether equal lines count once or twice. */
+export function redirectedPaths(typed: TypedParts, root: string, folderBytes: string): Redirected {
+  const pathsIn = (invocations: TypedParts['invocations'], otherWords: TypedParts['otherWords']): Set<string> =>
+    new Set(pathsInWords({ invocations, otherWords }, root, folderBytes).touched);
+  const appends = typed.otherWords.filter(({ place }) => APPENDING.has(place));
+  const others = typed.otherWords.filter(({ place }) => !APPENDING.has(place));
+  const overwrites = others.filter(({ place }) => OVERWRITING.has(place));
+  // Another part of the command, such as `cp` or `rm`, may have made the file anew.
+  const usedOtherwise = pathsIn(typed.invocations, others);
+  return {
+    appended: [...pathsIn([], appends)].filter((path) => !usedOtherwise.has(path)).slice(0, REDIRECTED_MAX),
+    overwritten: [...pathsIn([], overwrites)].slice(0, REDIRECTED_MAX),
   };
 }
 

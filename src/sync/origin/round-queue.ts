@@ -353,9 +353,22 @@ const whyPaused = ({ isPeriodic }: RoundRequest, { fault }: RoundOutcome): strin
   isPeriodic && (fault?.code === 'rests' || fault?.code === 'no_project') ? fault.message : null;
 
 function roundJobOf({ stage, ...all }: TreeJob): RoundJob {
-  const { job, isLive, whyCut, sinceMs, named, removed, cleared, outputs, asked, isPreparing } = all;
+  const { job, isLive, whyCut, sinceMs, named, removed, cleared, redirected, outputs, asked, isPreparing } = all;
   const shown = stage === 'home' || stage === 'owed' ? 'done' : stage;
-  return { job, isLive, whyCut, sinceMs, named, removed, cleared, outputs, asked, isPreparing, stage: shown };
+  return {
+    job,
+    isLive,
+    whyCut,
+    sinceMs,
+    named,
+    removed,
+    cleared,
+    redirected,
+    outputs,
+    asked,
+    isPreparing,
+    stage: shown,
+  };
 }
 
 /** Merges the scan requests of jobs that share a tree: it gets what any includes, and omits what all exclude. */

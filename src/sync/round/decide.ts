@@ -5,7 +5,13 @@
 // the stored state of project and tree, whose `pending` paths are changes that have yet to come home. An entry's `top`
 // is its ignored root, and its `twin` a hard link to the same file.
 import { bytesOfText, KIB, normalisedText } from '../../util/index.ts';
-import { mergeKindOf } from '../rules/round/merge-kinds.ts';
+import {
+  countOfEqualLines,
+  hasGrownAlike,
+  mergeKindOf,
+  vanishedTexts,
+  type Writing,
+} from '../rules/round/merge-kinds.ts';
 import { notOutward, postponedPaths, blockedWhileOpen } from '../rules/round/postponed.ts';
 import { type Loser, reconcile, type Reconciled } from '../rules/round/reconcile.ts';
 import { newestUnsyncedProduct } from '../rules/round/carried-products.ts';
@@ -27,7 +33,7 @@ import {
   timeOf,
   withWholeUnits,
 } from '../rules/round/path-states.ts';
-import { AHEAD_US_MAX, raiseSources, type TimeRules } from '../rules/round/file-times.ts';
+import { AHEAD_US_MAX, raisePastCaches, raiseSources, type TimeRules } from '../rules/round/file-times.ts';
 import type { HeldChanges, HoldRules } from '../rules/round/held-changes.ts';
 import { changedThere, heldChanges, needsWarning, targetsOfProtectedLinks } from '../rules/round/held-changes.ts';
 import type { RoundJob } from '../thread/origin-interface.ts';
@@ -40,7 +46,7 @@ import type { Compared, RoundParts, Scans } from './compare.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
 import type { Provenance, ProjectStore } from './project-store.ts';
 import { comesAsHardLink } from './place-there.ts';
-import { mergeFile } from './agreed-texts.ts';
+import { mergeFile } from './merge-texts.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
 import { classifyToolConfig, readsLikeSettings } from '../rules/tool-config-files.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
@@ -76,7 +82,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
   const units: AtomicUnits = states.there.size === 0 ? new Map() : atomicUnitsOf(states);
   const fetcher = new Fetcher(parts, states.here);
   const waiting = await heldChangesOf(parts, situation, units, fetcher);
-  const reconciled = await reconcileAndMerge(parts, states, units, waiting, fetcher);
+  const reconciled = await reconcileAndMerge(parts, situation, units, waiting, fetcher);
   const { plan, merged } = reconciled;
   const open = await openFiles(parts, situation, units, plan);
   const limitUs = (Date.now() + Math.max(0, scans.skewMs)) * 1000 + AHEAD_US_MAX;
@@ -89,6 +95,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
     states.grewThere.has(path) || (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
   const stuck = [
     ...(parts.request.kind === 'outward' ? notOutward(states, reconciled, isBuilding, hasGrown) : []),
+    ...(parts.request.kind === 'outward' ? possibleBases(states, reconciled) : []),
     ...blockedWhileOpen(states, reconciled, units, open, hasGrown),
   ];
   const findPostponed = (): Set<string> => postponedPaths(states, reconciled, units, [...stuck, ...states.unsteady]);
@@ -200,25 +207,30 @@ function winnerOf({ request, store }: RoundParts, states: Compared): (path: stri
 /** Makes the plan, merges the texts that conflict, and makes the plan again. The merged texts are staged. */
 async function reconcileAndMerge(
   parts: RoundParts,
-  states: Compared,
+  situation: Situation,
   units: AtomicUnits,
   { waits }: HeldChanges,
   fetcher: Fetcher,
 ) {
   const { request, store } = parts;
+  const { states } = situation;
   const rules = { units, waits, winnerAt: winnerOf(parts, states), merged: new Map<string, FileEntry>() };
   const unmerged = { ...reconcile(states, rules), merged: rules.merged };
   if (request.kind === 'outward' || request.isSecondCopy || states.lacksAgreedState) return unmerged;
   const mayMerge = (path: string): boolean =>
     !units.has(path) &&
+    !waits.has(path) &&
     !states.unsteady.has(path) &&
-    !provenanceOf(store, states, path)?.isSecondCopy &&
-    mergeKindOf(states, path) !== null;
-  const files = filesOf(states.there, unmerged.losers.map(({ path }) => path).filter(mayMerge));
+    !provenanceOf(store, states, path)?.isSecondCopy;
+  const conflicting = unmerged.losers
+    .map(({ path }) => path)
+    .filter((path) => mayMerge(path) && mergeKindOf(states, path, writingOf(store, situation, path)) !== null);
+  const files = filesOf(states.there, [...conflicting, ...appendedAlike(parts, situation, mayMerge)]);
   await fetcher.fetch(files);
   for (const { path } of files) {
     const there = fetcher.bytesOf(path);
-    const both = there === null ? 'changed' : await mergeFile(store, states, path, there);
+    const both =
+      there === null ? 'changed' : await mergeFile(store, states, path, there, writingOf(store, situation, path));
     if (both === 'changed') states.unsteady.add(path);
     if (both === 'changed' || both === null) continue;
     rules.merged.set(path, both.entry);
@@ -226,6 +238,44 @@ async function reconcileAndMerge(
   }
   store.contents.flush();
   return rules.merged.size === 0 ? unmerged : { ...unmerged, ...reconcile(states, rules) };
+}
+
+function writingOf(store: ProjectStore, { states, jobs }: Situation, path: string): Writing {
+  const isFromJob = provenanceOf(store, states, path) !== undefined;
+  for (const there of ['overwritten', 'appended'] as const)
+    if (jobs.some(({ redirected }) => redirected?.[there].includes(path))) return { there, isFromJob };
+  return { there: 'unknown', isFromJob };
+}
+
+/** Finds the files to which both sides have appended the same lines. A notice names those for which that is not certain. */
+function appendedAlike(
+  { request, store, report }: RoundParts,
+  situation: Situation,
+  mayMerge: (path: string) => boolean,
+): string[] {
+  const { states } = situation;
+  // `apply` may have taken a held version that is still in the tree. That is one change, which came by two ways.
+  const wasHeld = (path: string): boolean =>
+    store.shelf.all.some(
+      ([, { why, files }]) =>
+        why !== 'came home' &&
+        files.some((one) => one.path === path && hasSameContent(one.after, states.there.get(path))),
+    );
+  const alike = [...states.changed].filter((path) => hasGrownAlike(states, path) && mayMerge(path));
+  const counted = (count: ReturnType<typeof countOfEqualLines>): string[] =>
+    alike.filter((path) => countOfEqualLines(states, path, writingOf(store, situation, path)) === count);
+  const what = `${request.nodeName} wrote the same lines as were written here or on another node meanwhile`;
+  const twice = counted('twice').filter((path) => !wasHeld(path));
+  const inferred = twice.filter((path) => writingOf(store, situation, path).there === 'unknown');
+  report.notifyOf(counted('in doubt'), (names) => `${what}, and they are kept once, not twice, in ${names}`);
+  report.notifyOf(inferred, (names) => `${what}; both seem to have appended them, so they are kept twice in ${names}`);
+  return twice;
+}
+
+/** The agreed files that must stay agreed until a full round, since each may be the base of a conflict at a new path. */
+function possibleBases(states: Compared, { losers }: Reconciled): string[] {
+  if (losers.every(({ path }) => states.agreed.has(path))) return [];
+  return vanishedTexts(states).filter((path) => !states.here.has(path) && !states.there.has(path));
 }
 
 /** Asks each endpoint which of the files that the plan touches are open for writing. */
@@ -294,7 +344,7 @@ function filesToFetch(
 /** Gives sources in the plan later file times, so that build tools don't take outdated products for up to date. */
 function raiseTimes(
   parts: RoundParts,
-  { states, jobs }: Situation,
+  { states, jobs, scans }: Situation,
   plan: Map<string, MaybeEntry>,
   rules: Pick<TimeRules, 'staying' | 'limitUs' | 'withdrawn'>,
 ): readonly string[] {
@@ -303,13 +353,16 @@ function raiseTimes(
   const endedMs = firstStartMs(jobs.filter(({ stage }) => stage !== 'running'));
   // `arrived` has when sources were sent while jobs ran, and `renewed` those that an earlier round could not raise.
   const arrived = [...pair.arrived.all].filter(([, atMs]) => request.kind === 'full' && atMs > endedMs);
-  return raiseSources(states, plan, {
+  const renewed = raiseSources(states, plan, {
     ...rules,
     isWritten: (path, side) => mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, pair.facts.sinceMs[side]),
     isLocalEdit: (path) => winnerAt(path) === 'here',
     renewed: [...pair.renewed.all.keys()],
     arrived: arrived.map(([path]) => path),
   });
+  const excluded = { here: scans.here.excluded, there: scans.there.excluded };
+  raisePastCaches(states, plan, { ...rules, excluded, jobsSinceUs: firstStartMs(jobs) * 1000 });
+  return renewed;
 }
 
 // For some changed files there, the content decides whether they are held. A job could edit `.meshworkignore` so

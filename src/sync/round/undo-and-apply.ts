@@ -16,12 +16,14 @@ import {
   hasSameContent,
   isFileOrLink,
   isEquivalent,
+  largestOf,
   pathsWhere,
+  timeOf,
   type States,
   type AtomicUnits,
   atomicUnitsOf,
 } from '../rules/round/path-states.ts';
-import { AHEAD_US_MAX, newestProduct, OLDEST_US, SourceTimes } from '../rules/round/file-times.ts';
+import { AHEAD_US_MAX, endOfSecond, newestProduct, OLDEST_US, SourceTimes } from '../rules/round/file-times.ts';
 import { needsWarning } from '../rules/round/held-changes.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import type { Unshelved, UndoRequest } from '../thread/origin-interface.ts';
@@ -36,7 +38,8 @@ import type { ProjectStore } from './project-store.ts';
 import { moveUnrecordedFiles } from './renaming.ts';
 import { applyCommand, namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelf-writer.ts';
-import { fillInHashes, backUpHere, mergeFile } from './agreed-texts.ts';
+import { fillInHashes, backUpHere } from './agreed-texts.ts';
+import { mergeFile } from './merge-texts.ts';
 
 interface TakeContext extends UndoRequest {
   readonly store: ProjectStore;
@@ -278,7 +281,10 @@ function newRecord(
   return { path, before, after, isApplied: !isUndo, unit: file?.unit };
 }
 
-/** Sets the plan's times: sources become newer than all products, and a build folder older than all sources. */
+/**
+ * Sets the plan's times. A build folder becomes older than all sources. Sources become newer than all products, and get
+ * a later second than the versions that they replace, so that caches such as `__pycache__` see the change.
+ */
 function withNewTimes(
   states: States,
   plan: ReadonlyMap<string, MaybeEntry>,
@@ -286,7 +292,10 @@ function withNewTimes(
 ): Map<string, MaybeEntry> {
   const { here, ignoredRootOf } = states;
   const nowUs = Date.now() * 1000;
-  const newUs = Math.max(nowUs, newestProduct(states, here, nowUs + AHEAD_US_MAX) + 1);
+  const limitUs = nowUs + AHEAD_US_MAX;
+  const replaced = pathsWhere(plan, (entry, path) => entry?.kind === 'file' && !hasSameContent(entry, here.get(path)));
+  const replacedUs = largestOf(replaced.map((path) => timeOf(here.get(path))).filter((timeUs) => timeUs < limitUs));
+  const newUs = Math.max(nowUs, newestProduct(states, here, limitUs) + 1, endOfSecond(replacedUs) + 1);
   const result = new Map(plan);
   const gone = pathsWhere(plan, (entry, path) => entry === undefined && ignoredRootOf(path) === null);
   const beside = new SourceTimes({ ...states, agreed: here, there: here }, result).siblings(gone);

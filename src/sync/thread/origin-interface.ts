@@ -1,4 +1,5 @@
 // The requests and answers of the origin's file operations, which the daemon calls in its sync thread (`ProjectFiles`).
+import type { Redirected } from '../rules/round/merge-kinds.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobInTree } from '../rules/round/held-changes.ts';
@@ -85,6 +86,8 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly named: readonly string[];
   readonly removed: readonly string[];
   readonly cleared: readonly string[];
+  /** Absent for a job that an earlier release started. */
+  readonly redirected?: Redirected | undefined;
   /** Globs of ignored files that come home at its end, whatever their size and place. */
   readonly outputs: readonly string[];
   /** Those of the `outputs` that the job itself named. The others come from the project's settings. */

@@ -2,10 +2,20 @@
 // it is newer than its sources: if `a.c` is edited here at 10:00 and `a.o` is built there at 10:01 from the old text,
 // `a.o` would never be rebuilt. So such a source is "raised": it gets a time just after every product that was made
 // without it. All times are microseconds since 1970. An entry's `top` is its topmost ignored folder; sources have none.
-import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
+import { append } from '../../../util/index.ts';
 import type { MaybeEntry, EndpointName, States } from './path-states.ts';
-import { fileOf, hasSameContent, isFileOrLink, largestOf, pathsWhere, roleOf, timeOf } from './path-states.ts';
+import {
+  fileOf,
+  foldersAbove,
+  hasSameContent,
+  isFileOrLink,
+  largestOf,
+  pathsWhere,
+  roleOf,
+  timeOf,
+} from './path-states.ts';
 
 /** Build tools take a file with this time for older than all its sources. */
 export const OLDEST_US = 1_000_000;
@@ -82,6 +92,50 @@ export function raiseSources(states: States, plan: Map<string, MaybeEntry>, rule
   times.raise(renewed, Math.max(thereUs, newestProduct(states, here, rules.limitUs), rules.staying.here));
   times.raise(rules.arrived, thereUs);
   return renewed;
+}
+
+// Python's `__pycache__`, and caches like it, take a source for unchanged if it has its old size and its time is in the
+// same whole second. They stay on their side, so no round replaces them. Instead, the new content gets a later second.
+
+const SECOND_US = 1_000_000;
+const startOfSecond = (timeUs: number): number => Math.floor(timeUs / SECOND_US) * SECOND_US;
+
+/** The last microsecond of the second in which this time lies. */
+export const endOfSecond = (timeUs: number): number => startOfSecond(timeUs) + SECOND_US - 1;
+
+interface CacheRules extends Pick<TimeRules, 'limitUs' | 'withdrawn'> {
+  /** What each side's scan leaves out, which includes its caches. */
+  readonly excluded: Readonly<Record<EndpointName, ReadonlyMap<string, ExclusionReason>>>;
+  /** When the oldest job in the tree began; Infinity if there is none. */
+  readonly jobsSinceUs: number;
+}
+
+/**
+ * Raises the sources that a cache could mistake for the version that they replace. The round then waits for that second
+ * to begin, so an ordinary edit is raised only where a cache lies beside or above it. A withdrawn change always counts,
+ * and with every second of its job, which may have run other versions than the last one.
+ */
+export function raisePastCaches(states: States, plan: Map<string, MaybeEntry>, rules: CacheRules): void {
+  const times = new SourceTimes(states, plan);
+  for (const side of ['here', 'there'] as const) {
+    let cached: ReadonlySet<string> | undefined;
+    const isCached = (path: string): boolean => {
+      const folders = (cached ??= new Set(pathsWhere(rules.excluded[side], (why) => why === 'cache').map(folderOf)));
+      return ['', ...foldersAbove(path)].some((folder) => folders.has(folder));
+    };
+    const pathsByEnd = new Map<number, string[]>();
+    for (const [path, planned] of plan) {
+      const old = fileOf(states[side].get(path));
+      if (old === undefined || planned?.kind !== 'file' || planned === old || hasSameContent(planned, old)) continue;
+      const endUs = endOfSecond(old.timeUs);
+      if (planned.timeUs > endUs || old.timeUs >= rules.limitUs) continue;
+      const isMistakable = rules.withdrawn.has(path)
+        ? planned.timeUs >= startOfSecond(Math.min(old.timeUs, rules.jobsSinceUs))
+        : planned.timeUs >= startOfSecond(old.timeUs) && planned.size === old.size && isCached(path);
+      if (isMistakable) append(pathsByEnd, endUs, path);
+    }
+    for (const [endUs, paths] of [...pathsByEnd].sort(([one], [other]) => one - other)) times.raise(paths, endUs);
+  }
 }
 
 /** Returns the time of the newest product among `entries` that is older than `limitUs`, or 0 if there is none. */

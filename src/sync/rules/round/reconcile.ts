@@ -29,12 +29,12 @@ import {
  * |---------------------|---------------------|---------------------------------------------|-------------------|
  * | anything            | a change that waits | what is here                                | the change        |
  * | its unit is touched | and they clash (2)  | the whole unit of the side that wins        | the other, whole  |
+ * | changed             | changed, and merges | the merged text (`mergeKindOf`) (6)         |                   |
  * | the same content    | the same content    | that, with the time that was changed (5)    |                   |
  * | changed or deleted  | not changed         | what is here                                |                   |
  * | not changed         | changed or deleted  | what is there                               |                   |
  * | deleted, or changed | changed, or deleted | what was changed                            |                   |
  * | a folder, or a file | a file, or a folder | the folder                                  | the file          |
- * | changed             | changed, and merges | the merged text (`mergeKindOf`)             |                   |
  * | changed             | changed             | that of the side that wins                  | the other         |
  *
  * 1. Here wins if a person or a command here made the change. If another node made it, the later change wins, except
@@ -47,6 +47,7 @@ import {
  * 4. Last, the folders above all that stays are made or kept. If a file took the place of such a folder, here decides:
  *    changes here keep their folder and the file there loses, while changes there lose against a file here.
  * 5. If both sides changed the time of one content, the later time holds.
+ * 6. Two equal contents merge, too, if each side has appended the same lines: see `countOfEqualLines`.
  */
 
 export interface ReconcileRules {
@@ -124,6 +125,8 @@ function decide(path: string, versions: Versions, rules: ReconcileRules): Decisi
 }
 
 function decideContent(path: string, { agreed, here, there }: Versions, rules: ReconcileRules): Decision {
+  const merged = rules.merged.get(path);
+  if (merged !== undefined) return { entry: merged };
   if (hasSameContent(here, there)) {
     const isChanged = (entry: MaybeEntry): boolean => agreed === undefined || timeOf(entry) !== timeOf(agreed);
     return { entry: !isChanged(there) || (isChanged(here) && timeOf(here) > timeOf(there)) ? here : there };
@@ -133,8 +136,6 @@ function decideContent(path: string, { agreed, here, there }: Versions, rules: R
   if (here === undefined || there === undefined) return { entry: here ?? there };
   if (here.kind === 'folder') return { entry: here, lost: 'there' };
   if (there.kind === 'folder') return { entry: there, lost: 'here' };
-  const merged = rules.merged.get(path);
-  if (merged !== undefined) return { entry: merged };
   const winner = rules.winnerAt(path) ?? (timeOf(here) > timeOf(there) ? 'here' : 'there');
   return winner === 'here' ? { entry: here, lost: 'there' } : { entry: there, lost: 'here' };
 }
