@@ -29,7 +29,9 @@ import {
   stagesOf,
   SUBMODULE_MODE,
   textOf,
+  withAppliedDelta,
   withDelta,
+  withoutStashes,
   withoutUncommitted,
 } from '../rules/git-state.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
@@ -50,6 +52,8 @@ import { DAMAGED } from './state-reader.ts';
 import type { GitLink } from './git-link.ts';
 
 const REFUSED_SHOWN_MAX = 10;
+/** If another work tree moves a ref that the node has moved, too, the two are reconciled anew, up to this many times. */
+const RECONCILINGS_MAX = 3;
 
 export interface ExchangeContext {
   readonly repositories: Repositories;
@@ -93,8 +97,8 @@ export class Exchange {
   #isHeld = false;
   #isOnOtherBranch = false;
   #wasDeletedThere = false;
-  /** The delta that removes the new stashes, which were brought before the files. */
-  #withoutNewStashes: GitDelta = [];
+  /** The node's new stashes, which were brought before the files. */
+  #broughtStashes: string | null = null;
 
   constructor(context: ExchangeContext, folder: string, { here, there }: Fingerprints) {
     this.#context = context;
@@ -419,13 +423,13 @@ export class Exchange {
     const withNew = mergedStashes(null, old, there.state.get('stash') ?? null);
     const joined = mergedStashes(old, mine, withNew);
     if (joined === mine || (await this.#moveHere(here, [['stash', joined]])) === null) return;
-    this.#withoutNewStashes = [['stash', mine]];
+    this.#broughtStashes = mergedStashes(mine, null, joined);
     this.hasMovedHere = true;
     if (this.#agreed.size > 0)
       this.#agree({ ...there, mark: '', state: withDelta(this.#agreed, [['stash', withNew]]) });
   }
 
-  async #bringHome(read: Snapshot, there: NodeSnapshot): Promise<void> {
+  async #bringHome(read: Snapshot, there: NodeSnapshot, triesLeft = RECONCILINGS_MAX): Promise<void> {
     const { nodeName, notify, shelve } = this.#context;
     const repository = this.#repository;
     const here = await repository.read();
@@ -433,12 +437,14 @@ export class Exchange {
     if (here.state.get('HEAD') !== read.state.get('HEAD')) return;
     const states = { agreed: this.#agreed, here: here.state, there: this.#withoutRefused(here.state, there.state) };
     const { delta, notices } = await reconcile(repository, states, nodeName, this.#isOnOtherBranch);
-    const start = withDelta(here.state, this.#withoutNewStashes);
+    const start = withDelta(here.state, [['stash', withoutStashes(here.state, this.#broughtStashes)]]);
     const planned = changeOf(this.folder, start, withDelta(here.state, delta));
     if (isWorthKeeping(planned)) await pinChange(repository, planned);
     const moved = await this.#moveHere(here, delta);
+    if (moved === null && triesLeft > 1 && repository.scan().busy === null)
+      return this.#bringHome(read, there, triesLeft - 1);
     if (moved === null) return;
-    const done = changeOf(this.folder, start, moved.state);
+    const done = changeOf(this.folder, start, withAppliedDelta(here.state, delta, moved.state));
     if (isWorthKeeping(done)) shelve(done, null);
     this.hasMovedHere ||= isWorthKeeping(done);
     if (this.#isOnOtherBranch && deltaOf(states.agreed, there.state).length > 0) {

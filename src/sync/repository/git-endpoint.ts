@@ -24,7 +24,7 @@ import { describeFailure, GitFailure } from './failure.ts';
 import { endRebase, applyDelta, refreshIndex } from './move-refs.ts';
 import { type GitEndpointOptions, Repositories, type Repository, type Snapshot } from './repository.ts';
 import { isDiskSetting, writeGitConfig } from '../../protocol/sync/git-config.ts';
-import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../rules/git-state.ts';
+import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, stashIdsOf, withDelta } from '../rules/git-state.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { digestOf, readPiece } from './git-files.ts';
 import { readPack, writePack } from './packs.ts';
@@ -166,9 +166,12 @@ export class GitEndpoint {
     const moved = from.mark === mark ? await applyDelta(repository, from, changes, 'origin') : null;
     if (moved === null) return null;
     const asked = new Set(changes.map(([key]) => key));
-    const unlike = deltaOf(withDelta(from.state, changes), this.#remember(repository, moved).state);
-    // Git either updates a ref or fails. So if a ref differs from the request now, a job has changed it since.
-    const missed = unlike.filter(([key]) => asked.has(key) && !isRef(key) && key !== 'HEAD');
+    const wanted = withDelta(from.state, changes);
+    const unlike = deltaOf(wanted, this.#remember(repository, moved).state);
+    // Git either updates a ref or fails. So if a ref or the set of stashes differs now, a job has changed it since.
+    const isOfJob = (key: string, value: string | null): boolean =>
+      key === 'stash' ? stashIdsOf(value).join() !== stashIdsOf(wanted.get(key)).join() : isRef(key) || key === 'HEAD';
+    const missed = unlike.filter(([key, value]) => asked.has(key) && !isOfJob(key, value));
     return { mark: missed.length === unlike.length ? moved.mark : '', missed };
   }
 

@@ -122,14 +122,31 @@ export class GitFiles {
   /** Replaces a file by way of its lock, as git does. A content of null removes it. */
   write(path: string, content: string | null): void {
     if (content === null) return this.remove(path);
-    const forget = this.lock(path, content);
-    if (forget === null) throw new GitFailure(`${shownPath(path)}.lock exists`);
+    if (!this.writeIf(path, content, () => true)) throw new GitFailure(`${shownPath(path)}.lock exists`);
+  }
+
+  /** Like `write`, for a file that others change, too. @throws GitFailure unless it still holds `read` */
+  replace(path: string, read: string, content: string | null): void {
+    const isAsRead = (): boolean => (this.read(path, Infinity)?.toString('latin1') ?? '') === read;
+    if (!this.writeIf(path, content, isAsRead)) throw new GitFailure(`${shownPath(path)} is locked, or has changed`);
+  }
+
+  /**
+   * Takes a file's lock, and replaces or removes the file if `mayWrite` then agrees.
+   * @returns false if it does not, or if the lock is taken already
+   */
+  writeIf(path: string, content: string | null, mayWrite: () => boolean): boolean {
+    const forget = this.lock(path, content ?? `meshwork removes this file (${randomUUID()})\n`);
+    if (forget === null) return false;
+    let isLocked = true;
     try {
-      renameSync(bufferOf(`${path}.lock`), bufferOf(path));
-    } catch (error) {
-      this.remove(`${path}.lock`);
-      throw error;
+      if (!mayWrite()) return false;
+      if (content === null) this.remove(path);
+      else renameSync(bufferOf(`${path}.lock`), bufferOf(path));
+      isLocked = content === null;
+      return true;
     } finally {
+      if (isLocked) this.remove(`${path}.lock`);
       forget();
     }
   }

@@ -20,6 +20,7 @@ import {
   shortId,
   shortName,
   SYMBOLIC,
+  withAppliedDelta,
   withDelta,
 } from '../rules/git-state.ts';
 import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
@@ -96,7 +97,7 @@ export async function prepareGitChange(
       const moved = await applyDelta(repository, now, delta, direction);
       if (moved === null) return null;
       for (const notice of notices) notify(notice);
-      return changeOf(change.repository, ...inDirection(now.state, moved.state));
+      return changeOf(change.repository, ...inDirection(now.state, withAppliedDelta(now.state, delta, moved.state)));
     };
     const failed = (error: unknown): null => {
       notify(`${name} was not changed: ${describeFailure(error)}`);

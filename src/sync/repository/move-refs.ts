@@ -7,7 +7,6 @@ import { isUtf8 } from '../../util/index.ts';
 import {
   BRANCHES,
   CONFIG,
-  deltaOf,
   EXCLUDE,
   FILE,
   firstWord,
@@ -16,7 +15,7 @@ import {
   INDEX,
   isIndex,
   isRef,
-  linesOf,
+  outdatesDelta,
   WORK_TREE_FILES,
   SHARED_FILES,
   stagesOf,
@@ -24,12 +23,12 @@ import {
   withDelta,
 } from '../rules/git-state.ts';
 import { OBJECT_BYTES } from '../../protocol/sync/git-calls.ts';
-import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
 import { listNames, lstatOrNull, bufferOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
 import { digestOf, noteLeftovers, stampOf } from './git-files.ts';
 import { type Repository, ROOT_REFS, type Snapshot } from './repository.ts';
+import { changeStashes } from './stash-list.ts';
 import { END_OF_EXCLUDES, IN_PROGRESS_FILES } from './state-reader.ts';
 
 /** If a new repository there gets more refs than this, they are written to `packed-refs` instead of a file each. */
@@ -43,10 +42,11 @@ const REFRESH_TIMEOUT_MS = 10 * 60_000;
 const isSymbolic = (value: string | null | undefined): boolean => value?.startsWith(SYMBOLIC) === true;
 
 /**
- * Applies a delta while holding `index.lock`, if the repository is still in the state `from`. The new index is built in
- * a copy beforehand, so that the lock is held briefly and the user's git commands seldom run into it.
+ * Applies a delta while holding `index.lock`, if what it rests on is still as in `from`. The new index is built in a
+ * copy beforehand, so that the lock is held briefly and the user's git commands seldom run into it.
  * @param who is named in the reflog
- * @returns the new state, which lacks any change that git refused; null if git was busy or the state had changed
+ * @returns the new state, which lacks any change that git refused and has what others changed meanwhile; null if git
+ * was busy or the delta was outdated
  */
 export async function applyDelta(
   repository: Repository,
@@ -61,19 +61,19 @@ export async function applyDelta(
     throw new GitFailure(`more than ${SINGLE_CHANGES_MAX} settings and symbolic refs have changed`);
   return repository.files.withTemporary(repository.places.own, async (copy) => {
     if (entries.length > 0) await changeIndex(repository, entries, zeroOf(from), copy);
-    return underLock(repository, async () => {
+    const move = async (): Promise<Snapshot | null> => {
       const { mark, busy } = repository.scan();
-      // The mark of reftables also changes with refs that are no part of a state, such as the shelf's.
-      const hasMoved = mark !== from.mark && deltaOf(from.state, (await repository.read()).state).length > 0;
-      if (hasMoved || busy === 'rebase') return null;
+      const now = mark === from.mark ? from : await repository.read();
+      if (busy === 'rebase' || outdatesDelta(from.state, now.state, delta)) return null;
       await moveRefs(repository, from, delta, who);
       await moveHead(repository, from.state.get('HEAD') ?? '', to.get('HEAD') ?? '');
       if (lstatOrNull(copy) !== null) renameSync(bufferOf(copy), bufferOf(indexOf(repository)));
-      await writeFiles(repository, to, delta);
+      await writeFiles(repository, from.state, to, delta);
       for (const [key, value] of settings)
         await writeSetting(repository, key.slice(CONFIG.length), from.state.get(key), value);
       return repository.read();
-    });
+    };
+    return repository.inTurn(() => underLock(repository, move));
   });
 }
 
@@ -169,10 +169,6 @@ async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta,
     ![...from.state.keys()].some(isRef) &&
     files.create(`${places.shared}/packed-refs`, direct.map(([ref, id]) => `${id} ${ref}\n`).join(''));
   const updated = isPacked ? [] : direct.map(([ref, id]) => `update ${ref}\0${id}\0${oldOf(ref)}\0`);
-  const stash = delta.find(([key]) => key === 'stash')?.[1];
-  const stashes = linesOf(stash);
-  if (stash !== undefined && stashes.length === 0) updated.push('delete refs/stash\0\0');
-  if (stashes.length > 0 && !hasReftables) updated.push(`update refs/stash\0${firstWord(stashes.at(-1) ?? '')}\0\0`);
   const update = ['update-ref', '-m', `meshwork: ${who}`, '--no-deref', '-z', '--stdin'];
   // Git writes a ref's new value into its lock, and locks HEAD along with its branch.
   const locks = direct.map(([ref, id]) => {
@@ -183,27 +179,11 @@ async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta,
   // Deletions run first, since git can't create the ref `a/b` while the ref `a` exists.
   for (const input of [deleted.join(''), updated.join('')]) if (input !== '') await repository.run(update, { input });
   forget();
-  const log = stashes.map((line, at) => `${firstWord(stashes[at - 1] ?? zeroOf(from))} ${line}\n`);
-  if (log.length > 0 && hasReftables) await writeStashes(repository, linesOf(from.state.get('stash')), stashes);
-  else if (log.length > 0) files.write(`${places.shared}/${STASH_LOG}`, log.join(''));
+  const stash = delta.find(([key]) => key === 'stash');
+  if (stash !== undefined)
+    await changeStashes(repository, { read: from.state.get('stash') ?? null, wanted: stash[1] }, who);
   for (const [ref, value] of refs)
     if (value !== null && isSymbolic(value)) await repository.run(['symbolic-ref', ref, value.slice(SYMBOLIC.length)]);
-}
-
-/** Writes the stash list with reftables, which have no file for it. It adds before it drops, so no stash is lost. */
-async function writeStashes(repository: Repository, old: string[], wanted: string[]): Promise<void> {
-  let kept = 0;
-  const dropped = old.flatMap((line, at) => (firstWord(line) === firstWord(wanted[kept] ?? '') && ++kept ? [] : [at]));
-  for (const line of wanted.slice(kept)) {
-    const [, id = '', name = '', email = '', date = '', why = ''] =
-      /^(\S+) ([^<]*)<([^>]*)> (\d+ \S+)\t?(.*)$/s.exec(line) ?? [];
-    const env = { GIT_COMMITTER_NAME: name.trim() || '?', GIT_COMMITTER_EMAIL: email, GIT_COMMITTER_DATE: `@${date}` };
-    const message = (isUtf8(why) && why) || 'WIP';
-    await repository.run(['update-ref', '--create-reflog', '-m', message, 'refs/stash', id], { env });
-  }
-  // Git counts from the newest, so dropping the oldest first leaves the numbers of the others as they are.
-  const names = dropped.map((at) => `refs/stash@{${old.length + wanted.length - kept - 1 - at}}`);
-  if (names.length > 0) await repository.run(['reflog', 'delete', '--updateref', '--rewrite', ...names]);
 }
 
 async function moveHead(repository: Repository, left: string, head: string): Promise<void> {
@@ -215,19 +195,24 @@ async function moveHead(repository: Repository, left: string, head: string): Pro
   await repository.run([...command, '-m', why, 'HEAD', head.replace(SYMBOLIC, '')]);
 }
 
-async function writeFiles(repository: Repository, to: GitState, delta: GitDelta): Promise<void> {
+async function writeFiles(repository: Repository, from: GitState, to: GitState, delta: GitDelta): Promise<void> {
   const { files, places, isHere } = repository;
   const keys = new Set(delta.map(([key]) => (key === 'excludes' ? EXCLUDE : key)));
-  for (const name of [...WORK_TREE_FILES, ...SHARED_FILES]) {
-    const key = FILE + name;
-    if (!keys.has(key)) continue;
-    const excludes = key === EXCLUDE && !isHere ? to.get('excludes') : undefined;
-    const content = excludes === undefined ? (to.get(key) ?? null) : excludes + END_OF_EXCLUDES + (to.get(key) ?? '');
+  const contentIn = (state: GitState, name: string): string | null => {
+    const content = state.get(FILE + name) ?? null;
+    const excludes = FILE + name === EXCLUDE && !isHere ? state.get('excludes') : undefined;
+    return excludes === undefined ? content : excludes + END_OF_EXCLUDES + (content ?? '');
+  };
+  for (const name of WORK_TREE_FILES.filter((one) => keys.has(FILE + one))) {
+    const content = contentIn(to, name);
     // Git refuses an ORIG_HEAD whose object is missing. It then stays as it is.
     if (repository.hasReftables && ROOT_REFS.includes(name))
       await repository.tryRun(['update-ref', '--no-deref', ...(content ? [name, firstWord(content)] : ['-d', name])]);
-    else files.write(`${WORK_TREE_FILES.includes(name) ? places.own : places.shared}/${name}`, content);
+    else files.write(`${places.own}/${name}`, content);
   }
+  // The lock of this work tree's index does not keep the others from these files.
+  for (const name of SHARED_FILES.filter((one) => keys.has(FILE + one)))
+    files.replace(`${places.shared}/${name}`, contentIn(from, name) ?? '', contentIn(to, name));
 }
 
 /**

@@ -38,7 +38,7 @@ const HARMLESS = `zeroPaddedFilemode zeroPaddedDate badDate badTimezone badEmail
 const STRICT = `--strict=${HARMLESS.map((flaw) => `${flaw}=ignore`).join(',')}`;
 const NAMES_ANY_TYPE = /^(?:refs\/(?:tags|remotes|notes)\/|file:MERGE_HEAD)/;
 const SHELF_REF = 'refs/meshwork/shelf';
-const SHELF_LOG_BYTES_MAX = 64 * MIB;
+const PACKED_REFS_BYTES_MAX = 64 * MIB;
 
 export interface Needs {
   /** The receiver may lack the objects of these keys. */
@@ -206,7 +206,7 @@ export async function pin(repository: Repository, values: GitDelta): Promise<voi
   }
   const [zero, seconds] = ['0'.repeat(tree.length), Math.floor(Date.now() / 1000)];
   const added = ids.map((id) => `${zero} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`);
-  repository.files.write(shelfLogOf(repository), readShelfLog(repository) + textOf(added));
+  await repository.inTurn(() => Promise.resolve(appendToShelfLog(repository, textOf(added))));
 }
 
 /** Removes the shelf's ref of an earlier release. It points to a git tree object, so `git gc` before 2.47 complains. */
@@ -214,13 +214,20 @@ export async function removeShelfRef(repository: Repository): Promise<void> {
   const { files, places } = repository;
   if (repository.hasReftables) return;
   files.remove(`${places.shared}/${SHELF_REF}`);
-  if (files.read(`${places.shared}/packed-refs`, SHELF_LOG_BYTES_MAX)?.includes(` ${SHELF_REF}\n`) !== true) return;
-  // Git deletes the log along with the ref.
+  if (files.read(`${places.shared}/packed-refs`, PACKED_REFS_BYTES_MAX)?.includes(` ${SHELF_REF}\n`) !== true) return;
+  await repository.inTurn(async () => {
+    // Git deletes the log along with the ref.
+    const log = readShelfLog(repository);
+    await repository.run(['update-ref', '--no-deref', '-d', SHELF_REF]);
+    if (log !== '') appendToShelfLog(repository, log);
+  });
+}
+
+function appendToShelfLog(repository: Repository, lines: string): void {
   const log = readShelfLog(repository);
-  await repository.run(['update-ref', '--no-deref', '-d', SHELF_REF]);
-  if (log !== '') files.write(shelfLogOf(repository), log);
+  repository.files.replace(shelfLogOf(repository), log, log + lines);
 }
 
 const shelfLogOf = ({ places }: Repository): string => `${places.shared}/logs/${SHELF_REF}`;
 const readShelfLog = (repository: Repository): string =>
-  repository.files.read(shelfLogOf(repository), SHELF_LOG_BYTES_MAX)?.toString('latin1') ?? '';
+  repository.files.read(shelfLogOf(repository), Infinity)?.toString('latin1') ?? '';

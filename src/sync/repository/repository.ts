@@ -5,7 +5,7 @@
 import { join, posix } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
-import { bytesOfText, isUtf8, textOfBytes } from '../../util/index.ts';
+import { bytesOfText, isUtf8, KeyedQueue, textOfBytes } from '../../util/index.ts';
 import type { GitSetting } from '../../protocol/sync/git-config.ts';
 import { allowedValues, isDiskSetting, parseGitConfigList, refusedKeys } from '../../protocol/sync/git-config.ts';
 import { CONFIG, EXCLUDE, FILE, type GitState, linesOf, REFUSED, SYMBOLIC, textOf } from '../rules/git-state.ts';
@@ -49,6 +49,9 @@ const LIST_STASHES = [
   '--format=%H %gn <%ge> %gd%x09%gs',
   'refs/stash',
 ];
+
+/** Each work tree is a project with rounds of its own. They take turns by the git folder that they share. */
+const turns = new KeyedQueue();
 
 export interface Snapshot {
   /** A fingerprint of the state; empty if the state may have changed while it was read. */
@@ -113,6 +116,11 @@ export class Repository {
     if (hasAsked && this.scan().mark !== scan.mark) return { ...snapshot, mark: '' };
     this.#last = snapshot;
     return snapshot;
+  }
+
+  /** Runs `work` while no round of another work tree changes this repository. `work` must not ask for a turn itself. */
+  inTurn<T>(work: () => Promise<T>): Promise<T> {
+    return turns.run(this.places.shared, work);
   }
 
   /** Runs git and returns its stdout. Arguments and output are strings with one character per byte. */

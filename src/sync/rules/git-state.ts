@@ -77,6 +77,30 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
   return changed;
 }
 
+/**
+ * Whether a delta that was made for the state `read` no longer fits the state `now`. Other work trees change stashes,
+ * refs and settings at any time. Of these, only what the delta changes counts, and the branch that is checked out.
+ */
+export function outdatesDelta(read: GitState, now: GitState, delta: GitDelta): boolean {
+  const changed = deltaOf(read, now);
+  if (changed.length === 0) return false;
+  const needed = new Set([...delta.map(([key]) => key), branchOf(read), branchOf(withDelta(read, delta))]);
+  const isOfOthers = (key: string): boolean => (isRef(key) || key.startsWith(CONFIG)) && !needed.has(key);
+  return changed.some(([key]) => key !== 'stash' && !isOfOthers(key));
+}
+
+/**
+ * The state that a delta alone has led to, given the state that was read afterwards. That one also has what others did
+ * meanwhile, which `undo` must not take back.
+ */
+export function withAppliedDelta(before: GitState, delta: GitDelta, afterwards: GitState): GitState {
+  const isAsAsked = (key: string): boolean => key === 'stash' || isRef(key);
+  return withDelta(
+    before,
+    delta.map(([key, value]) => [key, isAsAsked(key) ? value : (afterwards.get(key) ?? null)]),
+  );
+}
+
 /** Whether a key is only sent from the origin to the tree. A job's change to such a key stays in the tree. */
 export const onlyGoesThere = (key: string): boolean =>
   isRef(key) ? !REF_THAT_COMES_HOME.test(key) : key === 'excludes' || LOCAL_SETTING.test(key);
@@ -279,6 +303,13 @@ export function mergedStashes(agreed: string | null, here: string | null, there:
   const added = linesOf(there).filter((line) => !mine?.has(firstWord(line)) && !old?.has(firstWord(line)));
   return kept.length + added.length === 0 ? null : [...kept, ...added].join('\n');
 }
+
+/** The state's list of stashes without those of another list. */
+export const withoutStashes = (state: GitState, others: string | null): string | null =>
+  mergedStashes(others, state.get('stash') ?? null, null);
+
+/** The commits of a list of stashes, oldest first. */
+export const stashIdsOf = (list: string | null | undefined): string[] => linesOf(list).map(firstWord);
 
 /** Returns a test for paths that can't exist beside these, because one would be a folder of the other. */
 export function clashesWith(paths: readonly string[]): (path: string) => boolean {

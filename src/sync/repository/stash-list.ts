@@ -1,0 +1,98 @@
+// Changes a repository's list of stashes. All work trees share that list, and no `index.lock` guards it, so anybody may
+// push a stash while a round is at work. A round's change is therefore joined with the list as it is at that moment.
+import { isUtf8 } from '../../util/index.ts';
+import { pause } from '../../platform/pause.ts';
+import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
+import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
+import { firstWord, linesOf, mergedStashes } from '../rules/git-state.ts';
+import { GitFailure } from './failure.ts';
+import type { Repository } from './repository.ts';
+
+const STASH_REF = 'refs/stash';
+/** Git holds the lock of the list for milliseconds. */
+const TRIES_MAX = 40;
+const RETRY_MS = 25;
+
+/** Two values of the key `stash` of a GitState: the list that a round has read, and what it wants in its place. */
+export interface StashChange {
+  readonly read: string | null;
+  readonly wanted: string | null;
+}
+
+/**
+ * Adds and drops the stashes in which the two lists differ. One that was pushed since the reading stays, on top.
+ * @param who is named in the reflog
+ * @throws GitFailure if the list stays locked, or keeps changing
+ */
+export async function changeStashes(repository: Repository, change: StashChange, who: string): Promise<void> {
+  const tryChange = repository.hasReftables ? tryInReftables : tryInFiles;
+  for (let tries = 0; tries < TRIES_MAX; tries++) {
+    if (await tryChange(repository, change, who)) return;
+    await pause(RETRY_MS);
+  }
+  throw new GitFailure(`its list of stashes is locked (${STASH_REF}.lock), or keeps changing`);
+}
+
+/** The lines that the list gets if it is `now` by now. */
+const joined = ({ read, wanted }: StashChange, now: string | null): string[] =>
+  linesOf(mergedStashes(read, wanted, now));
+
+/**
+ * Writes the log itself, since git drops a stash only by its number, which each push changes. Whoever changes the list
+ * holds the lock of its ref, so a log that is still as it was read under that lock can be replaced.
+ */
+async function tryInFiles(repository: Repository, change: StashChange, who: string): Promise<boolean> {
+  const { files, places } = repository;
+  const refFile = `${places.shared}/${STASH_REF}`;
+  const logFile = `${places.shared}/${STASH_LOG}`;
+  const readFiles = (): string =>
+    [refFile, logFile].map((file) => files.read(file, GIT_INDEX_BYTES_MAX)?.toString('latin1')).join('\0');
+  const before = readFiles();
+  const now = repository.scan().baseState().get('stash') ?? null;
+  const lines = joined(change, now);
+  const top = lines.at(-1);
+  if (top === undefined) return clear(repository, linesOf(now), who);
+  const id = firstWord(top);
+  const log = lines.map((line, at) => `${firstWord(lines[at - 1] ?? '0'.repeat(id.length))} ${line}\n`).join('');
+  return files.writeIf(refFile, `${id}\n`, () => readFiles() === before && files.writeIf(logFile, log, () => true));
+}
+
+/** Deletes the list, unless another stash is on top by now. Git does that, since the ref may be among the packed ones. */
+async function clear(repository: Repository, now: readonly string[], who: string): Promise<boolean> {
+  const top = now.at(-1);
+  if (top === undefined) return true;
+  const args = ['update-ref', '-m', `meshwork: ${who}`, '--no-deref', '-d', STASH_REF, firstWord(top)];
+  return (await repository.tryRun(args)).ok;
+}
+
+/** Reftables have no file for the list, so git's commands change it. They add before they drop, so no stash is lost. */
+async function tryInReftables(repository: Repository, change: StashChange, who: string): Promise<boolean> {
+  const readList = async (): Promise<string | null> => (await repository.read()).state.get('stash') ?? null;
+  const now = await readList();
+  const old = linesOf(now);
+  const lines = joined(change, now);
+  if (lines.length === 0) return clear(repository, old, who);
+  // The stashes that already stand in the wanted order stay. Positions count from the oldest, so no push changes them.
+  let kept = 0;
+  const dropped: number[] = [];
+  for (const [at, line] of old.entries()) {
+    if (firstWord(line) === firstWord(lines[kept] ?? '')) kept += 1;
+    else dropped.push(at);
+  }
+  for (const line of lines.slice(kept)) await push(repository, line);
+  if (dropped.length === 0) return true;
+  const longer = linesOf(await readList());
+  if (dropped.some((at) => longer[at] !== old[at])) return false;
+  // Git counts from the newest, so dropping the oldest first leaves the numbers of the others as they are.
+  const names = dropped.map((at) => `${STASH_REF}@{${longer.length - 1 - at}}`);
+  await repository.run(['reflog', 'delete', '--updateref', '--rewrite', ...names]);
+  return true;
+}
+
+async function push(repository: Repository, line: string): Promise<void> {
+  const [, id = '', name = '', email = '', date = '', why = ''] =
+    /^(\S+) ([^<]*)<([^>]*)> (\d+ \S+)\t?(.*)$/s.exec(line) ?? [];
+  const env = { GIT_COMMITTER_NAME: name.trim() || '?', GIT_COMMITTER_EMAIL: email, GIT_COMMITTER_DATE: `@${date}` };
+  const message = (isUtf8(why) && why) || 'WIP';
+  await repository.run(['update-ref', '--create-reflog', '-m', message, STASH_REF, id], { env });
+}
