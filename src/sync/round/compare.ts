@@ -27,6 +27,8 @@ import { type ScanThere, RoundError, type TreeClient } from './tree-client.ts';
 /** How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until its job ends. */
 const GIT_WAIT_MS_MAX = 1500;
 const GIT_POLL_MS = 50;
+/** A scan asks the tree for the fingerprints of this many clones that have no agreed state. */
+const ASKED_CLONES_MAX = 256;
 export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
@@ -45,6 +47,8 @@ export interface Scans {
   readonly here: ScanHere;
   readonly there: ScanThere;
   readonly fingerprintsHere: GitFingerprints;
+  /** Unlike `there.marks`, these include clones that have no agreed state, and what the rules here don't accept. */
+  readonly allFingerprintsThere: GitFingerprints;
   readonly scannedMs: number;
   /** The project's folder was replaced by another one since earlier jobs ran. */
   readonly isNewFolder: boolean;
@@ -84,7 +88,8 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
       outputs,
       prepared,
       installed,
-      repositories,
+      // A node before protocol 5 finds no clone by itself.
+      repositories: [...new Set([...repositories, ...here.clones.slice(0, ASKED_CLONES_MAX)])],
       depth: isThorough ? 'thorough' : depth,
       identity,
       // While jobs run, files that are still open or only grow would come whole in every round.
@@ -101,6 +106,7 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
       here: forComparison(request, withoutUnsyncedDependencies(parts, here, there)),
       there: forComparison(request, there),
       fingerprintsHere,
+      allFingerprintsThere: seen.marks,
       scannedMs,
       isNewFolder,
       skewMs: isApart && sentAhead === null ? there.nowMs - askedMs : 0,
@@ -167,7 +173,9 @@ export function scopeOfScans({ request, pair }: RoundParts, scans: Scans): Round
   ];
   const last = scopes.get(pair);
   const isAsBefore = last !== undefined && inputs.every((one, at) => one === last.inputs[at]);
-  const scope = isAsBefore ? last.scope : scopeOf(pair.agreed.all, mine, scans.there, rules);
+  // A clone that a job has made needs its folder here, even if it has no file yet.
+  const repositories = [...scans.there.repositories, ...Object.keys(scans.allFingerprintsThere)];
+  const scope = isAsBefore ? last.scope : scopeOf(pair.agreed.all, mine, { ...scans.there, repositories }, rules);
   if (scope.changed.size === 0) scopes.set(pair, { inputs, scope });
   else scopes.delete(pair);
   return scope;

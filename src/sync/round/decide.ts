@@ -164,7 +164,7 @@ export async function holdRulesOf(
   const wasOverlooked = (path: string): boolean =>
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
   // Hooks count even if their repository does not travel, and protected links even if the scan leaves them out.
-  const repositories = ['', ...here.repositories, ...here.treeRules.repositories.map(({ folder }) => folder)];
+  const repositories = ['', ...here.foldersWithGit, ...here.treeRules.repositories.map(({ folder }) => folder)];
   const unlisted = await store.endpoint.entriesAt([...here.excluded.keys()].filter((path) => isProtected(path)));
   const entries = unlisted.size === 0 ? here.entries : new Map([...here.entries, ...unlisted]);
   return {
