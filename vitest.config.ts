@@ -17,6 +17,7 @@ class LongestFirst extends BaseSequencer {
 }
 
 const RUN_FOLDER = 'test/fixtures/run-folder.ts';
+const WORKER_TITLE = 'test/fixtures/worker-title.ts';
 
 /** Test files, by what all their tests need. Where the machine lacks that, they are left out, and scripts/test says so. */
 const NEEDS = JSON.parse(readFileSync(new URL('test/needs.json', import.meta.url), 'utf8')) as Record<string, string[]>;
@@ -41,7 +42,7 @@ const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) =>
     name,
     include: [`test/${name}/**/*.test.ts`],
     globalSetup: [RUN_FOLDER],
-    setupFiles: ['test/fixtures/worker-title.ts'],
+    setupFiles: [WORKER_TITLE],
     testTimeout: timeoutMs,
     hookTimeout: timeoutMs,
     // One second, as it is usual, is short on a busy machine.
@@ -56,7 +57,11 @@ const SHARED = { isolate: false, exclude: ['**/*.alone.test.ts'] };
 /** Tests that need a process of their own: they replace whole modules (`vi.mock`), or measure its memory. */
 const ALONE = { include: ['test/unit/**/*.alone.test.ts'] };
 /** The product has processes of its own there, so these files can share one, too: that saves each 0.4 s. */
-const BUILT = { isolate: false, globalSetup: [RUN_FOLDER, 'test/fixtures/build-once.ts'] };
+const BUILT = {
+  isolate: false,
+  globalSetup: [RUN_FOLDER, 'test/fixtures/build-once.ts'],
+  setupFiles: [WORKER_TITLE, 'test/fixtures/audit-after-each.ts'],
+};
 
 export default defineConfig({
   test: {

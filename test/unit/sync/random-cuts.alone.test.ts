@@ -47,7 +47,8 @@ class Sequence {
     for (let step = 0; step < STEPS; step++) await this.#step();
     // On another disk, temporary files lie in the project. A restore or a rename after a cut loses the note of one, and
     // then it stays: nothing proves that it is not somebody's only copy.
-    return (await project.faults()).filter((fault) => !(project.isOnOtherDisk && fault.includes('.meshwork-tmp-')));
+    const faults = [...(await project.faults()), ...(await project.unexplained())];
+    return faults.filter((fault) => !(project.isOnOtherDisk && fault.includes('.meshwork-tmp-')));
   }
 
   async #step(): Promise<void> {
