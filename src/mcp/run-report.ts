@@ -1,7 +1,7 @@
 // Builds the MCP result of one command within the size that clients accept, cutting output where necessary.
 import { countOf, formatSize } from '../util/index.ts';
 import { NO_CHANGES } from '../protocol/sync/changes.ts';
-import { changeCounts, type RunReport } from '../client/run-reports.ts';
+import { changeCounts, isExplained, type RunReport } from '../client/run-reports.ts';
 import type { Changes, LeftThere } from '../client/types.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from './output-capture.ts';
 import { fitText, withToolArgs, jsonChars, escaped, escapeDeep, type JsonDocument } from './shown-text.ts';
@@ -56,7 +56,7 @@ export function boundedRun(run: RunReport): RunReport {
   return {
     // The lists of changes may have megabytes, so they are cut before they are escaped.
     ...escapeDeep({ ...run, changes: NO_CHANGES }),
-    notices: briefNotices([...run.notices, ...leftNotice(run.changes, run.executed_on)]),
+    notices: briefNotices([...run.notices, ...leftNotice(run)]),
     cwd: run.cwd === null ? null : brief(run.cwd, PATH_CHARS_MAX),
     tools: escapeDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))),
     route: brief(withToolArgs(run.route), LINE_CHARS_MAX),
@@ -157,11 +157,12 @@ export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes 
 
 const LEFT_NAMED_MAX = 3;
 
-/** A notice about products that stayed on the executor: a model may try to run one of them here next. */
-function leftNotice(changes: Changes, node: string | null): string[] {
-  const count = changeCounts(changes).leftThere;
+/** Names what stayed on the executor and is in no other notice: a model may try to run one of them here next. */
+function leftNotice({ changes, notices, executed_on: node }: RunReport): string[] {
+  const unexplained = changes.left_there.filter((left) => !isExplained(left, notices));
+  const count = unexplained.length + (changes.more?.left_there ?? 0);
   if (count === 0) return [];
-  const named = changes.left_there
+  const named = unexplained
     .slice(0, LEFT_NAMED_MAX)
     .map((left) => `${path(left.path)} (${countOf(left.files, 'file')}, ${formatSize(left.bytes)})`);
   const more = count > named.length ? ` and ${count - named.length} more` : '';

@@ -3,7 +3,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { escapeControls, formatSize, literalGlob, countOf, quoted } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { changeCounts } from '../../client/run-reports.ts';
+import { changeCounts, isExplained } from '../../client/run-reports.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { printError, stderrColourWanted } from '../output.ts';
@@ -44,9 +44,7 @@ export function addChanges(
 ): ChangeTotals {
   const counts = changeCounts(changes);
   const known = (left: LeftThere): boolean => seen.left.some((one) => one.path === left.path && one.node === node);
-  const news = changes.left_there.filter(
-    (left) => !known(left) && !notices.some((one) => one.startsWith(`${left.path} stays on `)),
-  );
+  const news = changes.left_there.filter((left) => !known(left) && !isExplained(left, notices));
   return {
     returned: seen.returned + counts.returned,
     returnedName: seen.returnedName ?? changes.returned[0] ?? null,

@@ -20,12 +20,11 @@ import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
-import type { Hashed, Piece, Placed, Placing, FileToHash } from '../../protocol/sync/tree-calls.ts';
+import type { Hashed, Piece, Placed, Placing, FileToHash, TreeAnswer } from '../../protocol/sync/tree-calls.ts';
 import { BODY_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { listFolder } from '../files/byte-files.ts';
 import { Chunker } from '../files/chunker.ts';
-import { CLOCK_SKEW_MS_MAX, TICK_MS, waitForDiskClock } from '../../platform/disk-clock.ts';
+import { CLOCK_SKEW_MS_MAX, waitForDiskClock } from '../../platform/disk-clock.ts';
 import { hashSteps, openRegular, withReadable } from '../files/file-content.ts';
 import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
@@ -36,11 +35,11 @@ import { ReplacedFiles } from './replaced-files.ts';
 import { type ScanCache, Placer } from './placer.ts';
 import { Receipts } from './receipts.ts';
 import { InPlaceWriter } from './in-place-writer.ts';
+import { countWritten } from './written-files.ts';
 
 const READ_BYTES = MIB;
 /** Checking the time slice costs as much as a system call, so it is done once for this many files. */
 const FILES_PER_SLICE_CHECK = 32;
-const COUNTED_MAX = 20_000;
 /** The prefix of staged files that are named after their content. The next round resumes them after an interruption. */
 const RESUMABLE = 'part-';
 const RESUMABLE_MS_MAX = HOUR_MS;
@@ -254,27 +253,9 @@ export class FolderEndpoint implements Endpoint {
     return statSync(this.stagedPath(name), { throwIfNoEntry: false })?.size ?? 0;
   }
 
-  /** Counts the files at and below each path that were written since `sinceMs`. It visits COUNTED_MAX paths at most. */
-  async countWritten(paths: readonly string[], sinceMs: number): Promise<{ files: number; bytes: number }[]> {
-    const slice = new TimeSlice();
-    let counted = 0;
-    return this.#withFolders(async (folders) => {
-      const sums = [];
-      for (const top of paths) {
-        const sum = { files: 0, bytes: 0 };
-        for (const ahead = [top]; ahead.length > 0 && counted < COUNTED_MAX; counted++) {
-          const path = ahead.pop() ?? '';
-          const stat = ifThere(() => folders.lstat(path), NO_ACCESS);
-          const prefix = stat?.isDirectory() === true ? ifThere(() => folders.enter(path), NO_ACCESS) : null;
-          for (const { name } of prefix === null ? [] : (listFolder(prefix) ?? [])) ahead.push(`${path}/${name}`);
-          if (stat?.isFile() === true && stat.ctimeMs >= sinceMs - TICK_MS)
-            Object.assign(sum, { files: sum.files + 1, bytes: sum.bytes + stat.size });
-          if (slice.isOver()) await slice.pause();
-        }
-        sums.push(sum);
-      }
-      return sums;
-    });
+  /** Counts the files at and below each path that were written since `sinceMs`. */
+  async countWritten(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
+    return this.#withFolders((folders) => countWritten(folders, paths, sinceMs));
   }
 
   async hashOfStaged(name: string): Promise<string> {

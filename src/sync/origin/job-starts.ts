@@ -33,6 +33,7 @@ import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { consentedPaths, redirectedPaths, unsyncedNotices, withheldFrom } from './named-paths.ts';
 import { type Comparison, installFingerprint, missingBuilds, unpreparedNotice, withSecretsHint } from './installs.ts';
+import { whyOutputsAreRefused } from './linked-outputs.ts';
 import { progressText } from './progress-text.ts';
 import { rootsOf } from './project-parts.ts';
 import type { RoundQueue, Demand } from './round-queue.ts';
@@ -214,7 +215,9 @@ export class JobStarts {
   async #askForTree(start: Start): Promise<void> {
     const { key, spec, link } = start;
     const scanned = await this.#options.projects.fresh(key.job, spec);
+    const refusal = scanned?.ok === true ? await whyOutputsAreRefused(scanned.value) : null;
     if (start.over.signal.aborted) return;
+    if (refusal !== null) return this.#fail(start, { code: 'refused', message: refusal });
     if (scanned === null) return this.#fail(start, { code: 'busy', message: 'its project is not known any more' });
     if (!scanned.ok) return this.#fail(start, scanned.error);
     start.project = scanned.value;

@@ -1,67 +1,82 @@
-// Tells the user what a round did not sync, and why. A job that has ended learns which of its changes stayed on the
-// node. "Unportable" build folders work only on their own platform and
-// path. "Folded" names collide on a disk that ignores case. `pair` is the stored state of project and tree. Its
-// `pending` paths have yet to come home, and `owesGit` says the same of commits. A request's `newerThere` are the
-// ignored folders whose newest version the node has. `open` files are being written.
+// Tells jobs that have ended which of their changes stayed on the node, and why. `left-there.ts` finds those files, and
+// `ways-home.ts` words how to fetch them.
 import { pinsProject } from '../rules/newest-products.ts';
-import { leftThereOf } from '../rules/round/carried-products.ts';
+import { overBudgetThere } from '../rules/round/carried-products.ts';
+import type { LeftFiles } from '../rules/round/left-there.ts';
 import { pathsWhere, withWholeUnits } from '../rules/round/path-states.ts';
-import { otherPlaceText, type RoundRequest } from '../thread/origin-interface.ts';
+import type { RoundRequest } from '../thread/origin-interface.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
-import { PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { Compared, Scans, RoundParts } from './compare.ts';
-import { type Decided, type Situation, firstStartMs } from './decide.ts';
-import { quoted, pluralize } from './report.ts';
+import type { Decided, Situation } from './decide.ts';
+import { findLeft } from './left-there.ts';
+import type { Outputs } from './out-files.ts';
+import type { Pair } from './project-store.ts';
+import { namesOfPaths, quoted, pluralize } from './report.ts';
+import { leftNotices } from './ways-home.ts';
 
-const BUILDS_NAMED_MAX = 3;
+const INSTALLS_NAMED_MAX = 3;
 
-/** Reports to ended jobs which of their changes are not here. @param isTaken says whether `--out` has fetched a file */
+/** For each tree, the folders that could not be searched after its last job. Each is named once, not to every job. */
+const lastUnsearched = new WeakMap<Pair, readonly string[]>();
+
+/** Reports to ended jobs which of their changes are not here. */
 export async function reportLeft(
   parts: RoundParts,
-  { states, scans, jobs }: Situation,
-  { postponed, open, units }: Decided,
-  isTaken: (path: string) => boolean,
+  situation: Situation,
+  decided: Decided,
+  outputs: Outputs,
 ): Promise<void> {
-  const { request, report, pair, tree } = parts;
-  const node = request.nodeName;
+  const { request, report, pair } = parts;
+  const { scans, jobs } = situation;
   const ended = jobs.filter(({ stage }) => stage !== 'running');
   if (ended.length === 0) return;
 
-  const sinceMs = firstStartMs(ended) + scans.skewMs;
-  const unlisted = pathsWhere(scans.there.excluded, (why) => why === 'ignore_file').slice(0, PATHS_PER_CALL_MAX);
-  const sums = await tree.countWritten(unlisted, Math.floor(sinceMs));
-  const written = sums.flatMap((sum, at) => (sum.files === 0 ? [] : [{ path: unlisted[at] ?? '', ...sum }]));
-  report.leftThere = [...leftThereOf(states, sinceMs * 1000, isTaken), ...written];
-  const unportable = report.leftThere.map(({ path }) => path).filter((path) => states.unportable.has(path));
-  const stay = `${pluralize(unportable, 'stays', 'stay')} on ${node}, which ${otherPlaceText(request)}`;
-  const own =
-    'each machine keeps its own build, and --out fetches files from it until the node removes the unused project';
-  report.notifyOf(unportable, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
+  reportOpenHere(parts, situation, decided);
+  const { left, unsearched } = await findLeft(parts, situation, decided, outputs);
+  report.leftThere = left.map(({ path, files, bytes }) => ({ path, files, bytes }));
+  for (const notice of leftNotices(request, left)) report.notify(notice);
+  // Otherwise a command without that option would hold these files back, as changes that no job has made.
+  for (const { path, why } of left) if (why === 'option') pair.pending.set(path, true);
+  reportOpenThere(parts, decided, left);
+  reportUnsearched(parts, unsearched);
   if (request.budget !== null) reportInstalls(parts, scans);
-
-  const isPending = (path: string): boolean => postponed.has(path) && pair.pending.get(path) === true;
-  const blocked = [...withWholeUnits(open.here, units)].filter(isPending);
-  for (const path of blocked) report.held.add(path);
-  const once = `once it is closed, ${quoted(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
-  const isMissing = `so what was changed in it on ${node} is not here`;
-  report.notifyOf(blocked, (names) => `a program here is writing to ${names}, ${isMissing}: ${once}`);
-  const unclosed = ended.length === jobs.length ? open.there.filter(isPending) : [];
-  const later = 'the next command there brings it';
-  report.notifyOf(unclosed, (names) => `a program on ${node} is still writing to ${names}: ${later}`);
-  const excludedThereAs = (reason: string): string[] =>
-    pathsWhere(scans.there.excluded, (why, path) => why === reason && !scans.here.excluded.has(path));
-  const [tooMany, unreadable] = [excludedThereAs('too_many'), excludedThereAs('unreadable')];
-  report.notifyOf(tooMany, (names) => `${names} has too many files to travel, and stayed on ${node}`);
-  report.notifyOf(unreadable, (names) => `${names} can't be read on ${node}, and stayed there`);
-  const folded = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
-  const whyFolded = 'this disk takes each for another name that is there, too';
-  report.notifyOf(folded, (names) => `${names} stayed on ${node}: ${whyFolded}`);
   const wasCut = jobs.length > 1 && ended.some(({ stage, isLive }) => stage === 'cut' && !isLive);
   if (wasCut && report.returned.size + report.deleted.size > 0)
     report.notify(
-      `a command was cut off on ${node} while others ran in the project there, so all that they changed came here`,
+      `a command was cut off on ${request.nodeName} while others ran in the project there, so all that they changed came here`,
     );
+}
+
+/** Whether the round has postponed a change that is due to come home. */
+const isPending = (pair: Pair, { postponed }: Decided, path: string): boolean =>
+  postponed.has(path) && pair.pending.get(path) === true;
+
+/** Changes that wait for a program here to close their files count as held back. */
+function reportOpenHere({ request, report, pair }: RoundParts, { jobs }: Situation, decided: Decided): void {
+  const blocked = [...withWholeUnits(decided.open.here, decided.units)].filter((path) =>
+    isPending(pair, decided, path),
+  );
+  for (const path of blocked) report.held.add(path);
+  const once = `once it is closed, ${quoted(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
+  const isMissing = `so what was changed in it on ${request.nodeName} is not here`;
+  report.notifyOf(blocked, (names) => `a program here is writing to ${names}, ${isMissing}: ${once}`);
+}
+
+function reportOpenThere({ request, report, pair }: RoundParts, decided: Decided, left: readonly LeftFiles[]): void {
+  const unclosed = decided.open.there.filter((path) => isPending(pair, decided, path));
+  if (unclosed.length === 0) return;
+  const waiting = left.filter(({ why }) => why === 'postponed').map(({ path }) => path);
+  const stay = `${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now`;
+  const why = `a program there is still writing to ${namesOfPaths(unclosed)}`;
+  report.notifyOf(waiting, (names) => `${names} ${stay}, since ${why}: the next command there brings it`);
+}
+
+function reportUnsearched({ request, report, pair }: RoundParts, unsearched: readonly string[]): void {
+  const news = unsearched.filter((path) => lastUnsearched.get(pair)?.includes(path) !== true);
+  lastUnsearched.set(pair, unsearched);
+  const isLarge = `${pluralize(news, 'is', 'are')} left out, and too large to search or unreadable on ${request.nodeName}`;
+  report.notifyOf(news, (names) => `${names} ${isLarge}: what commands write into that may stay there unnamed`);
 }
 
 /** Reports dependencies that exist only there, since a command installed them there or they were removed here. */
@@ -72,7 +87,7 @@ function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): vo
   const news = all.filter((path) => !pair.onlyThere.includes(path));
   pair.onlyThere = all;
   const only = `${pluralize(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
-  report.notifyOf(news, (names) => `${names} ${only}: commands here need an install here`, BUILDS_NAMED_MAX);
+  report.notifyOf(news, (names) => `${names} ${only}: commands here need an install here`, INSTALLS_NAMED_MAX);
 }
 
 /** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Later jobs go to that node. */
@@ -89,7 +104,7 @@ export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { ther
     (why === 'ignore_file' || why === 'too_many') &&
     !states.agreed.has(path) &&
     pinsProject({ path, files: 1, bytes: 0 });
-  const large = leftThereOf(states, Number.POSITIVE_INFINITY, () => false);
+  const large = overBudgetThere(states, () => false);
   return tree === SHARED_TREE && large.length + pathsWhere(there.excluded, isMadeThere).length > 0;
 }
 

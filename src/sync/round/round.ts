@@ -6,7 +6,7 @@
 // and `doubted` ones, whose agreed state is unknown after a crash. `owesGit` says that commits have yet to come home,
 // and `untold` is a notice for the next command. A mirror is a local folder that stands for an old node's tree.
 import { MeshError, messageOf, systemCodeOf, textOfBytes } from '../../util/index.ts';
-import { leftThereOf } from '../rules/round/carried-products.ts';
+import { overBudgetThere } from '../rules/round/carried-products.ts';
 import { type MaybeEntry, fileOf, isFileOrLink, isSame, isEquivalent } from '../rules/round/path-states.ts';
 import { SourceTimes } from '../rules/round/file-times.ts';
 import { changedThere, whyAllHeld, type HoldReason } from '../rules/round/held-changes.ts';
@@ -20,7 +20,9 @@ import { compare, scanBoth, type Scans, type RoundParts } from './compare.ts';
 import { decide, type Decided, type Situation, withheldIn } from './decide.ts';
 import { expendableInRound, placeHere, removeEmptied, shelve } from './shelve-changes.ts';
 import { clearOtherInstalls, sendUvRecords } from './kept-dependencies.ts';
+import { keepStartScan } from './left-there.ts';
 import { bringOutputs } from './out-files.ts';
+import { outdatedCopyNotices } from './outdated-copies.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
 import { dropToolRecords } from './drop-tool-records.ts';
 import { clearRemovedThere } from './removed-folders.ts';
@@ -154,6 +156,10 @@ class Round {
     this.#storeState(situation, decided, sent, isSettled);
     if (request.kind === 'full') await this.#reportJobs(situation, decided, unplaced);
     if (request.starting.length > 0) Object.assign(this.result, startNoticesOf(parts, situation, decided));
+    if (request.starting.length > 0) {
+      keepStartScan(parts, situation, this.result.atMs);
+      this.result.startNotices = [...this.result.startNotices, ...(await outdatedCopyNotices(parts, situation))];
+    }
     await this.#finish(situation, decided, sent);
     if (report.whyNoRoom !== null) return 'done';
     return states.unsteady.size > 0 || [...unplaced.values()].includes(false) ? 'raced' : 'done';
@@ -290,7 +296,9 @@ class Round {
       const theirs = paths.filter((path) => isDue(path) && isChangedThere(path));
       return name === '' || theirs.length === 0 ? theirs : [name];
     });
-    replaceKeys(pair.pending, [...pending, ...large, ...states.folded.filter(isDue)]);
+    // What a job wrote where `--exclude` hid it stays due until a scan lists it.
+    const hidden = [...wasPending].filter((path) => scans.there.excluded.has(path));
+    replaceKeys(pair.pending, [...pending, ...large, ...hidden, ...states.folded.filter(isDue)]);
     const count = deleted.filter((path) => !postponed.has(path)).length;
     const owesGit = !isGitSettled && (verdict === null || facts.owesGit);
     pair.update({
@@ -317,10 +325,9 @@ class Round {
     const unwritten = `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
     if (report.whyNoRoom !== null) this.result.missing = `it could not be brought here (${report.whyNoRoom})`;
     else this.result.missing = failed.length === 0 ? null : unwritten;
-    const isTaken = (path: string): boolean => outputs.globs.matches(path);
     reportPendingGit(parts, situation);
-    await reportLeft(parts, situation, decided, isTaken);
-    const staying = [...leftThereOf(states, Number.POSITIVE_INFINITY, isTaken), ...unlistedProducts(parts, scans)];
+    await reportLeft(parts, situation, decided, outputs);
+    const staying = [...overBudgetThere(states, outputs.isTaken), ...unlistedProducts(parts, scans)];
     this.result.overBudget = staying.map((one) => ({ ...one, path: textOfBytes(one.path) }));
   }
 

@@ -7,6 +7,7 @@ import {
   fileOf,
   filesOf,
   foldersAbove,
+  foldersAboveAll,
   hasSameContent,
   isEquivalent,
   isFileOrLink,
@@ -31,7 +32,8 @@ import type { Intent, ProjectStore } from './project-store.ts';
 import { clearRemovedHere } from './removed-folders.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
 import { backUpHere } from './agreed-texts.ts';
-import type { Entry } from '../../protocol/sync/file-entry.ts';
+import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
+import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { intendedCall, type Purpose } from './intentions.ts';
@@ -39,12 +41,16 @@ import type { Report } from './report.ts';
 
 const LINK_MODE = 0o120_000;
 
-/** Shelves held changes, losers of conflicts, and files to be replaced here. What can't be stored is postponed. */
+/**
+ * Shelves held changes, losers of conflicts, and files to be replaced here. What can't be stored is postponed.
+ * @param kept which replaced files are kept for `undo`: those that somebody may have made here, or all
+ */
 export async function shelve(
   parts: RoundParts,
   situation: Situation,
   decided: Pick<Decided, 'plan' | 'waits' | 'losers' | 'fetcher' | 'units' | 'postponed'>,
   shelfWriter: ShelfWriter,
+  kept: 'own work' | 'all' = 'own work',
 ): Promise<void> {
   const { store, request } = parts;
   const { states, jobs, git } = situation;
@@ -56,9 +62,18 @@ export async function shelve(
   };
   const lostOn = (side: EndpointName): string[] =>
     losers.flatMap((one) => (one.side === side && !postponed.has(one.path) ? [one.path] : []));
-  const replaced = pathsWhere(plan, (planned, path) => isRecorded(parts, situation, planned, path));
+  const isReplacedFile = (planned: MaybeEntry, path: string): boolean =>
+    isFileOrLink(states.here.get(path)) && !isEquivalent(planned, states.here.get(path));
+  const replaced = pathsWhere(
+    plan,
+    (planned, path) => (kept === 'all' && isReplacedFile(planned, path)) || isRecorded(parts, situation, planned, path),
+  );
   const inDatabases = replaced.filter((path) => units.get(path)?.kind === 'database');
-  const recorded = new Set([...replaced, ...withWholeUnits(inDatabases, units)]);
+  const recorded = new Set([
+    ...replaced,
+    ...withWholeUnits(inDatabases, units),
+    ...inTheWayOfUndo(plan, replaced, states.here),
+  ]);
   for (const file of filesOf(states.there, [...waits.keys(), ...lostOn('there')])) fetcher.keep(file);
   const unkept = await backUpHere(store, filesOf(states.here, new Set([...recorded, ...lostOn('here')])));
   for (const path of unkept) states.unsteady.add(path);
@@ -111,6 +126,19 @@ function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned:
   // A file that differs from the agreed one, as one that `--out` replaces, was never on the node, so it is recorded.
   if ((isBuilt || recordOf(path) !== null) && hasSameContent(mine, pair.agreed.get(path))) return false;
   return mine?.kind === 'link' || store.provenance.get(path)?.hash !== fileOf(mine)?.hash;
+}
+
+/**
+ * `undo` leaves new products where they are. But a file or link can't come back while a folder with products is in its
+ * place, and a folder's files can't while a product is. So these are recorded with the paths that they replace.
+ */
+function inTheWayOfUndo(plan: ReadonlyMap<string, MaybeEntry>, replaced: readonly string[], here: Entries): string[] {
+  const nowFolders = new Set(
+    replaced.filter((path) => isFileOrLink(here.get(path)) && plan.get(path)?.kind === 'folder'),
+  );
+  const below = nowFolders.size === 0 ? [] : pathsWhere(plan, (_, path) => isWithin(path, nowFolders));
+  const above = [...foldersAboveAll(replaced)].filter((folder) => isFileOrLink(plan.get(folder)));
+  return [...below, ...above];
 }
 
 /** Reads these paths from the node's commits. The commits come home to their branch, so only later edits are held. */

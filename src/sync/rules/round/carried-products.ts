@@ -9,6 +9,7 @@ import { PNPM_STATE } from '../sent-dependencies.ts';
 import { OLDEST_US } from './file-times.ts';
 import {
   fileOf,
+  filesOf,
   foldersAbove,
   hasSameContent,
   isFileOrLink,
@@ -65,6 +66,8 @@ export interface RoundScope extends States {
   readonly unportable: ReadonlySet<string>;
   /** The `unportable` folder or file that keeps an entry from travelling; undefined if there is none. */
   readonly unportableRootOf: (path: string, entry: Entry) => string | undefined;
+  /** The paths that differ from the agreed state and take no part, for any reason. New `unportable` ones are missing. */
+  readonly passedOver: readonly string[];
   /** Changes that do not travel since they exceed the budget. */
   readonly overBudget: readonly IgnoredFileSet[];
   /** Paths that do not travel since the other disk ignores case or Unicode form, and has a name that would collide. */
@@ -92,7 +95,8 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   };
   const excluded = new Set([...here.excluded.keys(), ...there.excluded.keys()]);
   const changed = new Set<string>();
-  for (const path of differingPaths(agreed, here.entries, there.entries, unportable)) {
+  const differing = differingPaths(agreed, here.entries, there.entries, unportable);
+  for (const path of differing) {
     const theirs = here.entries.has(path) ? undefined : there.entries.get(path);
     if (isWithin(path, excluded) || (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))) continue;
     if (!rules.isSamePlace && path.endsWith(PNPM_STATE)) continue;
@@ -116,7 +120,8 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   const repositories = new Set([...here.repositories, ...there.repositories]);
   const hollow = hollowFolders(states, [...excluded, ...staying, ...keptRecords], repositories);
   for (const path of hollow) changed.delete(path);
-  return { ...states, unportable, unportableRootOf, overBudget, folded, records };
+  const passedOver = differing.filter((path) => !changed.has(path));
+  return { ...states, unportable, unportableRootOf, passedOver, overBudget, folded, records };
 }
 
 /** A folder left out by `.meshworkignore`, by `--exclude` or as too large may hold products that no scan lists. */
@@ -272,23 +277,18 @@ export function newestUnportable(scope: RoundScope, side: EndpointName): Map<str
   return newest;
 }
 
-/** Counts the files that jobs wrote there and that don't come home, by ignored root. `isTaken`: `--out` fetches it. */
-export function leftThereOf(scope: RoundScope, sinceUs: number, isTaken: (path: string) => boolean): LeftThere[] {
-  const { here, there, agreed, unportable, unportableRootOf, overBudget, ignoredRootOf } = scope;
+/** Counts the files there that exceed the budget, by ignored root. @param isTaken says whether `--out` fetched a file */
+export function overBudgetThere(scope: RoundScope, isTaken: (path: string) => boolean): LeftThere[] {
+  const { here, there, agreed, overBudget, ignoredRootOf } = scope;
   const left = new Map<string, LeftThere>();
-  const add = (path: string, entry: Entry | undefined): void => {
-    if (entry?.kind !== 'file' || isTaken(path)) return;
-    const top = unportableRootOf(path, entry) ?? ignoredRootOf(path) ?? path;
+  for (const { path, entry } of filesOf(
+    there,
+    overBudget.flatMap(({ paths }) => paths),
+  )) {
+    if (isSame(entry, agreed.get(path)) || seemsTheSame(entry, here.get(path)) || isTaken(path)) continue;
+    const top = ignoredRootOf(path) ?? path;
     const { files = 0, bytes = 0 } = left.get(top) ?? {};
     left.set(top, { path: top, files: files + 1, bytes: bytes + entry.size });
-  };
-  for (const [path, entry] of unportable.size === 0 ? [] : there) {
-    if (entry.kind === 'file' && entry.timeUs >= sinceUs && unportableRootOf(path, entry) !== undefined)
-      add(path, entry);
-  }
-  for (const path of overBudget.flatMap(({ paths }) => paths)) {
-    const entry = there.get(path);
-    if (!isSame(entry, agreed.get(path)) && !seemsTheSame(entry, here.get(path))) add(path, entry);
   }
   return [...left.values()].sort((one, other) => other.bytes - one.bytes);
 }

@@ -1,0 +1,35 @@
+// Nothing that a node sends is written through a link. So a command whose `--out` names a path below a link that leads
+// out of the project is refused before it runs. What only a wildcard leads to is named after the command instead.
+import { join } from 'node:path';
+import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import { escapeControls } from '../../util/index.ts';
+import type { JobProject } from './project-service.ts';
+
+const WILDCARD = /[*?[{\\]/;
+
+/** Why the outputs that a job names itself can't come home; null if nothing speaks against it. */
+export async function whyOutputsAreRefused({ project, outputs, settings }: JobProject): Promise<string | null> {
+  for (const glob of outputs.slice(settings.outputs.length)) {
+    const link = glob.startsWith('!') ? null : await linkLeadingOut(project.root, glob);
+    if (link === null) continue;
+    const why = `${escapeControls(link)} is a link that leads out of the project, and --out writes nothing through a link`;
+    return `${why}; nothing was run. Let the command write into a folder of the project, or run it here.`;
+  }
+  return null;
+}
+
+/** Finds the first such link among the names of a glob that stand before its first wildcard. */
+async function linkLeadingOut(root: string, glob: string): Promise<string | null> {
+  let path = '';
+  for (const name of glob.split('/').filter((one) => one !== '')) {
+    if (WILDCARD.test(name)) return null;
+    path = join(path, name);
+    const stat = await whenThere(userFiles.lstat(join(root, path)), UNREADABLE);
+    if (stat === null) return null;
+    if (!stat.isSymbolicLink()) continue;
+    const end = await whenThere(userFiles.realpath(join(root, path)), UNREADABLE);
+    if (end === null || !`${end}/`.startsWith(`${root}/`)) return path;
+  }
+  return null;
+}

@@ -1,0 +1,110 @@
+// Finds the files that jobs wrote in a tree, that its scan lists, and that a round did not bring home. Every such file
+// counts, whatever kept it there. Only caches and the dependencies that a node installs itself are passed over.
+import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
+import { PNPM_STATE } from '../sent-dependencies.ts';
+import { recordOf } from '../tool-caches.ts';
+import type { RoundScope } from './carried-products.ts';
+import { foldersAbove, isEquivalent, isFileOrLink, isSame, pathsWhere, seemsTheSame, sizeOf } from './path-states.ts';
+
+/** The reasons of exclusion that prove that a tool makes a path again. */
+type Remade = 'cache' | 'dependency';
+
+export const isRemade = (why: ExclusionReason): why is Remade => why === 'cache' || why === 'dependency';
+
+export type WhyLeft =
+  /** A scan leaves the path out. */
+  | Exclude<ExclusionReason, Remade>
+  /** It is a build that works only at its own place. */
+  | 'unportable'
+  | 'over budget'
+  /** This disk takes its name for another one. */
+  | 'folded'
+  /** The round could not place it, and a later one will. */
+  | 'postponed'
+  | 'unknown';
+
+/** Files at or below one path that stayed in the tree for one reason. */
+export interface LeftFiles {
+  readonly path: string;
+  readonly why: WhyLeft;
+  readonly files: number;
+  readonly bytes: number;
+}
+
+/** The rules of the project's own scan. */
+interface RulesHere {
+  readonly excluded: ReadonlyMap<string, ExclusionReason>;
+  leavesOut(path: string, isFolder: boolean): boolean;
+  isInstalled(top: string): boolean;
+}
+
+/** What tells the writes of jobs from older files. */
+export interface JobsStart {
+  /** When the first of the jobs began, by the tree's clock. */
+  readonly sinceUs: number;
+  /** What the tree held then. Where that is not known it is empty, so that every file counts as written. */
+  readonly entries: Entries;
+}
+
+/** The path itself or the folder above it that is among these roots. */
+export const rootAmong = (path: string, roots: Pick<ReadonlySet<string>, 'has'>): string | undefined =>
+  [path, ...foldersAbove(path)].find((one) => roots.has(one));
+
+/**
+ * Lists, one by one, the files that jobs wrote and that took no part in the round.
+ * @param isDealtWith says whether `--out` has seen to a file
+ */
+export function writtenAndPassedOver(
+  scope: RoundScope,
+  rules: RulesHere,
+  start: JobsStart,
+  isDealtWith: (path: string) => boolean,
+): LeftFiles[] {
+  const { agreed, here, there, unportable, unportableRootOf, ignoredRootOf } = scope;
+  const built = unportable.size === 0 ? [] : pathsWhere(there, ({ top }) => top !== undefined && unportable.has(top));
+  const overBudget = new Set(scope.overBudget.flatMap(({ paths }) => paths));
+  const folded = new Set(scope.folded);
+
+  const reasonAt = (path: string, entry: Entry): Pick<LeftFiles, 'path' | 'why'> | null => {
+    const excludedRoot = rootAmong(path, rules.excluded);
+    const why = excludedRoot === undefined ? undefined : rules.excluded.get(excludedRoot);
+    if (excludedRoot !== undefined && why !== undefined) return isRemade(why) ? null : { path: excludedRoot, why };
+    const build = unportableRootOf(path, entry);
+    if (build !== undefined) return { path: build, why: 'unportable' };
+    const top = ignoredRootOf(path);
+    if (overBudget.has(path)) return { path: top ?? path, why: 'over budget' };
+    const foldedRoot = rootAmong(path, folded);
+    if (foldedRoot !== undefined) return { path: foldedRoot, why: 'folded' };
+    const isToolsOwn = recordOf(path) !== null || path.endsWith(PNPM_STATE);
+    if (top !== null && (isToolsOwn || rules.isInstalled(top))) return null;
+    return { path, why: rules.leavesOut(path, false) ? 'ignore_file' : 'unknown' };
+  };
+
+  return [...new Set([...scope.passedOver, ...built])].flatMap((path) => {
+    const entry = there.get(path);
+    if (entry === undefined || !isFileOrLink(entry) || isSame(entry, agreed.get(path))) return [];
+    // What exceeds the budget is named after every job, since it decides where the next one runs.
+    if (!overBudget.has(path) && !isWritten(path, entry, start)) return [];
+    if (looksAlike(entry, here.get(path)) || isDealtWith(path)) return [];
+    const reason = reasonAt(path, entry);
+    return reason === null ? [] : [{ ...reason, files: 1, bytes: sizeOf(entry) }];
+  });
+}
+
+/** Files that take no part in a round are not read, so their size and time have to do. */
+const looksAlike = (one: Entry, other: Entry | undefined): boolean =>
+  one.kind === 'file' ? seemsTheSame(one, other) : isEquivalent(one, other);
+
+/** A file that `mv`, `cp -p` or `tar` brought has an old time, but the tree did not have it like that. */
+const isWritten = (path: string, entry: Entry, { sinceUs, entries }: JobsStart): boolean =>
+  (entry.kind === 'file' && entry.timeUs >= sinceUs) || !looksAlike(entry, entries.get(path));
+
+/** Joins what has the same path, under its first reason. The largest comes first. */
+export function summedUp(all: readonly LeftFiles[]): LeftFiles[] {
+  const sums = new Map<string, LeftFiles>();
+  for (const left of all) {
+    const sum = sums.get(left.path);
+    sums.set(left.path, sum ? { ...sum, files: sum.files + left.files, bytes: sum.bytes + left.bytes } : left);
+  }
+  return [...sums.values()].toSorted((one, other) => other.bytes - one.bytes);
+}

@@ -1,0 +1,185 @@
+/** What a command wrote and did not bring home has a name and a way home, and `--out` loses nothing here. */
+import { existsSync, lstatSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import type { RunObject } from '../../src/client/types.ts';
+import type { PlayedProject } from '../fixtures/played-project.ts';
+import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { thorough } from '../fixtures/soak.ts';
+
+const mesh = new RoundsMesh(['n1', 'mac']);
+
+const LINK_OUT = 'mkdir ../bigdisk; ln -s ../bigdisk results';
+const WRITE_RESULT = 'mkdir -p results/run2; echo 42 > results/run2/score';
+const BUILD = 'mkdir -p out; printf "$MAGIC" > out/program';
+const writeKey = (word: string): string => `printf -- '-----BEGIN PRIVATE KEY-----\\n${word}\\n' > server.key`;
+
+const leftPaths = ({ changes }: RunObject): string[] => changes.left_there.map(({ path }) => path);
+const isLink = (p: PlayedProject, path: string): boolean => lstatSync(join(p.root, path)).isSymbolicLink();
+
+/** Types the command that the notice about this path advises. */
+async function followAdvice(p: PlayedProject, { notices }: RunObject, path: string): Promise<void> {
+  const notice = notices.find((one) => one.startsWith(`${path} stays on `)) ?? '';
+  const words = /`\S*meshwork (.+?)`/.exec(notice)?.[1];
+  expect(words, `a command for ${path} in ${JSON.stringify(notices)}`).toBeDefined();
+  await p.must(...(words ?? '').split(' '));
+}
+
+describe('what a command wrote and did not bring home', () => {
+  it.each([
+    ['that leads out', {}],
+    ['that .meshworkignore names', { '.meshworkignore': 'results\n' }],
+  ])('is named if it lies below a link %s, and comes as the notice says', async (_, files) => {
+    const p = await mesh.project(files);
+    await p.here.only(LINK_OUT);
+    const ran = await p.play('n1', WRITE_RESULT);
+    expect(ran.changes.left_there).toEqual([{ path: 'results', files: 1, bytes: 3 }]);
+    expect(ran.notices.join('\n')).toContain('results stays on n1, since it is a link here');
+    await followAdvice(p, ran, 'results');
+    expect([p.text('n1-results/run2/score'), isLink(p, 'results')]).toEqual(['42\n', true]);
+    expect(leftPaths(await p.play('n1', 'true'))).toEqual([]);
+  });
+
+  it('is named if it is a new key beside its certificate, and replaces the key here only by its name', async () => {
+    const p = await mesh.project({});
+    await p.here.only(`${writeKey('old')}; chmod 600 server.key; echo old > server.crt`);
+    const ran = await p.play('n1', `${writeKey('new')}; echo new > server.crt`, { sync: { outputs: ['server.*'] } });
+    expect([leftPaths(ran), p.text('server.crt')]).toEqual([['server.key'], 'new\n']);
+    expect(p.text('server.key')).toContain('old');
+    await followAdvice(p, ran, 'server.key');
+    expect(p.text('server.key')).toContain('new');
+    expect(statSync(join(p.root, 'server.key')).mode & 0o777).toBe(0o600);
+    await p.must('undo');
+    expect(p.text('server.key')).toContain('old');
+  });
+
+  it('is named if --exclude left it out, and comes with the next command that does not', async () => {
+    const p = await mesh.project({});
+    const options = { sync: { exclude: ['results'] } };
+    const ran = await p.play('n1', WRITE_RESULT, options);
+    expect(leftPaths(ran)).toEqual(['results']);
+    expect(leftPaths(await p.play('n1', 'true', options))).toEqual([]);
+    await followAdvice(p, ran, 'results');
+    expect(p.text('results/run2/score')).toBe('42\n');
+  });
+
+  it('is named if it lies where a work tree is here, or is a FIFO, but not if it is a cache', async () => {
+    const p = await mesh.project({ '.gitignore': '__pycache__\n' });
+    await p.here.only('git worktree add -q side');
+    const ran = await p.play('n1', 'mkdir side __pycache__; echo 1 | tee side/a __pycache__/a.pyc; mkfifo pipe');
+    expect(leftPaths(ran)).toEqual(['side', 'pipe']);
+    await followAdvice(p, ran, 'side');
+    expect(p.text('n1-side/a')).toBe('1\n');
+    expect(leftPaths(await p.play('n1', 'true'))).toEqual([]);
+  });
+
+  it('is named although it was unpacked or moved there with old times', async () => {
+    const p = await mesh.project({ '.gitignore': 'out\n', '.meshworkignore': 'kept\n', 'set/a': 'a\n', b: '', c: '' });
+    const ran = await p.play('mac', `${BUILD}; touch -t 200101010000 out/program`);
+    expect(leftPaths(ran)).toEqual(['out']);
+    expect(leftPaths(await p.play('mac', 'mkdir kept; mv set kept'))).toEqual(['kept']);
+    expect(leftPaths(await p.play('mac', 'true'))).toEqual([]);
+  });
+
+  it.runIf(thorough)('is not advised to come by --out where that would not work', async () => {
+    const p = await mesh.project({});
+    await p.here.only(LINK_OUT);
+    const { stderr } = await p.cli('run', '--on', 'n1', '--', WRITE_RESULT);
+    expect(stderr).toContain('results stays on n1');
+    expect(stderr).not.toContain('--out');
+  });
+});
+
+describe('--out', () => {
+  it('is refused before anything runs if it names a path below a link that leads out', async () => {
+    const p = await mesh.project({});
+    await p.here.only(LINK_OUT);
+    const ran = await p.cli('run', '--on', 'n1', '--out', 'results/run2', '--', `echo ran; ${WRITE_RESULT}`);
+    expect([ran.code, ran.stdout, isLink(p, 'results')]).toEqual([125, '', true]);
+    expect(ran.stderr).toMatch(/results is a link.*nothing was run/);
+  });
+
+  it('leaves a link alone that only a wildcard leads to, and names what is below it', async () => {
+    const p = await mesh.project({});
+    await p.here.only(LINK_OUT);
+    await p.play('n1', WRITE_RESULT);
+    const ran = await p.play('n1', 'true', { sync: { outputs: ['**/score'] } });
+    expect([leftPaths(ran), isLink(p, 'results')]).toEqual([['results'], true]);
+    expect(existsSync(join(p.root, '../bigdisk/run2'))).toBe(false);
+  });
+
+  it('brings a changed file of equal size and time', async () => {
+    const p = await mesh.project({ '.meshworkignore': 'dist\n' });
+    const write = (word: string): string => `mkdir -p dist; echo ${word} > dist/a; touch -t 200101010000 dist/a`;
+    for (const word of ['one', 'two']) {
+      await p.play('n1', write(word), { sync: { outputs: ['dist'] } });
+      expect(p.text('dist/a')).toBe(`${word}\n`);
+    }
+  });
+
+  it('brings a file that the command unpacked with an older time than the one here', async () => {
+    const p = await mesh.project({ '.meshworkignore': 'dist\n', 'dist/a': 'mine\n' });
+    await p.play('n1', 'mkdir dist; echo theirs > dist/a; touch -t 200101010000 dist/a', {
+      sync: { outputs: ['dist'] },
+    });
+    expect(p.text('dist/a')).toBe('theirs\n');
+  });
+
+  it('keeps a way back to a file that had come from a node', async () => {
+    const p = await mesh.project({ '.gitignore': 'out\n' });
+    await p.play('n1', `${BUILD}; echo first > out/result`);
+    const { job_id: job } = await p.play('mac', `${BUILD}; echo second > out/result`, { sync: { outputs: ['out'] } });
+    expect(p.text('out/result')).toBe('second\n');
+    await p.must('undo', job);
+    expect(p.text('out/result')).toBe('first\n');
+  });
+});
+
+describe('a link here in the place of a folder there', () => {
+  it('is back after `undo` if the command itself replaced it, although git ignores both', async () => {
+    const p = await mesh.project({ '.gitignore': 'results\n', 'first/a': '' });
+    await p.here.only('ln -s first results');
+    const { job_id: job } = await p.play('n1', `rm results; ${WRITE_RESULT}`);
+    expect(p.text('results/run2/score')).toBe('42\n');
+    await p.must('undo', job);
+    expect(isLink(p, 'results')).toBe(true);
+  });
+
+  it.runIf(thorough)('is neither replaced nor written through by `apply`', async () => {
+    const p = await mesh.project({});
+    const { job_id: job } = await p.runCancelled('n1', WRITE_RESULT);
+    await p.here.only(LINK_OUT);
+    expect((await p.cli('apply', job)).code).not.toBe(0);
+    expect([isLink(p, 'results'), existsSync(join(p.root, '../bigdisk/run2'))]).toEqual([true, false]);
+  });
+});
+
+describe('a file that was sent before it was left out', () => {
+  const OUTDATED = /data\/set.* changed here/;
+
+  it('is named to each command that finds its old version, until that is gone or sent anew', async () => {
+    const p = await mesh.project({});
+    await p.here.only('mkdir data; echo old > data/set');
+    await p.play('n1', 'true');
+    await p.here.only('echo data > .meshworkignore');
+    expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
+    await p.here.only('echo new > data/set');
+    const stale = await p.play('n1', 'cat data/set');
+    expect([stale.stdout, stale.notices.join('\n')]).toEqual(['old\n', expect.stringMatching(OUTDATED)]);
+    const sent = await p.play('n1', 'cat data/set', { sync: { include: ['data/set'] } });
+    expect([sent.stdout, sent.notices.join('\n')]).toEqual(['new\n', expect.not.stringMatching(OUTDATED)]);
+    await p.here.only('echo newest > data/set');
+    expect((await p.play('n1', 'rm data/set')).notices.join('\n')).toMatch(OUTDATED);
+    expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
+    expect(readFileSync(join(p.root, 'data/set'), 'utf8')).toBe('newest\n');
+  });
+
+  it.runIf(thorough)('is not called old once --out has brought what a command made of it', async () => {
+    const p = await mesh.project({});
+    await p.here.only('mkdir data; echo old > data/set');
+    await p.play('n1', 'true');
+    await p.here.only('echo data > .meshworkignore');
+    await p.play('n1', 'echo made > data/set', { sync: { outputs: ['data'] } });
+    expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
+  });
+});
