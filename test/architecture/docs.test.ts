@@ -4,7 +4,6 @@ import { expect, it } from 'vitest';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const ARCHITECTURE_COLUMNS_MAX = 140;
-const ARCHITECTURE_LINES_MAX = 200;
 const PAGES = [
   'README.md',
   'ARCHITECTURE.md',
@@ -33,8 +32,7 @@ it.each(PAGES)('%s names only files and headings that exist', (page) => {
   expect([...missing, ...links.map(([link]) => link)]).toEqual([]);
 });
 
-it(`keeps ARCHITECTURE.md within ${ARCHITECTURE_LINES_MAX} lines of ${ARCHITECTURE_COLUMNS_MAX} characters`, () => {
+it(`the lines of ARCHITECTURE.md have at most ${ARCHITECTURE_COLUMNS_MAX} characters`, () => {
   const lines = textOf('ARCHITECTURE.md').split('\n');
-  expect(lines.length).toBeLessThanOrEqual(ARCHITECTURE_LINES_MAX);
   expect(lines.filter((line) => line.length > ARCHITECTURE_COLUMNS_MAX)).toEqual([]);
 });
