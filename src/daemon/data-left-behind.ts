@@ -1,7 +1,8 @@
 // Reports or removes the data that this node and the others store for each other, when this node leaves its mesh.
 
-import { formatSize, messageOf, namesOf, type NodeId, cliCommand } from '../util/index.ts';
+import { formatSize, MeshError, messageOf, namesOf, type NodeId, cliCommand } from '../util/index.ts';
 import type { ExecutorJobs, MeshJobs, OriginJobs } from '../jobs/index.ts';
+import { onlyCopiesText } from '../protocol/sync/only-copies.ts';
 import type { LocalProjects } from './local-projects.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import type { ExecutorFiles } from '../sync/index.ts';
@@ -14,19 +15,48 @@ export interface DataLeftBehindOptions extends ThisNode {
   readonly files: Pick<ExecutorFiles, 'list'>;
 }
 
+export interface OnlyCopiesOptions extends ThisNode {
+  readonly jobs: Pick<MeshJobs, 'askForOnlyCopies'>;
+  readonly files: Pick<ExecutorFiles, 'onlyCopies'>;
+}
+
 const OURS = "files of this node's projects and output of its commands";
 
 const namesOfNodes = ({ nameIfKnown }: ThisNode, nodes: readonly NodeId[]): string =>
   namesOf(nodes.map((node) => nameIfKnown(node) || node.slice(0, 8)));
 
+/** Names the files that exist only in a tree here, or in a tree of this node's projects on a linked node. */
+export async function onlyCopiesAtStake(parts: OnlyCopiesOptions): Promise<string[]> {
+  const { self, mesh, files, jobs } = parts;
+  const linesOf = async (node: NodeId): Promise<string[]> => {
+    const trees = await (node === self() ? files.onlyCopies() : jobs.askForOnlyCopies(node));
+    return trees.map((tree) => onlyCopiesText(tree, namesOfNodes(parts, [node])));
+  };
+  const nodes = [self(), ...mesh().links.peers.map(({ id }) => id)];
+  return (await Promise.all(nodes.map(linesOf))).flat();
+}
+
+/** Call this before `leave --purge`. @throws MeshError `refused` if the only copy of a file is at stake */
+export async function refuseToLoseOnlyCopies(parts: OnlyCopiesOptions): Promise<void> {
+  const losses = await onlyCopiesAtStake(parts);
+  if (losses.length === 0) return;
+  const remedy = `Save it first. \`${cliCommand('leave --purge --force')}\` gives up what lies on this node`;
+  throw new MeshError('refused', `work would be lost (${losses.join('; ')}); nothing was changed. ${remedy}`);
+}
+
 /**
  * Call this before leaving the mesh. Never rejects, since a broken disk must not keep a node from leaving.
- * @param purge asks other nodes to delete their data of this node @returns lines for the user about what is kept
+ * @param purge asks other nodes to delete their data of this node
+ * @param givesUp that includes trees with only copies @returns lines for the user about what is kept
  */
-export async function settleDataLeftBehind(parts: DataLeftBehindOptions, purge: boolean): Promise<string[]> {
+export async function settleDataLeftBehind(
+  parts: DataLeftBehindOptions,
+  purge: boolean,
+  givesUp = false,
+): Promise<string[]> {
   try {
     const elsewhere = nodesUsed(parts);
-    if (purge) return await removeFrom(parts, elsewhere);
+    if (purge) return await removeFrom(parts, elsewhere, givesUp);
     const here = await keptHere(parts);
     if (elsewhere.length === 0) return here;
     const remedy = 'there `meshwork workspaces rm` removes the files; the output goes by itself (jobs.keep_days)';
@@ -36,11 +66,13 @@ export async function settleDataLeftBehind(parts: DataLeftBehindOptions, purge: 
   }
 }
 
-async function removeFrom(parts: DataLeftBehindOptions, known: readonly NodeId[]): Promise<string[]> {
+async function removeFrom(parts: DataLeftBehindOptions, known: readonly NodeId[], givesUp: boolean): Promise<string[]> {
   const linked = parts.mesh().links.peers.map(({ id }) => id);
   // This node may have forgotten that it used another one, so all linked nodes are asked.
   const asked = [...new Set([...known, ...linked])];
-  const all = await Promise.all(asked.map(async (node) => ({ node, why: await parts.jobs.askToForget(node) })));
+  const all = await Promise.all(
+    asked.map(async (node) => ({ node, why: await parts.jobs.askToForget(node, givesUp) })),
+  );
   const answers = all.filter(({ node }) => known.includes(node));
   const done = answers.filter(({ why }) => why === null).map(({ node }) => node);
   return [
@@ -64,7 +96,7 @@ async function keptHere(parts: DataLeftBehindOptions): Promise<string[]> {
   const size = formatSize(workspaces.reduce((sum, one) => sum + one.bytes, 0));
   const projects = workspaces.length === 1 ? 'a project' : `${workspaces.length} projects`;
   const whose = namesOfNodes(parts, [...new Set(workspaces.map(({ origin }) => origin))]);
-  const ofFiles = `this node keeps files of ${projects} of ${whose} (${size}): \`${cliCommand('workspaces rm')}\` removes them`;
+  const ofFiles = `this node keeps files of ${projects} of ${whose} (${size}): \`${cliCommand('workspaces rm')}\` removes those that are copies`;
   const ran = executorJobs.records('').filter((job) => job.mesh === mesh().id && job.origin_id !== self());
   const commands = ran.length === 1 ? 'a command' : `${ran.length} commands`;
   const ofOutput = `this node keeps the output of ${commands} of others for ${config.jobs.keep_days} days at most (jobs.keep_days)`;

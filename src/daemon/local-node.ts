@@ -8,6 +8,7 @@ import { daemonRestarting } from '../client/connection.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { classOf, newJobId, unknownEndNotices } from '../jobs/index.ts';
 import { nodesWithNames, statusReport } from './node-views.ts';
+import { refuseToLoseOnlyCopies } from './data-left-behind.ts';
 import { ProjectRequests } from './project-requests.ts';
 import { slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
@@ -133,7 +134,10 @@ export class LocalNode {
       },
       invite: (params) => control.invite(params),
       join: (params) => control.join(params, this.#jobsOpen),
-      leave: ({ force, purge }) => control.leave({ force: force === true, purge: purge === true }),
+      leave: async ({ force = false, purge = false, gives_up: givesUp = false }) => {
+        if (purge && !force) await refuseToLoseOnlyCopies(this.#parts);
+        return control.leave({ force, purge, givesUp });
+      },
       promote: async ({ node }) => control.promote(node, nodesWithNames(this.#parts)),
       revoke: async ({ node }) => control.revoke(node, nodesWithNames(this.#parts)),
       drain: (params) => drain.change(params),

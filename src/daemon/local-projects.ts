@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { DAY_MS, HOUR_MS, type JobId, KeyedQueue, messageOf, type NodeId, unreachable } from '../util/index.ts';
+import type { OnlyCopies } from '../protocol/sync/only-copies.ts';
 import type { PathViews } from '../processes/index.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
 import { whenResponsive } from '../platform/user-files.ts';
@@ -223,13 +224,19 @@ export class LocalProjects implements ProjectSync {
     return this.#registry.nodes;
   }
 
-  /** Removes an origin's trees. @returns how many of its trees remain because a job still uses them */
-  async forget(origin: NodeId): Promise<number> {
+  /** Removes an origin's trees. @returns how many projects remain, because a job uses them or for their only copies */
+  async forget(origin: NodeId, givesUp: boolean): Promise<{ remaining: number; kept: readonly OnlyCopies[] }> {
     const { files } = this.#options;
-    this.#oldOrigins.packs.forget(origin);
-    await files.remove(null, origin);
+    const { kept } = await files.forgetOrigin(origin, givesUp);
+    // While its pack exists, a change that an old origin has not fetched counts as an only copy.
+    if (kept.length === 0) this.#oldOrigins.packs.forget(origin);
     await this.#tidyIfIdle();
-    return (await files.list()).workspaces.filter((one) => one.origin === origin).length;
+    const remaining = (await files.list()).workspaces.filter((one) => one.origin === origin).length;
+    return { remaining, kept };
+  }
+
+  onlyCopiesOf(origin: NodeId): Promise<readonly OnlyCopies[]> {
+    return this.#options.files.onlyCopies(origin);
   }
 
   async #removeGone(from: NodeId, { projects, for_good: isForGood }: TreeMessageOf<'ws.gone'>): Promise<void> {

@@ -116,7 +116,7 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
   parts.state = new OwnLoad(parts);
   parts.drain = new DrainControl(parts);
   parts.upgrades = new UpgradeControl(parts);
-  const settle = (purge: boolean) => settleDataLeftBehind(parts, purge);
+  const settle = (purge: boolean, givesUp: boolean) => settleDataLeftBehind(parts, purge, givesUp);
   parts.control = new JoinAndLeave({ ...parts, startMesh: meshStarter(parts), settleDataLeftBehind: settle });
   parts.runnerHost = new RunnerHost({ ...parts, onLost: (message) => parts.executorJobs.runnerLost(message) });
   parts.jobLinks = new JobLinks(parts, (from, message) => receiveJobMessage(parts, from, message));

@@ -13,12 +13,15 @@ import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';
 import { changeCounts } from '../client/run-reports.ts';
 import type { LocalProjects } from './local-projects.ts';
+import { type OnlyCopies, onlyCopiesText } from '../protocol/sync/only-copies.ts';
+import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
 import { checkWorkspaces } from './workspace-check.ts';
 import type { AttemptJournal, CommandMarks, OriginService } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
 export interface ProjectRequestsOptions extends ThisNode {
-  readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove'>;
+  readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove' | 'onlyCopies'>;
+  readonly jobs: OnlyCopiesOptions['jobs'];
   readonly projects: LocalProjects;
   readonly marks: CommandMarks;
   readonly attempts: AttemptJournal;
@@ -43,7 +46,7 @@ export class ProjectRequests {
     apply: (params, signal) => this.apply(params, signal),
     undo: (params) => this.undo(params),
     diff: (params) => this.diff(params),
-    workspaces: () => this.workspaces(),
+    workspaces: (params) => this.workspaces(params),
     workspaces_rm: (params) => this.remove(params),
     workspaces_check: (params) => checkWorkspaces(this.#options, params),
     secrets: (params, _signal, environment) => this.secrets(params, environment),
@@ -191,11 +194,17 @@ export class ProjectRequests {
   }
 
   /** Lists the trees of other nodes' projects that are kept here, and what is stored for this node's own. */
-  async workspaces(): Promise<ApiResults['workspaces']> {
+  async workspaces({ proves }: ApiParams<'workspaces'>): Promise<ApiResults['workspaces']> {
+    const proved = proves === true ? { losses: await onlyCopiesAtStake(this.#options) } : {};
     const { workspaces: kept } = await this.#options.files.list();
-    const workspaces = kept.map(({ origin, inUse, usedMs, ...same }) => {
-      return { ...same, origin: this.#options.nameIfKnown(origin), origin_id: origin, in_use: inUse, used_ms: usedMs };
-    });
+    const workspaces = kept.map(({ origin, inUse, usedMs, onlyCopies, ...same }) => ({
+      ...same,
+      origin: this.#options.nameIfKnown(origin),
+      origin_id: origin,
+      in_use: inUse,
+      used_ms: usedMs,
+      only_copies: onlyCopies.flatMap(({ paths }) => paths.map(({ path }) => path)),
+    }));
     const projects = await this.#options.files.listStores();
     const { attempts, mesh } = this.#options;
     const ended = attempts.records.find('').filter(({ end }) => end?.acked === false);
@@ -203,10 +212,16 @@ export class ProjectRequests {
       .filter(({ from }) => kept.some(({ origin }) => origin === from) && mesh().trust.members.has(from))
       .map(({ job }) => job);
     const bytes = projects.reduce((sum, one) => sum + one.bytes, 0);
-    return { notices: [], workspaces, projects, unfetched, store_bytes: bytes };
+    const notices = this.#onlyCopyNotices(kept.flatMap(({ onlyCopies }) => onlyCopies));
+    return { notices, workspaces, projects, unfetched, store_bytes: bytes, ...proved };
   }
 
-  /** Removes trees that no job uses, and empties shelves: those with these names, or all if none is given. */
+  #onlyCopyNotices(trees: readonly OnlyCopies[]): string[] {
+    const { nameIfKnown, self } = this.#options;
+    return trees.map((tree) => onlyCopiesText(tree, nameIfKnown(self())));
+  }
+
+  /** Removes trees that no job uses, and empties shelves: those with these names, or else all that are spare. */
   async remove({ names }: ApiParams<'workspaces_rm'>): Promise<ApiResults['workspaces_rm']> {
     const { files, projects } = this.#options;
     const meant = names.length === 0 ? null : names;
@@ -215,7 +230,8 @@ export class ProjectRequests {
     const removed = [...trees.removed, ...stores.removed];
     const kept = names.filter((name) => !removed.includes(name));
     const notices = kept.length === 0 ? [] : [`not removed, since a job uses it or it is unknown: ${kept.join(', ')}`];
-    return { removed, bytes: trees.bytes + stores.bytes, notices: [...notices, ...stores.notices] };
+    const ofTrees = this.#onlyCopyNotices(trees.kept);
+    return { removed, bytes: trees.bytes + stores.bytes, notices: [...notices, ...ofTrees, ...stores.notices] };
   }
 
   /** Shows or changes what was decided about a project's secrets. @param environment the submitter's variables */

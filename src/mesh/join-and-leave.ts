@@ -39,11 +39,20 @@ export type MeshSeed = Pick<MeshOptions, 'identity' | 'meshId' | 'statements' | 
 
 type MeshToEnter = Pick<MeshSeed, 'meshId' | 'statements' | 'submitOnly'>;
 
+interface LeaveRequest {
+  /** Leave even if the other members then have no admin. */
+  readonly force: boolean;
+  /** The daemon is about to end, so it gets no new key or mesh; data left behind is removed. */
+  readonly purge: boolean;
+  /** Other nodes also remove the trees that hold only copies. */
+  readonly givesUp?: boolean;
+}
+
 export interface JoinAndLeaveOptions extends ThisNode {
   readonly identity: LoadedIdentity;
   readonly startMesh: (seed: MeshSeed) => Promise<Mesh>;
   /** Reports, or with `purge` removes, the data that this node and the others store for each other. */
-  readonly settleDataLeftBehind: (purge: boolean) => Promise<readonly string[]>;
+  readonly settleDataLeftBehind: (purge: boolean, givesUp: boolean) => Promise<readonly string[]>;
 }
 
 /** Knows which mesh this node is in. Invites nodes, and joins and leaves meshes, one join or leave at a time. */
@@ -157,12 +166,8 @@ export class JoinAndLeave {
     });
   }
 
-  /**
-   * Leaves the mesh, and starts a new mesh of this node alone with a new key.
-   * @param force leave even if the other members then have no admin
-   * @param purge the daemon is about to end, so it gets no new key or mesh; data left behind is removed
-   */
-  leave({ force, purge }: { readonly force: boolean; readonly purge: boolean }): Promise<LeaveReport> {
+  /** Leaves the mesh, and starts a new mesh of this node alone with a new key. */
+  leave({ force, purge, givesUp = false }: LeaveRequest): Promise<LeaveReport> {
     return this.#oneAtATime(async () => {
       const old = this.mesh;
       const orphans = leftWithoutAdmin(old, this.id);
@@ -177,7 +182,7 @@ export class JoinAndLeave {
       const already = old.trust.members.size === 1 ? ({ already: true } as const) : {};
       const { port } = old;
       if (old.trust.members.size > 1) {
-        notices.push(...(await this.#options.settleDataLeftBehind(purge)));
+        notices.push(...(await this.#options.settleDataLeftBehind(purge, givesUp)));
         const revoke = this.#revocationOf(this.id);
         await old.sayGoodbye();
         old.roster.add(revoke);

@@ -108,7 +108,10 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   /** `offset` is the index of the first file. The answer holds as many files as fit into a frame. */
   request('diff', { ...jobInProject, offset: z.int().nonnegative().optional() }),
   /** Lists trees that this node keeps for others, and what it remembers of its own projects. */
-  request('workspaces', {}),
+  request('workspaces', {
+    /** Also find the only copies in these trees, and in this node's trees on linked nodes. That reads all their files. */
+    proves: z.boolean().optional(),
+  }),
   /** `names` are those that `workspaces` shows. An empty list removes all trees that no job uses. */
   request('workspaces_rm', { names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) }),
   /** Compares the project around `cwd` with its tree on that node, or with all its trees. */
@@ -145,7 +148,12 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   /** Links to another member anew, by the first of these addresses that answers; it is kept for later links. */
   request('reach', { node: nodeIdSchema, peers: z.array(address).min(1).max(PEERS_MAX) }),
   /** `force`: even if the others have no admin then. `purge`: MESHWORK_HOME is removed next, so no new key is made. */
-  request('leave', { force: z.boolean().optional(), purge: z.boolean().optional() }),
+  request('leave', {
+    force: z.boolean().optional(),
+    purge: z.boolean().optional(),
+    /** With `purge`: other nodes also remove trees that hold only copies. */
+    gives_up: z.boolean().optional(),
+  }),
   request('down', { drain: z.boolean() }),
 ]);
 export type ApiRequest = z.infer<typeof apiRequestSchema>;
@@ -401,6 +409,8 @@ export interface WorkspaceReport {
   readonly bytes: number;
   /** Milliseconds since 1970. */
   readonly used_ms: number;
+  /** The paths that existed only here when that was last looked for. Absent if the daemon is of an earlier release. */
+  readonly only_copies?: readonly string[];
 }
 
 /** What a node stores for one of its own projects: the shelf, and what rounds remember. */
@@ -419,6 +429,8 @@ export interface WorkspacesReport {
   readonly projects?: readonly OwnProjectReport[];
   /** Ended jobs whose origins have not fetched their results and changes. Absent if the daemon is older. */
   readonly unfetched?: readonly string[];
+  /** Only with `proves`: for each tree with only copies, a line that names them and says how to save them. */
+  readonly losses?: readonly string[];
   /** The size of all that is stored beside the trees. */
   readonly store_bytes: number;
 }

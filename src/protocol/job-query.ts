@@ -1,6 +1,7 @@
 // Requests ("questions") to another node, mostly about its jobs, on the link's control socket. Only nodes with the role
 // `submit` or `admin` get answers.
 import { z } from 'zod';
+import { onlyCopiesSchema, TREES_REPORTED_MAX } from './sync/only-copies.ts';
 import { countOf } from '../util/index.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';
@@ -62,7 +63,13 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
   /** Since version 3. Answered with `records`, `now_ms` and, if asked for, `load`. */
   z.object({ kind: z.literal('watch'), ...watchShape }),
   /** The asker leaves for good. Answered without records once its jobs, output and files are gone. Since version 2. */
-  z.object({ kind: z.literal('forget') }),
+  z.object({
+    kind: z.literal('forget'),
+    /** Since version 5, trees with only copies stay, unless the asker gives these up. */
+    gives_up: z.boolean().optional(),
+  }),
+  /** Since version 5: which files exist only in the asker's trees there. Answered by `only_copies`. */
+  z.object({ kind: z.literal('only_copies') }),
   /** Sent by an admin, since version 2: take no new jobs of others (`drain`), or take them again. Answered by `drain`. */
   z.object({ kind: z.literal('drain'), drain: z.boolean() }),
   /** Since version 2: how many jobs that wait there could only run on this node. Answered by `stranded`. */
@@ -76,7 +83,10 @@ export type SteerQuestion = Extract<JobQuestion, { kind: 'steer' }>;
 export type WatchQuestion = Extract<JobQuestion, { kind: 'watch' }>;
 export type DrainQuestion = Extract<JobQuestion, { kind: 'drain' | 'stranded' }>;
 /** Questions that are answered with records alone. */
-export type PlainQuestion = Exclude<JobQuestion, DrainQuestion | { kind: 'read' | 'steer' | 'forget' | 'upgrade' }>;
+export type PlainQuestion = Exclude<
+  JobQuestion,
+  DrainQuestion | { kind: 'read' | 'steer' | 'forget' | 'only_copies' | 'upgrade' }
+>;
 
 /** How a read ended. It stops at a gap of dropped output. If it starts in a gap, both offsets lie after that gap. */
 export const logReadSchema = z.object({
@@ -102,6 +112,7 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
   /** `changed`: false if the node was in the requested state already. */
   z.object({ kind: z.literal('drain'), changed: z.boolean() }),
   z.object({ kind: z.literal('stranded'), jobs: z.int().nonnegative() }),
+  z.object({ kind: z.literal('only_copies'), trees: z.array(onlyCopiesSchema).max(TREES_REPORTED_MAX).readonly() }),
   upgradeAnswerSchema,
   z.object({ kind: z.literal('error'), code: z.string().max(64), message: z.string().max(2000) }),
 ]);

@@ -84,7 +84,7 @@ export function addMeshCommands(program: CliCommand, parts: CliParts): void {
   program
     .subcommand('leave', 'take this node out of its mesh')
     .option('--purge', 'then end the daemon and remove all files of this node')
-    .option('--force', 'leave even if the other nodes then have no admin')
+    .option('--force', 'leave even if the others then have no admin, or --purge deletes only copies')
     .example('meshwork leave')
     .runs(leaveCommand);
   addDaemonFlags(

@@ -8,10 +8,13 @@ import { JobOutput, type LogsParams } from './job-output.ts';
 import { LocalJobs, RunnerOutput, type LocalJobsOptions } from './own-jobs.ts';
 import { errorOf, PeerQuestions } from './peer-questions.ts';
 import { LocalSteering } from './own-steering.ts';
+import { ONLY_COPIES_PROTOCOL, type OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import { JobSteering } from './steering.ts';
 
 /** How long a member may take to answer `forget`, for which it ends this node's jobs and removes their files. */
 const FORGET_MS_MAX = 20_000;
+/** How long a member may take to read all trees of this node's projects. */
+const PROOF_MS_MAX = 120_000;
 const WATCH_MS_MAX = 10_000;
 /** The first protocol version that has the `watch` question. */
 const WATCH_PROTOCOL = 3;
@@ -79,10 +82,17 @@ export class MeshJobs {
   }
 
   /** Asks a member to end this node's commands and remove its projects and output. @returns null, or why it did not */
-  async askToForget(node: NodeId): Promise<string | null> {
+  async askToForget(node: NodeId, givesUp: boolean): Promise<string | null> {
     if (this.#options.link(node)?.protocol === 1) return 'its release cannot be asked';
-    const answer = await this.questions.ask(node, { kind: 'forget' }, FORGET_MS_MAX);
+    const answer = await this.questions.ask(node, { kind: 'forget', gives_up: givesUp }, FORGET_MS_MAX);
     return answer.kind === 'error' ? answer.message : null;
+  }
+
+  /** Asks a linked member for the files that only it has of this node's projects. One that does not say gives none. */
+  async askForOnlyCopies(node: NodeId): Promise<readonly OnlyCopies[]> {
+    if ((this.#options.link(node)?.protocol ?? 0) < ONLY_COPIES_PROTOCOL) return [];
+    const answer = await this.questions.ask(node, { kind: 'only_copies' }, PROOF_MS_MAX);
+    return answer.kind === 'only_copies' ? answer.trees : [];
   }
 
   receive(from: NodeId, message: QueryMessage): void {

@@ -1,4 +1,5 @@
-import { isJobId, messageOf, type NodeId, stackOf, TokenBucket } from '../../util/index.ts';
+import { isJobId, messageOf, namesOf, type NodeId, stackOf, TokenBucket } from '../../util/index.ts';
+import { type OnlyCopies, TREES_REPORTED_MAX } from '../../protocol/sync/only-copies.ts';
 import type { DrainQuestion, JobAnswer, JobQuestion, QueryMessage, ReadQuestion } from '../../protocol/job-query.ts';
 import type { UpgradeStep } from '../../protocol/upgrade.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -21,8 +22,11 @@ export interface JobAnswersOptions extends ThisNode {
   readonly own: LocalJobs;
   readonly localSteering: Pick<LocalSteering, 'answer'>;
   readonly executorJobs: { forget(node: NodeId): Promise<void> };
-  /** `forget` removes a member's projects, and returns how many of them remain because they are in use. */
-  readonly projects: { forget(node: NodeId): Promise<number> };
+  readonly projects: {
+    /** Removes a member's projects. @returns how many of them remain, and the only copies for which some do */
+    forget(node: NodeId, givesUp: boolean): Promise<{ remaining: number; kept: readonly OnlyCopies[] }>;
+    onlyCopiesOf(node: NodeId): Promise<readonly OnlyCopies[]>;
+  };
   readonly drain: { answer(from: NodeId, question: DrainQuestion): JobAnswer };
   readonly upgrades: { answer(from: NodeId, step: UpgradeStep): JobAnswer };
 }
@@ -71,7 +75,8 @@ export class PeerAnswers {
       return errorAnswer('limit', `one node reads at most ${READS_PER_PEER_MAX} outputs at once`);
     }
     const isList =
-      ['list', 'watch', 'stranded'].includes(question.kind) || (question.kind === 'find' && !isJobId(question.prefix));
+      ['list', 'watch', 'stranded', 'only_copies'].includes(question.kind) ||
+      (question.kind === 'find' && !isJobId(question.prefix));
     if (!isList) return null;
     const lists = this.#lists.get(from) ?? new TokenBucket(LISTS_PER_S, LISTS_BURST, nowMs());
     this.#lists.set(from, lists);
@@ -100,13 +105,11 @@ export class PeerAnswers {
     switch (question.kind) {
       case 'read':
         return this.#read(from, question, dropped);
-      case 'forget': {
-        await this.#options.executorJobs.forget(from);
-        const kept = await this.#options.projects.forget(from);
-        if (kept === 0) return { kind: 'records', records: [], more: 0, dropped_ms: null };
-        const what = kept === 1 ? 'the files of a project are' : `the files of ${kept} projects are`;
-        const remedy = '`meshwork workspaces rm` there removes them later';
-        return errorAnswer('refused', `${what} still in use there. ${remedy}`);
+      case 'forget':
+        return this.#forget(from, question.gives_up === true);
+      case 'only_copies': {
+        const trees = await this.#options.projects.onlyCopiesOf(from);
+        return { kind: 'only_copies', trees: trees.slice(0, TREES_REPORTED_MAX) };
       }
       case 'steer':
         return this.#options.localSteering.answer(from, question);
@@ -118,6 +121,18 @@ export class PeerAnswers {
       default:
         return this.#options.own.answer(question, dropped);
     }
+  }
+
+  async #forget(from: NodeId, givesUp: boolean): Promise<JobAnswer> {
+    await this.#options.executorJobs.forget(from);
+    const { remaining, kept } = await this.#options.projects.forget(from, givesUp);
+    if (remaining === 0) return { kind: 'records', records: [], more: 0, dropped_ms: null };
+    if (kept.length > 0) {
+      const names = namesOf(kept.flatMap(({ paths }) => paths.map(({ path }) => path)));
+      return errorAnswer('refused', `it has the only copy of ${names}. \`meshwork workspaces\` there says where`);
+    }
+    const what = remaining === 1 ? 'the files of a project are' : `the files of ${remaining} projects are`;
+    return errorAnswer('refused', `${what} still in use there. \`meshwork workspaces rm\` there removes them later`);
   }
 
   async #read(from: NodeId, question: ReadQuestion, dropped: AbortSignal): Promise<JobAnswer> {

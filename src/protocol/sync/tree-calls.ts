@@ -2,6 +2,7 @@
 // of bytes (`sync/endpoint/call-frame.ts`). The executor decides nothing, and the origin trusts no answer.
 import { z } from 'zod';
 import { MIB } from '../../util/index.ts';
+import { agreedUpdateSchema, agreedVersionSchema } from './agreed-update.ts';
 import { diskStateSchema } from './audit.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
 import { gitFingerprintsSchema } from './git-calls.ts';
@@ -144,8 +145,10 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     op: z.literal('finish'),
     isSettled: z.boolean(),
     repositories,
-    /** With `isSettled`: the tree has the only copy of some products, so it must not be removed for age or quota. */
+    /** Before version 5, with `isSettled`: the tree may have the only copy of some products, so it must stay. */
     holdsOnlyCopies: z.boolean().optional(),
+    /** Since version 5: what has changed in the agreed state, for the tree's own record of it. */
+    agreed: agreedUpdateSchema.optional(),
   }),
   /** Since version 5. Walks the tree afresh, for `workspaces check`. */
   z.object({
@@ -195,6 +198,8 @@ export const TREE_ANSWERS = {
     count: roundCountSchema.nullable().optional(),
     receipts: shortList(z.string().max(PATHS_PER_CALL_MAX)).optional(),
     ahead: filesAheadSchema.optional(),
+    /** Since version 5: the version of the tree's record of what was agreed; null if it has none. */
+    agreedVersion: agreedVersionSchema.nullable().optional(),
     /** Only in a scan sent at a job's end: a hash of the request that it answers, see `TreeList.requestHashOf`. */
     question: contentHashSchema.optional(),
   }),

@@ -1,4 +1,5 @@
 import type { AttemptKey, NodeId } from '../../util/index.ts';
+import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure } from '../../protocol/sync/tree-session.ts';
 
 /** The requests and answers of the executor's file operations (`ExecutorFiles`). */
@@ -110,6 +111,16 @@ export interface TreeSummary {
   readonly inUse: number;
   readonly bytes: number;
   readonly usedMs: number;
+  /** What kept its trees when they were last about to go. It is empty if they have been used since. */
+  readonly onlyCopies: readonly OnlyCopies[];
+}
+
+export interface TreeRemoval {
+  /** The names of the projects whose trees are gone. */
+  readonly removed: readonly string[];
+  readonly bytes: number;
+  /** The trees that stay because of their only copies. */
+  readonly kept: readonly OnlyCopies[];
 }
 
 /** What the end of a job needs to know, if its origin spoke version 1 or 2 of the protocol at its start. */

@@ -1,6 +1,16 @@
 import type { AttemptKey, NodeId, Result } from '../../util/index.ts';
 import { attemptName, err, KeyedQueue, MeshError, messageOf, ok } from '../../util/index.ts';
-import type { TreeSummary, OpenedTree, OldJob, OpenRequest, SiblingTree, TreeRefusal } from './executor-interface.ts';
+import type {
+  TreeRemoval,
+  TreeSummary,
+  OpenedTree,
+  OldJob,
+  OpenRequest,
+  SiblingTree,
+  TreeRefusal,
+} from './executor-interface.ts';
+import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
+import { SpareTrees } from '../trees/spare-trees.ts';
 import type { ChangePack } from '../../protocol/sync/changes.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { type FinalScan, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
@@ -23,7 +33,7 @@ const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as con
  * The executor's file operations on trees. They run in the sync thread, because they would block the daemon. Every
  * method may reject with MeshError `io`, or `internal` if the thread ended. Expected refusals are returned. The trees
  * are below `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`. A tree's `leases` are the attempts that
- * use it. It `isSpare` if it has none, and holds nothing that its origin lacks.
+ * use it. It is spare if it has none, and is proved to hold nothing that its origin lacks.
  */
 export interface ExecutorFiles extends Pick<ExecutorOperations, keyof ExecutorOperations> {
   /** Packs a job's changes for an origin of protocol 1 or 2. @param isCut the job did not end by itself */
@@ -35,6 +45,7 @@ export class ExecutorOperations {
   protected readonly settings: ThreadSettings;
   protected readonly trees: TreeRegistry;
   protected readonly room: TreeQuota;
+  protected readonly spare: SpareTrees;
   protected readonly earlier: LegacyState = { newerIn: () => Promise.resolve(null), forget: () => undefined };
   /** The least recently used comes first. */
   readonly #served = new Map<Tree, TreeServer>();
@@ -44,7 +55,14 @@ export class ExecutorOperations {
     this.settings = settings;
     this.trees = new TreeRegistry(settings.folder, settings.user);
     this.trees.onRemove = (tree) => this.#closeServer(tree);
-    this.room = new TreeQuota(this.trees, settings.quotaBytes);
+    const contentsOfOldOrigin = (tree: Tree) => this.contentsOfOldOrigin(tree);
+    this.spare = new SpareTrees(this.trees, { env: settings.env, contentsOfOldOrigin });
+    this.room = new TreeQuota(this.trees, this.spare, settings.quotaBytes);
+  }
+
+  /** See `EvidenceSources`. Only `src/compat` knows such origins. */
+  protected contentsOfOldOrigin(_tree: Tree): ReadonlyMap<string, string> | null {
+    return null;
   }
 
   /** Leases the project's shared tree, which other commands may use too, or a private copy for one attempt. */
@@ -57,11 +75,14 @@ export class ExecutorOperations {
 
   async #open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
     if (!(await this.room.makeRoomFor(request.origin, request.project))) {
-      return err({ code: 'busy', message: 'there are too many of your projects there, and all are in use' });
+      return err({
+        code: 'busy',
+        message: 'there are too many of your projects there, and all are in use or hold only copies',
+      });
     }
     let tree: Tree | null;
     try {
-      tree = this.trees.lease(request);
+      tree = await this.#lease(request);
     } catch (error) {
       if (isDiskFull(error)) return err(DISK_FULL);
       throw error;
@@ -74,6 +95,19 @@ export class ExecutorOperations {
     const remedy = 'it needs chmod o+x, or another MESHWORK_HOME';
     const message = `the user that jobs run as there cannot pass through ${blocked}: ${remedy}`;
     return err({ code: 'refused', message });
+  }
+
+  /** A private tree is overwritten for its next command, so only one that is spare is used again. */
+  async #lease(request: OpenRequest): Promise<Tree | null> {
+    const trees = request.isPrivate ? this.trees.of(request.origin, request.project) : [];
+    const lastUsedFirst = trees
+      .filter(({ name }) => name !== SHARED_TREE)
+      .sort((a, b) => b.record.usedMs - a.record.usedMs);
+    for (const tree of lastUsedFirst) {
+      const leased = await this.spare.ifSpare(tree, () => this.trees.lease(request, tree));
+      if (leased !== null) return leased;
+    }
+    return this.trees.lease(request, null);
   }
 
   /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller must not use `frame` again. */
@@ -112,7 +146,11 @@ export class ExecutorOperations {
   /** Notes that the command may run from now on. `reopen` gives `note` back. `returns`: changes are to go home. */
   async begin(id: string, note: string, returns: boolean): Promise<void> {
     // This waits in the tree's queue, since a call that is writing files assumes that no command runs.
-    await this.queue.run(this.treeOf(id).id, async () => this.treeOf(id).begin(attemptOf(id), note, returns));
+    await this.queue.run(this.treeOf(id).id, async () => {
+      const tree = this.treeOf(id);
+      if (tree.name !== SHARED_TREE) tree.setThrowaway(!returns);
+      tree.begin(attemptOf(id), note, returns);
+    });
   }
 
   /** Hashes the parts of these files that affect an install; null for missing ones. Paths are relative to the root. */
@@ -170,37 +208,70 @@ export class ExecutorOperations {
       for (const tree of trees) bytes += await this.room.bytesOf(tree);
       const inUse = trees.reduce((sum, { leases }) => sum + leases.size, 0);
       const usedMs = Math.max(...trees.map(({ record }) => record.usedMs));
-      workspaces.push({ name, origin, root, slots: trees.length, inUse, bytes, usedMs });
+      const onlyCopies = trees.flatMap((tree) => keptIn(tree, name, root));
+      workspaces.push({ name, origin, root, slots: trees.length, inUse, bytes, usedMs, onlyCopies });
     }
     return { workspaces };
   }
 
-  /**
-   * Removes the named trees, and returns their names. Null means all unused trees that have no unsent changes.
-   * @param of restricts the removal to this origin's trees. Then null also includes trees with unsent changes.
-   */
-  async remove(
-    names: readonly string[] | null,
-    of?: NodeId,
-  ): Promise<{ readonly removed: readonly string[]; readonly bytes: number }> {
-    const removed: string[] = [];
-    let bytes = 0;
-    const isMeant = names !== null || of !== undefined;
-    for (const { origin, name, trees } of this.#projects()) {
-      if ((of !== undefined && of !== origin) || names?.includes(name) === false) continue;
-      // A command returns before the last call of its round has been carried out.
-      for (const tree of trees) if (tree.leases.size === 0) await this.queue.run(tree.id, async () => undefined);
-      if (trees.some((tree) => tree.leases.size > 0 || (!isMeant && !tree.isSpare))) continue;
-      for (const tree of trees) bytes += await this.room.remove(tree);
-      removed.push(name);
+  /** Proves afresh what the trees here hold that exists nowhere else. @param of restricts that to one origin's trees */
+  async onlyCopies(of?: NodeId): Promise<OnlyCopies[]> {
+    const found: OnlyCopies[] = [];
+    for (const { origin, name, root, trees } of this.#projects()) {
+      if (of !== undefined && of !== origin) continue;
+      await this.#finishCalls(trees);
+      for (const tree of trees) await this.spare.prove(tree);
+      found.push(...trees.flatMap((tree) => keptIn(tree, name, root)));
     }
-    return { removed, bytes };
+    return found;
   }
 
-  /** Removes unused trees of projects deleted at their origin; those with unsent changes only if `isForGood`. */
+  /** Removes the unused trees of the named projects, whatever they hold. Null means all trees that are spare. */
+  remove(names: readonly string[] | null): Promise<TreeRemoval> {
+    if (names === null) return this.#removeEach(this.#projects(), (tree) => this.#removeIfIdle(tree));
+    const named = this.#projects().filter(({ name }) => names.includes(name));
+    return this.#removeEach(named, (tree) => this.spare.giveUp(tree));
+  }
+
+  /** Removes the unused trees of an origin that leaves for good; those with only copies only if it `givesUp` these. */
+  forgetOrigin(origin: NodeId, givesUp: boolean): Promise<TreeRemoval> {
+    const own = this.#projects().filter((project) => project.origin === origin);
+    return this.#removeEach(own, (tree) => (givesUp ? this.spare.giveUp(tree) : this.spare.removeIfProved(tree)));
+  }
+
+  /** A tree whose changes have not all come home stays. The proof then only finds their names. */
+  async #removeIfIdle(tree: Tree): Promise<void> {
+    if (tree.isIdle) await this.spare.removeIfProved(tree);
+    else await this.spare.prove(tree);
+  }
+
+  async #removeEach(projects: readonly ProjectTrees[], remove: (tree: Tree) => Promise<unknown>): Promise<TreeRemoval> {
+    const removed: string[] = [];
+    const kept: OnlyCopies[] = [];
+    let bytes = 0;
+    for (const { name, root, trees } of projects) {
+      await this.#finishCalls(trees);
+      if (trees.some(({ leases }) => leases.size > 0)) continue;
+      for (const tree of trees) await remove(tree);
+      const staying = trees.filter((tree) => this.trees.find(tree.id) === tree);
+      for (const tree of trees) if (!staying.includes(tree)) bytes += tree.record.bytes;
+      if (staying.length === 0) removed.push(name);
+      kept.push(...staying.flatMap((tree) => keptIn(tree, name, root)));
+    }
+    return { removed, bytes, kept };
+  }
+
+  /** A command returns before the last call of its round has been carried out. */
+  async #finishCalls(trees: readonly Tree[]): Promise<void> {
+    for (const tree of trees) if (tree.leases.size === 0) await this.queue.run(tree.id, async () => undefined);
+  }
+
+  /** Removes the spare trees of projects deleted at their origin. @param isForGood they were trials, so all trees go */
   async removeGone(origin: NodeId, projects: readonly string[], isForGood = false): Promise<void> {
-    const trees = projects.flatMap((project) => this.trees.of(origin, project));
-    for (const tree of trees) if (tree.isSpare || isForGood) await this.room.remove(tree);
+    for (const tree of projects.flatMap((project) => this.trees.of(origin, project))) {
+      if (isForGood) await this.spare.giveUp(tree);
+      else if (tree.leases.size === 0) await this.#removeIfIdle(tree);
+    }
   }
 
   /** Removes trees that were unused for `keepDays`, and the oldest while a quota is exceeded. */
@@ -209,7 +280,7 @@ export class ExecutorOperations {
   }
 
   /** The projects that have trees, each with the name that people see: its own, and a part of its key. */
-  #projects() {
+  #projects(): ProjectTrees[] {
     return this.trees.origins().flatMap((origin) =>
       this.trees.projects(origin).flatMap((project) => {
         const { label = 'project', root = '' } = this.trees.recordOf(origin, project) ?? {};
@@ -240,6 +311,20 @@ export class ExecutorOperations {
     this.#served.get(tree)?.scanner.stopWatching();
     this.#served.delete(tree);
   }
+}
+
+interface ProjectTrees {
+  readonly origin: NodeId;
+  readonly name: string;
+  /** The project's folder at its origin. */
+  readonly root: string;
+  readonly trees: readonly Tree[];
+}
+
+/** What the last proof has found in a tree. */
+function keptIn(tree: Tree, name: string, root: string): OnlyCopies[] {
+  const { kept } = tree.record;
+  return kept === undefined ? [] : [{ name, root, tree: tree.root, paths: kept.paths, more: kept.more }];
 }
 
 type Answer = Result<Served, TreeFault>;

@@ -6,8 +6,8 @@ import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import type { TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { childPath } from '../../protocol/sync/tree-path.ts';
 import { pathIn, TreeFolders } from '../files/tree-folders.ts';
-import { isDiskFull } from '../files/file-content.ts';
 import { TimeSlice } from '../files/time-slice.ts';
+import type { SpareTrees } from './spare-trees.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 import { closingAsync } from '../../platform/descriptors.ts';
@@ -23,12 +23,14 @@ const UNCOUNTED_BYTES_MAX = 64 * MIB;
 /** Enforces the disk quota of each origin by removing spare trees: those that are unused and hold nothing unique. */
 export class TreeQuota {
   readonly #trees: TreeRegistry;
+  readonly #spare: SpareTrees;
   readonly #quotaBytes: number;
   /** How much more each origin may write before its trees are counted again. */
   readonly #granted = new Map<NodeId, number>();
 
-  constructor(trees: TreeRegistry, quotaBytes: number) {
+  constructor(trees: TreeRegistry, spare: SpareTrees, quotaBytes: number) {
     this.#trees = trees;
+    this.#spare = spare;
     this.#quotaBytes = quotaBytes;
   }
 
@@ -39,7 +41,7 @@ export class TreeQuota {
     if (granted < bytes)
       granted = Math.min(await this.#shrink(origin, this.#quotaBytes - bytes, tree), UNCOUNTED_BYTES_MAX) + bytes;
     if (granted < bytes) {
-      const message = `your projects there would take more than ${formatSize(this.#quotaBytes)} (workspaces.quota_bytes on that node), and none is spare: \`meshwork workspaces rm NAME\` there removes one`;
+      const message = `your projects there would take more than ${formatSize(this.#quotaBytes)} (workspaces.quota_bytes on that node), and none is spare: \`meshwork workspaces\` there names what they alone hold, and \`meshwork workspaces rm NAME\` removes one`;
       return { code: 'quota', message };
     }
     if (!hasFree(tree, bytes)) await this.#shrink(origin, 0, tree);
@@ -54,31 +56,28 @@ export class TreeQuota {
     const projects = this.#trees.projects(origin);
     if (projects.includes(project) || projects.length < PROJECTS_MAX) return true;
     const lastUse = (trees: readonly Tree[]): number => Math.max(0, ...trees.map(({ record }) => record.usedMs));
-    const [unused] = projects
+    const idle = projects
       .map((each) => this.#trees.of(origin, each))
-      .filter((trees) => trees.every(({ isSpare }) => isSpare))
+      .filter((trees) => trees.every(({ isIdle }) => isIdle))
       .sort((one, other) => lastUse(one) - lastUse(other));
-    for (const tree of unused ?? []) await this.remove(tree);
-    return unused !== undefined;
+    for (const trees of idle) {
+      for (const tree of trees) await this.#spare.removeIfSpare(tree);
+      if (trees.every((tree) => this.#trees.find(tree.id) === null)) return true;
+    }
+    return false;
   }
 
   /** Removes spare trees that were not used for `keepDays`, then more until each origin fits into its quota. */
   async sweep(keepDays: number): Promise<void> {
     for (const tree of this.#trees.all()) {
-      if (tree.isSpare && Date.now() - tree.record.usedMs > keepDays * DAY_MS) await this.remove(tree);
-      else if (tree.leases.size === 0) await this.bytesOf(tree);
+      const isOld = Date.now() - tree.record.usedMs > keepDays * DAY_MS;
+      if (isOld && (await this.#spare.removeIfSpare(tree))) continue;
+      if (tree.leases.size === 0) await this.bytesOf(tree);
     }
     for (const origin of this.#trees.origins()) {
-      for (const project of this.#trees.projects(origin)) await this.#trees.removeUnfinished(origin, project);
+      for (const project of this.#trees.projects(origin)) await this.#trees.emptyTrash(origin, project);
       await this.#shrink(origin, this.#quotaBytes, null);
     }
-  }
-
-  /** Removes a tree. @returns the freed bytes; 0 if it is gone by now, or if attempts use it (its `leases`) */
-  async remove(tree: Tree): Promise<number> {
-    if (this.#trees.find(tree.id) !== tree || tree.leases.size > 0) return 0;
-    await this.#trees.discard(tree);
-    return tree.record.bytes;
   }
 
   /** The size of a tree, measured anew if it may have changed. */
@@ -86,11 +85,7 @@ export class TreeQuota {
     if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0) return tree.record.bytes;
     const bytes = (await folderBytes(tree.root)) + (await folderBytes(serverFolderOf(tree.root)));
     tree.update({ bytes, measuredMs: Date.now() });
-    try {
-      if (this.#trees.find(tree.id) === tree) tree.save();
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
-    }
+    if (this.#trees.find(tree.id) === tree) tree.saveIfRoom();
     return tree.record.bytes;
   }
 
@@ -99,8 +94,8 @@ export class TreeQuota {
     const bytesLeft = (): number =>
       this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
     if (bytesLeft() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
-    const spare = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
-    for (const tree of spare) if (bytesLeft() < 0 && tree !== kept && tree.isSpare) await this.remove(tree);
+    const oldestFirst = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
+    for (const tree of oldestFirst) if (bytesLeft() < 0 && tree !== kept) await this.#spare.removeIfSpare(tree);
     return bytesLeft();
   }
 }

@@ -54,7 +54,7 @@ export class TreeRegistry {
     return origins.flatMap((origin) => this.projects(origin).flatMap((project) => this.of(origin, project)));
   }
 
-  /** @param id begins with `Tree.id` @returns null if the tree does not exist, or its record is damaged */
+  /** @param id begins with `Tree.id` @returns null if the tree does not exist */
   find(id: string): Tree | null {
     const [origin = '', project = '', name = ''] = id.split('/');
     const key = `${origin}/${project}/${name}`;
@@ -63,8 +63,22 @@ export class TreeRegistry {
     if (known !== undefined) this.#forget(known);
     if (!isNodeId(origin) || !projectKeySchema.safeParse(project).success || !treeNameSchema.safeParse(name).success)
       return null;
-    const tree = Tree.read(this.#folderOf(origin, project), { origin, project, name });
+    const names = { origin, project, name };
+    const tree = Tree.read(this.#folderOf(origin, project), names) ?? this.#salvage(names);
     if (tree !== null) this.#known.set(key, tree);
+    return tree;
+  }
+
+  /** Gives a new record to a tree whose own is damaged or lost, since its files may exist nowhere else. */
+  #salvage(key: Pick<Tree, 'origin' | 'project' | 'name'>): Tree | null {
+    const projectFolder = this.#folderOf(key.origin, key.project);
+    if (!namesIn(projectFolder).includes(key.name)) return null;
+    const labelled = folderNameOf(this.recordOf(key.origin, key.project)?.label ?? '');
+    const names = namesIn(join(projectFolder, key.name));
+    const roots = names.filter((name) => !names.some((other) => serverFolderOf(other) === name));
+    const folder = roots.includes(labelled) ? labelled : (roots[0] ?? labelled);
+    const tree = new Tree(projectFolder, key, { folder, usedMs: Date.now(), bytes: 0, measuredMs: 0 });
+    tree.saveIfRoom();
     return tree;
   }
 
@@ -83,8 +97,11 @@ export class TreeRegistry {
       .slice(0, SIBLINGS_MAX);
   }
 
-  /** Gives a command the project's shared tree, or a private one. @returns null if there are too many private ones */
-  lease(request: OpenRequest): Tree | null {
+  /**
+   * Gives a command the project's shared tree, or a private one. @returns null if there are too many private ones
+   * @param spare a private tree that may be overwritten. Without one, a private tree is made anew
+   */
+  lease(request: OpenRequest, spare: Tree | null): Tree | null {
     const { origin, project, label, root, repository } = request;
     const folder = this.#folderOf(origin, project);
     const known = this.recordOf(origin, project);
@@ -92,18 +109,18 @@ export class TreeRegistry {
       this.#makeFolders(folder);
       replaceRecord(join(folder, 'project.json'), JSON.stringify({ label, root, repository }));
     }
-    const name = request.isPrivate ? this.#privateName(origin, project) : SHARED_TREE;
+    const name = request.isPrivate ? (spare?.name ?? this.#newPrivateName(origin, project)) : SHARED_TREE;
     if (name === null) return null;
     const tree = this.find(`${origin}/${project}/${name}`) ?? this.#make(request, name);
     this.makeRoot(tree);
     tree.lease(attemptName(request));
-    tree.update({ usedMs: Date.now() });
+    tree.update({ usedMs: Date.now(), kept: undefined });
     return tree;
   }
 
   #make({ origin, project, label }: OpenRequest, name: string): Tree {
     const folder = this.#folderOf(origin, project);
-    // A tree whose record is damaged may lie there. The next sweep deletes it.
+    // Damaged records of a tree that is gone may lie there. The next sweep deletes them.
     moveToTrash(folder, [name]);
     const record = { folder: folderNameOf(label), usedMs: Date.now(), bytes: 0, measuredMs: 0 };
     const tree = new Tree(folder, { origin, project, name }, record);
@@ -158,11 +175,9 @@ export class TreeRegistry {
     return this.#remove(tree.origin, tree.project, [tree.name]);
   }
 
-  /** Removes trees that a crashed sync thread had not finished making or deleting. */
-  removeUnfinished(origin: NodeId, project: string): Promise<void> {
-    const names = treeNamesIn(this.#folderOf(origin, project));
-    const unfinished = names.filter((name) => this.find(`${origin}/${project}/${name}`) === null);
-    return this.#remove(origin, project, unfinished);
+  /** Deletes the rest of trees whose removal a crash has interrupted. */
+  emptyTrash(origin: NodeId, project: string): Promise<void> {
+    return this.#remove(origin, project, []);
   }
 
   /** Deletes these trees. The folders of the project and of its origin are deleted with their last tree. */
@@ -183,11 +198,8 @@ export class TreeRegistry {
     this.#known.delete(tree.id);
   }
 
-  /** Names the last used private tree that is spare (unused, with nothing that its origin lacks), or else a new one. */
-  #privateName(origin: NodeId, project: string): string | null {
-    const trees = this.of(origin, project).filter(({ name }) => name !== SHARED_TREE);
-    const [free] = trees.filter(({ isSpare }) => isSpare).sort((a, b) => b.record.usedMs - a.record.usedMs);
-    if (free !== undefined) return free.name;
+  #newPrivateName(origin: NodeId, project: string): string | null {
+    const trees = this.of(origin, project);
     for (let number = 2; number <= TREES_PER_PROJECT_MAX; number++) {
       if (!trees.some(({ name }) => name === String(number))) return String(number);
     }
@@ -208,7 +220,8 @@ export class TreeRegistry {
 }
 
 function moveToTrash(projectFolder: string, names: readonly string[]): void {
-  const entries = names.flatMap((name) => [`${name}.slot`, name]);
+  // The files go first. Without its records, a tree could never be proved to hold only copies.
+  const entries = names.flatMap((name) => [name, `${name}.slot`]);
   if (entries.length > 0)
     new Remover(join(projectFolder, 'trash'), 'kept').moveAway(bytesOfText(`${projectFolder}/`), entries);
 }

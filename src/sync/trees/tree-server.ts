@@ -11,6 +11,9 @@ import type { FilesAhead, TreeAnswer, TreeCall, TreeCallOf, TreeFault } from '..
 import { AHEAD_BYTES_MAX, AHEAD_FILE_BYTES_MAX, PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { FinalScan, WantedFiles } from '../../protocol/sync/tree-session.ts';
 import { readDiskStates } from '../audit/disk-states.ts';
+import { contentOf } from '../../protocol/sync/agreed-update.ts';
+import { isWithin } from '../../protocol/sync/tree-path.ts';
+import { filesOf, foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { unlockPermanently } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -23,6 +26,7 @@ import { renameAll } from '../endpoint/renamer.ts';
 import { type Difference, TreeList } from '../endpoint/tree-list.ts';
 import { writeUvRecords } from '../endpoint/install-records.ts';
 import type { TreeQuota } from './tree-quota.ts';
+import { AgreedRecord } from './agreed-record.ts';
 import { countRound, type Tree } from './tree.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
 import type { TreeRegistry } from './tree-registry.ts';
@@ -60,6 +64,7 @@ export class TreeServer {
   readonly #tree: Tree;
   readonly #context: ServerContext;
   readonly #git: GitEndpoint;
+  readonly #agreed: AgreedRecord;
   /** The list of files that was last sent to the origin. */
   #sentList: TreeList | null = null;
   #repositories: readonly string[] = [];
@@ -74,6 +79,7 @@ export class TreeServer {
     const { root, meta } = tree;
     this.#tree = tree;
     this.#context = context;
+    this.#agreed = new AgreedRecord(meta);
     this.scanner = scannerThere({ root, memory: join(meta, 'look') });
     const isQuiet = (): boolean => tree.running.length === 0;
     const { owner } = context.trees;
@@ -201,6 +207,7 @@ export class TreeServer {
       nowMs,
       running: running.map((attempt) => attempt.split('.')[0] as JobId),
       isUnsettled,
+      agreedVersion: this.#agreed.version,
       newer: identity === call.identity || !isAsked ? [] : await this.#changedSinceSync(entries),
       count: call.counts && countRound(tree.meta, call.counts),
       receipts: isAsked ? this.endpoint.receipts.readAndPrune(call.open ?? []) : [],
@@ -222,10 +229,30 @@ export class TreeServer {
       // Within one tick of the disk's clock, only a file that a round has placed or read is known to be older.
       return changedMs > settledMs || (changedMs === settledMs && entry.kind === 'file' && entry.hash === null);
     };
-    return [...entries].filter(isNewer).map(([path]) => path);
+    const newer = [...entries].filter(isNewer).map(([path]) => path);
+    const unagreed = await this.#neverAgreed(entries);
+    return [...new Set([...newer, ...unagreed, ...foldersAboveAll(unagreed)])];
   }
 
-  async #finish({ isSettled, repositories, holdsOnlyCopies }: TreeCallOf<'finish'>): Promise<void> {
+  /** The files that the origin has never had, however old. Without an agreed state, it must not take them for its own. */
+  async #neverAgreed(entries: Entries): Promise<string[]> {
+    const record = this.#agreed;
+    if (record.version === null) return [];
+    const remakeable = new Set(record.remakeable);
+    const paths = pathsWhere(entries, ({ kind }, path) => kind !== 'folder' && !isWithin(path, remakeable));
+    const unread = filesOf(entries, paths).filter(
+      ({ path, entry }) => entry.hash === null && record.contentsAt(path).length > 0,
+    );
+    const hashed = await this.endpoint.hash(unread.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })));
+    const hashes = new Map(unread.map(({ path }, at) => [path, hashed[at]?.hash]));
+    return paths.filter((path) => {
+      const entry = entries.get(path);
+      const content = (entry && contentOf(entry)) ?? hashes.get(path);
+      return content === undefined || !record.contentsAt(path).includes(content);
+    });
+  }
+
+  async #finish({ isSettled, repositories, holdsOnlyCopies, agreed }: TreeCallOf<'finish'>): Promise<void> {
     const tree = this.#tree;
     await this.endpoint.finish(true);
     await this.#git.refresh(repositories);
@@ -233,13 +260,16 @@ export class TreeServer {
     await this.endpoint.hash(this.#sentTooNew.map((file) => ({ ...file, prefixBytes: 0 })));
     this.#sentTooNew = [];
     this.scanner.flush();
+    if (agreed !== undefined) this.#agreed.apply(agreed);
+    // Only an origin before protocol 5 sends this flag, and it keeps no record up to date.
+    if (holdsOnlyCopies !== undefined) this.#agreed.clear();
     if (isSettled && tree.running.length === 0) {
       tree.update({ holdsOnlyCopies });
       tree.save();
       tree.settle();
       this.#context.earlier.forget(tree);
     }
-    tree.update({ usedMs: Date.now() });
+    tree.update({ usedMs: Date.now(), kept: undefined });
     tree.save();
   }
 }

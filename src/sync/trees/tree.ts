@@ -5,6 +5,8 @@ import { z } from 'zod';
 import { attemptName, isJobId, type NodeId, parseJson } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
+import { onlyCopiesSchema } from '../../protocol/sync/only-copies.ts';
+import { isDiskFull } from '../files/file-content.ts';
 import { type RoundCounts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';
 
 export const PRIVATE_FOLDER_MODE = 0o700;
@@ -20,8 +22,12 @@ const recordSchema = z.looseObject({
   /** The tree's size at `measuredMs`, and what was written into it since. */
   bytes: z.number(),
   measuredMs: z.number(),
-  /** Some products were not sent home, because of their size or a rule, so the tree has the only copy of them. */
+  /** An origin of protocol 3 or 4 has said that products stayed here. This only holds `settledMs` back. */
   holdsOnlyCopies: z.boolean().optional(),
+  /** The tree is private, and nobody wants what its last command made, as with `--no-return`. */
+  isThrowaway: z.boolean().optional(),
+  /** The only copies that the last proof found, and when. */
+  kept: onlyCopiesSchema.pick({ paths: true, more: true }).extend({ atMs: z.number() }).optional(),
   /** `UID:GID` of the `exec.user` to whom the files were given. Absent: they are the daemon's, or it is unknown. */
   account: z.string().optional(),
   /** The first release noted the tree's one command here. */
@@ -98,6 +104,15 @@ export class Tree {
     replaceRecord(join(this.meta, 'slot.json'), JSON.stringify(record));
   }
 
+  /** Saves what is only worth knowing, so that a full disk is no reason to fail. */
+  saveIfRoom(): void {
+    try {
+      this.save();
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+    }
+  }
+
   get leases(): ReadonlyMap<string, Lease> {
     return this.#leases;
   }
@@ -123,6 +138,13 @@ export class Tree {
     this.#leases.set(attempt, { hasBegun: true, note });
   }
 
+  /** Notes whether the changes of the command that is about to begin may be dropped. Call it for private trees only. */
+  setThrowaway(isThrowaway: boolean): void {
+    if (isThrowaway === (this.#record.isThrowaway ?? false)) return;
+    this.update({ isThrowaway });
+    this.save();
+  }
+
   release(attempt: string): void {
     this.#leases.delete(attempt);
     const { lease } = this.#record;
@@ -138,9 +160,9 @@ export class Tree {
     return existsSync(this.#unsettled);
   }
 
-  /** Whether the tree may be removed: no command uses it, and it holds nothing that its origin lacks. */
-  get isSpare(): boolean {
-    return this.#leases.size === 0 && !this.isUnsettled && this.#record.holdsOnlyCopies !== true;
+  /** No command uses the tree, and no round has changes to fetch. Before it may go, `onlyCopiesIn` must find none. */
+  get isIdle(): boolean {
+    return this.#leases.size === 0 && !this.isUnsettled;
   }
 
   /** Notes that the origin has all changes that jobs made in the tree. */
@@ -149,7 +171,7 @@ export class Tree {
     rmSync(this.#unsettled, { force: true });
   }
 
-  /** When the tree was last in sync. The origin has every file that has not changed since then. */
+  /** When the tree was last in sync. Of the files that travel, the origin has all that have not changed since then. */
   get settledMs(): number {
     const rested = statSync(join(this.meta, 'rested'), { throwIfNoEntry: false })?.mtimeMs;
     return rested ?? (this.isUnsettled || this.running.length > 0 ? 0 : Number.POSITIVE_INFINITY);

@@ -31,6 +31,8 @@ const LATER_HERE: readonly string[] = [
   'request:params.stdin_stream',
   'request:params.force',
   'request:params.purge',
+  'request:params.gives_up',
+  'request:params.proves',
   'request:params.term_ms',
   'request:params.name',
   'request:params.passing_peers',
@@ -84,7 +86,7 @@ const LATER_METHODS = new Set<unknown>([
   'watch',
 ]);
 /** Later questions between nodes, and their answers: nodes of the first release are not asked them. */
-const LATER_QUESTIONS = new Set<unknown>(['forget', 'drain', 'stranded', 'steer', 'watch', 'upgrade']);
+const LATER_QUESTIONS = new Set<unknown>(['forget', 'only_copies', 'drain', 'stranded', 'steer', 'watch', 'upgrade']);
 /** Later reasons for a refusal, which answer only requests with a later field. */
 const LATER_REASONS = new Set<unknown>(['locked']);
 /** Later messages between nodes, which only links of a later version carry, and of the runner. */

@@ -65,17 +65,18 @@ it('leaves nothing of trees that two callers remove at once, even if a job has p
   expect(origins()).toEqual([]);
 });
 
-it('begins anew where the record of a tree is damaged, and sweeps the old files away', async () => {
+it('keeps the files of a tree whose record is damaged, and removes the tree once it holds none', async () => {
   const { id, tree } = await open(false);
   await executor.close(id);
   writeFileSync(join(tree, 'old'), '');
   writeFileSync(`${dirname(tree)}.slot/slot.json`, '{');
   restart();
   const again = await open(false);
-  expect(readdirSync(again.tree)).toEqual([]);
-  await executor.sweep(1);
-  expect(readdirSync(join(tree, '../../trash'))).toEqual([]);
   await executor.close(again.id);
+  await executor.sweep(-1);
+  expect(readdirSync(again.tree)).toEqual(['old']);
+  rmSync(join(tree, 'old'));
+  await executor.close((await open(false)).id);
   await executor.sweep(-1);
   expect(origins()).toEqual([]);
 });

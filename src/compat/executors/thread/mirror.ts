@@ -12,6 +12,7 @@ import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
 import { GitLink } from '../../../sync/repository/git-link.ts';
 import { NodeRepository } from '../../../sync/repository/node-repository.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../../../sync/endpoint/call-frame.ts';
+import { SpareTrees } from '../../../sync/trees/spare-trees.ts';
 import { TreeQuota } from '../../../sync/trees/tree-quota.ts';
 import { TreeServer } from '../../../sync/trees/tree-server.ts';
 import { PRIVATE_FOLDER_MODE, Tree } from '../../../sync/trees/tree.ts';
@@ -58,7 +59,9 @@ export class Mirror {
     [this.root, this.top, this.meta] = [tree.root, bytesOfText(tree.root), tree.meta];
     // Without an agreed state no file in a mirror counts as changed: a job's pack is kept until a round has applied it.
     const earlier = { newerIn: () => Promise.resolve([]), forget: () => undefined };
-    this.served = new TreeServer(tree, { earlier, trees, room: new TreeQuota(trees, Number.POSITIVE_INFINITY), env });
+    const spare = new SpareTrees(trees, { env, contentsOfOldOrigin: () => null });
+    const room = new TreeQuota(trees, spare, Number.POSITIVE_INFINITY);
+    this.served = new TreeServer(tree, { earlier, trees, room, env });
     this.git = new GitEndpoint({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });
   }
 

@@ -13,6 +13,7 @@ import { lstatOrNull } from '../../../sync/files/byte-files.ts';
 import { isDiskFull } from '../../../sync/files/file-content.ts';
 import type { LegacyState } from '../../../sync/trees/tree-server.ts';
 import type { Tree } from '../../../sync/trees/tree.ts';
+import type { SessionNote } from '../../../sync/executor/tree-session.ts';
 import { collectTree } from './collect.ts';
 import { earlierNoteOf, hasEarlierRecords, removeEarlierRecords, takeOverEarlierRecords } from './earlier-records.ts';
 import { fillTree } from './fill.ts';
@@ -76,6 +77,9 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
       const tree = this.treeOf(id);
       const facts = readFacts(tree);
       if (facts?.isBusy === false) writeFacts(tree, { ...facts, isBusy: true });
+      // For an old origin's private tree `returns` is false even if changes are wanted, since no round fetches them.
+      const isWanted = returns || (JSON.parse(note) as SessionNote).old?.returns === true;
+      if (tree.name !== SHARED_TREE) tree.setThrowaway(!isWanted);
       tree.begin(attemptOf(id), note, returns);
     });
   }
@@ -110,6 +114,14 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     await super.sweep(keepDays);
     // Earlier releases kept a second copy of all file contents in `store`, which is no longer used.
     rmSync(join(this.settings.folder, 'store'), { recursive: true, force: true });
+  }
+
+  protected override contentsOfOldOrigin(tree: Tree): ReadonlyMap<string, string> | null {
+    if (readFacts(tree) === null && !hasEarlierRecords(tree)) return null;
+    const ledger = this.#ledgerOf(tree);
+    if (ledger.facts.manifest === null) return null;
+    const fetched = [...ledger.rows.all].filter(([, row]) => !ledger.isPending(row.by));
+    return new Map(fetched.map(([path, { content }]) => [path, content]));
   }
 
   /** Lets trees be removed again once their origin has fetched all the change packs that waited for it. */

@@ -72,7 +72,10 @@ class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
       ...node,
       own,
       executorJobs: { forget: () => Promise.resolve() },
-      projects: { forget: () => Promise.resolve(this.stillUsed) },
+      projects: {
+        forget: () => Promise.resolve({ remaining: this.stillUsed, kept: [] }),
+        onlyCopiesOf: () => Promise.resolve([]),
+      },
       localSteering: { answer: () => Promise.reject(new Error('no test steers a job')) },
       drain: { answer: () => ({ kind: 'drain', changed: true }) },
       upgrades: { answer: () => ({ kind: 'upgrade', outcome: 'same', message: '' }) },

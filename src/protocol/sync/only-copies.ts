@@ -1,0 +1,33 @@
+// How a node reports the files that exist only in a tree there, and that keep it from removing that tree.
+import { z } from 'zod';
+import { cliCommand, escapeControls, namesOf, quoteWord } from '../../util/index.ts';
+import { leftThereSchema } from './changes.ts';
+import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+
+/** Since this version of the protocol, nodes prove that a tree holds no only copy before they remove it. */
+export const ONLY_COPIES_PROTOCOL = 5;
+export const ONLY_COPY_PATHS_MAX = 20;
+export const TREES_REPORTED_MAX = 16;
+
+const text = z.string().max(TREE_PATH_BYTES_MAX);
+
+export const onlyCopiesSchema = z.object({
+  /** The project's name in `workspaces`, and its folder at its origin. */
+  name: text,
+  root: text,
+  /** The tree's real path on its node. */
+  tree: text,
+  /** Paths from the tree's root, as text. `more` counts those that are not listed. */
+  paths: z.array(leftThereSchema).max(ONLY_COPY_PATHS_MAX).readonly(),
+  more: z.int().nonnegative(),
+});
+export type OnlyCopies = z.infer<typeof onlyCopiesSchema>;
+
+/** Names the files and the ways to save them. @param node the name of the node that has the tree */
+export function onlyCopiesText({ name, root, tree, paths, more }: OnlyCopies, node: string): string {
+  const names = paths.map(({ path }) => path);
+  const example = quoteWord(`${node}:${tree}/${names[0] ?? ''}`);
+  const what = `${node} has the only copy of ${namesOf(names, names.length + more)} of ${root}`;
+  const save = `\`${cliCommand(`cp ${example} .`)}\` or \`--out\` fetches such files, and \`apply JOB\` a job's changes`;
+  return escapeControls(`${what}: ${save}. \`meshwork workspaces rm ${quoteWord(name)}\` on ${node} gives them up`);
+}

@@ -1,0 +1,151 @@
+// What an executor knows, without asking the origin, about which files of a tree are copies. That is the tree's record
+// of what was agreed. A tree that an earlier release made or that serves an older origin has none, and less is known.
+import { join } from 'node:path';
+import { bytesOfText } from '../../util/index.ts';
+import { type AgreedRepository, contentOfLink } from '../../protocol/sync/agreed-update.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
+import { isWithin } from '../../protocol/sync/tree-path.ts';
+import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
+import type { Found } from '../audit/fresh-walk.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
+import { describeFailure } from '../repository/failure.ts';
+import { Repositories, type Repository } from '../repository/repository.ts';
+import { tipsOf } from '../rules/git-state.ts';
+import { foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
+import { isSameStamp } from '../scan/disk-facts.ts';
+import { HashCache } from '../scan/hash-cache.ts';
+import { scannerThere } from '../scan/scanners.ts';
+import { AgreedRecord } from './agreed-record.ts';
+import type { Tree } from './tree.ts';
+
+export type FoundContent = Extract<Found, { readonly kind: 'file' | 'link' }>;
+
+export interface Evidence {
+  /** Whether this path, with all below it, lies in a dependency folder, a cache or a build. */
+  isRemakeable(path: string): boolean;
+  /** Whether the origin has had this content at this path. */
+  isCopy(found: FoundContent): Promise<boolean>;
+  /** Whether the origin has the repository in this folder, as far as git can tell. */
+  isCopiedRepository(folder: string): Promise<boolean>;
+  /** For a file in which such a repository names commits: whether the origin has these. */
+  isCopiedRef(found: FoundContent): Promise<boolean>;
+}
+
+export interface EvidenceSources {
+  /** The environment for git. */
+  readonly env: Readonly<Record<string, string>>;
+  /** For a tree of an origin of protocol 1 or 2: the contents that this origin has, by path. Null for other trees. */
+  readonly contentsOfOldOrigin: (tree: Tree) => ReadonlyMap<string, string> | null;
+}
+
+export async function evidenceOf(tree: Tree, { env, contentsOfOldOrigin }: EvidenceSources): Promise<Evidence> {
+  const ofOldOrigin = contentsOfOldOrigin(tree);
+  if (ofOldOrigin !== null) return evidenceOfOldOrigin(tree, ofOldOrigin);
+  const record = new AgreedRecord(tree.meta);
+  if (record.version === null) return evidenceOfHashCache(tree);
+  return evidenceOfRecord(record, new Repositories({ root: tree.root, scratch: tree.meta, env, side: 'there' }));
+}
+
+async function hasOneOf(contents: readonly string[], found: FoundContent): Promise<boolean> {
+  if (contents.length === 0) return false;
+  const content = found.kind === 'link' ? contentOfLink(found.target) : await found.hash();
+  return content !== null && contents.includes(content);
+}
+
+function evidenceOfRecord(record: AgreedRecord, repositories: Repositories): Evidence {
+  const remakeable = new Set(record.remakeable);
+  // Sources may lie in a build folder that git does not ignore.
+  const withAgreed = foldersAboveAll(record.paths.map((path) => `${path}/`));
+  const agreedRepositories = new Map(record.repositories.map((agreed) => [agreed.folder, agreed]));
+  return {
+    isRemakeable: (path) => isWithin(path, remakeable) && !withAgreed.has(path),
+    isCopy: (found) => hasOneOf(record.contentsAt(found.path), found),
+    isCopiedRepository: async (folder) => {
+      const agreed = agreedRepositories.get(folder);
+      const repository = repositories.find(folder);
+      if (agreed === undefined || repository === null) return false;
+      try {
+        return await holdsNothingNew(repository, agreed);
+      } catch (error) {
+        // What git can't read is not proved to be a copy. This throws any error that is not git's or the system's.
+        describeFailure(error);
+        return false;
+      }
+    },
+    isCopiedRef: () => Promise.resolve(true),
+  };
+}
+
+/** Asks git for commits and staged changes that the origin lacks. `--all` covers every ref and every work tree. */
+async function holdsNothingNew(repository: Repository, agreed: AgreedRepository): Promise<boolean> {
+  const { mark, state } = await repository.read();
+  const input = [...tipsOf(state), ...agreed.tips.map((tip) => `^${tip}`)];
+  const newCommit = await repository.run(['rev-list', '--max-count=1', '--ignore-missing', '--all', '--stdin'], {
+    input,
+  });
+  if (newCommit !== '') return false;
+  // The fingerprint covers the index, but also changes when nothing is gained, as by `git gc`.
+  return mark === agreed.mark || (await repository.run(['diff-index', '--cached', '--name-only', 'HEAD', '--'])) === '';
+}
+
+/**
+ * Rounds of protocols 3 and 4 leave no record, but the cache of hashes lists each file that one has placed or read. If
+ * that was before the tree was last settled, the origin has got that version.
+ */
+async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
+  const { remakeable, repositories } = await scanByOwnRules(tree);
+  const cache = new HashCache(join(tree.meta, 'look'));
+  const { settledMs } = tree;
+  return {
+    isRemakeable: (path) => isWithin(path, remakeable),
+    isCopy: async (found) => {
+      if (found.kind === 'link') return found.stat.ctimeMs <= settledMs;
+      const cached = cache.get(found.path);
+      if (cached === null || cached.ctimeMs > settledMs) return false;
+      return isSameStamp(cached, found.stat) || hasOneOf(cached.hash === null ? [] : [cached.hash], found);
+    },
+    isCopiedRepository: (folder) => Promise.resolve(repositories.includes(folder)),
+    isCopiedRef: ({ stat }) => Promise.resolve(stat.ctimeMs <= settledMs),
+  };
+}
+
+/** Such an origin sends the files of `.git` like any others. */
+async function evidenceOfOldOrigin(tree: Tree, contents: ReadonlyMap<string, string>): Promise<Evidence> {
+  const { remakeable } = await scanByOwnRules(tree);
+  const isCopy = (found: FoundContent): Promise<boolean> => {
+    const content = contents.get(found.path);
+    return hasOneOf(content === undefined ? [] : [content], found);
+  };
+  return {
+    isRemakeable: (path) => isWithin(path, remakeable),
+    isCopy,
+    isCopiedRepository: () => Promise.resolve(true),
+    // Reflogs were not sent. Of them, only that of the stashes keeps commits that no ref names.
+    isCopiedRef: async (found) => /\/logs\/(?!refs\/stash$)/.test(found.path) || isCopy(found),
+  };
+}
+
+/** Finds dependencies, caches, builds and repositories by the ignore files in the tree, without the origin's rules. */
+async function scanByOwnRules({ root, meta }: Tree) {
+  const isGit = lstatOrNull(bytesOfText(join(root, '.git'))) !== null;
+  const rules: TreeRules = {
+    parts: [{ folder: '', kind: isGit ? 'git' : 'plain' }],
+    git: true,
+    include: [],
+    asIs: [],
+    exclude: [],
+    typedExclude: [],
+    repositories: isGit ? [{ folder: '', excludes: '', foldsCase: false }] : [],
+    tracked: [],
+    sent: [],
+    sendsCaches: true,
+  };
+  const scanner = scannerThere({ root, memory: join(meta, 'look') });
+  const scanned = await scanner.scan({ rules, outputs: [], prepared: [], filesMax: MANIFEST_ENTRIES_MAX }, 'thorough');
+  if (!scanned.ok) return { remakeable: new Set<string>(), repositories: [] };
+  const { entries, excluded, repositories } = scanned.value;
+  const remakeable = new Set(pathsWhere(excluded, (why) => why === 'dependency' || why === 'cache'));
+  for (const entry of entries.values())
+    if (entry.kind === 'file' && entry.isBuilt === true && entry.top !== undefined) remakeable.add(entry.top);
+  return { remakeable, repositories };
+}

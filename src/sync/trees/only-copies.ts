@@ -1,0 +1,119 @@
+// The proof that has to succeed before a tree goes. A fresh walk must show of each file that the origin has had it, or
+// that a tool can make it again. Whatever is not proved to be so is an only copy.
+import { lstatSync } from 'node:fs';
+import { basename } from 'node:path';
+import { bytesOfText } from '../../util/index.ts';
+import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
+import type { LeftThere } from '../../protocol/sync/changes.ts';
+import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import { type Found, type NextStep, walkAfresh } from '../audit/fresh-walk.ts';
+import { foldersAbove } from '../rules/round/path-states.ts';
+import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';
+import { type Evidence, evidenceOf, type EvidenceSources } from './evidence.ts';
+import type { Tree } from './tree.ts';
+
+/** The walk ends when it has found this many only copies. */
+const FOUND_FILES_MAX = 100_000;
+
+/** Splits a path in a `.git` folder into what follows that folder. */
+const IN_GIT = /(?:^|\/)\.git\/(.+)$/s;
+/** Git's own folders. Any other, such as that of git-lfs, has files that no round carries, and so have hooks. */
+const OWN_GIT_FOLDER = /^(?:objects|refs|reftable|logs|info|branches|modules|worktrees|rr-cache)(?:\/|$)/;
+const NAMES_COMMITS = /(?:^|\/)(?:HEAD|packed-refs|(?:refs|reftable)\/.+)$/s;
+
+/**
+ * Lists what would be lost with this tree. It needs no link to the origin, and changes nothing. Paths are bytes,
+ * relative to the tree's root. A folder that holds no copy is summed up, and `.git` stands for commits, stashes or
+ * staged changes that never came home.
+ */
+export async function onlyCopiesIn(tree: Tree, sources: EvidenceSources): Promise<LeftThere[]> {
+  if (tree.record.isThrowaway === true) return [];
+  // A job may have put a link in the place of this folder. Removing that link removes nothing else.
+  if (lstatSync(tree.parentFolder, { throwIfNoEntry: false })?.isDirectory() !== true) return [];
+  const proof = new Proof(await evidenceOf(tree, sources));
+  await walkAfresh(tree.root, 'tree', (found) => proof.visit(found));
+  return [...proof.sums(), ...(await besideRoot(tree))];
+}
+
+/** What jobs have written to `..`, or put in the place of the root. It would go with the tree. */
+async function besideRoot({ parentFolder, root }: Tree): Promise<LeftThere[]> {
+  const own = [root, serverFolderOf(root)].map((path) => bytesOfText(basename(path)));
+  const proof = new Proof(NO_EVIDENCE);
+  await walkAfresh(parentFolder, 'tree', (found) =>
+    found.kind === 'folder' && own.includes(found.path) ? 'skip' : proof.visit(found),
+  );
+  return proof.sums().map((sum) => ({ ...sum, path: `../${sum.path}` }));
+}
+
+const isNever = (): Promise<boolean> => Promise.resolve(false);
+const NO_EVIDENCE: Evidence = {
+  isRemakeable: () => false,
+  isCopy: isNever,
+  isCopiedRepository: isNever,
+  isCopiedRef: isNever,
+};
+
+class Proof {
+  readonly #evidence: Evidence;
+  /** The size of each only copy, by its path. */
+  readonly #onlyCopies = new Map<string, number>();
+  readonly #foldersWithCopies = new Set<string>();
+
+  constructor(evidence: Evidence) {
+    this.#evidence = evidence;
+  }
+
+  async visit(found: Found): Promise<NextStep> {
+    if (this.#onlyCopies.size >= FOUND_FILES_MAX) return 'stop';
+    const { path } = found;
+    if (nameOf(path) === '.git') return this.#visitRepository(found);
+    const inGit = IN_GIT.exec(path)?.[1];
+    if (inGit !== undefined) return this.#visitInGit(found, inGit);
+    if (this.#evidence.isRemakeable(path) || isSelfChecking(path) || recordOf(path) !== null) return 'skip';
+    return this.#visitContent(found);
+  }
+
+  async #visitContent(found: Found): Promise<NextStep> {
+    // Folders, FIFOs and sockets have no content. Nor has a link to a path of this machine, such as Bazel makes.
+    if (found.kind === 'folder' || found.kind === 'special') return 'go on';
+    if (found.kind === 'link' && found.target.startsWith('/')) return 'go on';
+    if (found.kind !== 'unreadable' && (await this.#evidence.isCopy(found))) this.#noteCopy(found.path);
+    else this.#onlyCopies.set(found.path, found.kind === 'file' ? found.stat.size : 0);
+    return 'go on';
+  }
+
+  async #visitRepository({ path }: Found): Promise<NextStep> {
+    if (await this.#evidence.isCopiedRepository(folderOf(path))) {
+      this.#noteCopy(`${path}/HEAD`);
+      return 'go on';
+    }
+    this.#onlyCopies.set(path, 0);
+    return 'skip';
+  }
+
+  /** @param inGit the path from the `.git` folder on */
+  async #visitInGit(found: Found, inGit: string): Promise<NextStep> {
+    if (found.kind === 'unreadable') return this.#visitContent(found);
+    const isGitsOwn = !inGit.includes('/') || OWN_GIT_FOLDER.test(inGit) || /^hooks\/.*\.sample$/.test(inGit);
+    if (!isGitsOwn) return this.#visitContent(found);
+    if (inGit === 'objects') return 'skip';
+    if (found.kind === 'file' && NAMES_COMMITS.test(inGit) && !(await this.#evidence.isCopiedRef(found)))
+      this.#onlyCopies.set(found.path.slice(0, -`/${inGit}`.length), 0);
+    return 'go on';
+  }
+
+  #noteCopy(path: string): void {
+    if (this.#foldersWithCopies.has(folderOf(path))) return;
+    for (const folder of foldersAbove(path)) this.#foldersWithCopies.add(folder);
+  }
+
+  sums(): LeftThere[] {
+    const sums = new Map<string, LeftThere>();
+    for (const [path, size] of this.#onlyCopies) {
+      const top = foldersAbove(path).findLast((folder) => !this.#foldersWithCopies.has(folder)) ?? path;
+      const { files = 0, bytes = 0 } = sums.get(top) ?? {};
+      sums.set(top, { path: top, files: files + 1, bytes: bytes + size });
+    }
+    return [...sums.values()].toSorted((one, other) => (one.path < other.path ? -1 : 1));
+  }
+}
