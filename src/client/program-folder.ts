@@ -63,10 +63,15 @@ export function unpackProgram(packed: Buffer, to: string): void {
   }
 }
 
+/** The names in a package's folder that are no part of the package. */
+export function namesBesidePackage(root: string): string[] {
+  const own = ['package.json', 'node_modules', '.DS_Store', PREVIOUS, ...(manifestOf(root).files ?? [])];
+  return readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));
+}
+
 /** Why an upgrade must not replace the folder, and what to do; null if it is ours and holds only the package. */
 export function whyIrreplaceable(root: string): string | null {
-  const own = ['package.json', 'node_modules', '.DS_Store', PREVIOUS, ...(manifestOf(root).files ?? [])];
-  const others = readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));
+  const others = namesBesidePackage(root);
   if (others.includes('.git'))
     return `runs from the git checkout ${root}. Run there: git pull && npm ci && meshwork restart`;
   const remedy = 'Update it there as it was installed, then run `meshwork restart`';

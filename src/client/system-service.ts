@@ -62,9 +62,13 @@ export function stableSearchPath(path: string): string {
 function readRecord(home: Home): ServiceRecord | null {
   const text = ifThere(() => readFileSync(home.service, 'utf8'));
   try {
-    return text === null ? null : (JSON.parse(text) as ServiceRecord);
+    if (text === null) return null;
+    const record = JSON.parse(text) as Partial<ServiceRecord>;
+    // Another program's file of this name must be neither rewritten nor removed, nor the file that it names.
+    if (typeof record.sum !== 'string' || !Array.isArray(record.flags)) throw new Error('meshwork has not written it');
+    return record as ServiceRecord;
   } catch (error) {
-    const remedy = `remove it and run \`${cliCommand('service install --force')}\``;
+    const remedy = `move it away and run \`${cliCommand('service install --force')}\``;
     throw new MeshError('io', `${home.service} is damaged (${messageOf(error)}): ${remedy}`, error);
   }
 }

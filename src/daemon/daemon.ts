@@ -27,7 +27,7 @@ import { serveControl } from './control/server.ts';
 import { type Ending, LocalNode } from './local-node.ts';
 import { type ConfigFlags, loadConfig, nodeName } from '../settings/load-config.ts';
 import { openDaemonLog } from './daemon-log.ts';
-import { ensureHome, type Home } from '../settings/home-paths.ts';
+import { ensureHome, type Home, requireFreeNames } from '../settings/home-paths.ts';
 import { givenName, ensureHostName } from '../settings/host-name.ts';
 import { acquireLock } from '../settings/daemon-lock.ts';
 import type { NodeSetup } from './node-parts.ts';
@@ -101,6 +101,9 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const { config, warnings } = loadConfig(home.config, process.env, flags);
   const lists = classListsWith(config.classes);
   if (!lists.ok) throw new MeshError('bad_config', `${home.config}: classes: ${lists.error}; nothing was started`);
+  // Until both have passed, the folder may be one of the user's, named by mistake.
+  requireFreeNames(home);
+  const identity = await loadOrCreateIdentity(home.identity, Date.now());
   const logging = { path: home.daemonLog, level: config.log.level, bytesMax: config.log.bytes_max };
   const { log, close: closeLog } = openDaemonLog({ ...logging, alsoStderr: !flags.detached });
   if (flags.detached) leaveJobGroup(log);
@@ -136,7 +139,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     user: owner && { ...owner, groups: user.groups },
     ...openLauncher(config.exec, probe, { home, login, log }),
     directories: new LocalDirectories({ home: login.home, env: login.env, user: owner }),
-    identity: await loadOrCreateIdentity(home.identity, Date.now()),
+    identity,
     name: (config.name || givenName(home)) ?? nodeName(config, hostName),
     random: seededRandom(randomInt(2 ** 32)),
     history,

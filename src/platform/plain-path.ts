@@ -1,11 +1,23 @@
-import { createHash } from 'node:crypto';
-import { lstatSync, mkdirSync, readdirSync, readlinkSync, renameSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { createHash, randomBytes } from 'node:crypto';
+import {
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readlinkSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+} from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { ifThere } from './if-there.ts';
 
 /** Makefiles break at spaces, and web servers refuse files below hidden folders. */
 const AWKWARD = /\s|\/\./;
+const PLAIN_FOLDER = 'meshwork-projects';
 const NAME_CHARS = 8;
+const NAME = new RegExp(`^[0-9a-f]{${NAME_CHARS}}$`);
 
 /**
  * If the path of `folder` has a space or a hidden folder, at which many tools fail, moves it to `~/meshwork-projects`
@@ -13,10 +25,12 @@ const NAME_CHARS = 8;
  */
 export function moveToPlainPath(folder: string, home: string): void {
   const found = lstatSync(folder, { throwIfNoEntry: false });
-  const plain = join(home, 'meshwork-projects', createHash('sha256').update(folder).digest('hex').slice(0, NAME_CHARS));
-  if (!AWKWARD.test(folder) || AWKWARD.test(plain) || found?.isSymbolicLink() === true) return;
-  // The target folder may be left over from a MESHWORK_HOME that was removed by hand.
-  rmSync(plain, { recursive: true, force: true });
+  const top = join(home, PLAIN_FOLDER);
+  if (!AWKWARD.test(folder) || AWKWARD.test(top) || found?.isSymbolicLink() === true) return;
+  const usual = join(top, createHash('sha256').update(folder).digest('hex').slice(0, NAME_CHARS));
+  // Trees that lie there are those of a MESHWORK_HOME that was moved or removed by hand, and may hold the only results.
+  const isTaken = (ifThere(() => readdirSync(usual)) ?? []).length > 0;
+  const plain = isTaken ? join(top, randomBytes(NAME_CHARS / 2).toString('hex')) : usual;
   mkdirSync(plain, { recursive: true, mode: 0o700 });
   // A rename can't move trees to another file system, so they stay.
   const isMoved = found === undefined || ifThere(() => renameSync(folder, plain) ?? true, ['EXDEV']) === true;
@@ -30,13 +44,16 @@ export function restorePlainPath(folder: string): void {
   if (plain !== null) mkdirSync(plain, { recursive: true, mode: 0o700 });
 }
 
-/** Removes the moved trees. Called before MESHWORK_HOME is removed, which holds only the link to them. */
+/** Removes the moved trees and the link to them. A link that the user has made stays, with all that it leads to. */
 export function removePlainPath(folder: string): void {
   const plain = targetOf(folder);
-  if (plain !== null) removeWithFolder(plain);
+  if (plain === null || basename(dirname(plain)) !== PLAIN_FOLDER || !NAME.test(basename(plain))) return;
+  removeWithFolder(plain);
+  unlinkSync(folder);
 }
 
-const targetOf = (folder: string): string | null => ifThere(() => readlinkSync(folder), ['ENOENT', 'EINVAL']);
+const targetOf = (folder: string): string | null =>
+  ifThere(() => readlinkSync(folder), ['ENOENT', 'ENOTDIR', 'EINVAL']);
 
 function removeWithFolder(plain: string): void {
   rmSync(plain, { recursive: true, force: true });

@@ -18,15 +18,16 @@ import {
 import { homedir } from 'node:os';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import envPaths from 'env-paths';
-import { KIB, MeshError, messageOf, cliCommand, systemCodeOf } from '../util/index.ts';
+import { KIB, MeshError, messageOf, namesOf, cliCommand, systemCodeOf } from '../util/index.ts';
 import { currentFolder } from '../platform/current-folder.ts';
 import { explainingFaults, fileFault } from '../platform/file-fault.ts';
 import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
-import { removePlainPath } from '../platform/plain-path.ts';
+import { removePlainPath, restorePlainPath } from '../platform/plain-path.ts';
 import { system } from '../platform/system/this-system.ts';
 import { withParents } from '../platform/with-parents.ts';
+import { hasRunIn, JOURNALS, SHARED_FOLDERS, takenPaths, topNamesInUse, writtenPaths } from './home-contents.ts';
 
-/** Everything that a node owns, by its path within MESHWORK_HOME. */
+/** A node's files, by their paths within MESHWORK_HOME. `home-contents.ts` has to know each, or it is never removed. */
 const HOME_PATHS = {
   config: 'config.toml',
   /** The key and the certificate; mode 0700. */
@@ -114,8 +115,8 @@ export function ensureHome(home: Home): void {
       throw notWritable(home, `can be written by everybody (mode ${(stats.mode & 0o7777).toString(8)})`);
     }
     accessSync(home.path, constants.R_OK | constants.W_OK | constants.X_OK);
-    // config.toml may belong to somebody else, for example where an administrator provides it.
-    for (const name of ownNamesKeyFirst(home)) if (name !== HOME_PATHS.config) requireAccess(join(home.path, name));
+    // config.toml is not among them. It may belong to somebody else, for example where an administrator provides it.
+    for (const name of topNamesInUse(home.path)) requireAccess(join(home.path, name));
     requireDiskSpace(home);
   } catch (error) {
     if (error instanceof MeshError) throw error;
@@ -133,44 +134,29 @@ export function requireDiskSpace({ path }: Home): void {
   throw new MeshError('io', `${path}: its disk is full: make room there. Nothing was changed`);
 }
 
-/** Names of what a node makes here. Other files may lie beside them, such as `lost+found` of a mounted disk. */
-const OWN_NAMES =
-  /^(identity(\.(ssh|old-|tmp-).*)?|((trust|members|state|secrets|service)\.json|drained|(host|given)-name|(agents|audit|control|daemon|runner)\.(log|sock|lock|key|start|restarting))(\..+)?|audit\.old|config\.toml|git-identities|jobs|launches|shims|workspaces|conflicts|runner-(jobs|groups))$/;
-/** The user may have folders of these names, too. If the home has foreign files, only OWN_INSIDE counts as ours. */
-const COMMON_FOLDERS = /^(identity|jobs|launches|shims|conflicts|workspaces(\/projects)?)$/;
-const OWN_INSIDE =
-  /^(identity\/(key|cert)\.pem|\w+\/[0-9A-Z]{26}\b.*|jobs\/(\w+\.journal|(history|marks)\.json|load|suites|values|seen|mcp-output)|shims\/(rules|failed|meshwork-shim.*)|workspaces\/(for|jobs|changes(-for)?|mirrors|git-locks|folders-made|projects\.json|projects\/[0-9a-f]{32}))$/;
-
-const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), ['ENOENT', 'ENOTDIR']) ?? [];
-
-function ownNamesKeyFirst(home: Home): string[] {
-  const names = namesIn(home.path).filter((name) => OWN_NAMES.test(name));
-  // The key comes first, so that it is gone even if removing the rest fails.
-  return names.sort((a, b) => Number(isKey(b)) - Number(isKey(a)));
-}
-
 export const hasNode = ({ identity }: Home): boolean => existsSync(join(identity, 'key.pem'));
 
-/** The paths that the node made, relative to MESHWORK_HOME, which may be a folder of the user's named by mistake. */
-export function nodeOwnedPaths(home: Home): string[] {
-  const wasUsed = isDefaultHome(home) || hasNode(home) || [home.startReport, home.originJournal].some(existsSync);
-  const names = ownNamesKeyFirst(home).filter((name) => wasUsed || name === HOME_PATHS.shims);
-  if (wasUsed && names.length === namesIn(home.path).length && !isUsersHome(home)) return names;
-  const ownOf = (path: string): string[] => {
-    if (COMMON_FOLDERS.test(path)) return namesIn(join(home.path, path)).flatMap((name) => ownOf(`${path}/${name}`));
-    return !path.includes('/') || OWN_INSIDE.test(path) ? [path] : [];
-  };
-  return names.flatMap(ownOf);
+/** The default folder is named after meshwork, so it is a node's even if that never came up. */
+const isOfNode = (home: Home): boolean => isDefaultHome(home) || hasRunIn(home.path);
+
+/**
+ * Call this before a daemon writes to its home. A key that is there already has to load before that, too.
+ * @throws MeshError `home_not_writable` if a new node would overwrite files, or take them for its own
+ */
+export function requireFreeNames(home: Home): void {
+  const taken = hasNode(home) || isOfNode(home) ? [] : takenPaths(home.path);
+  if (taken.length > 0)
+    throw notWritable(home, `has no node, but has ${namesOf(taken)}, where a node keeps its own files`);
 }
+
+/** The paths that meshwork has written, relative to MESHWORK_HOME, which may be a folder of the user's. */
+export const nodeOwnedPaths = (home: Home): string[] => writtenPaths(home.path, isOfNode(home));
 
 const isUsersHome = ({ path }: Home): boolean => ifThere(() => realpathSync(path) === realpathSync(homedir())) === true;
 
-const isKey = (name: string): boolean => name.startsWith('identity');
-
-/** Removes what the node made, its key first. @returns why the folder itself stays; null if it is gone, too */
+/** Removes what meshwork has written, the key first. @returns why the folder itself stays; null if it is gone, too */
 export function removeHome(home: Home): string | null {
   const faults: MeshError[] = [];
-  const hadNode = hasNode(home);
   const remove = (act: () => void): void => {
     try {
       act();
@@ -178,12 +164,18 @@ export function removeHome(home: Home): string | null {
       faults.push(fileFault(error, home.path) ?? new MeshError('io', messageOf(error), error));
     }
   };
-  for (const path of nodeOwnedPaths(home)) {
-    if (path === HOME_PATHS.workspaces || path === HOME_PATHS.trees) remove(() => removePlainPath(home.trees));
-    remove(() => removeTree(join(home.path, path)));
+  const wasOfNode = isOfNode(home);
+  // A link whose folder is gone would count as a file of the user's.
+  if (wasOfNode) remove(() => restorePlainPath(home.trees));
+  const paths = nodeOwnedPaths(home);
+  for (const path of paths) {
+    // After a fault the journals stay, by which the next try knows that a node has run here.
+    if (faults.length === 0 || !JOURNALS.includes(path)) remove(() => removeTree(join(home.path, path)));
   }
-  for (const path of hadNode ? ['workspaces/projects', ...ownNamesKeyFirst(home)] : [HOME_PATHS.shims])
-    ifThere(() => rmdirSync(join(home.path, path)), ['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EBUSY', 'EACCES', 'EPERM']);
+  if (wasOfNode) remove(() => removePlainPath(home.trees));
+  const used = SHARED_FOLDERS.filter((folder) => wasOfNode || paths.some((path) => dirname(path) === folder));
+  for (const folder of used)
+    ifThere(() => rmdirSync(join(home.path, folder)), ['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EBUSY', 'EACCES', 'EPERM']);
   const [fault] = faults;
   if (fault !== undefined)
     throw new MeshError('io', `not all of ${home.path} could be removed: ${fault.message}`, fault);
@@ -194,7 +186,7 @@ export function removeHome(home: Home): string | null {
   } catch (error) {
     const code = systemCodeOf(error);
     if (code === 'ENOENT') return null;
-    if (code === 'ENOTEMPTY') return 'other files are in it';
+    if (code === 'ENOTEMPTY') return `other files are in it (${namesOf(readdirSync(home.path))})`;
     return code === 'EBUSY' ? 'it is a mount point' : `the system keeps it (${code})`;
   }
 }

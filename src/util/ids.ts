@@ -41,6 +41,13 @@ export const attemptKey = ({ job, attempt }: AttemptKey): AttemptKey => ({ job, 
 /** The key as text, for maps and for the names of an attempt's files and control group. */
 export const attemptName = ({ job, attempt }: AttemptKey): string => `${job}.${attempt}`;
 
+/** The reverse of `attemptName`; null for any other name. */
+export function parseAttemptName(name: string): AttemptKey | null {
+  const [job = '', digits = '', rest] = name.split('.');
+  if (rest !== undefined || !isJobId(job) || !/^[1-9]\d{0,3}$/.test(digits)) return null;
+  return { job, attempt: Number(digits) };
+}
+
 export const ULID_ALPHABET = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
 
 /** Ids sort by `wallMs`, milliseconds since 1970. `random` has at least 16 bytes. */

@@ -2,7 +2,15 @@
 # Replaces the package and the program on another machine, and can undo that. PATH.old is what was there before, and
 # the folder PATH.none says that there was nothing.
 lib=@lib@ bin=@bin@
+# Moves the program $1 to a free name, unless it is a link or `add` has written it.
+keep_if_users() {
+  if [ ! -e "$1" ] || [ -L "$1" ] || grep -qs '^# Made by .meshwork add' "$1"; then return; fi
+  kept=$bin.before-meshwork
+  while [ -e "$kept" ]; do kept=$kept~; done
+  mv "$1" "$kept"
+}
 put_in_place() {
+  keep_if_users "$bin.old" || return
   for path in "$lib" "$bin"; do
     mkdir -p "${bin%/*}" && rm -rf "$path.old" "$path.none" || return
     if [ -e "$path" ] || [ -L "$path" ]; then mv "$path" "$path.old"; else mkdir "$path.none"; fi || return
@@ -17,4 +25,4 @@ restore_old() {
     if [ -e "$path.none" ]; then rm -rf "$path" "$path.none"; fi
   done
 }
-forget_old() { rm -rf "$lib.old" "$lib.none" "$bin.old" "$bin.none"; }
+forget_old() { keep_if_users "$bin.old" && rm -rf "$lib.old" "$lib.none" "$bin.old" "$bin.none"; }

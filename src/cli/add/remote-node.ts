@@ -75,6 +75,10 @@ export function readSurvey(output: string, host: string): MachineSurvey {
     findsLocalBin: get('path').includes(`:${get('home')}/.local/bin:`),
   };
   refuseUnfitMachine(survey, host);
+  if (get('in_the_way') !== '') {
+    const text = `${host} has ${get('in_the_way')}, which \`add\` would replace, and not all of it was installed by \`add\`; nothing was changed there. Move it away, and try again`;
+    throw new MeshError('refused', text);
+  }
   return survey;
 }
 

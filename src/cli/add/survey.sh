@@ -11,6 +11,11 @@ read_build='const [, folder] = process.argv;
 const { version } = JSON.parse(fs.readFileSync(folder + "/package.json", "utf8"));
 const program = fs.readFileSync(folder + "/dist/cli.js");
 console.log(version, require("node:crypto").createHash("sha256").update(program).digest("hex"));'
+# Succeeds if the folder that is named holds nothing but a package of meshwork.
+is_package='const [, folder] = process.argv;
+const { name, files } = JSON.parse(fs.readFileSync(folder + "/package.json", "utf8"));
+const own = ["package.json", "node_modules", ".DS_Store", ".previous", ...files.map((path) => path.split("/")[0])];
+process.exit(name === "meshwork" && fs.readdirSync(folder).every((one) => own.includes(one)) ? 0 : 1);'
 say() { printf 'meshwork:%s=%s\n' "$1" "$2"; }
 say system "$(uname -s)"
 say machine "$(uname -m)"
@@ -31,4 +36,8 @@ mesh="${MESHWORK_HOME:-$data/meshwork}"
 [ ! -e "$mesh" ] || say has_home yes
 lib="$HOME/.local/lib/meshwork"
 [ ! -e "$lib/dist/cli.js" ] || say installed "$("$node" -e "$read_build" "$lib" 2>/dev/null)"
+# install.sh replaces these folders. Replacing a link loses nothing.
+for path in "$lib" "$lib.old"; do
+  [ ! -e "$path" ] || [ -L "$path" ] || "$node" -e "$is_package" "$path" 2>/dev/null || say in_the_way "$path"
+done
 [ ! -e "$mesh/trust.json" ] || say mesh "$("$node" -e "$read_trust" "$mesh/trust.json" 2>/dev/null)"

@@ -6,6 +6,7 @@ import { execa } from 'execa';
 import { ok, quoteWord } from '../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { withParents } from '../../platform/with-parents.ts';
+import { namesBesidePackage } from '../../client/program-folder.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
 import { backupOf, fileChange } from '../../agents/setup/settings-file.ts';
 import { agentClients } from '../../agents/setup/setup.ts';
@@ -89,9 +90,13 @@ export async function repositoryTraces(roots: readonly string[]): Promise<Trace[
 
 const addedPackage = (): string => join(homedir(), '.local/lib/meshwork');
 const isPackage = (folder: string): boolean =>
-  existsSync(join(folder, 'dist/cli.js')) && !existsSync(join(folder, '.git'));
+  ['dist/cli.js', 'package.json'].every((name) => existsSync(join(folder, name))) &&
+  namesBesidePackage(folder).length === 0;
 
-/** The program that `add` installed here, and leftovers of an interrupted `add` or `upgrade`. A git checkout stays. */
+/**
+ * The program that `add` installed here, and leftovers of an interrupted `add` or `upgrade`. A folder with more than the
+ * package, such as a git checkout, stays.
+ */
 export function programTraces(packageFolder: string): Trace[] {
   const [lib, bin] = [addedPackage(), join(homedir(), '.local/bin/meshwork')];
   const upgrades = [lib, packageFolder].map((folder) => join(dirname(folder), `.${basename(folder)}.upgrade`));

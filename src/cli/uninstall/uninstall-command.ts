@@ -147,7 +147,7 @@ async function tracesOf(context: CliContext, roots: readonly string[]) {
   const { home, cliPath } = context;
   const { npmLine, ownLineNotices, programTraces, repositoryTraces, settingsTraces } = await import('./traces.ts');
   const service = await installedService(home);
-  const what = `${service === null ? '' : `the service ${service.file}, and `}the node in ${home.path}: its daemon, key, settings, logs and shims`;
+  const what = `${service === null ? '' : `the service ${service.file}, and `}the node in ${home.path}: its daemon, key, logs and shims`;
   // systemd enables a service by a link in `default.target.wants`.
   const folders = [dirname(home.path), ...(service === null ? [] : [join(service.file, '../default.target.wants')])];
   const node: Trace[] =

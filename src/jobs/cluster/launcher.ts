@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type AttemptKey, attemptName, type Variables } from '../../util/index.ts';
+import { type AttemptKey, attemptName, parseAttemptName, type Variables } from '../../util/index.ts';
 import { LAUNCH_FILES, NO_HOME } from '../../protocol/launch-files.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { LOCAL_LAUNCHER, type Launchable, type Launcher } from '../../processes/index.ts';
@@ -19,13 +19,17 @@ export const launchesFolder = (home: Pick<Home, 'path'>): string => join(home.pa
 export const folderOf = (home: Pick<Home, 'path'>, key: AttemptKey): string =>
   join(launchesFolder(home), attemptName(key));
 
+/** The user may keep other files in a folder of that name. */
+const isAttemptName = (name: string): boolean => parseAttemptName(name) !== null;
+
 /** The names of the attempts that were handed to the launcher and are still open, even by earlier daemons. */
-export const openLaunches = (home: Pick<Home, 'path'>): Promise<string[]> => readdir(launchesFolder(home));
+export const openLaunches = (home: Pick<Home, 'path'>): Promise<string[]> =>
+  readdir(launchesFolder(home)).then((names) => names.filter(isAttemptName));
 
 /** Removes the folders that a killed runner left, since they hold the variables of commands. */
 export function removeOldLaunches(home: Pick<Home, 'path'>): void {
   mkdirSync(launchesFolder(home), { recursive: true, mode: 0o700 });
-  const found = readdirSync(launchesFolder(home));
+  const found = readdirSync(launchesFolder(home)).filter(isAttemptName);
   const open = ifThere(() => readdirSync(join(home.path, 'runner-jobs'))) ?? [];
   for (const name of found.filter((one) => !open.includes(one)))
     rmSync(join(launchesFolder(home), name), { recursive: true, force: true });

@@ -23,6 +23,7 @@ import {
 import { dirname, join } from 'node:path';
 import { DAY_MS, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
+import { ifThere } from '../../platform/if-there.ts';
 import { flushPath } from '../../platform/replace-file.ts';
 import { type Identity, nodeIdOf } from './signatures.ts';
 
@@ -67,6 +68,9 @@ export async function renewIdentity(directory: string, nowWallMs: number): Promi
   } finally {
     if (made === null && existsSync(old)) renameSync(old, directory);
   }
+  // Whatever else lay beside the old key is the user's.
+  const others = (ifThere(() => readdirSync(old)) ?? []).filter((name) => name !== KEY_FILE && name !== CERT_FILE);
+  for (const name of others) renameSync(join(old, name), join(directory, name));
   rmSync(old, { recursive: true, force: true });
   return made ?? loadIdentity(directory);
 }

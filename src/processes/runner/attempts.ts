@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { ControlGroup } from '../control-groups.ts';
 import { killTrees } from '../process-tree.ts';
-import { attemptKey, type AttemptKey, attemptName, isJobId, messageOf, tryOrWarn } from '../../util/index.ts';
+import { attemptKey, type AttemptKey, attemptName, messageOf, parseAttemptName, tryOrWarn } from '../../util/index.ts';
 import { Attempt, type AttemptHost } from './attempt.ts';
 import { LogReader } from './log-reader.ts';
 import { parseResult } from './orders.ts';
@@ -208,10 +208,4 @@ function endUnknown(output: OutputLog, message: string): RunResult {
   const result: RunResult = { outcome: { kind: 'unknown', message }, ...bytes, left_running: 0, duration_ms: 0 };
   output.end(JSON.stringify(result));
   return result;
-}
-
-function parseAttemptName(name: string): AttemptKey | null {
-  const [job = '', digits = '', rest] = name.split('.');
-  if (rest !== undefined || !isJobId(job) || !/^[1-9]\d{0,3}$/.test(digits)) return null;
-  return { job, attempt: Number(digits) };
 }

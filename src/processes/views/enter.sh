@@ -1,9 +1,14 @@
-# shellcheck shell=sh disable=SC2034,SC2086,SC2154
-# This is sourced before each command, whose directory is in mw_cwd and mw_typed. It records the command for end.sh, and
-# puts each wrapper into the PATH just before its program, so that the order holds and a missing program stays missing.
+# shellcheck shell=sh disable=SC2034,SC2086,SC2154,SC2164
+# This is sourced before each command, whose directory is in mw_cwd and mw_typed. It proves that the command stands in
+# the tree, records it for end.sh, and puts each wrapper into the PATH just before its program, so that the order holds
+# and a missing program stays missing.
 mw_kept=@kept@ mw_own=@own@ mw_root=@root@ mw_wrapped=@wrapped@ mw_ended_chars_max=128
 mw_before=${OLDPWD-}
-cd -P "$mw_cwd" || exit 125
+@places@
+# The proof follows the `cd`: a mount that is dropped later no longer takes the command's directory out of the tree.
+cd -P "$mw_cwd"; mw_code=$?
+if ! mw_each_place mw_is_shown || { [ $mw_code = 0 ] && ! [ . -ef "$mw_cwd" ]; }; then printf '%s\n' @refusal@ >&2; exit 125; fi
+[ $mw_code = 0 ] || exit 125
 if [ "$mw_typed" -ef . ]; then export PWD="$mw_typed"; else export PWD; fi
 if [ -n "$mw_before" ]; then OLDPWD=$mw_before; else unset OLDPWD; fi
 : > "$mw_own/commands/$$"

@@ -1,9 +1,23 @@
-import { appendFileSync, readFileSync } from 'node:fs';
-import { dirname } from 'node:path';
-import { KeyedQueue, systemCodeOf } from '../../util/index.ts';
-import { ifThere, NO_ACCESS, whenThere } from '../../platform/if-there.ts';
+import { appendFileSync, readFileSync, realpathSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { isAtOrBelow, KeyedQueue, systemCodeOf } from '../../util/index.ts';
+import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { userFiles } from '../../platform/user-files.ts';
+
+/** A folder or symlink that was made. */
+interface MadePath {
+  /** The topmost folder or link that was made for it. */
+  readonly top: string;
+  readonly path: string;
+  /** Where it leads if it is a link. Earlier releases did not note that. */
+  readonly target?: string | undefined;
+}
+
+function parseLine(line: string): MadePath {
+  const [top = '', path = '', target] = line.split('\t');
+  return { top, path, target };
+}
 
 /** Tracks and removes the folders and symlinks made outside MESHWORK_HOME to show trees at their projects' paths. */
 export class MadePaths {
@@ -12,13 +26,13 @@ export class MadePaths {
   readonly #queue = new KeyedQueue();
   #isWanted = false;
 
-  /** @param list a file with one line for each path: the topmost folder or link made for it, a tab, the path */
+  /** @param list a file beside the folder of the trees, with a line for each `MadePath` and tabs between its fields */
   constructor(list: string) {
     this.#listFile = list;
   }
 
-  record(top: string, path: string): void {
-    const line = `${top}\t${path}`;
+  record({ top, path, target }: MadePath & { readonly target: string }): void {
+    const line = `${top}\t${path}\t${target}`;
     if (!this.#read().includes(line)) appendFileSync(this.#listFile, `${line}\n`);
   }
 
@@ -31,11 +45,11 @@ export class MadePaths {
   async #link(tree: string, path: string): Promise<boolean> {
     try {
       // A dangling symlink that this class made, to a tree that was removed since, is replaced.
-      const isOwn = (await isLink(path)) && this.#read().some((line) => line.endsWith(`\t${path}`));
+      const isOwn = await this.#isOwnLink(path);
       if (isOwn && (await whenThere(userFiles.realpath(path))) === null) await userFiles.unlink(path);
       if ((await whenThere(userFiles.lstat(path))) === null) {
         const top = await userFiles.mkdir(dirname(path), { recursive: true });
-        this.record(top ?? path, path);
+        this.record({ top: top ?? path, path, target: tree });
         await userFiles.symlink(tree, path);
       }
       return (await userFiles.realpath(path)) === (await userFiles.realpath(tree));
@@ -43,6 +57,20 @@ export class MadePaths {
       if ([...NO_ACCESS, 'EEXIST', 'EROFS', 'EOPNOTSUPP'].includes(systemCodeOf(error))) return false;
       throw error;
     }
+  }
+
+  /** Whether a link lies at the path and leads where a recorded one did. The user may have put their own in its place. */
+  async #isOwnLink(path: string): Promise<boolean> {
+    const now = await whenThere(userFiles.readlink(path), UNREADABLE);
+    if (now === null) return false;
+    const all = this.#read().map(parseLine);
+    const targets = all.filter((made) => made.path === path).map(({ target }) => target);
+    if (targets.includes(now)) return true;
+    if (!targets.includes(undefined)) return false;
+    // The links of earlier releases lead to a tree, or to another path that they made.
+    const trees = join(dirname(this.#listFile), 'for');
+    const places = [trees, ifThere(() => realpathSync(trees)) ?? trees, ...all.map((made) => made.path)];
+    return places.some((place) => isAtOrBelow(place, now));
   }
 
   get isEmpty(): boolean {
@@ -54,9 +82,9 @@ export class MadePaths {
     this.#isWanted = false;
     for (const line of this.#read()) {
       if (this.#isWanted) return;
-      const [top = '', path = ''] = line.split('\t');
+      const { top, path } = parseLine(line);
       await this.#queue.run(path, async () => {
-        if (!(await tryRemove(top, path))) return;
+        if (!(await tryRemove(top, path, await this.#isOwnLink(path)))) return;
         const kept = this.#read().filter((other) => other !== line);
         replaceFile(this.#listFile, kept.map((other) => `${other}\n`).join(''));
       });
@@ -75,14 +103,11 @@ export async function topmostMissing(path: string): Promise<string | null> {
   return (await topmostMissing(dirname(path))) ?? path;
 }
 
-const isLink = async (path: string): Promise<boolean> =>
-  (await whenThere(userFiles.lstat(path)))?.isSymbolicLink() === true;
-
 /** Removes a link or folder, and empty ones made above it. @returns false if one is busy: it has to be tried again */
-async function tryRemove(top: string, path: string): Promise<boolean> {
+async function tryRemove(top: string, path: string, isOwnLink: boolean): Promise<boolean> {
   try {
     let folder = path;
-    if (await isLink(path)) {
+    if (isOwnLink) {
       await userFiles.unlink(path);
       folder = dirname(path);
     }

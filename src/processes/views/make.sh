@@ -5,7 +5,7 @@
 # belong to nobody, and ssh refuses such config files, so they are copied. If this account can't make a path, the
 # deepest existing parent, which may be /, is covered with a tmpfs that has the same entries plus that path.
 set -eu
-tree=$1 own=$2 fill=$3; shift 3
+tree=$1 own=$2 fill=$3 left_out=''; shift 3
 if [ "$(id -u)" != 0 ] && [ -d /etc/ssh/ssh_config.d ]; then
   copy=$(mktemp -d)
   cp -r /etc/ssh/ssh_config.d/. "$copy"
@@ -37,7 +37,7 @@ while [ $# -gt 2 ]; do
   if [ -z "$3" ]; then
     # A cover would swallow what commands write to the home, so the view leaves out this path instead.
     if [ ! -d "$2" ] && mkdir -p "$2" 2>/dev/null; then echo "made $missing"; fi
-    if [ ! -d "$2" ] || [ ! -x "$2" ]; then shift 3; continue; fi
+    if [ ! -d "$2" ] || [ ! -x "$2" ]; then left_out=yes; shift 3; continue; fi
   elif [ ! -d "$2" ]; then
     above=${missing%/*}
     if [ "$2" != "$3" ] && mkdir -p "${2%/*}" 2>/dev/null && ln -s "$3" "$2" 2>/dev/null; then echo "made $missing"
@@ -58,4 +58,5 @@ while [ $# -gt 2 ]; do
 done
 mount -n -t tmpfs -o mode=700 tmpfs "$own"
 cd "$own"
+[ -z "$left_out" ] || : > left-out
 eval "$fill"

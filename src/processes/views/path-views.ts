@@ -4,6 +4,7 @@ import { chownSync, lstatSync, mkdirSync, realpathSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import type { Duplex } from 'node:stream';
 import { isAtOrBelow, type Logger, messageOf } from '../../util/index.ts';
 import type { ServerPlaces } from '../../commands/rules/environment/server-tools.ts';
 import { serverFolderOf, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
@@ -17,6 +18,7 @@ import { MadePaths, topmostMissing } from './made-paths.ts';
 import { lookUpCommand } from '../program-search.ts';
 import {
   holderArguments,
+  ownPathOf,
   serverVariables,
   systemPath,
   trialPlan,
@@ -24,6 +26,7 @@ import {
   wordsInView,
   wordsWithOwnView,
 } from './view-making.ts';
+import { ViewKeeper } from './view-keeper.ts';
 import { deadline } from '../../platform/pause.ts';
 
 /** A view is ready after some 20 ms if the machine is not busy. */
@@ -33,6 +36,8 @@ const IDLE_MAX = 16;
 const IDLE_MS_MAX = 30 * 60_000;
 /** How often unused views are checked for their age, and for a tree that was removed. */
 const IDLE_CHECK_MS = 2000;
+/** How often a view in use is mended. Its commands could see another folder at the project's path for so long. */
+const MEND_MS = 200;
 const ERROR_CHARS_MAX = 300;
 /** The script that makes a view prints this before each topmost folder or link that it makes on the disk. */
 const MADE = 'made ';
@@ -49,11 +54,17 @@ export interface PathView {
   close(lingers?: boolean): void;
 }
 
+interface HeldView extends PathView {
+  readonly keeper: ViewKeeper;
+}
+
 /** A view: a mount namespace that shows a tree at its project's paths. The sleeping process `holder` keeps it alive. */
-function heldView(holder: ChildProcess, nsenter: string, { isRoot, shown }: ViewPlan, places: ServerPlaces): PathView {
+function heldView(holder: ChildProcess, nsenter: string, { isRoot, shown }: ViewPlan, places: ServerPlaces): HeldView {
   const user = isRoot ? [] : ['-U', '--preserve-credentials'];
   const into = [nsenter, '-t', String(holder.pid), ...user, '-m'];
+  const keeper = new ViewKeeper(holder.stdio[3] as Duplex);
   return {
+    keeper,
     get isAlive() {
       return holder.exitCode === null && holder.signalCode === null;
     },
@@ -62,7 +73,10 @@ function heldView(holder: ChildProcess, nsenter: string, { isRoot, shown }: View
       const words = wordsInView(command, cwd, shown, [`${VIEW_VARIABLE}=${places.own}`, ...variables]);
       return { kind: 'argv', argv: [...into, ...words] };
     },
-    close: (lingers = false) => holder.stdin?.end(lingers ? '' : '\n'),
+    close(lingers = false) {
+      keeper.close();
+      holder.stdin?.end(lingers ? '' : '\n');
+    },
   };
 }
 
@@ -76,10 +90,12 @@ export interface PathViewsOptions {
 }
 
 interface CachedView {
-  readonly view: PathView;
+  readonly view: HeldView;
   readonly tree: string;
   readonly inode: number;
   users: number;
+  /** Later commands get a newer view, so this one is closed after its last use. */
+  isReplaced: boolean;
   usedAtMs: number;
 }
 
@@ -89,6 +105,9 @@ export class PathViews {
   readonly #made: MadePaths;
   readonly #views = new Map<string, Promise<CachedView>>();
   #idleCheck: NodeJS.Timeout | undefined;
+  /** The views that commands use, also those that `#views` no longer has because they were replaced. */
+  readonly #inUse = new Set<CachedView>();
+  #mending: NodeJS.Timeout | undefined;
   #problem: string | null = 'nobody has looked yet';
   #usedAtMs = -Infinity;
 
@@ -146,12 +165,21 @@ export class PathViews {
     try {
       const known = await wanted;
       known.users += 1;
+      this.#inUse.add(known);
+      this.#mending ??= setInterval(() => this.#mendViewsInUse(), MEND_MS).unref();
       return known.view;
     } catch (error) {
       if (this.#views.get(name) === wanted) this.#views.delete(name);
       this.#options.log.warn('a project cannot be shown at its own path', { tree, why: messageOf(error) });
       return null;
     }
+  }
+
+  #mendViewsInUse(): void {
+    for (const { view } of this.#inUse) view.keeper.mend();
+    if (this.#inUse.size > 0) return;
+    clearInterval(this.#mending);
+    this.#mending = undefined;
   }
 
   /** Makes a view, unless the earlier one still shows this tree. @param inode of the tree now */
@@ -162,10 +190,11 @@ export class PathViews {
     earlier?: Promise<CachedView>,
   ): Promise<CachedView> {
     const found = await viewOrNull(earlier);
-    if (found !== null && found.inode === inode && found.view.isAlive) return found;
+    if (found !== null && found.inode === inode && found.view.isAlive && (await found.view.keeper.confirm())) return found;
+    if (found !== null) found.isReplaced = true;
     if (found?.users === 0) found.view.close();
     const view = await this.#startHolder(this.#planOf(tree, shown));
-    return { view, tree, inode, users: 0, usedAtMs: performance.now() };
+    return { view, tree, inode, users: 0, isReplaced: false, usedAtMs: performance.now() };
   }
 
   #planOf(tree: string, shown: readonly ShownFolder[]): ViewPlan {
@@ -185,7 +214,7 @@ export class PathViews {
       isAlive: true,
       enter: (command, cwd, named = []) => {
         // Missing paths are noted now, since the command may outlive this daemon. Existing paths are never removed.
-        for (const { path, top } of paths) if (top !== null) this.#made.record(top, path);
+        for (const { path, top } of paths) if (top !== null) this.#made.record({ top, path, target: ownPathOf(path, plan.shown) });
         return { kind: 'argv', argv: wordsWithOwnView(plan, port, command, cwd, named) };
       },
       close: () => undefined,
@@ -195,7 +224,7 @@ export class PathViews {
   #noteMade(line: string, shown: readonly ShownFolder[]): void {
     if (!line.startsWith(MADE)) return;
     const top = line.slice(MADE.length);
-    for (const { path } of shown) if (isAtOrBelow(top, path)) this.#made.record(top, path);
+    for (const { path } of shown) if (isAtOrBelow(top, path)) this.#made.record({ top, path, target: ownPathOf(path, shown) });
   }
 
   /** For systems without views: symlinks the project's paths to the tree. @returns true if all of them lead there */
@@ -210,12 +239,14 @@ export class PathViews {
 
   release(view: PathView): void {
     this.#usedAtMs = performance.now();
-    void this.#each((known) => {
-      if (known.view !== view) return;
-      known.users -= 1;
-      known.usedAtMs = performance.now();
-      this.#idleCheck ??= setTimeout(() => void this.#closeIdle(), IDLE_CHECK_MS).unref();
-    });
+    const known = [...this.#inUse].find((one) => one.view === view);
+    if (known === undefined) return;
+    known.users -= 1;
+    known.usedAtMs = performance.now();
+    if (known.users > 0) return;
+    this.#inUse.delete(known);
+    if (known.isReplaced) view.close();
+    else this.#idleCheck ??= setTimeout(() => void this.#closeIdle(), IDLE_CHECK_MS).unref();
   }
 
   /** Whether views and symlinks have been unused for so long that `tidy` would end no build server too early. */
@@ -234,6 +265,8 @@ export class PathViews {
   /** Closes all views. A view in which commands still run lasts until they have ended. */
   close({ jobsGoOn = false } = {}): void {
     void this.#each(({ view, users }) => view.close(jobsGoOn && users > 0));
+    for (const { view, isReplaced } of this.#inUse) if (isReplaced) view.close(jobsGoOn);
+    this.#inUse.clear();
     this.#views.clear();
   }
 
@@ -263,7 +296,7 @@ export class PathViews {
   }
 
   /** Starts the process that makes a view and keeps it alive. */
-  async #startHolder(plan: ViewPlan): Promise<PathView> {
+  async #startHolder(plan: ViewPlan): Promise<HeldView> {
     const { user } = this.#options;
     const port = String(await freePort());
     const nsenter = await lookUpCommand('nsenter', systemPath(), '/');
@@ -271,7 +304,7 @@ export class PathViews {
     const holder = spawn('unshare', holderArguments(plan), {
       cwd: '/',
       env: { PATH: systemPath(), LC_ALL: 'C' },
-      stdio: ['pipe', 'pipe', 'pipe'],
+      stdio: ['pipe', 'pipe', 'pipe', 'pipe'],
       detached: true,
       ...(user === null ? {} : { uid: user.uid, gid: user.gid }),
     });
@@ -304,6 +337,7 @@ function whenReady(holder: ChildProcess, onLine: (line: string) => void): Promis
     const fail = (why: string): void => {
       clearTimeout(late);
       stdin?.destroy();
+      holder.stdio[3]?.destroy();
       reject(new Error(why));
     };
     stderr?.on('data', (bytes: Buffer) => (stderrText = `${stderrText}${bytes.toString()}`.slice(0, ERROR_CHARS_MAX)));

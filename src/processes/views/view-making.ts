@@ -36,7 +36,7 @@ export function trialPlan(isRoot: boolean): ViewPlan {
 }
 
 /** If `path` leads into the project through a symbolic link, gives the same place by the project's real path. */
-function ownPathOf(path: string, shown: readonly ShownFolder[]): string {
+export function ownPathOf(path: string, shown: readonly ShownFolder[]): string {
   const typed = shown.findLast((one) => isAtOrBelow(one.path, path));
   if (typed === undefined) return path;
   const inTree = join('/', typed.folder, path.slice(typed.path.length));
@@ -55,14 +55,17 @@ function argumentsOf(plan: ViewPlan): string[] {
   const { tree, shown, kept, isRoot } = plan;
   // Each `folder` of the tree is shown at `path`. `isInHome` marks an optional extra path in this node's home.
   const paths = shown.flatMap(({ folder, path, isInHome }) => [folder, path, isInHome ? '' : ownPathOf(path, shown)]);
-  const outside = shown.map(({ folder, path }) => [path, join(tree, folder)] as const);
+  const outside = shown.map(({ folder, path, isInHome }) => ({ path, real: join(tree, folder), isInHome }));
   const own = privateFolderOf(plan);
   return [tree, own, privateFolderScript({ kept: kept ?? own, own, paths: outside, hasOneAccount: !isRoot }), ...paths];
 }
 
-/** The arguments of an `unshare` that makes a view, and sleeps until its stdin closes, as when the daemon ends. */
+/**
+ * The arguments of an `unshare` that makes a view, and sleeps until its stdin closes, as when the daemon ends. It starts
+ * the view's keeper on descriptor 3, which alone keeps the right to mount.
+ */
 export function holderArguments(plan: ViewPlan): string[] {
-  const script = `${fillScript(MAKE_VIEW)}\nexec ${dropRights(plan)} sh end`;
+  const script = `${fillScript(MAKE_VIEW)}\nsh keep <&3 >&3 2>/dev/null &\nexec ${dropRights(plan)} sh end 3<&-`;
   return [...unshareOptions(plan), '/bin/sh', '-c', script, 'sh', ...argumentsOf(plan)];
 }
 

@@ -1,8 +1,8 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import type { PathViews } from '../../processes/index.ts';
+import { linkProofLines, type PathViews } from '../../processes/index.ts';
 import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
-import { err, isAtOrBelow, messageOf, ok, type Result, textOfBytes } from '../../util/index.ts';
+import { err, isAtOrBelow, messageOf, ok, type Result, textOfBytes, wrapInShell } from '../../util/index.ts';
 import { belowHome, shownFolders, replaceRoot, whyNotShown, withHomeExpanded } from '../rules/own-path.ts';
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 import { ifThere, UNREADABLE, whenThere } from '../../platform/if-there.ts';
@@ -115,7 +115,12 @@ export async function placeOf(
   }
   // Scripts that name the project's path need the link in any case.
   const isLinked = isAllowed && !shunsView && (await views.link(tree, shown));
-  if (isLinked && !keepsBuilds) return { ...WITHOUT_VIEW, root, cwd, enter: spelled };
+  if (isLinked && !keepsBuilds) {
+    // The start may come long after this, as that of a later item of a group does.
+    const first = linkProofLines(shown.map((one) => ({ path: one.path, real: join(tree, one.folder) })));
+    const proved = (command: Command): Command => ({ kind: 'argv', argv: wrapInShell(spelled(command), { first }) });
+    return { ...WITHOUT_VIEW, root, cwd, enter: proved };
+  }
   const real = ifThere(() => realpathSync(tree)) ?? tree;
   const here = (text: string): string =>
     shown.reduce((known, one) => replaceRoot(known, one.path, join(real, one.folder)), text);

@@ -40,3 +40,16 @@ it('leaves trees where their path is plain', () => {
   removePlainPath(trees);
   expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
 });
+
+it('keeps the trees that an earlier home at the same path has left', () => {
+  const home = realpathSync(temporaryFolder());
+  const trees = join(home, '.hidden/workspaces/for');
+  mkdirSync(trees, { recursive: true });
+  moveToPlainPath(trees, home);
+  const result = join(realpathSync(trees), 'result');
+  writeFileSync(result, 'only copy');
+  rmSync(trees);
+  moveToPlainPath(trees, home);
+  removePlainPath(trees);
+  expect(readFileSync(result, 'utf8')).toBe('only copy');
+});

@@ -1,7 +1,7 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { homedir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
   ensureHome,
@@ -11,6 +11,7 @@ import {
   SOCKET_PATH_BYTES_MAX,
   socketAddress,
 } from '../../../src/settings/home-paths.ts';
+import { saveName } from '../../../src/settings/host-name.ts';
 import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -44,11 +45,10 @@ describe('MESHWORK_HOME', () => {
 
   it('is removed with each file that a node may own', () => {
     const home = homeAt(join(folder(), 'home'));
-    const deepestFirst = Object.values(home).toSorted((a, b) => b.split('/').length - a.split('/').length);
-    for (const path of deepestFirst) {
-      mkdirSync(dirname(path), { recursive: true });
-      if (!existsSync(path)) writeFileSync(path, '');
-    }
+    for (const path of [home.identity, home.suites, home.trees, home.conflicts, home.gitIdentities, home.shims])
+      mkdirSync(path, { recursive: true });
+    for (const path of Object.values(home)) if (!existsSync(path)) writeFileSync(path, '');
+    saveName(home.config, 'desk');
     expect(removeHome(home)).toBeNull();
     expect(existsSync(home.path)).toBe(false);
   });
@@ -61,7 +61,7 @@ describe('MESHWORK_HOME', () => {
     const theirs = ['agents.md', 'identity/passport', 'jobs/cv.txt', 'workspaces/app/x', 'workspaces/projects/b/x'];
     if (ours.length === 0) theirs.push('config.toml', 'state.json');
     writeTree(path, Object.fromEntries([...ours, ...theirs].map((name) => [name, ''])));
-    expect(removeHome(homeAt(path))).toBe('other files are in it');
+    expect(removeHome(homeAt(path))).toMatch(/^other files are in it \(agents.md, /);
     expect(filesBelow(path)).toEqual(theirs.toSorted());
   });
 

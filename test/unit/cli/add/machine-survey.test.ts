@@ -8,6 +8,8 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const folder = temporaryFolders();
 
+const PACKAGE = { 'package.json': '{"name":"meshwork","version":"0.3.1","files":["dist"]}', 'dist/cli.js': 'x' };
+
 const look = (home: string, shell = '/bin/sh'): string =>
   spawnSync('sh', ['-c', surveyCommand()], {
     env: { HOME: home, SHELL: shell, PATH: process.env['PATH'] ?? '' },
@@ -30,6 +32,12 @@ describe('the look at a machine', () => {
     });
   });
 
+  it.each(['meshwork', 'meshwork.old'])('refuses to replace a ~/.local/lib/%s that has more than a package', (name) => {
+    const home = folder();
+    writeTree(join(home, '.local/lib', name), { ...PACKAGE, '.git/HEAD': '' });
+    expect(() => readSurvey(look(home), 'box')).toThrow(`/.local/lib/${name}, which \`add\` would replace`);
+  });
+
   it('hears a profile that prints, and finds the mesh of a node and where it lives', () => {
     const home = folder();
     mkdirSync(join(home, "a node's"));
@@ -45,7 +53,7 @@ describe('the look at a machine', () => {
       join(home, '.profile'),
       'echo Welcome; export MESHWORK_HOME="$HOME/a node\'s" PATH="$HOME/.local/bin:$PATH"\n',
     );
-    writeTree(join(home, '.local/lib/meshwork'), { 'package.json': '{"version":"0.3.1"}', 'dist/cli.js': 'x' });
+    writeTree(join(home, '.local/lib/meshwork'), PACKAGE);
     expect(readSurvey(look(home), 'box')).toMatchObject({
       hasHome: true,
       installed: buildOf(join(home, '.local/lib/meshwork/dist/cli.js')),

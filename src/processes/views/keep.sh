@@ -1,0 +1,15 @@
+# shellcheck shell=sh
+# Keeps the tree at the project's paths. Linux drops a mount if its folder is removed outside of the view, and moves it
+# along if that is renamed. A folder that is then made at the path is somebody else's, so the tree is put on top of it.
+# Each line on stdin asks for that. The answer says whether the view now shows the tree at all its paths.
+mw_own=@own@
+@places@
+cd / || exit
+mend() {
+  # A missing folder is not made: its owner may be about to move another one there.
+  mw_is_shown "$@" || [ ! -d "$1" ] || [ -L "$1" ] || mount -n --rbind "$2" "$1" || true
+}
+while read -r _; do
+  mw_each_place mend
+  if mw_each_place mw_is_shown; then echo shown; else echo lost; fi
+done

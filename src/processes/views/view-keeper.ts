@@ -1,0 +1,35 @@
+// Talks to keep.sh, the process in a view that proves that the view still shows its tree, and mends it if not.
+import { createInterface } from 'node:readline';
+import type { Duplex } from 'node:stream';
+
+export class ViewKeeper {
+  readonly #channel: Duplex;
+  /** Those who wait for an answer, in the order of their questions. */
+  readonly #waiting: ((isShown: boolean) => void)[] = [];
+
+  constructor(channel: Duplex) {
+    this.#channel = channel;
+    const lines = createInterface(channel).on('line', (line) => this.#waiting.shift()?.(line === 'shown'));
+    // An error closes the channel, which answers all questions.
+    for (const source of [lines, channel]) source.on('error', () => channel.destroy());
+    channel.on('close', () => {
+      for (const answer of this.#waiting.splice(0)) answer(false);
+    });
+  }
+
+  /** Mends the view if need be. @returns whether it shows the tree at all its paths; false if the keeper is gone */
+  confirm(): Promise<boolean> {
+    if (!this.#channel.writable) return Promise.resolve(false);
+    this.#channel.write('\n');
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  /** Mends the view for the commands that run in it, unless the keeper is at that already. */
+  mend(): void {
+    if (this.#waiting.length === 0) void this.confirm();
+  }
+
+  close(): void {
+    this.#channel.destroy();
+  }
+}
