@@ -190,7 +190,8 @@ export class PathViews {
     earlier?: Promise<CachedView>,
   ): Promise<CachedView> {
     const found = await viewOrNull(earlier);
-    if (found !== null && found.inode === inode && found.view.isAlive && (await found.view.keeper.confirm())) return found;
+    if (found !== null && found.inode === inode && found.view.isAlive && (await found.view.keeper.confirm()))
+      return found;
     if (found !== null) found.isReplaced = true;
     if (found?.users === 0) found.view.close();
     const view = await this.#startHolder(this.#planOf(tree, shown));
@@ -214,7 +215,8 @@ export class PathViews {
       isAlive: true,
       enter: (command, cwd, named = []) => {
         // Missing paths are noted now, since the command may outlive this daemon. Existing paths are never removed.
-        for (const { path, top } of paths) if (top !== null) this.#made.record({ top, path, target: ownPathOf(path, plan.shown) });
+        for (const { path, top } of paths)
+          if (top !== null) this.#made.record({ top, path, target: ownPathOf(path, plan.shown) });
         return { kind: 'argv', argv: wordsWithOwnView(plan, port, command, cwd, named) };
       },
       close: () => undefined,
@@ -224,7 +226,8 @@ export class PathViews {
   #noteMade(line: string, shown: readonly ShownFolder[]): void {
     if (!line.startsWith(MADE)) return;
     const top = line.slice(MADE.length);
-    for (const { path } of shown) if (isAtOrBelow(top, path)) this.#made.record({ top, path, target: ownPathOf(path, shown) });
+    for (const { path } of shown)
+      if (isAtOrBelow(top, path)) this.#made.record({ top, path, target: ownPathOf(path, shown) });
   }
 
   /** For systems without views: symlinks the project's paths to the tree. @returns true if all of them lead there */
@@ -308,6 +311,8 @@ export class PathViews {
       detached: true,
       ...(user === null ? {} : { uid: user.uid, gid: user.gid }),
     });
+    // The keeper would outlive a holder that fails, and keep its pipes from closing.
+    holder.once('exit', () => holder.stdio[3]?.destroy());
     await whenReady(holder, (line) => this.#noteMade(line, plan.shown));
     // The holder's working directory is the view's private folder. Its path via /proc is short enough for sockets.
     return heldView(holder, nsenter.file, plan, { own: `/proc/${holder.pid}/cwd`, kept: plan.kept ?? '', port });
@@ -337,7 +342,6 @@ function whenReady(holder: ChildProcess, onLine: (line: string) => void): Promis
     const fail = (why: string): void => {
       clearTimeout(late);
       stdin?.destroy();
-      holder.stdio[3]?.destroy();
       reject(new Error(why));
     };
     stderr?.on('data', (bytes: Buffer) => (stderrText = `${stderrText}${bytes.toString()}`.slice(0, ERROR_CHARS_MAX)));

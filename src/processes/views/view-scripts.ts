@@ -83,7 +83,10 @@ export function privateFolderScript({ kept, own, paths, hasOneAccount }: ViewLay
   const proof = { places: placesScript(paths), refusal: refusalAt(root) };
   return [
     `mkdir -p commands ${names.map((name) => `wrappers/${name}`).join(' ')}`,
-    write('enter', fillScript(ENTER, { ...places, ...proof, root: quoted(root), wrapped: quoted(names.join(' ')), before })),
+    write(
+      'enter',
+      fillScript(ENTER, { ...places, ...proof, root: quoted(root), wrapped: quoted(names.join(' ')), before }),
+    ),
     write('keep', fillScript(KEEP, { ...places, ...proof })),
     write('end', fillScript(END, { signs: SERVER_MARKERS.map((sign) => `-e ${quoted(sign)}`).join(' ') })),
     `wrapper=${quoted(wrapper)}`,
