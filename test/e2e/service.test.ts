@@ -187,10 +187,11 @@ describe.each([
     expect(await json('service', 'uninstall')).toMatchObject({ removed: false });
   });
 
-  it.runIf(thorough)('goes with the node', async () => {
+  it.runIf(thorough)('goes with the node, and changes by hand are kept in a copy', async () => {
     await must('service', 'install');
-    expect(existsSync(service.file)).toBe(true);
-    await must('leave', '--purge');
+    appendFileSync(service.file, '# mine\n');
+    const [, copy = ''] = /its text is kept in (.+)/.exec(await must('leave', '--purge')) ?? [];
+    expect(readFileSync(copy, 'utf8')).toContain('# mine');
     expect([existsSync(service.file), existsSync(path('node'))]).toEqual([false, false]);
   });
 });

@@ -1,6 +1,6 @@
 // The commands `up`, `down`, `restart`, `invite`, `join` and `leave`.
 import { Option } from 'commander';
-import { existsSync } from 'node:fs';
+import { constants, copyFileSync, existsSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import {
   countOf,
@@ -271,11 +271,19 @@ export async function removeNode(context: CliContext): Promise<string> {
   if (await isDaemonRunning(context)) await bringDown(await context.connect(), false);
   const service = await installedService(home);
   await service?.host.stop();
+  const copy = service?.isForeign === true ? copyAside(service.file) : null;
   await service?.remove();
   const stays = removeHome(home);
-  return stays === null
-    ? `removed ${home.path}`
-    : `removed all of this node in ${home.path}; the folder stays: ${stays}`;
+  const removed =
+    stays === null ? `removed ${home.path}` : `removed all of this node in ${home.path}; the folder stays: ${stays}`;
+  return copy === null ? removed : `${removed}. The service was changed by hand, so its text is kept in ${copy}`;
+}
+
+/** Copies a service's file to a new name, which no service manager reads. @returns that name */
+function copyAside(file: string): string {
+  const copy = `${file}.edited-${Date.now()}`;
+  copyFileSync(file, copy, constants.COPYFILE_EXCL);
+  return copy;
 }
 
 /** Longer than any token with all its addresses. */

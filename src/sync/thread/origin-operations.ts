@@ -8,6 +8,7 @@ import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-socket.ts';
 import type { TreeAudit } from '../../protocol/sync/audit.ts';
+import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { auditTree } from '../audit/audit.ts';
 import type {
   AuditRequest,
@@ -276,7 +277,11 @@ export class OriginOperations {
   }
 
   #projects(): Project[] {
-    return (ifThere(() => readdirSync(this.#folder)) ?? []).flatMap((key) => {
+    // The user may keep folders of their own here, with a file of the same name.
+    const keys = (ifThere(() => readdirSync(this.#folder)) ?? []).filter(
+      (name) => projectKeySchema.safeParse(name).success,
+    );
+    return keys.flatMap((key) => {
       const text = ifThere(() => readFileSync(join(this.#folder, key, PROJECT_FILE), 'utf8'), ['ENOENT', 'ENOTDIR']);
       return text === null || !text.endsWith('}') ? [] : [JSON.parse(text) as Project];
     });
