@@ -101,7 +101,7 @@ async function uninstall(
     if (!force) refuseLosses(await find(), true);
   }
   if (interrupt.aborted) return interrupted('nothing was changed');
-  const reported = api === null ? [] : await leaveMesh(api, found.jobs);
+  const reported = api === null ? [] : await leaveMesh(api, found.jobs, force);
   // Stop the service, or it would restart a daemon that failed during shutdown, which would recreate its files.
   await stopService(context.home).catch(ifInterrupted);
   const { removeEmptied } = await import('./traces.ts');
@@ -162,7 +162,7 @@ async function tracesOf(context: CliContext, roots: readonly string[]) {
 }
 
 /** Ends the jobs, since a tree in use can't be deleted, then leaves the mesh. @returns notices about the other nodes */
-async function leaveMesh(api: ApiClient, jobs: readonly string[]): Promise<string[]> {
+async function leaveMesh(api: ApiClient, jobs: readonly string[], givesUp: boolean): Promise<string[]> {
   for (const job of jobs)
     await api.call('cancel', { job }).catch(nullOn('job_finished')).catch(nullOn('job_unreachable'));
   const deadlineMs = performance.now() + CANCEL_MS_MAX;
@@ -170,7 +170,7 @@ async function leaveMesh(api: ApiClient, jobs: readonly string[]): Promise<strin
     await api
       .call('wait', { job, wait_ms: Math.max(0, Math.ceil(deadlineMs - performance.now())) })
       .catch(nullOn('job_unreachable'));
-  const left = await api.call('leave', { force: true, purge: true });
+  const left = await api.call('leave', { force: true, purge: true, gives_up: givesUp });
   await bringDown(api, false);
   // `already` means that the node was alone in its mesh.
   return 'already' in left ? [] : [...left.notices];
@@ -212,7 +212,7 @@ const advice = (command: string, words: string): string => `\`${cliCommand(`${co
 async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
   const { nodes, local_node: self } = await api.call('status', {});
   const known = await api.call('jobs', { all: false });
-  const { workspaces, projects = [], unfetched = [] } = await api.call('workspaces', {});
+  const { workspaces, projects = [], unfetched = [], losses = [] } = await api.call('workspaces', { proves: true });
   const running = known.jobs.filter(
     (job) => job.state !== 'finished' && (job.origin_id === self || job.executed_on_id === self),
   );
@@ -230,7 +230,10 @@ async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
     removes: [
       ...(others.length === 0 ? [] : ["this node's membership of its mesh"]),
       ...reached.map((name) => `on ${name}: the copies of this node's projects, and the output of its jobs`),
-      ...workspaces.map(({ root, origin }) => `the copy of ${origin}:${root}, with files that jobs left only here`),
+      ...workspaces.map(
+        ({ root, origin, only_copies: paths = [] }) =>
+          `the copy of ${origin}:${root}${paths.length > 0 ? ', with files that jobs left only here' : ''}`,
+      ),
       ...projects.map(
         ({ root, bytes }) => `the shelf of ${root} (${formatSize(bytes)}): the versions that \`undo\` would bring back`,
       ),
@@ -247,6 +250,7 @@ async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
       ),
       ...unfetched.map((job) => `the node that submitted job ${job} has not fetched its result: start that node`),
       ...stored.losses,
+      ...losses,
     ],
     notices: [
       ...(isMember ? [] : [NO_MEMBER]),
