@@ -74,6 +74,9 @@ const NODE_FOLDERS = new Set([
   'workspaces/git-locks',
   'workspaces/jobs',
   'workspaces/mirrors',
+  'workspaces/scan',
+  'workspaces/sent',
+  'workspaces/sent-content',
   'workspaces/store',
 ]);
 

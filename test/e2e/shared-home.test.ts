@@ -116,8 +116,8 @@ it.runIf(thorough).each(['this version', ...someOf(RELEASES.filter(hasCommit), 1
     writeTree(cwd, { '.meshwork.toml': '', 'a.txt': 'one\n' });
     for (const on of ['tower', 'desk'])
       await mesh.node('desk').must(['run', '--on', on, '--', 'echo two | tee -a a.txt'], { cwd });
-    await mesh.node('tower').must(['drain']);
-    // The first two releases have no shims.
+    // The first releases lack these two commands.
+    await mesh.node('tower').run(['drain']);
     await mesh.node('desk').run(['shims', 'bash']);
     for (const node of mesh.nodes.toReversed()) {
       await node.down();
