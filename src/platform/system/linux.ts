@@ -211,7 +211,9 @@ function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
   const isWanted = ({ dev, ino }: { readonly dev: number; readonly ino: number }): boolean =>
     wanted.has(`${dev} ${ino}`) || wanted.has(`${ANY_DISK} ${ino}`);
   const open = new Set<number>();
-  for (const pid of allPids()) {
+  const pids = new Set(allPids());
+  for (const pid of knownMappings.keys()) if (!pids.has(pid)) knownMappings.delete(pid);
+  for (const pid of pids) {
     if (pid === process.pid) continue;
     for (const fd of ifThere(() => readdirSync(`/proc/${pid}/fd`), UNREADABLE) ?? []) {
       const target = ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`, 'latin1'), UNREADABLE) ?? '';
@@ -229,8 +231,30 @@ function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
   return open;
 }
 
-/** The files that a process can write through memory, which needs no open descriptor. */
-function writableMappingsOf(pid: number): { readonly dev: number; readonly ino: number; readonly name: string }[] {
+interface MappedFile {
+  readonly dev: number;
+  readonly ino: number;
+  readonly name: string;
+}
+
+/** What was last read of each living process. `activity` is its start, its page faults and the size of its memory. */
+const knownMappings = new Map<number, { readonly activity: string; readonly files: readonly MappedFile[] }>();
+
+/**
+ * The files that a process can write through memory, which needs no open descriptor. The list of all mappings is long,
+ * and most processes sleep. One that maps a file grows, and its first write is a page fault; only then is it read anew.
+ */
+function writableMappingsOf(pid: number): readonly MappedFile[] {
+  const { 7: minorFaults, 9: majorFaults, 19: startTicks, 20: virtualBytes } = statOf(pid);
+  const activity = [startTicks, minorFaults, majorFaults, virtualBytes].join(' ');
+  const known = knownMappings.get(pid);
+  if (known?.activity === activity) return known.files;
+  const files = readWritableMappings(pid);
+  knownMappings.set(pid, { activity, files });
+  return files;
+}
+
+function readWritableMappings(pid: number): MappedFile[] {
   const maps = ifThere(() => readFileSync(`/proc/${pid}/maps`, 'latin1'), UNREADABLE) ?? '';
   return [...maps.matchAll(WRITABLE_MAPPING)].map(([, major = '', minor = '', ino, path = '']) => ({
     dev: deviceNumber(Number.parseInt(major, 16), Number.parseInt(minor, 16)),

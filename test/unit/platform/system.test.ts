@@ -7,6 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { Macos } from '../../../src/platform/system/macos.ts';
 import { system as own } from '../../../src/platform/system/this-system.ts';
 import { ImitatedMac } from '../../fixtures/imitated-mac.ts';
+import { lacks } from '../../fixtures/needs.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -65,6 +66,18 @@ describe.each([
       stat: statSync(join(root, name)),
     }));
     expect(system.filesBeingWritten(files)).toEqual(files.slice(0, 1));
+  });
+
+  it.skipIf(lacks('python3'))('finds a file that another process has mapped, after it closed the file', async () => {
+    const root = folder();
+    writeTree(root, { mapped: 'some text', closed: '' });
+    const files = ['mapped', 'closed'].map((name) => ({ path: join(root, name), stat: statSync(join(root, name)) }));
+    const program = join(import.meta.dirname, '../../fixtures/write-mapped.py');
+    const child = spawn('python3', [program, 'mapped'], { cwd: root });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    child.stdin.write('word\n');
+    await once(child.stdout, 'data');
+    expect(system.filesBeingWritten(files, { countsUnclear: true })).toEqual(files.slice(0, 1));
   });
 
   it('finds the ports that something listens on now', async () => {
