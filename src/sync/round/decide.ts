@@ -98,7 +98,8 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
     ...(parts.request.kind === 'outward' ? possibleBases(states, reconciled) : []),
     ...blockedWhileOpen(states, reconciled, units, open, hasGrown),
   ];
-  const findPostponed = (): Set<string> => postponedPaths(states, reconciled, units, [...stuck, ...states.unsteady]);
+  const findPostponed = (): Set<string> =>
+    postponedPaths(states, reconciled, units, [...stuck, ...states.unsteady], open.there);
   const losers = shelvedLosers(reconciled, units);
   const shelved = [...waiting.waits.keys(), ...losers.flatMap(({ path, side }) => (side === 'there' ? [path] : []))];
   const wanted = filesToFetch(parts, states, plan, shelved, findPostponed(), new Set(open.there));
