@@ -7,6 +7,7 @@ import { cliCommand } from '../../util/index.ts';
 import {
   areOnOtherBranches,
   branchOf,
+  checkoutOf,
   commitOf,
   CONFIG,
   deltaOf,
@@ -42,6 +43,7 @@ import { listNames, lstatOrNull } from '../files/byte-files.ts';
 import { noteNodeEntries } from '../git/index-file.ts';
 import { onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
 import type { AgreedStates } from './agreed-states.ts';
+import { isUntouchedCopy, noteCopy } from './clone-copies.ts';
 import { GitFailure } from './failure.ts';
 import { changeOf, type GitChange, isWorthKeeping, pinChange, shownGit } from './git-shelf.ts';
 import { entriesOf, reconcile } from './reconcile-refs.ts';
@@ -61,6 +63,8 @@ export interface ExchangeContext {
   readonly agreed: AgreedStates;
   readonly nodeName: string;
   readonly mode: 'full' | 'outward' | 'overwrite';
+  /** The repository lies in an ignored folder, so that its files are products. */
+  readonly isClone: boolean;
   readonly notify: (notice: string) => void;
   /** For a notice that stays true from round to round, so that not every round repeats it. */
   readonly notifyOnce: (notice: string) => void;
@@ -97,6 +101,7 @@ export class Exchange {
   #isHeld = false;
   #isOnOtherBranch = false;
   #wasDeletedThere = false;
+  #wasReplacedThere = false;
   /** The node's new stashes, which were brought before the files. */
   #broughtStashes: string | null = null;
 
@@ -127,6 +132,10 @@ export class Exchange {
         return this.#node.remove();
       });
     } else if (there.busy === null && (here !== undefined || agreed.all.has(this.folder))) await this.#readThere();
+  }
+
+  get isClone(): boolean {
+    return this.#context.isClone;
   }
 
   isOnOtherBranch(sourcesChangedThere: boolean): boolean {
@@ -187,6 +196,7 @@ export class Exchange {
     const isNew = this.folder === '' && this.#fingerprints.there === undefined && !this.#wasDeletedThere;
     if (isNew && this.#here !== null && this.#node.isPipelined)
       void Promise.allSettled([(this.#making = this.#node.make(this.#here))]);
+    if (this.#wasReplacedThere) this.#followNewClone();
     if (this.#there === null) return;
     if (this.#here === null || this.#here.format !== this.#there.format) return this.#removeThere();
     if (this.isSettled || this.#context.mode !== 'full') return;
@@ -198,8 +208,10 @@ export class Exchange {
   }
 
   /** Runs after files are placed: makes a missing repository, applies the node's changes here, and sends the result. */
-  async afterPlacing(): Promise<void> {
-    const { mode } = this.#context;
+  async afterPlacing(isFolderDeleted: boolean): Promise<void> {
+    const { mode, repositories } = this.#context;
+    if (isFolderDeleted && this.#fingerprints.there === undefined && this.#isCopy)
+      return repositories.remove(this.folder);
     if (this.#here === null) await this.#makeHere();
     else if (this.#wasDeletedThere && this.#followDeletion()) return;
     else if (this.#there === null && (this.#fingerprints.there === undefined || mode === 'overwrite'))
@@ -219,6 +231,11 @@ export class Exchange {
 
   get #repository(): Repository {
     return this.#context.repositories.get(this.folder);
+  }
+
+  /** Whether the clone here has nothing but what came from nodes. Like any product of a node, it has no `undo`. */
+  get #isCopy(): boolean {
+    return this.isClone && this.#here !== null && isUntouchedCopy(this.#repository);
   }
 
   #states(): GitStates | null {
@@ -256,7 +273,11 @@ export class Exchange {
     if (mode === 'overwrite') return there.isLinked;
     if (isReplaced) agreed.set(this.folder, null);
     const replaced = `another repository took the place of ${this.#name} on ${nodeName}`;
-    if (isReplaced && this.#here !== null) notifyOnce(`${replaced}: the one here keeps all its commits`);
+    if (isReplaced && this.#here !== null && !this.#isCopy)
+      notifyOnce(`${replaced}: the one here keeps all its commits`);
+    // If an earlier command deleted the clone, only its `.git` is left here.
+    const isLeftOver = (): boolean => known === null && listNames(this.#repository.top).length === 1;
+    this.#wasReplacedThere = this.isClone && this.#here !== null && (isReplaced || isLeftOver());
     this.#reportRefused(there.refused);
     if (this.#agreed.size === 0) this.isSettled = this.#here !== null && isEmpty(there.state);
     else this.isSettled = deltaOf(this.#agreed, there.state).length === 0;
@@ -300,6 +321,21 @@ export class Exchange {
     if (this.#here !== null) await this.#makeThere(this.#here);
   }
 
+  /**
+   * Prepares for a clone that was made anew there, and whose files are about to come home. A copy of the old one goes.
+   * The user's own keeps all its commits, but takes the new HEAD and index, since they belong to those files.
+   */
+  #followNewClone(): void {
+    if (this.#here === null || this.#isHeld || this.isSettled) return;
+    if (!this.#isCopy) {
+      this.#agreed = checkoutOf(this.#here.state);
+      return;
+    }
+    this.#context.repositories.remove(this.folder);
+    this.#here = null;
+    this.#there = null;
+  }
+
   /** A repository deleted there stays here. Only an emptied submodule loses its `.git` file; then this returns true. */
   #followDeletion(): boolean {
     const { nodeName, notify } = this.#context;
@@ -340,6 +376,7 @@ export class Exchange {
     if (there === null || made === null) return;
     try {
       this.#here = await made.read();
+      if (this.isClone) noteCopy(made, this.#here.mark);
       // The node's values replace those that `git init` chose, and the user's own settings are sent there.
       this.#agreed = new Map([...this.#here.state].filter(([key]) => there.state.has(key)));
       await this.#fetch();
@@ -394,8 +431,15 @@ export class Exchange {
 
   async #moveHere(from: Snapshot, delta: GitDelta): Promise<Snapshot | null> {
     const who = this.#context.nodeName.replaceAll(/[^ -~]/g, '_');
+    const wasCopy = this.#isCopy;
     const moved = delta.length === 0 ? from : await applyDelta(this.#repository, from, delta, who);
     this.#here = moved ?? this.#here;
+    if (
+      wasCopy &&
+      moved !== null &&
+      deltaOf(withAppliedDelta(from.state, delta, moved.state), moved.state).length === 0
+    )
+      noteCopy(this.#repository, moved.mark);
     return moved;
   }
 
@@ -408,8 +452,7 @@ export class Exchange {
 
   /** Puts the node's changes in git on the shelf instead of applying them here. */
   async #hold(here: Snapshot, there: NodeSnapshot): Promise<void> {
-    const isCheckedOut = ([key]: [string, string]): boolean => isIndex(key) || key === 'HEAD';
-    const old = this.#agreed.size > 0 ? this.#agreed : new Map([...here.state].filter(isCheckedOut));
+    const old = this.#agreed.size > 0 ? this.#agreed : checkoutOf(here.state);
     // Values that are already the same here need not be held. That happens after a round whose last answer was lost.
     const alike = deltaOf(old, there.state).filter(([key, value]) => (here.state.get(key) ?? null) === value);
     await this.#shelve(withDelta(old, alike), this.#withoutRefused(here.state, there.state), 'held');
@@ -439,13 +482,14 @@ export class Exchange {
     const { delta, notices } = await reconcile(repository, states, nodeName, this.#isOnOtherBranch);
     const start = withDelta(here.state, [['stash', withoutStashes(here.state, this.#broughtStashes)]]);
     const planned = changeOf(this.folder, start, withDelta(here.state, delta));
-    if (isWorthKeeping(planned)) await pinChange(repository, planned);
+    const hasUndo = !this.#isCopy;
+    if (hasUndo && isWorthKeeping(planned)) await pinChange(repository, planned);
     const moved = await this.#moveHere(here, delta);
     if (moved === null && triesLeft > 1 && repository.scan().busy === null)
       return this.#bringHome(read, there, triesLeft - 1);
     if (moved === null) return;
     const done = changeOf(this.folder, start, withAppliedDelta(here.state, delta, moved.state));
-    if (isWorthKeeping(done)) shelve(done, null);
+    if (hasUndo && isWorthKeeping(done)) shelve(done, null);
     this.hasMovedHere ||= isWorthKeeping(done);
     if (this.#isOnOtherBranch && deltaOf(states.agreed, there.state).length > 0) {
       const clean = withoutUncommitted(states, await entriesOf(repository, commitOf(there.state)));

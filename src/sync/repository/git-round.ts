@@ -33,6 +33,10 @@ export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mod
   readonly bytesMax: number;
   /** The fingerprint of each repository, and whether git is busy in it. Both scans must cover the same folders. */
   readonly fingerprints: { readonly here: GitFingerprints; readonly there: GitFingerprints };
+  /** Of the repositories that take part, those in ignored folders, and the mode that holds for them. */
+  readonly clones?: { readonly folders: ReadonlySet<string>; readonly mode: ExchangeContext['mode'] };
+  /** Repositories that take no part, and keep their agreed state. */
+  readonly resting?: ReadonlySet<string>;
   /** The stored agreed states of all repositories, in the format of `AgreedStates`. Empty before the first round. */
   readonly agreed: StoredMap<GitAgreed>;
 }
@@ -71,11 +75,16 @@ export class GitRound {
     // A submodule comes before the repository around it.
     for (const folder of [...folders].toSorted().toReversed()) {
       const [here, there, old] = [fingerprintsHere.get(folder), fingerprintsThere.get(folder), agreed.all.get(folder)];
-      const endsRebase = options.mode === 'overwrite' && there?.busy === 'rebase';
+      if (options.resting?.has(folder) === true) continue;
+      const isClone = options.clones?.folders.has(folder) === true;
+      const mode = isClone ? (options.clones?.mode ?? options.mode) : options.mode;
+      // The job may be deleting this clone, or cloning it anew. Only a full round can tell what has become of it.
+      if (isClone && mode === 'outward' && there?.mark !== old?.there) continue;
+      const endsRebase = mode === 'overwrite' && there?.busy === 'rebase';
       if (old !== undefined && here?.mark === old.here && there?.mark === old.there && !endsRebase) continue;
-      const exchange = new Exchange(context, folder, { here, there });
+      const exchange = new Exchange({ ...context, mode, isClone }, folder, { here, there });
       this.#exchanges.push(exchange);
-      const name = [options.nodeName, options.mode, folder, here?.mark, there?.mark].join('\0');
+      const name = [options.nodeName, mode, folder, here?.mark, there?.mark].join('\0');
       if (Date.now() - (lastEventMs.get(`${name}\0again`) ?? -Infinity) >= BACKOFF_MS)
         this.#running.set(exchange, name);
     }
@@ -157,17 +166,27 @@ export class GitRound {
    */
   beforePlacing({
     isHeld,
+    areProductsHeld = isHeld,
     isOnOtherBranch,
   }: {
     readonly isHeld: boolean;
+    /** Holds for clones in the place of `isHeld`, since a commit and its files wait together. */
+    readonly areProductsHeld?: boolean;
     readonly isOnOtherBranch: boolean;
   }): Promise<void> {
-    return this.#forEachRepo((exchange) => exchange.beforePlacing(isHeld, isOnOtherBranch && exchange.folder === ''));
+    return this.#forEachRepo((exchange) =>
+      exchange.beforePlacing(exchange.isClone ? areProductsHeld : isHeld, isOnOtherBranch && exchange.folder === ''),
+    );
   }
 
-  /** Runs after files are placed: creates missing repositories, and updates refs and the index at both endpoints. */
-  async afterPlacing(): Promise<{ isSettled: boolean; hasMovedHere: boolean }> {
-    await this.#forEachRepo((exchange) => exchange.afterPlacing());
+  /**
+   * Runs after files are placed: creates missing repositories, and updates refs and the index at both endpoints.
+   * @param isDeleted says whether the round deletes a folder
+   */
+  async afterPlacing(
+    isDeleted: (folder: string) => boolean = () => false,
+  ): Promise<{ isSettled: boolean; hasMovedHere: boolean }> {
+    await this.#forEachRepo((exchange) => exchange.afterPlacing(isDeleted(exchange.folder)));
     const isSettled = this.#exchanges.every((exchange) => exchange.isSettled);
     return { isSettled, hasMovedHere: this.#exchanges.some((exchange) => exchange.hasMovedHere) };
   }

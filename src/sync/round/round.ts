@@ -16,6 +16,7 @@ import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
+import { noticesOfMissingGit, reportClonesLeft, repositoriesOfRound, type RoundRepositories } from './clones.ts';
 import { compare, scanBoth, type Scans, type RoundParts } from './compare.ts';
 import { decide, type Decided, type Situation, withheldIn } from './decide.ts';
 import { expendableInRound, placeHere, removeEmptied, shelve } from './shelve-changes.ts';
@@ -129,7 +130,9 @@ class Round {
     const ofState: Situation['verdict'] =
       pair.facts.isRestored === true ? 'restored' : scans.isNewFolder ? 'no job' : null;
     const ofTree = request.kind === 'full' ? (ofState ?? ofJobs) : null;
-    const git = await this.#openGit(scans, states.lacksAgreedState && !scans.there.isUnsettled, ofTree ?? 'rebase');
+    const repositories = await repositoriesOfRound(parts, scans, states);
+    const isOverwritten = states.lacksAgreedState && !scans.there.isUnsettled;
+    const git = await this.#openGit(scans, repositories, isOverwritten, ofTree ?? 'rebase');
     const verdict = ofTree ?? (git.waitsForRebase ? waitForRebase(request, jobs) : null);
     const edited = changedThere(states).filter((path) => states.ignoredRootOf(path) === null);
     // A checkout leaves untracked files alone, so those of a running job don't keep its tree on the old branch.
@@ -144,18 +147,24 @@ class Round {
     await shelve(parts, situation, decided, this.#shelfWriter);
     await dropToolRecords(parts, situation, decided, this.#shelfWriter);
     const isHeld = verdict === 'restored' || verdict === 'rebase' || (verdict !== null && !pair.facts.owesGit);
-    await git.beforePlacing({ isHeld, isOnOtherBranch });
+    await git.beforePlacing({ isHeld, areProductsHeld: isHeld && verdict !== 'cut off', isOnOtherBranch });
     // The tree must keep the files of its commits until those commits are in their branch here.
     if (isOnOtherBranch && verdict === null && git.hasCommitsThere)
       throw new RoundError('locked', git.whyChangesStayedThere);
     const { unplaced, sent } = await this.#place(situation, decided);
     if (request.starting.length > 0) await sendUvRecords(parts, scans.here);
-    const { isSettled, hasMovedHere } = await git.afterPlacing();
+    const isDeleted = (folder: string): boolean => decided.plan.has(folder) && decided.plan.get(folder) === undefined;
+    const { isSettled, hasMovedHere } = await git.afterPlacing(isDeleted);
     if (hasMovedHere) report.returned.add('.git');
-    await removeEmptied(parts, scans.here.repositories, decided.plan);
+    await removeEmptied(parts, [...scans.here.repositories, ...repositories.clones], decided.plan);
     this.#storeState(situation, decided, sent, isSettled);
     if (request.kind === 'full') await this.#reportJobs(situation, decided, unplaced);
-    if (request.starting.length > 0) Object.assign(this.result, startNoticesOf(parts, situation, decided));
+    if (request.kind === 'full') reportClonesLeft(parts, situation, repositories);
+    if (request.starting.length > 0) {
+      const { startNotices, boundHere } = startNoticesOf(parts, situation, decided);
+      this.result.startNotices = [...noticesOfMissingGit(parts, situation, decided, repositories), ...startNotices];
+      this.result.boundHere = boundHere;
+    }
     if (request.starting.length > 0) {
       keepStartScan(parts, situation, this.result.atMs);
       this.result.startNotices = [...this.result.startNotices, ...(await outdatedCopyNotices(parts, situation))];
@@ -190,13 +199,21 @@ class Round {
     return tops.length > 0;
   }
 
-  #openGit({ fingerprintsHere, here, there }: Scans, isOverwritten: boolean, whyHeld: HoldReason): Promise<GitRound> {
+  #openGit(
+    { here }: Scans,
+    { fingerprints, clones, resting }: RoundRepositories,
+    isOverwritten: boolean,
+    whyHeld: HoldReason,
+  ): Promise<GitRound> {
     const { request, store, pair, tree, report } = this.#parts;
     return GitRound.open({
       here: store.git,
       there: tree.git,
       isPipelined: tree.speaks(4) && request.isMirror !== true,
-      fingerprints: { here: fingerprintsHere, there: there.marks },
+      fingerprints,
+      // A clone may have stayed there with commits of its own, although the tree counts as settled.
+      clones: { folders: clones, mode: request.kind },
+      resting,
       agreed: pair.git,
       nodeName: request.nodeName,
       mode: isOverwritten ? 'overwrite' : request.kind,

@@ -216,6 +216,10 @@ export interface GitStates {
   readonly there: GitState;
 }
 
+/** The part of a state that goes with the files of its work tree: HEAD and the index. */
+export const checkoutOf = (state: GitState): GitState =>
+  new Map([...state].filter(([key]) => isIndex(key) || key === 'HEAD'));
+
 export const isOfHistory = (key: string): boolean => key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES);
 
 /** Whether the endpoints work on different branches, so that the node's files don't belong in the folder here. */

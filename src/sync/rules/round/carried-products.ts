@@ -238,7 +238,12 @@ function collidingPaths(states: States, folding: EndpointName): string[] {
 /** Finds new folders in which no file travels. Syncing them would recreate a folder that the other side deleted. */
 function hollowFolders(states: States, staying: readonly string[], repositories: ReadonlySet<string>): Set<string> {
   const { agreed, here, there, changed } = states;
-  const holding = new Set(staying.flatMap(foldersAbove));
+  // The `.git` that is left of a deleted clone is in no list, and shows only in its hollow folder.
+  const emptied = [...changed].filter((path) => {
+    const entry = here.get(path) ?? there.get(path);
+    return entry?.kind === 'folder' && entry.isHollow === true;
+  });
+  const holding = new Set([...staying, ...emptied].flatMap(foldersAbove));
   const isHollow = (path: string): boolean => {
     const entry = here.get(path) ?? there.get(path);
     const isNew = entry?.kind === 'folder' && !agreed.has(path) && here.has(path) !== there.has(path);
