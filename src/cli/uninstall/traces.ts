@@ -77,7 +77,8 @@ export async function repositoryTraces(roots: readonly string[]): Promise<Trace[
   }
   const traces: Trace[] = [];
   for (const folder of shared) {
-    const paths = ['refs/meshwork', 'logs/refs/meshwork', 'meshwork-node-entries'].map((name) => join(folder, name));
+    const names = ['refs/meshwork', 'logs/refs/meshwork', 'meshwork-node-entries', 'meshwork-copy'];
+    const paths = names.map((name) => join(folder, name));
     const { stdout: refs } = await git(folder, 'for-each-ref', '--format=%(refname)', 'refs/meshwork/');
     const remove = async (): Promise<void> => {
       for (const ref of refs.match(/.+/g) ?? []) await git(folder, 'update-ref', '--no-deref', '-d', ref);
