@@ -9,7 +9,7 @@ import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
 import { AgreedStates } from '../repository/agreed-states.ts';
 import { tipsOf } from '../rules/git-state.ts';
-import { leftThereOf } from '../rules/round/carried-products.ts';
+import { overBudgetThere } from '../rules/round/carried-products.ts';
 import { hasSameContent, pathsWhere } from '../rules/round/path-states.ts';
 import { isSelfChecking } from '../rules/tool-caches.ts';
 import { fillInHashes } from './agreed-texts.ts';
@@ -122,5 +122,5 @@ async function fetchedOutputs(
 function mayHoldOnlyCopies({ request }: RoundParts, { scans, states }: Situation): boolean {
   if (request.tree !== SHARED_TREE) return false;
   const unlisted = pathsWhere(scans.there.excluded, (why) => !isRemade(why) && why !== 'special');
-  return unlisted.length + leftThereOf(states, Number.POSITIVE_INFINITY, () => false).length > 0;
+  return unlisted.length + overBudgetThere(states, () => false).length > 0;
 }

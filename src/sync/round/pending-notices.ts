@@ -1,13 +1,9 @@
 // Tells jobs that have ended which of their changes stayed on the node, and why. `left-there.ts` finds those files, and
 // `ways-home.ts` words how to fetch them.
-import { pinsProject } from '../rules/newest-products.ts';
-import { overBudgetThere } from '../rules/round/carried-products.ts';
 import type { LeftFiles } from '../rules/round/left-there.ts';
 import { pathsWhere, withWholeUnits } from '../rules/round/path-states.ts';
-import type { RoundRequest } from '../thread/origin-interface.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
-import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
-import type { Compared, Scans, RoundParts } from './compare.ts';
+import type { Scans, RoundParts } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
 import { findLeft } from './left-there.ts';
 import type { Outputs } from './out-files.ts';
@@ -96,16 +92,6 @@ export function unlistedProducts({ request, report }: RoundParts, scans: Scans):
   // The size of the earlier products is no longer known. `files: 2` makes `pinsProject` treat each as a folder.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
   return all.filter(({ path }) => scans.there.excluded.get(path) === 'ignore_file');
-}
-
-/** Whether the tree has the only copy of files that commands made, builds aside. Then no limit may remove the tree. */
-export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { there }: Scans): boolean {
-  const isMadeThere = (why: string, path: string): boolean =>
-    (why === 'ignore_file' || why === 'too_many') &&
-    !states.agreed.has(path) &&
-    pinsProject({ path, files: 1, bytes: 0 });
-  const large = overBudgetThere(states, () => false);
-  return tree === SHARED_TREE && large.length + pathsWhere(there.excluded, isMadeThere).length > 0;
 }
 
 /** Reports to a job that has ended, or to `apply`, that its commits are still on the node. */

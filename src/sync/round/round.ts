@@ -17,6 +17,7 @@ import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts'
 import { GitRound } from '../repository/git-round.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
 import { noticesOfMissingGit, reportClonesLeft, repositoriesOfRound, type RoundRepositories } from './clones.ts';
+import { newsOfCopies } from './agreed-updates.ts';
 import { compare, scanBoth, type Scans, type RoundParts } from './compare.ts';
 import { decide, type Decided, type Situation, withheldIn } from './decide.ts';
 import { expendableInRound, placeHere, removeEmptied, shelve } from './shelve-changes.ts';
@@ -31,7 +32,7 @@ import { renameFiles, renameFolders, recoverRenames } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { Sender } from './place-there.ts';
 import { ShelfWriter } from './shelf-writer.ts';
-import { holdsOnlyCopies, reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
+import { reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
 import { startNoticesOf } from './start-notices.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
@@ -349,7 +350,8 @@ class Round {
   }
 
   /** Lets both endpoints clean up. Git's index is refreshed only when no git command is likely to run into its lock. */
-  async #finish({ scans, states }: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
+  async #finish(situation: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
+    const { scans, states } = situation;
     const { request, store, pair, tree } = this.#parts;
     const { running, hasPending } = this.result;
     const isIdle = running.length === 0 && scans.there.running.length === 0;
@@ -361,9 +363,10 @@ class Round {
     const isRefreshed =
       !request.isPeriodic &&
       hasSources([...plan.keys()].filter((path) => !isSame(plan.get(path), states.here.get(path))));
-    const end = { isSettled, repositories, holdsOnlyCopies: isSettled && holdsOnlyCopies(request, states, scans) };
+    const isDue = sent.length > 0 || (isSettled && scans.there.isUnsettled);
+    const copies = isDue || isSettled ? await newsOfCopies(this.#parts, situation) : {};
     await Promise.all([
-      sent.length > 0 || (isSettled && scans.there.isUnsettled) ? tree.finish(end) : null,
+      isDue || copies.agreed !== undefined ? tree.finish({ isSettled, repositories, ...copies }) : null,
       store.endpoint.finish(true),
       isRefreshed ? store.git.refresh(scans.here.repositories) : null,
     ]);

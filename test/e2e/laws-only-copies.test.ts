@@ -1,0 +1,281 @@
+/** A tree on another node goes only once a fresh walk has proved that it holds nothing but copies. */
+import { randomBytes } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { WorkspacesReport } from '../../src/protocol/control-socket.ts';
+import { KIB } from '../../src/util/units.ts';
+import { type MeshOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { sh } from '../fixtures/round-trips.ts';
+import { thorough } from '../fixtures/soak.ts';
+
+const GIT = 'git -c user.name=u -c user.email=u@x';
+const LEAVES_OUT_LOGS = 'echo logs > .meshworkignore';
+const WRITES_LOG = 'mkdir -p logs; echo result > logs/run.txt';
+
+/** The nodes `here` and `there`, and projects that the first sends to the second. */
+class TwoNodes {
+  readonly mesh: TestMesh;
+  readonly here: TestNode;
+  readonly there: TestNode;
+  #projects = 0;
+
+  constructor(mesh: TestMesh) {
+    this.mesh = mesh;
+    this.here = mesh.node('here');
+    this.there = mesh.node('there');
+  }
+
+  static async forThisTest(options: MeshOptions = {}): Promise<TwoNodes> {
+    const mesh = await TestMesh.start(['here', 'there'], options);
+    onTestFinished(() => mesh.stop());
+    return new TwoNodes(mesh);
+  }
+
+  project(setUp = 'true'): string {
+    this.#projects += 1;
+    const root = this.mesh.folder(`p${this.#projects}`);
+    shell(root, `git init -q; echo one > source; ${setUp}; git add -A; ${GIT} commit -qm start`);
+    return root;
+  }
+
+  run(root: string, line: string, ...flags: string[]): Promise<string> {
+    return this.here.must(['run', '--on', 'there', ...flags, '--', line], { cwd: root });
+  }
+
+  /** The folder of a project's tree; null if it has none. */
+  treeOf(root: string, name = '1'): string | null {
+    const top = join(this.there.home, 'workspaces/for');
+    const label = root.slice(root.lastIndexOf('/') + 1);
+    const projects = (existsSync(top) ? readdirSync(top) : []).flatMap((origin) =>
+      readdirSync(join(top, origin)).map((project) => join(top, origin, project, name, label)),
+    );
+    return projects.find((tree) => existsSync(tree)) ?? null;
+  }
+
+  async listed(root: string): Promise<WorkspacesReport['workspaces'][number] | undefined> {
+    const { workspaces } = (await this.there.json(['workspaces'])) as WorkspacesReport;
+    return workspaces.find((workspace) => workspace.root === root);
+  }
+
+  /** Removes all spare trees. @returns the only copies for which the project's tree stays, or `gone` */
+  async cleanUp(root: string): Promise<readonly string[] | 'gone'> {
+    await this.there.must(['workspaces', 'rm']);
+    return (await this.listed(root))?.only_copies ?? 'gone';
+  }
+}
+
+function shell(cwd: string | null, line: string): void {
+  expect(sh(cwd ?? '/nonexistent', `set -e; ${line}`).status, line).toBe(0);
+}
+
+async function refusalOf(node: TestNode, words: string): Promise<string> {
+  const { code, stdout, stderr } = await node.run(words.split(' '));
+  const text = stdout.toString() + stderr.toString();
+  expect(code, text).not.toBe(0);
+  return text;
+}
+
+describe('a tree on a node of the same kind', () => {
+  let nodes: TwoNodes;
+  beforeAll(async () => {
+    nodes = new TwoNodes(await TestMesh.start(['here', 'there']));
+  });
+  afterAll(() => nodes.mesh.stop());
+
+  it('goes if it holds only what was sent, what came home, dependencies and caches', async () => {
+    const ignores = 'printf "dist\\nnode_modules\\n__pycache__\\n" > .gitignore';
+    const root = nodes.project(`${ignores}; ln -s source link; mkdir old; echo 1 > old/file`);
+    shell(root, `echo stashed >> source; ${GIT} stash -q; echo staged > new; git add new`);
+    await nodes.run(root, `echo two >> source; mv old moved; git add -A; ${GIT} commit -qm job; git tag made`);
+    await nodes.run(root, 'for d in dist __pycache__ node_modules; do mkdir $d; echo x > $d/x; done; git gc -q');
+    shell(root, 'echo three >> source; git add source');
+    await nodes.run(root, 'true');
+    expect(await nodes.cleanUp(root)).toBe('gone');
+  });
+
+  it.each([
+    ['results in a left-out logs/', LEAVES_OUT_LOGS, WRITES_LOG, ['logs']],
+    ['results in a left-out .runs/', 'echo .runs > .meshworkignore', 'mkdir .runs; echo 1 > .runs/a', ['.runs']],
+    ['a left-out file named like scratch', 'echo "*.tmp" > .meshworkignore', 'echo 1 > a.tmp', ['a.tmp']],
+    [
+      'results below a link that stays here',
+      'mkdir ../big; ln -s "$PWD/../big" results; echo results > .gitignore',
+      'mkdir -p results; echo 1 > results/a',
+      ['results'],
+    ],
+    [
+      'a secret that a job made in the place of one that stays here',
+      'echo .env > .gitignore; echo A=1 > .env',
+      'echo B=2 > .env',
+      ['.env'],
+    ],
+    [
+      'a commit under a ref that does not come home',
+      'true',
+      `git update-ref refs/runs/1 $(${GIT} commit-tree -m run HEAD^{tree})`,
+      ['.git'],
+    ],
+    ['a hook', 'true', 'echo true > .git/hooks/pre-push', ['.git/hooks']],
+  ])('stays with %s, which it names', async (_what, setUp, line, paths) => {
+    const root = nodes.project(setUp);
+    await nodes.run(root, line);
+    expect(await nodes.cleanUp(root)).toEqual(paths);
+  });
+
+  it.each([
+    [
+      'an edit of the same size and time',
+      'cp -p source ../old; echo two > source; touch -r ../old source; rm ../old',
+      'source',
+    ],
+    ['a file beside its root', 'echo 1 > ../beside', '../beside'],
+    ['a stash', `echo two > source; ${GIT} stash -q`, '.git'],
+    ['a staged version', 'echo two > source; git add source; echo one > source', '.git'],
+  ])('stays with %s that was made by hand', async (_what, line, path) => {
+    const root = nodes.project();
+    await nodes.run(root, 'true');
+    shell(nodes.treeOf(root), line);
+    expect(await nodes.cleanUp(root)).toEqual([path]);
+  });
+
+  it('stays with new results in a folder that once travelled, until --out has fetched them', async () => {
+    const root = nodes.project('echo out > .gitignore');
+    await nodes.run(root, 'mkdir out; echo 1 > out/first; echo 1 > out/second');
+    shell(root, 'echo out > .meshworkignore');
+    await nodes.run(root, 'echo 2 > out/second; echo 2 > out/third');
+    expect(await nodes.cleanUp(root)).toEqual(['out/second', 'out/third']);
+    await nodes.run(root, 'true', '--out', 'out/**');
+    expect(readFileSync(join(root, 'out/third'), 'utf8')).toBe('2\n');
+    expect(await nodes.cleanUp(root)).toBe('gone');
+  });
+
+  it('outlives its git work tree, says how to fetch its results, and goes when it is named', async () => {
+    const root = nodes.project(LEAVES_OUT_LOGS);
+    const [kept, spare] = [`${root}-kept`, `${root}-spare`];
+    shell(root, `git worktree add -q ${kept}; git worktree add -q ${spare}`);
+    await nodes.run(kept, WRITES_LOG);
+    await nodes.run(spare, 'echo two > source');
+    shell(root, `git worktree remove --force ${kept}; git worktree remove --force ${spare}`);
+    await nodes.run(root, 'true');
+    await until('the spare tree is gone', async () => (await nodes.listed(spare)) === undefined);
+    await until('the results are named', async () => (await nodes.listed(kept))?.only_copies?.includes('logs'));
+    const advice = await nodes.there.must(['workspaces']);
+    const source = new RegExp(`of ${kept}: .*? cp (\\S+) \\.`).exec(advice)?.[1] ?? advice;
+    await nodes.here.must(['cp', source, '.'], { cwd: root });
+    expect(readFileSync(join(root, 'logs/run.txt'), 'utf8')).toBe('result\n');
+    await nodes.there.must(['workspaces', 'rm', (await nodes.listed(kept))?.name ?? '']);
+    expect(nodes.treeOf(kept)).toBeNull();
+  });
+
+  it('is not overwritten for the next --clean while it has results, unlike one of --no-return', async () => {
+    const [wanted, unwanted] = [nodes.project(LEAVES_OUT_LOGS), nodes.project(LEAVES_OUT_LOGS)];
+    await nodes.run(wanted, WRITES_LOG, '--clean');
+    for (const line of ['echo two > source', 'true']) await nodes.run(wanted, line, '--clean');
+    expect(existsSync(`${nodes.treeOf(wanted, '2')}/logs/run.txt`)).toBe(true);
+    expect([nodes.treeOf(wanted, '3'), nodes.treeOf(wanted, '4')]).toEqual([expect.any(String), null]);
+    for (const line of [WRITES_LOG, 'echo two > source']) await nodes.run(unwanted, line, '--no-return');
+    expect(nodes.treeOf(unwanted, '3')).toBeNull();
+    expect(await nodes.cleanUp(unwanted)).toBe('gone');
+  });
+
+  it('is judged with its origin switched off, after a restart, and with a damaged record', async () => {
+    const [kept, spare] = [nodes.project(LEAVES_OUT_LOGS), nodes.project()];
+    await nodes.run(kept, WRITES_LOG);
+    await nodes.run(spare, 'echo two > source');
+    await nodes.there.must(['workspaces']);
+    await Promise.all([nodes.here.down(), nodes.there.down()]);
+    for (const root of [kept, spare]) writeFileSync(`${dirname(nodes.treeOf(root) ?? '')}.slot/slot.json`, '{');
+    await nodes.there.up();
+    expect([await nodes.cleanUp(kept), await nodes.cleanUp(spare)]).toEqual([['logs'], 'gone']);
+    await nodes.here.up();
+    await nodes.mesh.linked();
+  });
+
+  it('keeps its results when the origin has lost the agreed state and lets their folder travel again', async () => {
+    const root = nodes.project(`${LEAVES_OUT_LOGS}; echo logs > .gitignore`);
+    await nodes.run(root, WRITES_LOG);
+    await nodes.run(root, 'true');
+    await nodes.here.down();
+    rmSync(join(nodes.here.home, 'workspaces'), { recursive: true });
+    await nodes.here.up();
+    await nodes.mesh.linked();
+    shell(root, 'rm .meshworkignore');
+    await nodes.run(root, 'true');
+    await nodes.run(root, 'true');
+    expect(await nodes.run(root, 'cat logs/run.txt')).toBe('result\n');
+  });
+});
+
+it('a quota removes trees with builds of another platform, and refuses a command rather than delete results', async () => {
+  const env = { there: { MESHWORK_WORKSPACES_QUOTA_BYTES: '1MiB' } };
+  const nodes = await TwoNodes.forThisTest({ env, facts: { there: { os: 'darwin', arch: 'arm64' } } });
+  const projectOf = (kib: number, setUp: string): string => {
+    const root = nodes.project(setUp);
+    writeFileSync(join(root, 'data'), randomBytes(kib * KIB));
+    return root;
+  };
+  const [kept, spare] = [projectOf(350, LEAVES_OUT_LOGS), projectOf(350, 'echo build > .gitignore')];
+  await nodes.run(kept, WRITES_LOG);
+  await nodes.run(spare, 'mkdir build; printf "\\177ELF" > build/app; echo app: source > build/app.d');
+  const large = await nodes.here.run(['run', '--on', 'there', '--', 'true'], { cwd: projectOf(900, 'true') });
+  expect(large.stderr.toString()).toContain('quota_bytes');
+  expect(nodes.treeOf(spare)).toBeNull();
+  expect((await nodes.listed(kept))?.only_copies).toEqual(['logs']);
+});
+
+it('uninstall and leave --purge refuse on both nodes while results lie in a tree, and --force gives them up', async () => {
+  const nodes = await TwoNodes.forThisTest();
+  const [kept, spare] = [nodes.project(LEAVES_OUT_LOGS), nodes.project()];
+  await nodes.run(kept, WRITES_LOG);
+  await nodes.run(spare, 'echo two > source');
+  for (const node of [nodes.here, nodes.there]) {
+    for (const words of ['uninstall --yes', 'leave --purge'])
+      expect(await refusalOf(node, words)).toContain(`there has the only copy of logs of ${kept}: `);
+  }
+  const { removes } = (await nodes.there.json(['uninstall', '--dry-run'])) as { removes: string[] };
+  expect(removes).toContain(`the copy of here:${kept}, with files that jobs left only here`);
+  expect(removes).toContain(`the copy of here:${spare}`);
+  await nodes.here.must(['uninstall', '--yes', '--force']);
+  expect([nodes.treeOf(kept), nodes.treeOf(spare)]).toEqual([null, null]);
+});
+
+it.runIf(thorough)(
+  'a node keeps the results of an origin that leaves by force, and removes its other trees',
+  async () => {
+    const nodes = await TwoNodes.forThisTest();
+    const [kept, spare] = [nodes.project(LEAVES_OUT_LOGS), nodes.project()];
+    await nodes.run(kept, WRITES_LOG);
+    await nodes.run(spare, 'echo two > source');
+    expect(await nodes.here.must(['leave', '--purge', '--force'])).toContain('it has the only copy of logs');
+    expect([nodes.treeOf(kept), nodes.treeOf(spare)]).toEqual([expect.any(String), null]);
+  },
+);
+
+describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('a tree without a record of what was agreed', () => {
+  let release: ReturnType<typeof buildAt>;
+  beforeAll(() => {
+    release = buildAt(FOURTH_RELEASE);
+    return release.remove;
+  });
+
+  it.each(['here', 'there'])('stays only for its only copies, if it was made while %s ran 1.0.0', async (old) => {
+    const nodes = await TwoNodes.forThisTest({ builds: { [old]: release.cli }, facts: { there: { arch: 'arm64' } } });
+    const kept = nodes.project(LEAVES_OUT_LOGS);
+    const edited = nodes.project();
+    const spare = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
+    await nodes.run(kept, WRITES_LOG);
+    await nodes.run(edited, 'true');
+    const builds =
+      'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
+    await nodes.run(spare, `${builds}; echo two > source; ${GIT} commit -qam job`);
+    await nodes.there.down();
+    shell(nodes.treeOf(edited), `echo two > source; ${GIT} commit -qam hand`);
+    nodes.there.install(null);
+    await nodes.there.up();
+    expect(await nodes.cleanUp(spare)).toBe('gone');
+    expect(await nodes.cleanUp(kept)).toContain('logs');
+    expect(await nodes.cleanUp(edited)).toEqual(['.git', 'source']);
+  });
+});
