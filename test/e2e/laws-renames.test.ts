@@ -3,7 +3,7 @@ import { existsSync, renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { caselessDisk, lacksCaselessDisk } from '../fixtures/caseless-disk.ts';
-import { namesIn, textAt } from '../fixtures/folder-state.ts';
+import { textAt } from '../fixtures/folder-state.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { thorough } from '../fixtures/soak.ts';
 
@@ -84,13 +84,71 @@ describe('a renamed folder', () => {
     expect(await p.here.only('ls -d app 2>&- || ls web')).toBe('early\nlate\nmain.js\n');
   });
 
-  it.skipIf(!thorough || lacksCaselessDisk())('keeps its new spelling on a disk that ignores case', async () => {
-    const files = { ...API, 'api/util.py': 'util\n' };
-    const p = await mesh.project(files, join(await caselessDisk(), 'project'));
-    await p.here.only(`${DOWNLOAD}; echo SECRET=1 > api/.env`);
-    await p.play('n1', 'git mv api API');
-    expect([namesIn(p.root).filter((name) => /api/i.test(name)), p.text('API/.env')]).toEqual([['API'], 'SECRET=1\n']);
-    expect((await p.play('n1', 'ls . API')).stdout).toBe('.:\nAPI\na\nb\n\nAPI:\nmain.py\nutil.py\n');
+  it('takes back a secret by `undo` even if the job has edited every source in it', async () => {
+    const p = await mesh.project({ ...API, '.gitignore': '*.log\n' });
+    await p.here.only('echo SECRET=1 > api/.env; echo log > api/run.log');
+    await p.play('n1', 'mv api server; echo more >> server/main.py');
+    expect(p.text('server/.env')).toBe('SECRET=1\n');
+    await p.must('undo');
+    expect(await p.here.only('ls . api; cat api/.env')).toBe('.:\na\napi\nb\n\napi:\nmain.py\nrun.log\nSECRET=1\n');
+  });
+});
+
+describe('`undo`', () => {
+  it('names a secret that stays in a folder which the job has made', async () => {
+    const p = await mesh.project(API);
+    await p.play('n1', 'mkdir server; echo new > server/app.py');
+    await p.here.only('echo SECRET=1 > server/.env');
+    expect([await p.must('undo'), p.text('server/.env')]).toEqual([
+      expect.stringContaining('server/.env'),
+      'SECRET=1\n',
+    ]);
+  });
+
+  it('exits with 1 if it cannot put back an ignored file', async () => {
+    const p = await mesh.project({ '.gitignore': 'results\n', a: 'a\n' });
+    await p.here.only('echo mine > results');
+    await p.play('n1', 'rm results; mkdir results; echo 1 > results/run');
+    const { code, stdout } = await p.cli('undo', p.results[0]?.job_id ?? '');
+    expect([code, stdout]).toEqual([1, expect.stringMatching(/conflict +results/)]);
+  });
+});
+
+describe.skipIf(lacksCaselessDisk())('a folder that is renamed by case alone, on a disk that ignores case,', () => {
+  const FILES = { ...API, 'api/lib/util.py': 'util\n' };
+  const RESPELL = 'mv api API; mv API/lib API/Lib; mv API/main.py API/Main.py';
+  const LIST = 'find . -ipath "./api/*" -type f | LC_ALL=C sort | xargs';
+
+  it('keeps its new spelling if a change in it is held, and gets the old one back by `undo`', async () => {
+    const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
+    await p.here.only('echo SECRET=1 > api/.env; echo SECRET=2 > api/lib/.env');
+    const { changes, job_id: job } = await p.play('n1', `${RESPELL}; echo x > API/.envrc`);
+    expect(changes.held_back).toEqual(['API/.envrc']);
+    expect((await p.play('n1', LIST)).stdout).toBe('./API/Lib/util.py ./API/Main.py\n');
+    expect(await p.here.only(LIST)).toBe('./API/.env ./API/Lib/.env ./API/Lib/util.py ./API/Main.py\n');
+    await p.must('undo', job);
+    expect(await p.here.only(LIST)).toBe('./api/.env ./api/lib/.env ./api/lib/util.py ./api/main.py\n');
+    expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
+  });
+
+  it.runIf(thorough)('gets its new spelling by `apply` after its job was cancelled', async () => {
+    const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
+    await p.here.only('echo SECRET=1 > api/.env');
+    const { job_id: job } = await p.runCancelled('n1', RESPELL);
+    await p.must('apply', job);
+    expect(await p.here.only(LIST)).toBe('./API/.env ./API/Lib/util.py ./API/Main.py\n');
+  });
+
+  it.runIf(thorough)('is named and loses no file if the new spelling would send what is left out', async () => {
+    const p = await mesh.project(
+      { ...FILES, '.meshworkignore': '/api/private\n' },
+      join(await caselessDisk(), 'project'),
+    );
+    await p.here.only('echo mine > api/private');
+    const { notices } = await p.play('n1', 'mv api API; echo x > API/.envrc');
+    expect(notices.join()).toContain('api keeps its old spelling here');
+    expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
+    expect(await p.here.only(LIST)).toBe('./api/lib/util.py ./api/main.py ./api/private\n');
   });
 });
 

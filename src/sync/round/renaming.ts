@@ -5,6 +5,7 @@
 import { bytesOfText } from '../../util/index.ts';
 import {
   afterRenames,
+  isRespelling,
   type Moved,
   movedBy,
   movedEntry,
@@ -13,28 +14,24 @@ import {
   renamedFolders,
   renamedPath,
 } from '../rules/round/renames.ts';
-import { type MaybeEntry, fileOf, FOLDER, foldersAbove, type EndpointName } from '../rules/round/path-states.ts';
+import { type MaybeEntry, FOLDER, foldersAbove, type EndpointName } from '../rules/round/path-states.ts';
 import { heldChanges } from '../rules/round/held-changes.ts';
 import { DecidedSecrets, classifySecret } from '../../commands/rules/secret-files.ts';
 import { isVirtualEnv } from '../rules/sent-dependencies.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
-import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
-import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
+import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, readIgnoreFile } from '../files/byte-files.ts';
 import { OWNER_READS } from '../files/folder-modes.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
-import type { ShelfFile } from '../shelf/shelf.ts';
-import { removeIfEmpty } from '../endpoint/only-copy.ts';
 import { renameAll } from '../endpoint/renamer.ts';
 import type { Compared, Scans, RoundParts } from './compare.ts';
 import { holdRulesOf, type Situation, withheldIn } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
 import { shelve } from './shelve-changes.ts';
-import type { ProjectStore } from './project-store.ts';
-import type { Report } from './report.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
 
 /** The protocol from which a node renames files in its trees. A mirror, which stands for an older node, does not. */
@@ -107,21 +104,46 @@ export async function renameFolders(
   const { states, isOnOtherBranch } = situation;
   if (states.lacksAgreedState || isOnOtherBranch) return false;
   const outward = canRenameThere(parts) ? renamedFolders(states, 'here') : [];
-  const sent = await renameOn(parts, 'there', withoutExposedPaths(parts, situation, 'there', outward));
+  const sent = await renameOn(parts, 'there', possibleRenames(parts, situation, 'there', outward));
   if (sent.length > 0) forceRebuild(parts, states, 'there', sent);
   if (sent.length > 0 || parts.request.kind !== 'full') return sent.length > 0;
-  const unexposed = withoutExposedPaths(parts, situation, 'here', renamedFolders(states, 'there'));
+  const unexposed = possibleRenames(parts, situation, 'here', renamedFolders(states, 'there'));
   const inward = await withoutHeldPaths(parts, situation, unexposed);
   const brought = inward.length === 0 ? [] : await bringFolders(parts, situation, inward, shelfWriter);
   forceRebuild(parts, states, 'here', brought);
   return brought.length > 0;
 }
 
+/**
+ * Whether nothing but a rename can bring this change. A disk that takes both names for one would put a copy into the
+ * old folder, if anything keeps that in being, and the next round would carry the old name back.
+ */
+const isOnlyWay = ({ scans }: Situation, on: EndpointName, rename: Rename): boolean =>
+  scans[on].foldsNames && isRespelling(rename);
+
+/** Keeps the renames that may be made on that endpoint. A notice names the others if no copy can stand in for them. */
+function possibleRenames(
+  parts: RoundParts,
+  situation: Situation,
+  on: EndpointName,
+  found: readonly Rename[],
+): Rename[] {
+  const possible = withoutExposedPaths(parts, situation, on, found);
+  const refused = found.filter((rename) => isOnlyWay(situation, on, rename) && !possible.includes(rename));
+  const where = on === 'here' ? 'here' : `on ${parts.request.nodeName}`;
+  const why = 'it holds a repository, or files that are left out only under that spelling';
+  parts.report.notifyOf(
+    refused.map(({ from }) => from),
+    (names) => `${names} keeps its old spelling ${where}, and so on both sides, since ${why}: rename it on that disk`,
+  );
+  return possible;
+}
+
 const leavesOut = (here: ScanHere, path: string): boolean =>
   here.excluded.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
 
 /** Whether an excluded path would still be kept back under its new name. The reason `option` is `--exclude`. */
-function staysExcluded(here: ScanHere, { secrets }: ScanRequest, moved: Moved<ExclusionReason>): boolean {
+export function staysExcluded(here: ScanHere, { secrets }: ScanRequest, moved: Moved<ExclusionReason>): boolean {
   const { from, to, value: why } = moved;
   if (why === 'ignore_file' || why === 'option') return leavesOut(here, to);
   if (why !== 'secret') return why !== 'work_tree';
@@ -133,11 +155,12 @@ function staysExcluded(here: ScanHere, { secrets }: ScanRequest, moved: Moved<Ex
 /** Drops each rename after which an ignored or excluded path, such as a secret, would be synced under its new name. */
 function withoutExposedPaths(
   parts: RoundParts,
-  { states, scans }: Situation,
+  situation: Situation,
   on: EndpointName,
   found: readonly Rename[],
 ): Rename[] {
   if (found.length === 0) return [];
+  const { states, scans } = situation;
   const { here, there } = scans;
   const root = bytesOfText(parts.store.project.root);
   // The ignore files in a folder move with it.
@@ -152,7 +175,8 @@ function withoutExposedPaths(
     if (moved.value !== 'cache' && moved.value !== 'dependency') return staysExcluded(here, parts.request.scan, moved);
     if (on === 'here') return staysIgnored(moved);
     // A Python virtual environment works at one path only, so it is not moved unless a job is running.
-    return leavesOut(here, moved.to) && !(isVirtualEnv(moved.from) && there.running.length === 0);
+    const wouldBreak = isVirtualEnv(moved.from) && there.running.length === 0 && !isOnlyWay(situation, on, moved);
+    return leavesOut(here, moved.to) && !wouldBreak;
   };
   const rejected = new Set(movedBy(found, scans[on].excluded).flatMap((moved) => (mayMove(moved) ? [] : moved.by)));
   for (const { from, to, value, by } of movedBy(found, states[on])) {
@@ -169,7 +193,8 @@ function withoutExposedPaths(
   return found.filter((rename) => {
     const top = states.ignoredRootOf(rename.from);
     const isAlike = states.ignoredRootOf(rename.to) === (top && renamedPath(top, rename));
-    const isPlain = top === null || !(states.builds.has(top) || here.isInstalled(top));
+    const isPlain =
+      top === null || isOnlyWay(situation, on, rename) || !(states.builds.has(top) || here.isInstalled(top));
     return isAlike && isPlain && !rejected.has(rename) && !scans[on].excluded.has(rename.to);
   });
 }
@@ -192,7 +217,12 @@ async function withoutHeldPaths(parts: RoundParts, situation: Situation, found: 
   const touched = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
   // A source that gets a dot name may be a tool's settings. Its content must be checked, so it is copied instead.
   const getsDotName = (to: string): boolean => fromDotName(to) !== null && states.ignoredRootOf(to) === null;
-  return found.filter(({ from, to }) => !touched.has(from) && !touched.has(to) && !getsDotName(to));
+  return found.filter((rename) => {
+    const { from, to } = rename;
+    // Programs here find the same files by either spelling, so what is held within the folder can be held afterwards.
+    if (isOnlyWay(situation, 'here', rename)) return !held.includes(from) && !held.includes(to);
+    return !touched.has(from) && !touched.has(to) && !getsDotName(to);
+  });
 }
 
 /** Renames folders here. The shelf and the job's `changes` record each as deleted files and new ones. */
@@ -208,7 +238,7 @@ async function bringFolders(
   const newAbove = (renames: readonly Rename[]): string[] =>
     renames.flatMap(({ to }) => foldersAbove(to)).filter((folder) => !here.has(folder));
   const plan = new Map<string, MaybeEntry>(newAbove(found).map((folder) => [folder, there.get(folder)]));
-  // Ignored files need no copy on the shelf if the folder has sources, from which `undo` can infer the rename.
+  // Ignored files need no copy on the shelf if the folder has sources, along with which `undo` moves them.
   const withSources = new Set(
     moved.flatMap(({ value, by }) => (value.kind === 'file' && value.top === undefined ? by : [])),
   );
@@ -220,6 +250,7 @@ async function bringFolders(
   await shelve(parts, situation, { ...nothingElse, plan, postponed }, shelfWriter);
   const made = new Set(await renameOn(parts, 'here', found));
   shelfWriter.removeFromUndoSet(new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))));
+  shelfWriter.addRenames([...made]);
   // Agree on the new parent folders as they are here, so that their modes there arrive as ordinary changes.
   for (const [folder, entry] of await store.endpoint.entriesAt(newAbove([...made]))) pair.agreed.set(folder, entry);
   const done = moved.filter(({ by }) => made.has(by)).sort((one, other) => (one.from < other.from ? -1 : 1));
@@ -235,36 +266,4 @@ function forceRebuild({ pair }: RoundParts, states: Compared, on: EndpointName, 
   const names = new Set(built.map(([path]) => nameOf(path)));
   const stale = made.filter(({ to }) => names.has(nameOf(to)));
   for (const { to, value } of movedBy(stale, states[on])) if (value.top === undefined) pair.renewed.set(to, true);
-}
-
-/** After `undo` or `apply` moved a folder's recorded files, moves the rest. @param here the scan from before */
-export async function moveUnrecordedFiles(
-  { store, scan, report, isUndo }: { store: ProjectStore; scan: ScanRequest; report: Report; isUndo: boolean },
-  here: ScanHere,
-  taken: readonly ShelfFile[],
-): Promise<void> {
-  const half = (isAfter: boolean): Entries =>
-    new Map(
-      taken.flatMap(({ path, before, after }) => [(isAfter ? after : before) ?? []].flat().map((one) => [path, one])),
-    );
-  const [agreed, changed] = [half(isUndo), new Set(taken.map(({ path }) => path))];
-  const states = { agreed, here: agreed, there: half(!isUndo), changed };
-  const renames = renamedFolders(states, 'there', (entry) => fileOf(entry)?.hash ?? '');
-  const isRest = ({ from }: Rename): boolean => !changed.has(from) && changed.has(folderOf(from));
-  const unseen = movedBy(renames, here.excluded).filter(isRest);
-  const rest = [...movedBy(renames, here.entries).filter(isRest), ...unseen];
-  const exposed = new Set<Rename>(unseen.filter((one) => !staysExcluded(here, scan, one)));
-  if (rest.length === 0) return;
-  // A file that conflicts keeps its folder where it is, and so all else in it.
-  const files = movedBy(renames, agreed).filter(({ value }) => value.kind !== 'folder');
-  const unmoved = await store.endpoint.entriesAt(files.map(({ from }) => from));
-  const stuck = new Set(files.flatMap(({ from, by }) => (unmoved.has(from) ? by : [])));
-  const moving = rest.filter((one) => !exposed.has(one) && !stuck.has(one.by));
-  const results = renameAll(store.project.root, null, 'theirs', store.scanner, moving);
-  const moved = new Set(moving.filter((_, at) => results[at]));
-  const folders = moved.size === 0 ? [] : movedBy(renames, agreed).filter(({ value }) => value.kind === 'folder');
-  const emptied = folders.map(({ from }) => from);
-  await removeIfEmpty(store.endpoint, emptied);
-  const staying = rest.flatMap((one) => (moved.has(one) ? [] : one.from));
-  report.notifyOf(staying, (names) => `a folder was renamed, but this stays at its old place: ${names}`);
 }

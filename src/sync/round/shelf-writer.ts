@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { EndpointName } from '../rules/round/path-states.ts';
 import { hasSameContent, isFileOrLink, isNewFolderMode, isEquivalent } from '../rules/round/path-states.ts';
 import { needsWarning, type HoldReason } from '../rules/round/held-changes.ts';
+import type { Rename } from '../rules/round/renames.ts';
 import { folderOf, isProtected, nameOf } from '../../protocol/sync/tree-path.ts';
 import { bufferOf } from '../files/byte-files.ts';
 import { copyWithHoles } from '../files/sparse-files.ts';
@@ -56,6 +57,12 @@ export class ShelfWriter {
 
   addGit(why: ShelfSet['why'], change: GitChange): void {
     this.#change(why, (set) => ({ ...set, git: [...set.git, { change, isApplied: why === 'came home' }] }));
+  }
+
+  /** Notes folders that were renamed here, so that `undo` moves what no round sees in them, too. */
+  addRenames(renames: readonly Rename[]): void {
+    if (renames.length === 0 || !this.#sets.has('came home')) return;
+    this.#change('came home', (set) => ({ ...set, renames: [...(set.renames ?? []), ...renames] }));
   }
 
   /** Takes paths out of the set `came home`, because their changes could not be made after all. */

@@ -28,14 +28,15 @@ import { needsWarning } from '../rules/round/held-changes.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import type { Unshelved, UndoRequest } from '../thread/origin-interface.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
-import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
-import { childPath, isWithin } from '../../protocol/sync/tree-path.ts';
+import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
+import { childPath, foldedPath, isWithin } from '../../protocol/sync/tree-path.ts';
 import { prepareGitChange } from '../repository/git-shelf.ts';
+import type { ScanHere } from '../scan/scan-types.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import { writeHere, expendableByShelf } from './shelve-changes.ts';
 import { recoverHere } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
-import { moveUnrecordedFiles } from './renaming.ts';
+import { moveUnrecordedFiles } from './unrecorded-files.ts';
 import { applyCommand, namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelf-writer.ts';
 import { fillInHashes, backUpHere } from './agreed-texts.ts';
@@ -73,8 +74,9 @@ export async function undoOrApply(store: ProjectStore, request: UndoRequest): Pr
     const ran = `${set.jobs.length} commands ran in the project on ${set.nodeName} before this came home`;
     if (set.jobs.length > 1 && set.batch !== job) report.notify(`${ran}, and their changes go together`);
     try {
-      await takeSet(taking, id, set, files, scanned.value.entries);
-      await moveUnrecordedFiles(taking, scanned.value, files);
+      await takeSet(taking, id, set, files, scanned.value);
+      const left = dueFiles(taking, new Map(store.shelf.all).get(id) ?? set);
+      await moveUnrecordedFiles(taking, scanned.value, { set, taken: files, left });
     } finally {
       store.scanner.flush();
       await store.endpoint.finish();
@@ -103,6 +105,10 @@ function reportRest(taking: TakeContext, isAnyDue: boolean): void {
   const sets = store.shelf.of(job).map(([, set]) => set);
   const isAnyGone = sets.some(({ isGone }) => isGone);
   const limits = 'for their age (jobs.keep_days) or its size (workspaces.shelf_bytes_max)';
+  // The paths of a set that is gone are unknown, so the failure is put down to the whole project.
+  const wouldBeDue = ({ why }: ShelfSet): boolean =>
+    why === 'conflict' ? !isUndo && paths !== null : (why === 'came home') === isUndo;
+  if (sets.some((set) => set.isGone === true && wouldBeDue(set))) report.conflicts.add('.');
   if (isAnyGone) report.notify(`the shelf has let go of changes of ${job}, ${limits}`);
   const lost = sets
     .flatMap(({ why, files }) => (why === 'conflict' && !isUndo && paths === null ? files : []))
@@ -126,7 +132,7 @@ async function takeSet(
   id: string,
   set: ShelfSet,
   files: readonly ShelfFile[],
-  listed: Entries,
+  scan: ScanHere,
 ): Promise<void> {
   const { store, report, direction, paths, isUndo } = taking;
   const steps = [];
@@ -140,7 +146,7 @@ async function takeSet(
     }
     steps.push({ at, name, step: step.value });
   }
-  await takeFiles(taking, await statesOf(taking, files, listed), files, id);
+  await takeFiles(taking, await statesOf(taking, files, scan), files, id);
   let now = new Map(store.shelf.all).get(id) ?? set;
   for (const { at, name, step } of steps) {
     const change = await step.carryOut();
@@ -152,12 +158,18 @@ async function takeSet(
 }
 
 /** Builds the three states: `here` from the disk, even for paths that scans leave out, the others from the set. */
-async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFile[], listed: Entries): Promise<States> {
+async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFile[], scan: ScanHere): Promise<States> {
+  const listed = scan.entries;
   const paths = files.map(({ path }) => path);
   const journals = paths
     .flatMap((path) => DATABASE_SUFFIXES.map((ending) => path + ending))
     .filter((path) => listed.has(path));
   const found = await store.endpoint.entriesAt(new Set([...paths, ...paths.flatMap(foldersAbove), ...journals]));
+  if (scan.foldsNames) {
+    // This disk finds a file that the job has respelled by both names. Only the name that the scan lists is its own.
+    const known = new Set([...found.keys()].filter((path) => listed.has(path)).map(foldedPath));
+    for (const path of found.keys()) if (!listed.has(path) && known.has(foldedPath(path))) found.delete(path);
+  }
   await fillInHashes(store.endpoint, found, found.keys());
   const here = new Map([...listed, ...found]);
   const [agreed, there] = [new Map(here), new Map(here)];
@@ -228,6 +240,7 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
   const untaken = [...left, ...unplaced.keys()].filter((path) => byPath.has(path));
   store.shelf.updateFiles(id, [...turned.values()]);
   reportLeft(taking, states, untaken, failed);
+  for (const path of [...busy, ...unkept]) if (byPath.has(path)) report.conflicts.add(path);
 }
 
 /** Copies a content from the shelf to the new file `to`. The shelf may have only its difference to `path`. */
@@ -316,8 +329,10 @@ function reportLeft(
 ): void {
   const files = left.filter((path) => isFileOrLink(states.here.get(path)) || isFileOrLink(states.there.get(path)));
   // An ignored file that was made again since then does not make `undo` fail.
-  for (const path of files)
-    if (!isUndo || paths !== null || states.ignoredRootOf(path) === null) report.conflicts.add(path);
+  const isRemade = (path: string): boolean =>
+    states.ignoredRootOf(path) !== null && states.here.get(path)?.kind !== 'folder';
+  for (const path of files) if (!isUndo || paths !== null || !isRemade(path)) report.conflicts.add(path);
+  for (const path of failed.keys()) report.conflicts.add(path);
   for (const why of new Set(failed.values())) {
     const affected = pathsWhere(failed, (reason) => reason === why);
     report.notifyOf(affected, (names) => `${names} stayed as it is, since ${why}`);

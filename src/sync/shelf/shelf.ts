@@ -1,6 +1,7 @@
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { fileOf, hasSameContent, sizeOf } from '../rules/round/path-states.ts';
 import type { HoldReason } from '../rules/round/held-changes.ts';
+import type { Rename } from '../rules/round/renames.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { GitChange } from '../repository/git-shelf.ts';
@@ -33,6 +34,8 @@ export interface ShelfSet {
   readonly atMs: number;
   readonly files: readonly ShelfFile[];
   readonly git: readonly { readonly change: GitChange; readonly isApplied: boolean }[];
+  /** The folders that were renamed here, in that order. `files` has each as deletions and new files, too. */
+  readonly renames?: readonly Rename[] | undefined;
   /** The set was dropped for its age or the shelf's size. This marker stays until its jobs are forgotten, too. */
   readonly isGone?: true;
   /** When the user was warned that the shelf may have to drop the set, and in which batch. */
@@ -103,7 +106,8 @@ export class Shelf {
       files.set(file.path, first === undefined ? file : { ...file, before: first.before });
     }
     this.#sets.set(id, null);
-    this.put({ ...earlier, atMs: later.atMs, files: [...files.values()] }, earlierId);
+    const renames = [...(earlier.renames ?? []), ...(later.renames ?? [])];
+    this.put({ ...earlier, atMs: later.atMs, files: [...files.values()], renames }, earlierId);
   }
 
   /** Whether a set may have changed since the last call. */

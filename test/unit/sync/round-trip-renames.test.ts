@@ -1,5 +1,8 @@
+import { mkdirSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
+import { caselessDisk, lacksCaselessDisk } from '../../fixtures/caseless-disk.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
@@ -120,3 +123,27 @@ it.runIf(thorough).each([
   await job.end();
   expect([sh(root, 'cat */*.txt').stdout, seenIn(job.tree)]).toEqual(['one\n2\n3\n4\nfive\n', seenIn(root)]);
 });
+
+it.skipIf(lacksCaselessDisk()).each(['origin', 'node'])(
+  'keeps new spellings of files and nested folders, in case and Unicode form, if the disk of the %s ignores case',
+  async (folding) => {
+    const disk = await caselessDisk();
+    const homes = temporaryFolder();
+    if (folding === 'node') symlinkSync(disk, join(homes, 'executor'));
+    const root = folding === 'origin' ? join(disk, 'project') : temporaryFolder();
+    mkdirSync(root, { recursive: true });
+    sh(root, `${SET_UP}; mkdir app/caf\u00e9; echo e > app/caf\u00e9/e`);
+    const mesh = new RoundTrips(homes);
+    const { tree } = await mesh.run(root, 'true', { ignored });
+    const caseless = folding === 'origin' ? root : tree;
+    sh(caseless, UNSEEN);
+    const line = 'mv app App; cd App; mv lib Lib; mv b B; mv caf\u00e9 cafe\u0301';
+    if (folding === 'node') sh(root, line);
+    await mesh.run(root, folding === 'origin' ? line : 'true', { ignored });
+    await mesh.run(root, 'true', { ignored });
+    const listed = (folder: string): string =>
+      Buffer.from(sh(folder, 'find [aA]pp -type f ! -name kept | sort | xargs').stdout, 'latin1').toString();
+    const expected = 'App/B App/Lib/c App/a.txt App/cafe\u0301/e\n';
+    expect([listed(root), listed(tree), unseenIn(caseless)]).toEqual([expected, expected, './App/runs/kept\n']);
+  },
+);

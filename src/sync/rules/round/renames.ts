@@ -51,6 +51,31 @@ export function afterRenames(entries: Entries, renames: readonly Rename[]): Entr
   return after;
 }
 
+export const reversed = ({ from, to }: Rename): Rename => ({ from: to, to: from });
+
+/** Turns renames that were made one after the other into renames from each folder's first path to its last one. */
+export function composed(renames: readonly Rename[]): Rename[] {
+  const lastPaths = new Map<string, string>();
+  for (const [at, { from }] of renames.entries()) {
+    const first = renames.slice(0, at).map(reversed).reduceRight(renamedPath, from);
+    lastPaths.set(first, renames.reduce(renamedPath, first));
+  }
+  return [...lastPaths].map(([from, to]) => ({ from, to })).filter(({ from, to }) => from !== to);
+}
+
+/** Whether two paths differ only in case or Unicode form, so that the disk of a Mac takes them for one. */
+export const isRespelling = ({ from, to }: Rename): boolean => foldedPath(from) === foldedPath(to);
+
+/** Pairs the folders that only `before` has with their other spellings that only `after` has, the topmost first. */
+export function respelledFolders(before: Entries, after: Entries): Rename[] {
+  const onlyIn = (one: Entries, other: Entries): string[] =>
+    pathsWhere(one, ({ kind }, path) => kind === 'folder' && !other.has(path));
+  const spellings = groupBy(onlyIn(after, before), foldedPath);
+  return onlyIn(before, after)
+    .sort()
+    .flatMap((from) => (spellings.get(foldedPath(from)) ?? []).slice(0, 1).map((to) => ({ from, to })));
+}
+
 function groupBy(paths: Iterable<string>, keysOf: (path: string) => string | string[]): Map<string, string[]> {
   const groups = new Map<string, string[]>();
   for (const path of paths) for (const key of [keysOf(path)].flat()) append(groups, key, path);
