@@ -108,8 +108,9 @@ describe('`undo`', () => {
   it('exits with 1 if it cannot put back an ignored file', async () => {
     const p = await mesh.project({ '.gitignore': 'results\n', a: 'a\n' });
     await p.here.only('echo mine > results');
-    await p.play('n1', 'rm results; mkdir results; echo 1 > results/run');
-    const { code, stdout } = await p.cli('undo', p.results[0]?.job_id ?? '');
+    const { job_id: job } = await p.play('n1', 'rm results; mkdir results; echo 1 > results/run');
+    await p.here.only('echo 2 > results/later');
+    const { code, stdout } = await p.cli('undo', job);
     expect([code, stdout]).toEqual([1, expect.stringMatching(/conflict +results/)]);
   });
 });

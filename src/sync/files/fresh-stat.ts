@@ -1,4 +1,5 @@
-import { accessSync, constants, lstatSync, readdirSync, statfsSync, type Stats } from 'node:fs';
+import { accessSync, closeSync, constants, lstatSync, openSync, readdirSync, statfsSync, type Stats } from 'node:fs';
+import { systemCodeOf } from '../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { openRegular } from './file-content.ts';
@@ -31,16 +32,31 @@ export function isOnLocalDisk(where: string | Buffer, { dev }: Stats): boolean {
 export function freshStat(where: string | Buffer): Stats | undefined {
   const stat = lstatSync(where, IF_THERE);
   if (stat === undefined || !(stat.isFile() || stat.isDirectory()) || isOnLocalDisk(where, stat)) return stat;
-  ifThere(() => (stat.isFile() ? refreshStat(Buffer.from(where), stat) : readdirSync(where)), UNREADABLE);
-  return lstatSync(where, IF_THERE);
+  const read = ifThere(() => (stat.isFile() ? refreshStat(Buffer.from(where), stat) : readdirSync(where)), UNREADABLE);
+  return read === null && isGone(where) ? undefined : lstatSync(where, IF_THERE);
 }
 
-/** Refreshes a file's cached stats. NFS does so on `open`; FUSE after a read, or before it denies a permission. */
-function refreshStat(where: Buffer, { size }: Stats): void {
+/** Where a disk ignores case, `lstat` still finds a file for a while that was deleted by another spelling. */
+function isGone(where: string | Buffer): boolean {
+  try {
+    closeSync(openSync(where, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK));
+    return false;
+  } catch (error) {
+    if (systemCodeOf(error) === '') throw error;
+    return systemCodeOf(error) === 'ENOENT';
+  }
+}
+
+/**
+ * Refreshes a file's cached stats. NFS does so on `open`; FUSE after a read, or before it denies a permission.
+ * @returns null if no regular file could be opened
+ */
+function refreshStat(where: Buffer, { size }: Stats): true | null {
   const file = openRegular(where);
-  if (file === null) return;
+  if (file === null) return null;
   closing(file, () => {
     if (size > 0) readAt(file.fd, 0, 1);
     else accessSync(where, constants.X_OK);
   });
+  return true;
 }
