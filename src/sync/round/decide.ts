@@ -5,13 +5,7 @@
 // the stored state of project and tree, whose `pending` paths are changes that have yet to come home. An entry's `top`
 // is its ignored root, and its `twin` a hard link to the same file.
 import { bytesOfText, KIB, normalisedText } from '../../util/index.ts';
-import {
-  countOfEqualLines,
-  hasGrownAlike,
-  mergeKindOf,
-  vanishedTexts,
-  type Writing,
-} from '../rules/round/merge-kinds.ts';
+import { countOfEqualLines, mergeKindOf, vanishedTexts, type Writing } from '../rules/round/merge-kinds.ts';
 import { notOutward, postponedPaths, blockedWhileOpen } from '../rules/round/postponed.ts';
 import { type Loser, reconcile, type Reconciled } from '../rules/round/reconcile.ts';
 import { newestUnsyncedProduct } from '../rules/round/carried-products.ts';
@@ -46,6 +40,7 @@ import type { Compared, RoundParts, Scans } from './compare.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
 import type { Provenance, ProjectStore } from './project-store.ts';
 import { comesAsHardLink } from './place-there.ts';
+import { appendedAlike, reportEqualLines } from './equal-lines.ts';
 import { mergeFile } from './merge-texts.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
 import { classifyToolConfig, readsLikeSettings } from '../rules/tool-config-files.ts';
@@ -223,21 +218,30 @@ async function reconcileAndMerge(
     !waits.has(path) &&
     !states.unsteady.has(path) &&
     !provenanceOf(store, states, path)?.isSecondCopy;
+  const writingAt = (path: string): Writing => writingOf(store, situation, path);
   const conflicting = unmerged.losers
     .map(({ path }) => path)
-    .filter((path) => mayMerge(path) && mergeKindOf(states, path, writingOf(store, situation, path)) !== null);
-  const files = filesOf(states.there, [...conflicting, ...appendedAlike(parts, situation, mayMerge)]);
+    .filter((path) => mayMerge(path) && mergeKindOf(states, path, writingAt(path)) !== null);
+  const onBothSides = [...states.changed].filter((path) => states.here.has(path) && states.there.has(path));
+  const alike = await appendedAlike(parts, states, onBothSides.filter(mayMerge), writingAt);
+  const twice = alike.filter((path) => countOfEqualLines(states, path, writingAt(path)) === 'twice');
+  const files = filesOf(states.there, [...conflicting, ...twice]);
   await fetcher.fetch(files);
   for (const { path } of files) {
     const there = fetcher.bytesOf(path);
-    const both =
-      there === null ? 'changed' : await mergeFile(store, states, path, there, writingOf(store, situation, path));
+    const both = there === null ? 'changed' : await mergeFile(store, states, path, there, writingAt(path));
     if (both === 'changed') states.unsteady.add(path);
     if (both === 'changed' || both === null) continue;
     rules.merged.set(path, both.entry);
     fetcher.put({ path, entry: both.entry }, both.text);
   }
   store.contents.flush();
+  reportEqualLines(
+    parts,
+    alike.filter((path) => !states.unsteady.has(path)),
+    rules.merged,
+    writingAt,
+  );
   return rules.merged.size === 0 ? unmerged : { ...unmerged, ...reconcile(states, rules) };
 }
 
@@ -246,31 +250,6 @@ function writingOf(store: ProjectStore, { states, jobs }: Situation, path: strin
   for (const there of ['overwritten', 'appended'] as const)
     if (jobs.some(({ redirected }) => redirected?.[there].includes(path))) return { there, isFromJob };
   return { there: 'unknown', isFromJob };
-}
-
-/** Finds the files to which both sides have appended the same lines. A notice names those for which that is not certain. */
-function appendedAlike(
-  { request, store, report }: RoundParts,
-  situation: Situation,
-  mayMerge: (path: string) => boolean,
-): string[] {
-  const { states } = situation;
-  // `apply` may have taken a held version that is still in the tree. That is one change, which came by two ways.
-  const wasHeld = (path: string): boolean =>
-    store.shelf.all.some(
-      ([, { why, files }]) =>
-        why !== 'came home' &&
-        files.some((one) => one.path === path && hasSameContent(one.after, states.there.get(path))),
-    );
-  const alike = [...states.changed].filter((path) => hasGrownAlike(states, path) && mayMerge(path));
-  const counted = (count: ReturnType<typeof countOfEqualLines>): string[] =>
-    alike.filter((path) => countOfEqualLines(states, path, writingOf(store, situation, path)) === count);
-  const what = `${request.nodeName} wrote the same lines as were written here or on another node meanwhile`;
-  const twice = counted('twice').filter((path) => !wasHeld(path));
-  const inferred = twice.filter((path) => writingOf(store, situation, path).there === 'unknown');
-  report.notifyOf(counted('in doubt'), (names) => `${what}, and they are kept once, not twice, in ${names}`);
-  report.notifyOf(inferred, (names) => `${what}; both seem to have appended them, so they are kept twice in ${names}`);
-  return twice;
 }
 
 /** The agreed files that must stay agreed until a full round, since each may be the base of a conflict at a new path. */
