@@ -164,12 +164,11 @@ async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFil
   const journals = paths
     .flatMap((path) => DATABASE_SUFFIXES.map((ending) => path + ending))
     .filter((path) => listed.has(path));
-  const found = await store.endpoint.entriesAt(new Set([...paths, ...paths.flatMap(foldersAbove), ...journals]));
-  if (scan.foldsNames) {
-    // This disk finds a file that the job has respelled by both names. Only the name that the scan lists is its own.
-    const known = new Set([...found.keys()].filter((path) => listed.has(path)).map(foldedPath));
-    for (const path of found.keys()) if (!listed.has(path) && known.has(foldedPath(path))) found.delete(path);
-  }
+  const asked = [...new Set([...paths, ...paths.flatMap(foldersAbove), ...journals])];
+  // A disk that ignores case finds what the job has respelled by both names. Only the name that the scan lists counts.
+  const spellings = new Set(scan.foldsNames ? asked.filter((path) => listed.has(path)).map(foldedPath) : []);
+  const isMisspelled = (path: string): boolean => !listed.has(path) && spellings.has(foldedPath(path));
+  const found = await store.endpoint.entriesAt(asked.filter((path) => !isMisspelled(path)));
   await fillInHashes(store.endpoint, found, found.keys());
   const here = new Map([...listed, ...found]);
   const [agreed, there] = [new Map(here), new Map(here)];
