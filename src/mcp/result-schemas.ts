@@ -23,7 +23,7 @@ const changes = z
     held_back: texts.describe('Not applied here: that takes `meshwork apply JOB`.'),
     left_there: z
       .array(z.looseObject({ path: text, files: count, bytes: count }))
-      .describe('Git-ignored products that are on that machine only; outputs brings them.'),
+      .describe('Files that are on that machine only; a notice says how to get them.'),
     more: z.record(text, count).optional().describe('How many there are of each beyond what is listed.'),
   })
   .describe("What changed in the project's files here, paths relative to its root.");

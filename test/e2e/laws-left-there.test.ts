@@ -1,5 +1,5 @@
 /** What a command wrote and did not bring home has a name and a way home, and `--out` loses nothing here. */
-import { existsSync, lstatSync, readFileSync, statSync } from 'node:fs';
+import { closeSync, existsSync, lstatSync, openSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
@@ -79,6 +79,39 @@ describe('what a command wrote and did not bring home', () => {
     expect(leftPaths(ran)).toEqual(['out']);
     expect(leftPaths(await p.play('mac', 'mkdir kept; mv set kept'))).toEqual(['kept']);
     expect(leftPaths(await p.play('mac', 'true'))).toEqual([]);
+  });
+
+  it.runIf(thorough)(
+    'is named if it renews a key that an earlier command made, which then is alike again',
+    async () => {
+      const p = await mesh.project({});
+      await p.play('n1', writeKey('first'));
+      await followAdvice(p, await p.play('n1', writeKey('second')), 'server.key');
+      const { stdout, notices } = await p.play('n1', 'cat server.key');
+      expect([stdout, p.text('server.key')]).toEqual([expect.stringContaining('second'), stdout]);
+      expect(notices.join('\n')).not.toContain('changed here');
+    },
+  );
+
+  it.runIf(thorough)('is named if it lies in a folder that is too large to be searched whole', async () => {
+    const p = await mesh.project({ '.meshworkignore': 'data\nruns\n' });
+    const onNode = async (line: string): Promise<RunObject> => (await p.submit('n1', line)).ended;
+    await onNode('mkdir -p data/old/more data/new runs; cd data/old; seq 21000 | xargs touch');
+    await p.nextStep();
+    expect((await onNode('true')).notices.join('\n')).toContain('data is left out, and too large to search');
+    expect(leftPaths(await onNode('echo 12 > data/new/a; echo 1 > runs/a'))).toEqual(['data', 'runs']);
+  });
+
+  it.runIf(thorough)('is named if a program there still writes to it', async () => {
+    const p = await mesh.project({ '.gitignore': 'state\n' });
+    const job = await p.start('n1');
+    await job.only('echo half > state');
+    const writer = openSync(join(job.folder, 'state'), 'a');
+    const ran = await job.end().finally(() => closeSync(writer));
+    expect([leftPaths(ran), p.text('state')]).toEqual([['state'], null]);
+    expect(ran.notices.join('\n')).toContain('state stays on n1 for now');
+    await p.play('n1', 'true');
+    expect(p.text('state')).toBe('half\n');
   });
 
   it.runIf(thorough)('is not advised to come by --out where that would not work', async () => {

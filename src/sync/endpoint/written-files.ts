@@ -3,11 +3,11 @@
 import { TICK_MS } from '../../platform/disk-clock.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';
-import { listFolder } from '../files/byte-files.ts';
+import { listNames } from '../files/byte-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
 
-/** How many paths one call visits below those that it is asked for. */
+/** Once a call has visited this many paths, it enters no further folder. */
 const VISITED_PATHS_MAX = 20_000;
 /** However many others took before it, this many paths are visited in each folder that is asked for. */
 const VISITED_PATHS_MIN = 64;
@@ -28,25 +28,33 @@ export async function countWritten(folders: TreeFolders, paths: readonly string[
 
   const countBelow = async (top: string): Promise<Count> => {
     // New files lie in folders that have changed, so those are searched first, in case that the visits run out.
-    const inChangedFolders: Visit[] = [{ path: top, isMoved: false }];
-    const inOtherFolders: Visit[] = [];
-    let files = 0;
-    let bytes = 0;
-    for (visitsLeft = Math.max(visitsLeft, VISITED_PATHS_MIN); visitsLeft > 0; visitsLeft -= 1) {
-      const visit = inChangedFolders.pop() ?? inOtherFolders.pop();
-      if (visit === undefined) return { files, bytes };
-      const stat = ifThere(() => folders.lstat(visit.path), NO_ACCESS);
-      if (stat?.isDirectory() === true) {
-        const isMoved = visit.isMoved || (isSince(stat.ctimeMs) && !isSince(stat.mtimeMs));
-        const ahead = isMoved || isSince(stat.ctimeMs) ? inChangedFolders : inOtherFolders;
-        for (const path of pathsIn(folders, visit.path)) ahead.push({ path, isMoved });
-      } else if (stat && (visit.isMoved || isSince(stat.ctimeMs))) {
-        files += 1;
-        bytes += stat.size;
+    const changedFolders: Visit[] = [];
+    const otherFolders: Visit[] = [];
+    const sum = { files: 0, bytes: 0 };
+    const look = ({ path, isMoved }: Visit): void => {
+      const stat = ifThere(() => folders.lstat(path), NO_ACCESS);
+      if (!stat) return;
+      const isChanged = isMoved || isSince(stat.ctimeMs);
+      if (stat.isDirectory()) {
+        const hasOldContents = !isSince(stat.mtimeMs);
+        (isChanged ? changedFolders : otherFolders).push({ path, isMoved: isMoved || (isChanged && hasOldContents) });
+      } else if (isChanged) {
+        sum.files += 1;
+        sum.bytes += stat.size;
       }
-      if (slice.isOver()) await slice.pause();
+    };
+    look({ path: top, isMoved: false });
+    visitsLeft = Math.max(visitsLeft, VISITED_PATHS_MIN);
+    for (;;) {
+      const folder = changedFolders.pop() ?? otherFolders.pop();
+      if (folder === undefined) return sum;
+      if (visitsLeft <= 0) return { ...sum, isPartial: true };
+      for (const path of pathsIn(folders, folder.path)) {
+        look({ path, isMoved: folder.isMoved });
+        visitsLeft -= 1;
+        if (slice.isOver()) await slice.pause();
+      }
     }
-    return inChangedFolders.length + inOtherFolders.length === 0 ? { files, bytes } : { files, bytes, isPartial: true };
   };
 
   const counts: Count[] = [];
@@ -56,6 +64,5 @@ export async function countWritten(folders: TreeFolders, paths: readonly string[
 
 function pathsIn(folders: TreeFolders, folder: string): string[] {
   const prefix = ifThere(() => folders.enter(folder), NO_ACCESS);
-  const listed = prefix === null ? null : listFolder(prefix);
-  return (listed ?? []).map(({ name }) => `${folder}/${name}`);
+  return prefix === null ? [] : listNames(prefix).map((name) => `${folder}/${name}`);
 }

@@ -158,7 +158,7 @@ async function placeOutputs(
     whyExpendable: expendableByShelf(store),
   });
   shelfWriter.removeFromUndoSet(new Set(unplaced.keys()));
-  for (const [path, entry] of plan) if (!unplaced.has(path)) renewAgreed(parts, situation, path, entry);
+  for (const path of plan.keys()) if (!unplaced.has(path)) renewAgreed(parts, situation, path);
   for (const path of postponed) unplaced.set(path, 'EBUSY');
   return unplaced;
 }
@@ -172,9 +172,11 @@ function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
   return secret === undefined ? entry : { ...entry, mode: secret.mode };
 }
 
-/** Outputs don't enter the agreed state. But one that was sent before it was left out is in it, and now alike again. */
-function renewAgreed({ pair }: RoundParts, { scans }: Situation, path: string, entry: MaybeEntry): void {
-  const wasSent = pair.agreed.get(path) !== undefined && !scans.here.entries.has(path);
-  const isPlain = entry?.kind === 'file' && entry.timeUs !== OLDEST_US && scans.here.excluded.get(path) !== 'secret';
-  if (wasSent && isPlain) pair.agreed.set(path, entry);
+/** Outputs don't enter the agreed state. But one that travelled before it was left out is in it, and now alike again. */
+function renewAgreed({ pair, store }: RoundParts, { scans, states }: Situation, path: string): void {
+  const entry = fileOf(states.there.get(path));
+  const isLeftOut = !scans.here.entries.has(path) && !isWithin(path, states.unportable);
+  if (entry?.hash == null || !isLeftOut || pair.agreed.get(path) === undefined) return;
+  pair.agreed.set(path, entry);
+  store.provenance.set(path, { hash: entry.hash, atMs: Date.now() });
 }

@@ -71,6 +71,6 @@ function waysFor({ nodeName: node, tree }: RoundRequest, paths: readonly string[
     out: byCommand(`--out ${pathWord(literalGlob(textOfBytes(first)))} -- true`, `puts ${itOrFirst} here`),
     copy: byCommand(`-- cp -R ${path} ${wordOf(copy)}`, `brings a copy of ${itOrFirst}`),
     archive: byCommand(`-- tar -cf ${wordOf(`${copy}.tar`)} ${path}`, `brings ${itOrFirst} as an archive`),
-    next: byCommand('-- true', `brings ${itOrFirst}, as any command there does`),
+    next: byCommand('-- true', `brings ${itOrFirst}, like every command there`),
   };
 }
