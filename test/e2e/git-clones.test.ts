@@ -31,9 +31,9 @@ async function run(line: string, ...flags: string[]): Promise<RunObject> {
   return result;
 }
 
-function useMesh(builds: () => Record<string, string>): void {
+function useMesh(options: () => Parameters<typeof TestMesh.start>[1]): void {
   beforeAll(async () => {
-    mesh = await TestMesh.start(['desk', 'n1'], { env: { desk: env, n1: env }, builds: builds() });
+    mesh = await TestMesh.start(['desk', 'n1'], { env: { desk: env, n1: env }, ...options() });
   });
   afterAll(() => mesh.stop());
   beforeEach(() => {
@@ -166,13 +166,25 @@ describe('between nodes of this release', () => {
   );
 });
 
+describe.runIf(thorough)('with a node of another platform', () => {
+  useMesh(() => ({ facts: { n1: { arch: process.arch === 'arm64' ? 'x64' : 'arm64' } } }));
+  it('each side keeps the clone in its own build folder, also when the other deletes that folder', async () => {
+    here(`${fetchContent('v1')}; echo here > build/CMakeCache.txt`);
+    await run(`test ! -e build; ${fetchContent('v2')}; echo there > build/CMakeCache.txt`);
+    expect(here(FETCHED)).toBe('\nv1\n');
+    here('rm -rf build');
+    expect((await run(FETCHED)).stdout).toBe('\nv2\n');
+    expect(existsSync(join(project, 'build'))).toBe(false);
+  });
+});
+
 describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('with an executor of 1.0.0', () => {
-  useMesh(() => ({ n1: buildAt(FOURTH_RELEASE).cli }));
+  useMesh(() => ({ builds: { n1: buildAt(FOURTH_RELEASE).cli } }));
   it('`git reset --hard` in an ignored clone resets that clone, and its commit comes home', expectResetToHitTheClone);
 });
 
 describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('with an origin of 1.0.0', () => {
-  useMesh(() => ({ desk: buildAt(FOURTH_RELEASE).cli }));
+  useMesh(() => ({ builds: { desk: buildAt(FOURTH_RELEASE).cli } }));
   it("a command's clone stays a repository there, and its files come home", async () => {
     await run(fetchContent('v1'));
     expect(here('ls -A build/_deps/lib-src')).toBe('f\n');
