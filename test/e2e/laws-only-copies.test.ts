@@ -70,6 +70,9 @@ function shell(cwd: string | null, line: string): void {
   expect(sh(cwd ?? '/nonexistent', `set -e; ${line}`).status, line).toBe(0);
 }
 
+/** Each test ends with `workspaces check`, for which an edit by hand is a difference without a reason. */
+const takeBackEdit = (tree: string | null): void => shell(tree, 'echo one > source');
+
 async function refusalOf(node: TestNode, words: string): Promise<string> {
   const { code, stdout, stderr } = await node.run(words.split(' '));
   const text = stdout.toString() + stderr.toString();
@@ -138,6 +141,7 @@ describe('a tree on a node of the same kind', () => {
     await nodes.run(root, 'true');
     shell(nodes.treeOf(root), line);
     expect(await nodes.cleanUp(root)).toEqual([path]);
+    takeBackEdit(nodes.treeOf(root));
   });
 
   it('stays with new results in a folder that once travelled, until --out has fetched them', async () => {
@@ -277,5 +281,6 @@ describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('a tree without a record o
     expect(await nodes.cleanUp(spare)).toBe('gone');
     expect(await nodes.cleanUp(kept)).toContain('logs');
     expect(await nodes.cleanUp(edited)).toEqual(['.git', 'source']);
+    takeBackEdit(nodes.treeOf(edited));
   });
 });
