@@ -271,6 +271,8 @@ describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('a tree without a record o
     const spare = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
     await nodes.run(kept, WRITES_LOG);
     await nodes.run(edited, 'true');
+    const linked = nodes.project('echo results > .gitignore; ln -s /tmp results');
+    await nodes.run(linked, 'mkdir results; head -c 2000000 /dev/urandom > results/large; sleep 0.1');
     const builds =
       'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
     await nodes.run(spare, `${builds}; echo two > source; ${GIT} commit -qam job`);
@@ -280,6 +282,7 @@ describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('a tree without a record o
     await nodes.there.up();
     expect(await nodes.cleanUp(spare)).toBe('gone');
     expect(await nodes.cleanUp(kept)).toContain('logs');
+    expect(await nodes.cleanUp(linked)).toEqual(['results']);
     expect(await nodes.cleanUp(edited)).toEqual(['.git', 'source']);
     takeBackEdit(nodes.treeOf(edited));
   });

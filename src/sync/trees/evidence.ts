@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
 import { type AgreedRepository, contentOfLink } from '../../protocol/sync/agreed-update.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
+import { AHEAD_FILE_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import type { Found } from '../audit/fresh-walk.ts';
@@ -90,7 +91,8 @@ async function holdsNothingNew(repository: Repository, agreed: AgreedRepository)
 
 /**
  * Rounds of protocols 3 and 4 leave no record, but the cache of hashes lists each file that one has placed or read. If
- * that was before the tree was last settled, the origin has got that version.
+ * that was before the tree was last settled, the origin has got that version, unless a rule that only the origin knows
+ * kept out a small file which was read to be sent ahead.
  */
 async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
   const { remakeable, repositories } = await scanByOwnRules(tree);
@@ -102,6 +104,9 @@ async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
       if (found.kind === 'link') return found.stat.ctimeMs <= settledMs;
       const cached = cache.get(found.path);
       if (cached === null || cached.ctimeMs > settledMs) return false;
+      // A scan also notes ignored files of which it has read only the head, to see whether they are machine code.
+      // Only a small file may lack its hash although it came home.
+      if (cached.hash === null && cached.size > AHEAD_FILE_BYTES_MAX) return false;
       return isSameStamp(cached, found.stat) || hasOneOf(cached.hash === null ? [] : [cached.hash], found);
     },
     isCopiedRepository: (folder) => Promise.resolve(repositories.includes(folder)),
