@@ -184,6 +184,20 @@ describe('a tree on a node of the same kind', () => {
     expect(await nodes.cleanUp(unwanted)).toBe('gone');
   });
 
+  it('is used again by the next --clean if only git-ignored products stayed in it', async () => {
+    const root = nodes.project('printf "dist\\n*.o\\n" > .gitignore');
+    for (const line of ['mkdir dist; echo 1 > dist/a; echo 1 > a.o', 'mkdir dist; echo 2 > dist/a'])
+      await nodes.run(root, line, '--clean');
+    expect(nodes.treeOf(root, '3')).toBeNull();
+    expect(await nodes.cleanUp(root)).toBe('gone');
+  });
+
+  it('stays after --clean if a git-ignored folder holds left-out results', async () => {
+    const root = nodes.project(`${LEAVES_OUT_LOGS}; echo dist > .gitignore`);
+    await nodes.run(root, `mkdir dist; cd dist; echo 1 > a; ${WRITES_LOG}`, '--clean');
+    expect(await nodes.cleanUp(root)).toEqual(['dist']);
+  });
+
   it('is judged with its origin switched off, after a restart, and with a damaged record', async () => {
     const [kept, spare] = [nodes.project(LEAVES_OUT_LOGS), nodes.project()];
     await nodes.run(kept, WRITES_LOG);

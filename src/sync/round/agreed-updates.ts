@@ -2,7 +2,6 @@
 // in memory only. So after a restart here, or a lost call, the next update has all of it, and otherwise what changed.
 import { randomUUID } from 'node:crypto';
 import { type AgreedRepository, type AgreedUpdate, contentOf } from '../../protocol/sync/agreed-update.ts';
-import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { ONLY_COPIES_PROTOCOL } from '../../protocol/sync/only-copies.ts';
 import type { TreeCallOf } from '../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
@@ -10,7 +9,8 @@ import { OutputGlobs } from '../patterns/output-globs.ts';
 import { AgreedStates } from '../repository/agreed-states.ts';
 import { tipsOf } from '../rules/git-state.ts';
 import { overBudgetThere } from '../rules/round/carried-products.ts';
-import { hasSameContent, pathsWhere } from '../rules/round/path-states.ts';
+import { isRemade } from '../rules/round/left-there.ts';
+import { foldersAboveAll, hasSameContent, pathsWhere } from '../rules/round/path-states.ts';
 import { isSelfChecking } from '../rules/tool-caches.ts';
 import { fillInHashes } from './agreed-texts.ts';
 import type { RoundParts } from './compare.ts';
@@ -30,22 +30,30 @@ interface Told {
 const NOTHING_TOLD: Told = { version: null, files: new Map(), remakeable: null, filesRevision: -1, gitRevision: -1 };
 const toldByPair = new WeakMap<Pair, Told>();
 
-/** What the round's last call has to tell the tree about which of its files are copies. */
+/**
+ * What the round's last call has to tell the tree about which of its files are copies.
+ * @param hasBroughtAll nothing that was to come home has failed to
+ */
 export async function newsOfCopies(
   parts: RoundParts,
   situation: Situation,
+  hasBroughtAll: boolean,
 ): Promise<Pick<TreeCallOf<'finish'>, 'agreed' | 'holdsOnlyCopies'>> {
   const keepsRecord = parts.tree.speaks(ONLY_COPIES_PROTOCOL) && parts.request.isMirror !== true;
-  if (keepsRecord) return { agreed: await agreedUpdateOf(parts, situation) };
-  return { holdsOnlyCopies: mayHoldOnlyCopies(parts, situation) };
+  if (!keepsRecord) return { holdsOnlyCopies: mayHoldOnlyCopies(parts, situation) };
+  const unwanted = hasBroughtAll ? productsOfCleanRun(parts, situation) : [];
+  return { agreed: await agreedUpdateOf(parts, situation, [...remakeableIn(situation), ...unwanted].toSorted()) };
 }
 
 /** @returns undefined if the tree's record is up to date */
-async function agreedUpdateOf(parts: RoundParts, situation: Situation): Promise<AgreedUpdate | undefined> {
+async function agreedUpdateOf(
+  parts: RoundParts,
+  situation: Situation,
+  remakeable: string[],
+): Promise<AgreedUpdate | undefined> {
   const { pair } = parts;
   const last = toldByPair.get(pair);
   const told = last?.version === situation.scans.there.agreedVersion ? (last ?? NOTHING_TOLD) : NOTHING_TOLD;
-  const remakeable = remakeableIn(situation);
   const remakeableText = remakeable.join('\0');
   const fetched = await fetchedOutputs(parts, situation, new Set(remakeable));
   const hasOtherRoots = remakeableText !== told.remakeable;
@@ -67,13 +75,21 @@ async function agreedUpdateOf(parts: RoundParts, situation: Situation): Promise<
   };
 }
 
-const isRemade = (why: ExclusionReason): boolean => why === 'dependency' || why === 'cache';
-
 /** The tree's dependencies, caches and builds of another place. Caches that its node knows by name are not listed. */
 function remakeableIn({ scans, states }: Situation): string[] {
   const leftOut = pathsWhere(scans.there.excluded, (why, path) => isRemade(why) && !isSelfChecking(path));
   const sent = pathsWhere(scans.there.entries, ({ top }, path) => top === path && scans.here.isInstalled(path));
-  return [...leftOut, ...sent, ...states.unportable].toSorted();
+  return [...leftOut, ...sent, ...states.unportable];
+}
+
+/**
+ * A command with `--clean` starts without ignored files and brings none home unasked, so what it ignores is a build from
+ * the sources alone. If that kept its private tree, each such command would leave a whole copy of the project behind.
+ */
+function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situation): string[] {
+  if (request.budget !== null || request.tree === SHARED_TREE) return [];
+  const withLeftOut = foldersAboveAll(pathsWhere(there.excluded, (why) => !isRemade(why)));
+  return pathsWhere(there.entries, ({ top }, path) => top === path && !withLeftOut.has(path));
 }
 
 function agreedContents({ agreed }: Pair, remakeable: ReadonlySet<string>): Map<string, string> {

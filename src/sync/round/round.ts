@@ -161,15 +161,7 @@ class Round {
     this.#storeState(situation, decided, sent, isSettled);
     if (request.kind === 'full') await this.#reportJobs(situation, decided, unplaced);
     if (request.kind === 'full') reportClonesLeft(parts, situation, repositories);
-    if (request.starting.length > 0) {
-      const { startNotices, boundHere } = startNoticesOf(parts, situation, decided);
-      this.result.startNotices = [...noticesOfMissingGit(parts, situation, decided, repositories), ...startNotices];
-      this.result.boundHere = boundHere;
-    }
-    if (request.starting.length > 0) {
-      keepStartScan(parts, situation, this.result.atMs);
-      this.result.startNotices = [...this.result.startNotices, ...(await outdatedCopyNotices(parts, situation))];
-    }
+    if (request.starting.length > 0) await this.#reportToStarting(situation, decided, repositories);
     await this.#finish(situation, decided, sent);
     if (report.whyNoRoom !== null) return 'done';
     return states.unsteady.size > 0 || [...unplaced.values()].includes(false) ? 'raced' : 'done';
@@ -349,6 +341,19 @@ class Round {
     this.result.overBudget = staying.map((one) => ({ ...one, path: textOfBytes(one.path) }));
   }
 
+  /** Tells starting jobs what they do not get, and notes what the tree holds before they write to it. */
+  async #reportToStarting(situation: Situation, decided: Decided, repositories: RoundRepositories): Promise<void> {
+    const parts = this.#parts;
+    keepStartScan(parts, situation, this.result.atMs);
+    const { startNotices, boundHere } = startNoticesOf(parts, situation, decided);
+    this.result.boundHere = boundHere;
+    this.result.startNotices = [
+      ...noticesOfMissingGit(parts, situation, decided, repositories),
+      ...startNotices,
+      ...(await outdatedCopyNotices(parts, situation)),
+    ];
+  }
+
   /** Lets both endpoints clean up. Git's index is refreshed only when no git command is likely to run into its lock. */
   async #finish(situation: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
     const { scans, states } = situation;
@@ -364,7 +369,7 @@ class Round {
       !request.isPeriodic &&
       hasSources([...plan.keys()].filter((path) => !isSame(plan.get(path), states.here.get(path))));
     const isDue = sent.length > 0 || (isSettled && scans.there.isUnsettled);
-    const copies = isDue || isSettled ? await newsOfCopies(this.#parts, situation) : {};
+    const copies = isDue || isSettled ? await newsOfCopies(this.#parts, situation, this.result.missing === null) : {};
     await Promise.all([
       isDue || copies.agreed !== undefined ? tree.finish({ isSettled, repositories, ...copies }) : null,
       store.endpoint.finish(true),
