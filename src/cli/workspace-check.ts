@@ -44,8 +44,8 @@ export async function checkWorkspacesCommand(context: CliContext, node: string |
   const params = { cwd: currentFolder(), ...(node === undefined ? {} : { node }) };
   const report = await askDaemon(context.connect, 'workspaces_check', params);
   printReport(context, report, () => auditView(report, node, painter(colourWanted())));
-  if (!report.ok) return EXIT_UNEXPLAINED;
-  return report.trees.length === 0 && report.unchecked.length > 0 ? EXIT_UNCHECKED : 0;
+  if (report.ok) return 0;
+  return report.trees.length === 0 ? EXIT_UNCHECKED : EXIT_UNEXPLAINED;
 }
 
 function auditView({ root, trees, unchecked }: AuditReport, named: string | undefined, paint: Paint): string {

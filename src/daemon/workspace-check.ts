@@ -32,7 +32,9 @@ export async function checkWorkspaces(
     if (!audited.ok) unchecked.push({ ...node, why: audited.error });
     else if (audited.value !== null) trees.push({ ...node, ...audited.value });
   }
-  return { ok: trees.every(({ unexplained }) => unexplained === 0), root: project.root, trees, unchecked };
+  const isAllUnchecked = trees.length === 0 && unchecked.length > 0;
+  const ok = !isAllUnchecked && trees.every(({ unexplained }) => unexplained === 0);
+  return { ok, root: project.root, trees, unchecked };
 }
 
 async function projectAt({ files }: WorkspaceCheckOptions, cwd: string): Promise<Project> {

@@ -116,6 +116,26 @@ it('a change here that the file watcher misses makes the check exit with 1, and 
   expect(await check(project)).toEqual({ code: 0, lines: [] });
 });
 
+it('a clone whose .git is on one side only needs a rule that keeps it there', async () => {
+  const project = await mesh.project({ '.gitignore': 'ext/\n', '.meshworkignore': 'ext/kept/.git\n' });
+  await project.here.only('mkdir -p ext/kept ext/fake/.git ext/late; touch ext/kept/1 ext/fake/1 ext/late/1');
+  await project.here.only('git init -q ext/kept');
+  await project.run('n1', 'git worktree add -q ext/linked');
+  const byRule = [
+    'n1: ext/fake/.git, here, git_stays',
+    'n1: ext/kept/.git, here, git_stays',
+    'n1: ext/linked/.git, there, git_stays',
+  ];
+  expect(await check(project)).toEqual({ code: 0, lines: byRule });
+  await project.stranger('n1', 'git init -q ext/late');
+  expect(await check(project)).toEqual({ code: 1, lines: ['n1: ext/late/.git, there, no reason', ...byRule] });
+  await project.stranger('n1', 'rm -rf ext/late/.git');
+  await project.here.only('git init -q ext/late');
+  expect((await check(project)).lines).toContain('n1: ext/late/.git, here, changed_here');
+  await project.run('n1', 'true');
+  expect(await check(project)).toEqual({ code: 0, lines: byRule });
+});
+
 it('the check says when there is no tree, no such node or no project', async () => {
   const project = await mesh.project({});
   expect(await project.must('workspaces', 'check')).toMatch(
@@ -135,4 +155,5 @@ it.runIf(thorough)('a node that is switched off is named as not checked, which i
   await mesh.node('n1').crash();
   const { code, stdout } = await project.cli('workspaces', 'check');
   expect([code, stdout]).toEqual([125, expect.stringMatching(/^! n1 was not checked: /)]);
+  expect(JSON.parse((await project.cli('workspaces', 'check', '--json')).stdout)).toMatchObject({ ok: false });
 });

@@ -19,8 +19,8 @@ export const diskStateSchema = z.discriminatedUnion('kind', [
   }),
   z.object({ kind: z.literal('link'), target: z.string().max(2 * TREE_PATH_BYTES_MAX) }),
   z.object({ kind: z.literal('folder'), mode: permissions }),
-  /** A `.git`, whether it is a folder or a file. What lies in it is not listed. */
-  z.object({ kind: z.literal('repository') }),
+  /** A `.git`. What lies in it is not listed. That of a submodule or a linked work tree is no folder. */
+  z.object({ kind: z.literal('repository'), isFolder: z.boolean() }),
   z.object({ kind: z.literal('special') }),
   z.object({ kind: z.literal('unreadable') }),
 ]);
@@ -65,7 +65,7 @@ export interface TreeAudit {
 }
 
 export interface AuditReport {
-  /** False if a difference has no reason. */
+  /** False if a difference has no reason, or if there are trees and none of them could be checked. */
   readonly ok: boolean;
   readonly root: string;
   readonly trees: readonly (TreeAudit & { readonly node: string; readonly node_id: NodeId })[];

@@ -75,7 +75,7 @@ async function hashSome(
 }
 
 function stateOf(found: Found): DiskState {
-  if (nameOf(found.path) === '.git') return { kind: 'repository' };
+  if (nameOf(found.path) === '.git') return { kind: 'repository', isFolder: found.kind === 'folder' };
   switch (found.kind) {
     case 'file':
       return { kind: 'file', size: found.stat.size, mode: found.stat.mode & FILE_MODE_BITS };

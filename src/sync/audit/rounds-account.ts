@@ -2,6 +2,7 @@
 // only part of an audit that uses the engine's scans and stored state.
 import { isTemporary } from '../files/byte-files.ts';
 import type { RoundsAccount } from '../rules/audit/reasons.ts';
+import { CLONES_MAX, repositoriesOfRound } from '../round/clones.ts';
 import { scopeOfScans, scanBoth, type RoundParts } from '../round/compare.ts';
 
 interface Account {
@@ -12,21 +13,28 @@ interface Account {
 
 /** Takes the first step of a round and no further one, which is as safe as any interrupted round. @throws RoundError */
 export async function accountOfRounds(parts: RoundParts): Promise<Account> {
-  const { request, pair } = parts;
+  const { request, store, pair } = parts;
   const scans = await scanBoth(parts);
   const { here, there } = scans;
   const { identities, isRestored, mayHoldMore } = pair.facts;
   const postponedPaths = new Set(pair.pending.all.keys());
   // A tree also stays unsettled while a change is postponed, and that must not excuse every other path.
   const hasUnknownJobs = there.running.length > 0 || (there.isUnsettled && postponedPaths.size === 0);
+  const scope = scopeOfScans(parts, scans);
+  const { clones } = await repositoriesOfRound(parts, scans, scope);
   const account: RoundsAccount = {
-    scope: scopeOfScans(parts, scans),
+    scope,
     excludedHere: here.excluded,
     excludedThere: there.excluded,
     leavesOut: (path, isFolder) => here.leavesOut(path, isFolder),
     isTemporary,
-    repositoriesHere: new Set(here.repositories),
-    agreedRepositories: new Set(pair.repositories),
+    git: {
+      travelling: new Set([...here.repositories, ...clones]),
+      agreed: new Set(pair.repositories),
+      takesMoreClones: here.treeRules.git && clones.size < CLONES_MAX,
+      isUsable: (folder, side) =>
+        side === 'here' ? store.git.repositories.find(folder) !== null : folder in scans.allFingerprintsThere,
+    },
     hasAgreedState: identities?.there === there.identity && isRestored !== true,
     pathsInDoubt: new Set(pair.doubted.all.keys()),
     postponedPaths,

@@ -2,16 +2,17 @@
 // part in a round when its files do. Where the files arrive without it, git would find the repository around them and
 // act on that one, so commands are told.
 import { INDEX } from '../rules/git-state.ts';
+import type { RoundScope } from '../rules/round/carried-products.ts';
 import { foldersAbove, pathsWhere } from '../rules/round/path-states.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { childPath, isWithin } from '../../protocol/sync/tree-path.ts';
 import { describeFailure } from '../repository/failure.ts';
-import type { Compared, RoundParts, Scans } from './compare.ts';
+import type { RoundParts, Scans } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
 import { namesOfPaths } from './report.ts';
 
 /** Each clone costs every round a look at its `.git`, and its first round about twenty git processes. */
-const CLONES_MAX = 64;
+export const CLONES_MAX = 64;
 
 export interface RoundRepositories {
   /** Of all repositories that take part in the round, clones included. */
@@ -26,7 +27,7 @@ export interface RoundRepositories {
 export async function repositoriesOfRound(
   parts: RoundParts,
   scans: Scans,
-  states: Compared,
+  states: RoundScope,
 ): Promise<RoundRepositories> {
   const agreed = new Set(parts.pair.repositories);
   const isClone = (folder: string): boolean =>
@@ -48,7 +49,7 @@ export async function repositoriesOfRound(
 }
 
 /** Returns a test of whether a clone's files travel, and the rules here let its `.git` go along. */
-function travelCheck({ request }: RoundParts, { here, there }: Scans, states: Compared): (folder: string) => boolean {
+function travelCheck({ request }: RoundParts, { here, there }: Scans, states: RoundScope): (folder: string) => boolean {
   // The nodes that a mirror stands for get `.git` as files, and none of an ignored folder.
   if (request.isMirror === true || !here.treeRules.git) return () => false;
   const large = new Set(states.overBudget.map(({ name }) => name));
@@ -62,7 +63,7 @@ function travelCheck({ request }: RoundParts, { here, there }: Scans, states: Co
 }
 
 /** Whether a clone without an agreed state may travel: its folder does, and its history gives away no withheld secret. */
-async function mayBegin({ store }: RoundParts, { here }: Scans, states: Compared, folder: string): Promise<boolean> {
+async function mayBegin({ store }: RoundParts, { here }: Scans, states: RoundScope, folder: string): Promise<boolean> {
   const isOnBothSides = states.here.has(folder) && states.there.has(folder);
   if (!isOnBothSides && !states.changed.has(folder)) return false;
   const inside = new Set([folder]);

@@ -4,7 +4,7 @@ import type { DiskState } from '../../../protocol/sync/audit.ts';
 import type { Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { RoundScope } from '../round/carried-products.ts';
-import { foldersAbove, isSame } from '../round/path-states.ts';
+import { type EndpointName, foldersAbove, isSame } from '../round/path-states.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import type { Difference, Explanation } from './differences.ts';
 
@@ -17,9 +17,7 @@ export interface RoundsAccount {
   /** Whether the rules here leave out a path that need not exist here. */
   readonly leavesOut: (path: string, isFolder: boolean) => boolean;
   readonly isTemporary: (path: string) => boolean;
-  /** The folders whose repository travels: those that have one here, and those for which a state was agreed. */
-  readonly repositoriesHere: ReadonlySet<string>;
-  readonly agreedRepositories: ReadonlySet<string>;
+  readonly git: GitAccount;
   /** False before the first round with this tree has ended, and after a restore from a backup. */
   readonly hasAgreedState: boolean;
   /** Paths whose agreed state an interrupted round has left unknown. */
@@ -28,6 +26,17 @@ export interface RoundsAccount {
   readonly postponedPaths: ReadonlySet<string>;
   /** A job runs in the tree, or no full round has followed its end. */
   readonly hasUnfinishedJobs: boolean;
+}
+
+interface GitAccount {
+  /** The folders whose repository would take part in the next round. */
+  readonly travelling: ReadonlySet<string>;
+  /** The folders for whose repository a state was agreed. */
+  readonly agreed: ReadonlySet<string>;
+  /** False if the settings leave git out, or if as many clones travel as may. */
+  readonly takesMoreClones: boolean;
+  /** Whether the `.git` in this folder is a repository that rounds can read. */
+  readonly isUsable: (folder: string, side: EndpointName) => boolean;
 }
 
 /** @returns a function that gives the reason for a difference, or null if it has none */
@@ -77,12 +86,32 @@ function unportableBuildAround(scope: RoundScope, path: string): string | undefi
 }
 
 /** Only one side has a `.git` at this path. */
-function reasonOfRepository(account: RoundsAccount, { path, here }: Difference): Explanation | null {
+function reasonOfRepository(account: RoundsAccount, difference: Difference): Explanation | null {
+  const { git, hasUnfinishedJobs } = account;
+  const folder = folderOf(difference.path);
+  const isHere = difference.here !== undefined;
+  if (!isHere && hasUnfinishedJobs) return { reason: 'not_home_yet' };
+  if (!git.isUsable(folder, isHere ? 'here' : 'there')) return { reason: 'git_stays' };
+  if (!isHere && git.travelling.has(folder) && git.agreed.has(folder)) return { reason: 'changed_here' };
+  if (!isHere || !git.travelling.has(folder)) return mayStay(account, difference) ? { reason: 'git_stays' } : null;
+  if (!git.agreed.has(folder)) return { reason: 'changed_here' };
+  return hasUnfinishedJobs ? { reason: 'not_home_yet' } : null;
+}
+
+/**
+ * Whether a `.git` may be missing on the other side for good. That rounds pass a clone over is no reason in itself: git
+ * in its folder would act on the repository around it. So one of the rules for clones has to apply.
+ */
+function mayStay({ scope, git, excludedHere, leavesOut }: RoundsAccount, { path, there }: Difference): boolean {
   const folder = folderOf(path);
-  if (here === undefined) return { reason: account.hasUnfinishedJobs ? 'not_home_yet' : 'git_stays' };
-  if (!account.repositoriesHere.has(folder)) return { reason: 'git_stays' };
-  if (!account.agreedRepositories.has(folder)) return { reason: 'changed_here' };
-  return account.hasUnfinishedJobs ? { reason: 'not_home_yet' } : null;
+  const isClone = folder !== '' && scope.ignoredRootOf(folder) !== null;
+  if (!isClone || !git.takesMoreClones || leavesOut(path, true)) return true;
+  // The files of such a folder have reasons of their own.
+  if (!scope.here.has(folder) || !scope.there.has(folder)) return true;
+  if (isWithin(folder, new Set(scope.overBudget.map(({ name }) => name)))) return true;
+  const isLinkedWorkTree = there?.kind === 'repository' && !there.isFolder;
+  const holdsWithheld = [...excludedHere].some(([one, why]) => why !== 'cache' && one.startsWith(`${folder}/`));
+  return isLinkedWorkTree || holdsWithheld;
 }
 
 function reasonOfChange(account: RoundsAccount, { path, there }: Difference): Explanation | null {
