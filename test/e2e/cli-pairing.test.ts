@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { userInfo } from 'node:os';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -202,7 +202,7 @@ describe('join', () => {
     const left = await run(home, ['leave', '--purge']);
     expect(text(left)).toMatch(/removed/);
     expect(left.code).toBe(0);
-    expect(existsSync(home)).toBe(false);
+    expect(readdirSync(home)).toEqual(['config.toml']);
     await until('its daemon is gone', () => processesAt(home).length === 0);
     const isGone = ({ nodes }: StatusJson): boolean => nodes.find(({ id }) => id === fifth)?.state !== 'alive';
     await node('admin').sees('the fifth leave', isGone);

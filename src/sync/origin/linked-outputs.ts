@@ -14,7 +14,7 @@ export async function whyOutputsAreRefused({ project, outputs, settings }: JobPr
     const link = glob.startsWith('!') ? null : await linkLeadingOut(project.root, glob);
     if (link === null) continue;
     const why = `${escapeControls(link)} is a link that leads out of the project, and --out writes nothing through a link`;
-    return `${why}; nothing was run. Let the command write into a folder of the project, or run it here.`;
+    return `${why}. Let the command write into a folder of the project, or run it here`;
   }
   return null;
 }
