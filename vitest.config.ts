@@ -28,11 +28,11 @@ const SKIPPED = Object.entries(NEEDS).flatMap(([need, files]) => {
   return files;
 });
 
-/** Vite does not know `with { type: 'text' }`, by which the sources import shell code. */
+/** Vite does not know `with { type: 'text' }`, by which the sources import the code of other programs. */
 const shellFiles = {
   name: 'shell-files',
   load: (id: string) =>
-    /\.(sh|zsh|fish)$/.test(id) ? `export default ${JSON.stringify(readFileSync(id, 'utf8'))}` : null,
+    /\.(sh|zsh|fish|py|program\.[cm]js)$/.test(id) ? `export default ${JSON.stringify(readFileSync(id, 'utf8'))}` : null,
 };
 
 /** One project per suite, so that `vitest run --project unit` runs that suite alone. */

@@ -14,7 +14,7 @@ function fileFor(words: readonly string[]): string {
   if (command === 'mcp') return FILES.mcp;
   if (command === 'hook') return FILES.hooks;
   if (command === 'map') return FILES.map;
-  if (command === 'run' && words.includes('--split')) return FILES.rest;
+  if (command === 'run' && words.some((word) => word.startsWith('--split-id='))) return FILES.rest;
   return QUICK.includes(command) ? FILES.quick : FILES.rest;
 }
 

@@ -2,7 +2,7 @@
 
 /**
  * These commands must start quickly. They must not `import()` our own files, since their bundle leaves such files out.
- * The exceptions are `map` and `run --split`, which get other bundles that include the shell parser.
+ * The exceptions are `map` and the job of `run --split`, which get other bundles that include the shell parser.
  */
 export const QUICK = ['run', 'map', 'explain', 'jobs', 'logs', 'wait', 'cancel', 'status', 'shims', '--version'];
 

@@ -126,7 +126,8 @@ export class LocalNode {
         await history.loadProject(here.cwd);
         const lastMs = (history.estimate(here.cwd, here.command) ?? 0) * MS_PER_SECOND;
         const explain = () => this.#explainPlacement(here, environment);
-        return offerFor(here, tookMs, { home: this.#parts.home, lastMs, explain });
+        const classify = () => classOf(here, this.#parts, environment, false);
+        return offerFor(here, tookMs, { home: this.#parts.home, lastMs, classify, explain });
       },
       classify: ({ spec }, _signal, environment) => {
         const isOverloaded = origin.candidates().some(({ isSelf, load }) => isSelf && load?.overloaded === true);

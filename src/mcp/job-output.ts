@@ -1,16 +1,13 @@
 // The MCP tool `job_output`: reads a piece of a job's output, and says how to read on.
-import { readFile } from 'node:fs/promises';
 import { hasCode, MeshError } from '../util/index.ts';
 import { readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
-import { type OwnProgram, reportFileOf } from '../client/split/own-run.ts';
+import { type OwnProgram, readSplitFacts, type SplitFacts } from '../client/split/own-run.ts';
 import { gapText, type LogsIo } from '../client/logs.ts';
 import type { JobRecord, LogStream } from '../client/types.ts';
 import { pause } from '../platform/pause.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import { brief, RESULT_CHARS_MAX } from './run-report.ts';
 import { bytesOfText, jsonChars, type JsonDocument, prefixWithin, escaped, textSlice } from './shown-text.ts';
-import { whenThere } from '../platform/if-there.ts';
-import type { SplitReport } from '../client/split/split-run.ts';
 import { jobFacts, jobNotices } from './job-facts.ts';
 
 /** How long to wait for a job's final state after its output has ended. That state comes via the job's origin. */
@@ -37,8 +34,8 @@ export async function outputDocument(api: DaemonApi, query: OutputQuery, program
   const { state, batch, command } = record;
   // The job that submits the parts of a split suite has a title with WHOLE_RUN in its command.
   const isSplit = state === 'finished' && batch !== undefined && readPartTitle(command)?.what === WHOLE_RUN;
-  const split = isSplit ? await splitReportOf(program, batch) : null;
-  const facts = { ...(split === null ? {} : { tests: split.tests }), ...jobFacts(record) };
+  const split = isSplit ? await shortSplitFactsOf(program, batch) : null;
+  const facts = { ...(split?.tests === undefined ? {} : { tests: split.tests }), ...jobFacts(record) };
   const charsLeft = RESULT_CHARS_MAX - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
   const piece = reading.piece(query.bytesMax, charsLeft);
   const next = nextCall(record, piece, query);
@@ -242,10 +239,9 @@ const MESSAGE_CHARS_MAX = 700;
 const NAME_CHARS_MAX = 200;
 
 /** Reads a split test suite's report, with shortened failures; null if the batch is no such suite, or has not ended. */
-export async function splitReportOf({ home }: OwnProgram, batch: string): Promise<SplitReport | null> {
-  const text = await whenThere(readFile(reportFileOf(home, batch), 'utf8'));
-  if (text === null) return null;
-  const report = JSON.parse(text) as SplitReport;
+export async function shortSplitFactsOf({ home }: OwnProgram, batch: string): Promise<SplitFacts | null> {
+  const report = await readSplitFacts(home, batch);
+  if (report?.tests === undefined) return report;
   const failures = report.tests.failures.slice(0, FAILURES_MAX).map(({ name, file, node, message, rerun }) => ({
     name: brief(name, NAME_CHARS_MAX),
     file: brief(file, NAME_CHARS_MAX),

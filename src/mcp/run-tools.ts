@@ -28,11 +28,16 @@ import type { JobOutput } from '../client/batch/batch-job.ts';
 import type { JobTemplate } from '../client/job-spec.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import { KEPT_BYTES_MAX, OutputCapture, type OutputFile } from './output-capture.ts';
-import { askSplitOffer, asWrapperJob, lineOf, type OwnProgram, withSplitNotices } from '../client/split/own-run.ts';
-import { suiteOf } from '../client/split/offer.ts';
-import { CannotSplit } from '../client/split/runner.ts';
-import type { Tests } from '../client/split/verdict.ts';
-import { splitReportOf } from './job-output.ts';
+import {
+  askSplitOffer,
+  lineOf,
+  type OwnProgram,
+  splitJobOf,
+  type SplitReport,
+  withSplitFacts,
+  withSplitNotices,
+} from '../client/split/own-run.ts';
+import { shortSplitFactsOf } from './job-output.ts';
 
 export const clusterBash = defineTool({
   name: 'cluster_bash',
@@ -314,26 +319,19 @@ function progressText(latest: string, all: number, { finished, failed }: Progres
 /** The job to submit for a single command, and a function that adds a split suite's report or notices to its result. */
 interface Planned {
   readonly spec: JobSpec;
-  readonly finish: (run: RunReport) => Promise<RunReport & { readonly tests?: Tests }>;
+  readonly finish: (run: RunReport) => Promise<SplitReport>;
 }
 
 /** Decides whether a command runs as a split test suite. @param split if undefined, the project's settings decide */
 async function planJob(api: DaemonApi, program: OwnProgram, spec: JobSpec, split?: boolean): Promise<Planned> {
   const whole = (...why: string[]): Planned => ({ spec, finish: (run) => withSplitNotices(api, spec, run, why) });
   if (!(split ?? (await askSplitOffer(api, spec, null)).auto)) return whole();
-  try {
-    await suiteOf(spec);
-  } catch (error) {
-    if (!(error instanceof CannotSplit)) throw error;
-    return whole(`the suite runs whole: ${error.message}`);
-  }
-  const own = asWrapperJob(spec, program);
+  const job = await splitJobOf(api, spec, program);
+  if (typeof job === 'string') return whole(job);
   const finish: Planned['finish'] = async (run) => {
-    const report = run.reason === 'exited' ? await splitReportOf(program, own.batch) : null;
-    if (report === null) return run;
-    const { notices, tests, ...rest } = report;
-    const { job_id, stdout_bytes, stderr_bytes } = run;
-    return { notices: [...run.notices, ...notices], tests, ...rest, job_id, stdout_bytes, stderr_bytes };
+    const facts = run.state === 'finished' ? await shortSplitFactsOf(program, job.batch) : null;
+    const { notices, tests, ...rest } = withSplitFacts(run, facts);
+    return { notices, ...(tests && { tests }), ...rest };
   };
-  return { spec: own, finish };
+  return { spec: job, finish };
 }

@@ -483,6 +483,8 @@ export interface ApiResults {
     readonly stays: boolean;
     /** The command is a known server or watcher. */
     readonly serves?: true;
+    /** The command's words or package scripts name a test runner that `run --split` catches. */
+    readonly names_runner?: true;
     readonly locks?: readonly string[];
   };
   /** `cancelled`: the executor was asked to end the job. `job` is the whole id. */

@@ -3,3 +3,17 @@ declare module '*sh' {
   const text: string;
   export default text;
 }
+
+/** So are the programs that test runners load during a split run. */
+declare module '*.py' {
+  const text: string;
+  export default text;
+}
+declare module '*.program.cjs' {
+  const text: string;
+  export default text;
+}
+declare module '*.program.mjs' {
+  const text: string;
+  export default text;
+}

@@ -15,7 +15,6 @@ import {
   wrapInShell,
   withoutShims,
 } from '../../util/index.ts';
-import { askSplitOffer, splitWords } from '../../client/split/own-run.ts';
 import type { ApiClient, JobHandle, JobSpec } from '../../client/types.ts';
 import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-variables.ts';
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
@@ -26,7 +25,6 @@ import { askDaemon, withApi } from '../command-context.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
 import { type JobCall, type JobOptions, jobSpecOf } from '../job-options.ts';
 import { printError } from '../output.ts';
-import { terminalSize } from './terminal.ts';
 import { inOneLine } from './run-report.ts';
 
 /** How long to wait for the daemon. The limit is generous: the daemon is busiest when slots matter most. */
@@ -69,21 +67,6 @@ export async function whyInPlace({ connect, words, options }: JobCall): Promise<
   } finally {
     clearTimeout(timer);
   }
-}
-
-/**
- * Splits a long test suite if its project sets `[split] auto`. A child process does that, since the bundle for quick
- * commands lacks src/client/split.
- * @returns the exit code; null if the command is to run whole
- */
-export async function runAutoSplit(call: JobCall): Promise<number | null> {
-  const { connect, words, options, json } = call;
-  if ([options.tty, options.trace, options.live].includes(true)) return null;
-  const spec = { ...jobSpecOf(words, options, false), terminal: isatty(0) ? terminalSize() : null };
-  if (!(await withApi(connect, (api) => askSplitOffer(api, spec, null))).auto) return null;
-  const timeout = options.timeout === undefined ? [] : [`--timeout=${options.timeout}`];
-  const argv = splitWords(spec, call, ['--no-notify', ...timeout, ...(json ? ['--json'] : [])]);
-  return runInPlace({ ...spec, command: { kind: 'argv', argv } }, options, '');
 }
 
 /** Whether the daemon says that the command `stays` here without a slot, as light and bound ones mostly do. */

@@ -1,13 +1,19 @@
 // `meshwork run`: chooses how a command runs (as a job, in the background, split or directly), and relays its I/O.
 import { fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { cliCommand } from '../../util/index.ts';
-import { asWrapperJob, withSplitNotices } from '../../client/split/own-run.ts';
-import type { JobHandle, JobSpec } from '../../client/types.ts';
+import { cliCommand, isJobId } from '../../util/index.ts';
+import {
+  askSplitOffer,
+  readSplitFacts,
+  splitJobOf,
+  withSplitFacts,
+  withSplitNotices,
+} from '../../client/split/own-run.ts';
+import type { ApiClient, JobHandle, JobSpec, RunObject } from '../../client/types.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
 import type { Stream } from '../../client/split/part-jobs.ts';
-import { mayRunInPlace, refusalOf, runInPlace, runAutoSplit, runWithoutJob, whyInPlace } from './auto-command.ts';
+import { mayRunInPlace, refusalOf, runInPlace, runWithoutJob, whyInPlace } from './auto-command.ts';
 import { withApi } from '../command-context.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash, badArgument } from '../job-options.ts';
@@ -26,22 +32,14 @@ export async function runCommand(call: JobCall): Promise<number> {
   try {
     checkCombination(options, json);
     if (options.nohup === true) process.on('SIGHUP', () => undefined);
+    const { splitId = '' } = options;
+    if (isJobId(splitId)) return await (await import('./split-host.ts')).hostSplitRun(call, splitId);
     const mesh = await meshIfAll(connect, options);
     if (mesh !== null) return await runOnEveryNode(call, mesh);
     const open = referencedFds(words);
     if (open.length > 0) return await runWithOpenFiles(call, open);
     if (options.background === true) return await runInBackground(call);
-    if (options.split === true) {
-      const end = await (await import('./split-command.ts')).splitCommand(call);
-      if (typeof end === 'number') return end;
-      if (!json) printError(end);
-      const terminal = getsTerminal(options, json) ? JobTerminal.open(options) : null;
-      return await runJob(call, terminal, json ? [end] : []);
-    }
-    const inPlace = mayRunInPlace(options) && !json;
-    const why = inPlace ? await whyInPlace(call) : null;
-    const split = why === null && options.auto === true ? await runAutoSplit(call) : null;
-    if (split !== null) return split;
+    const why = mayRunInPlace(options) && !json ? await whyInPlace(call) : null;
     const terminal = why === null && getsTerminal(options, json) ? JobTerminal.open(options) : null;
     const code = await (why === null ? runJob(call, terminal) : runWithoutJob(call, why));
     if (options.shim === true) endAsInterrupted(code, terminal?.hasForwardedCtrlC === true);
@@ -76,9 +74,10 @@ async function runInBackground(call: JobCall): Promise<number> {
   const { connect, words, options, json } = call;
   const plain = jobSpecOf(words, options, false);
   const asked = options.tty === true ? withTerminal(plain) : plain;
-  const junit = options.junit === undefined ? [] : [`--junit=${resolve(options.junit)}`];
-  const spec = options.split === true ? asWrapperJob(asked, call, junit) : asked;
-  const result = await withApi(connect, (api) => api.submit(spec).result);
+  const result = await withApi(connect, async (api) => {
+    const { spec } = options.split === true ? await asSplitRun(api, asked, call, []) : { spec: asked };
+    return api.submit(spec).result;
+  });
   const isAccepted = result.error === undefined;
   if (json) printJson(result);
   else {
@@ -90,6 +89,29 @@ async function runInBackground(call: JobCall): Promise<number> {
   return isAccepted ? 0 : exitCodeOf(result);
 }
 
+/** The job to submit for a command. */
+interface PlannedJob {
+  readonly spec: JobSpec;
+  /** Set for the job of a split run, which leaves its facts under this id. */
+  readonly splitId: string | null;
+  readonly notices: readonly string[];
+}
+
+/** Splits a command if `--split` says so, or its project's `[split] auto`. */
+async function planJob(api: ApiClient, spec: JobSpec, call: JobCall): Promise<PlannedJob> {
+  const { options, json } = call;
+  const mayBeAutomatic = options.auto === true && ![options.tty, options.trace, options.live].includes(true);
+  const isSplit = options.split === true || (mayBeAutomatic && (await askSplitOffer(api, spec, null)).auto);
+  return isSplit ? asSplitRun(api, spec, call, json ? ['--json'] : []) : { spec, splitId: null, notices: [] };
+}
+
+async function asSplitRun(api: ApiClient, spec: JobSpec, call: JobCall, more: readonly string[]): Promise<PlannedJob> {
+  const { junit } = call.options;
+  const job = await splitJobOf(api, spec, call, junit === undefined ? more : [...more, `--junit=${resolve(junit)}`]);
+  if (typeof job !== 'string') return { spec: job, splitId: job.batch, notices: [] };
+  return { spec, splitId: null, notices: [junit === undefined ? job : `${job}, and ${junit} is not written`] };
+}
+
 /** A `typed` job survives a lost link as long as a shell. With `keeps_leftovers`, processes that it leaves go on. */
 const inForeground = (spec: JobSpec, { shim, auto }: JobOptions, terminal: JobTerminal | null): JobSpec => ({
   ...(terminal === null ? spec : withTerminal(spec, terminal.stty)),
@@ -99,18 +121,19 @@ const inForeground = (spec: JobSpec, { shim, auto }: JobOptions, terminal: JobTe
 });
 
 /** Runs a job and reports its end. @param terminal null if the command gets pipes */
-async function runJob(call: JobCall, terminal: JobTerminal | null, notices: readonly string[] = []): Promise<number> {
+async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<number> {
   const { connect, words, options, json } = call;
   const stdin = terminal !== null ? terminal.keys : options.n === true ? null : stdinToForward(options);
   const spec = inForeground(jobSpecOf(words, options, stdin !== null), options, terminal);
   const api = await connect();
+  const planned = await planJob(api, spec, call).catch(closing(api));
   const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
   const waitLine = new WaitLine(process.stderr, printError);
   // If an output's reader goes away, the command gets SIGPIPE as it would locally, so its changes still come back.
   const output = outputWriters(waitLine, terminal, (name) => {
     if (terminal?.handleSignal('SIGHUP') !== true) job.closeOutput(name);
   });
-  const job: JobHandle = api.submit(spec, {
+  const job: JobHandle = api.submit(planned.spec, {
     stdin,
     onStdout: json ? (bytes) => stdout.push(bytes) : output.stdout,
     onStderr: json ? (bytes) => stderr.push(bytes) : output.stderr,
@@ -136,7 +159,8 @@ async function runJob(call: JobCall, terminal: JobTerminal | null, notices: read
       const unread = stdin === null || terminal !== null ? null : stdinRead;
       return await runInPlace(spec, options, refusal, unread);
     }
-    const result = await withSplitNotices(api, spec, await job.result, notices);
+    const ended = await job.result;
+    const result = planned.splitId === null ? await withSplitNotices(api, spec, ended, planned.notices) : ended;
     release();
     if (terminal !== null && result.state !== 'finished') return reportDetached(result.job_id);
     if (terminal !== null && result.error?.code === 'spawn_failed') {
@@ -145,8 +169,9 @@ async function runJob(call: JobCall, terminal: JobTerminal | null, notices: read
       return await runJob(call, null);
     }
     const isOwnEnd = interrupted() !== null || output.isReaderGone() || terminal?.hasEndedJob === true;
-    const trace = json && options.trace === true ? await traceOf(api, result) : {};
-    if (json) printJson({ ...withOutput(result, stdout, stderr), ...trace });
+    if (json) printJson(await documentOf(api, call, planned, withOutput(result, stdout, stderr)));
+    // The job of a split run has printed its own last lines.
+    else if (planned.splitId !== null) reportEnd(result, isOwnEnd);
     else await reportToPeople(api, result, { spec, options, isOwnEnd, ownName });
     // A job may end before it learns that its reader has gone. Run locally, the program would have died of SIGPIPE.
     const isCutShort = result.reason === 'cancelled' || (options.shim === true && exitCodeOf(result) === 0);
@@ -157,6 +182,19 @@ async function runJob(call: JobCall, terminal: JobTerminal | null, notices: read
     release();
     api.close();
   }
+}
+
+const closing =
+  (api: ApiClient) =>
+  (error: unknown): never => {
+    api.close();
+    throw error;
+  };
+
+/** What `--json` prints for a job that has ended. */
+async function documentOf(api: ApiClient, call: JobCall, { splitId }: PlannedJob, result: RunObject): Promise<object> {
+  if (splitId !== null) return withSplitFacts(result, await readSplitFacts(call.home, splitId));
+  return call.options.trace === true ? { ...result, ...(await traceOf(api, result)) } : result;
 }
 
 /** Writes the command's output to stdout and stderr, and notices when their reader has gone. */

@@ -1,13 +1,10 @@
-/**
- * Tracks the nodes of a split run, and decides which units go into the next part. A cost is the time that a unit adds
- * to a run on the first node, which is this one if it takes part. A speed is relative to that node. "Runner" means the
- * test runner here. A unit `isTied` if it depends on others; `alsoRuns` says that asking for one unit runs another.
- */
-import { MS_PER_SECOND } from '../../util/index.ts';
+// Tracks the nodes of a split call, and decides which units go into the next part. A cost is the time that a unit adds
+// to a run on the first node, which is this one if it takes part. A speed is relative to that node.
+import { append, MS_PER_SECOND } from '../../util/index.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
 import type { StartedPart } from './part-jobs.ts';
-import type { Runner, Unit } from './runner.ts';
-import type { SuiteHistory } from './suite-history.ts';
+import type { Suite, Unit } from './runner.ts';
+import type { CallHistory } from './suite-history.ts';
 
 /** A node's first part is this fraction of its planned work, so a node at half its speed still ends in time. */
 const FIRST_SHARE = 2 / 3;
@@ -22,6 +19,8 @@ export interface Piece {
   readonly units: readonly Unit[];
   readonly costMs: number;
   readonly hasFailed: boolean;
+  /** A result from another node would not count. */
+  readonly staysHere: boolean;
 }
 
 /** A node as the planner sees it: its relative speed, and how long until it can begin another part. */
@@ -30,35 +29,42 @@ interface Lane {
   /** How many units the test runner runs at once on that node. */
   readonly width: number;
   readonly freeInMs: number;
+  readonly isHere: boolean;
 }
 
 const costOf = (pieces: readonly Piece[]): number => pieces.reduce((sum, { costMs }) => sum + costMs, 0);
 export const unitsOf = (pieces: readonly Piece[]): Unit[] => pieces.flatMap(({ units }) => units);
 
-/** Sorts the pieces that failed last time first, and otherwise the longest first. */
+/** Sorts the pieces that only this node may run first, then those that failed last time, then the longest. */
 export const byPriority = (pieces: readonly Piece[]): Piece[] =>
-  pieces.toSorted((a, b) => Number(b.hasFailed) - Number(a.hasFailed) || b.costMs - a.costMs);
+  pieces.toSorted(
+    (a, b) =>
+      Number(b.staysHere) - Number(a.staysHere) || Number(b.hasFailed) - Number(a.hasFailed) || b.costMs - a.costMs,
+  );
 
 /** Joins the units that can't run apart. */
-export function groupsOf(units: readonly Unit[], alsoRuns: Runner['alsoRuns']): Unit[][] {
-  const tied = units.filter(({ isTied }) => isTied === true);
-  const groups = new Map(units.map((unit) => [unit, unit.isTied === true ? tied : [unit]]));
-  for (const asked of alsoRuns === undefined ? [] : units) {
-    for (const other of units) {
-      if (alsoRuns?.(asked.id, other.id) !== true || groups.get(asked) === groups.get(other)) continue;
-      const joined = [asked, other].flatMap((unit) => groups.get(unit) ?? []);
-      for (const unit of joined) groups.set(unit, joined);
-    }
-  }
-  return [...new Set(groups.values())];
+export function groupsOf(units: readonly Unit[]): Unit[][] {
+  const groups = new Map<string | Unit, Unit[]>();
+  for (const unit of units) append(groups, unit.tie ?? unit, unit);
+  return [...groups.values()];
 }
+
+export const listOfNames = (nodes: readonly { readonly name: string }[]): string =>
+  new Intl.ListFormat('en-GB').format(nodes.map(({ name }) => name));
 
 /** Gives each piece to the lane that would end it first (Graham's list scheduling). The first lane wins a tie. */
 function assign(pieces: readonly Piece[], lanes: readonly Lane[], startMs: number) {
-  const loads = lanes.map(({ speed, freeInMs }) => ({ speed, endMs: freeInMs + startMs, share: new Array<Piece>() }));
+  const loads = lanes.map(({ speed, freeInMs, isHere }) => ({
+    speed,
+    isHere,
+    endMs: freeInMs + startMs,
+    share: new Array<Piece>(),
+  }));
+  const here = loads.find(({ isHere }) => isHere);
   for (const piece of pieces) {
     const endWith = ({ endMs, speed }: (typeof loads)[number]): number => endMs + piece.costMs / speed;
-    const best = loads.reduce((least, load) => (endWith(load) < endWith(least) ? load : least));
+    const earliest = loads.reduce((least, load) => (endWith(load) < endWith(least) ? load : least));
+    const best = piece.staysHere ? (here ?? earliest) : earliest;
     best.endMs = endWith(best);
     best.share.push(piece);
   }
@@ -124,22 +130,22 @@ export interface Node {
   readonly expected: number;
   /** When the node is expected to have the project's files and a free slot. */
   readonly readyMs: number;
-  readonly lacksBytes: number;
   part: Part | null;
   readonly done: { readonly costMs: number; readonly workMs: number; readonly times: Map<string, number> }[];
 }
 
 /** The nodes that automatic routing would take, this one first. `slowness`: the time there divided by that here. */
-export function nodesOf(explained: ExplainReport, status: StatusReport, runner: Runner, history: SuiteHistory): Node[] {
-  const nodes = explained.candidates.flatMap(({ id, name, slowness, slowness_source, terms, sync_bytes }): Node[] => {
+export function nodesOf(explained: ExplainReport, status: StatusReport, suite: Suite, history: CallHistory): Node[] {
+  const nodes = explained.candidates.flatMap(({ id, name, slowness, slowness_source, terms }): Node[] => {
     const member = status.nodes.find((one) => one.id === id);
-    // Coverage names files by absolute path, so it can't be merged from a node that has the project at another path.
-    if (runner.merge !== undefined && member?.other_paths === true && id !== status.local_node) return [];
-    const byRouting = runner.isParallel || slowness_source === 'history' ? 1 / slowness : 1;
-    const waitMs = ((terms['sync'] ?? 0) + (terms['queue_wait'] ?? 0)) * MS_PER_SECOND;
-    const width = runner.isParallel ? (member?.cores ?? 1) : 1;
-    const known = { id, name, isHere: id === status.local_node, width, expected: history.speeds[id] ?? byRouting };
-    return [{ ...known, readyMs: performance.now() + waitMs, lacksBytes: sync_bytes ?? 0, part: null, done: [] }];
+    const isHere = id === status.local_node;
+    if (suite.needsOwnPath === true && member?.other_paths === true && !isHere) return [];
+    const byRouting = suite.isParallel || slowness_source === 'history' ? 1 / slowness : 1;
+    // A part that runs here borrows the slot of the split run's own job.
+    const waitMs = isHere ? 0 : ((terms['sync'] ?? 0) + (terms['queue_wait'] ?? 0)) * MS_PER_SECOND;
+    const width = suite.isParallel ? (member?.cores ?? 1) : 1;
+    const known = { id, name, isHere, width, expected: history.speeds[id] ?? byRouting };
+    return [{ ...known, readyMs: performance.now() + waitMs, part: null, done: [] }];
   });
   return nodes.toSorted((a, b) => Number(b.isHere) - Number(a.isHere));
 }
@@ -157,7 +163,10 @@ export class Lanes {
   readonly areCostsKnown: boolean;
 
   constructor(nodes: readonly Node[], startMs: number, areKnown: boolean) {
-    [this.all, this.active, this.startMs, this.areCostsKnown] = [nodes, nodes, startMs, areKnown];
+    this.all = nodes;
+    this.active = nodes;
+    this.startMs = startMs;
+    this.areCostsKnown = areKnown;
   }
 
   /** The cost that a node completes per millisecond. Without enough data, it is estimated from all finished parts. */
@@ -171,15 +180,15 @@ export class Lanes {
   }
 
   laneOf(node: Node): Lane {
-    const { part, width } = node;
+    const { part, width, isHere } = node;
     const nowMs = performance.now();
     const speed = this.#speedOf(node);
     const waitMs = node.done.length > 0 || part?.output.beganMs != null ? 0 : Math.max(0, node.readyMs - nowMs);
-    if (part === null) return { speed, width, freeInMs: waitMs };
+    if (part === null) return { speed, width, isHere, freeInMs: waitMs };
     const ranMs = nowMs - (part.output.beganMs ?? nowMs) - this.startMs;
     const leftMs = costOf(part.pieces) / speed - ranMs;
-    if (leftMs >= 0) return { speed, width, freeInMs: waitMs + leftMs };
-    return { speed: costOf(part.pieces) / ranMs, width, freeInMs: -leftMs * OVERDUE_SHARE };
+    if (leftMs >= 0) return { speed, width, isHere, freeInMs: waitMs + leftMs };
+    return { speed: costOf(part.pieces) / ranMs, width, isHere, freeInMs: -leftMs * OVERDUE_SHARE };
   }
 
   /** How long these nodes need to finish their running parts and the pending pieces. */
@@ -207,7 +216,7 @@ export class Lanes {
   }
 
   /** The unit costs and node speeds that this run has measured, relative to the first node. */
-  get learned(): Pick<SuiteHistory, 'costs_ms' | 'speeds'> {
+  get learned(): Pick<CallHistory, 'costs_ms' | 'speeds'> {
     const [first] = this.all;
     const speedOf = (node: Node): number => this.#speedOf(node) / this.#speedOf(first ?? node);
     const costs = this.all.flatMap((node) =>

@@ -1,67 +1,53 @@
-/** Finds out whether a command is a suite that can be split, before anything runs. */
-import { join } from 'node:path';
-import { MeshError, cliCommand } from '../../util/index.ts';
+// Decides in the daemon whether a command is split without being asked, or gets a hint about `--split`. Only running it
+// shows whether it starts a runner, so this goes by its words and its history, and decides no verdict.
+import { cliCommand } from '../../util/index.ts';
 import { LONG_SUITE_MS } from '../../protocol/timings.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import { withParents } from '../../platform/with-parents.ts';
-import { readProjectSettings } from '../../sync/origin/project-settings.ts';
-import type { ExplainReport, Home, JobSpec, SplitOffer } from '../types.ts';
-import { CannotSplit } from './runner.ts';
-import { findSuite, type Suite } from './suite.ts';
-import { quoted } from './shell-lines.ts';
-import { readSuiteHistory, writeSuiteHistory } from './suite-history.ts';
-
-export interface FoundSuite extends Suite {
-  readonly root: string;
-  readonly isAuto: boolean;
-}
-
-/** @throws CannotSplit, or MeshError `bad_config` */
-export async function suiteOf({ command, cwd, sync }: JobSpec): Promise<FoundSuite> {
-  const root = sync?.root ?? (await rootOf(cwd));
-  const { list, run, junit, auto } = (await readProjectSettings(root)).split;
-  const own = list === null || run === null ? null : { list, run, junit, root };
-  return { ...(await findSuite(command, cwd, own)), root, isAuto: auto };
-}
+import { nullIfRefused } from '../run-reports.ts';
+import type { ApiResults, ExplainReport, Home, JobSpec, SplitOffer } from '../types.ts';
+import { lineOf } from './own-run.ts';
+import { splitSettingsAt } from './project-split.ts';
+import { standsFor } from './runners/custom.ts';
+import { shellWords } from './shell-lines.ts';
+import { commandHistory } from './suite-history.ts';
 
 /** What the daemon knows of a command. */
 interface OfferContext {
   readonly home: Home;
   /** How long the command took when it last ran unsplit; 0 if that is not known. */
   readonly lastMs: number;
+  readonly classify: () => Promise<ApiResults['classify']>;
   readonly explain: () => Promise<ExplainReport>;
 }
+
+const NO_OFFER: SplitOffer = { auto: false, hint: null };
 
 /**
  * Decides whether to split a command automatically. If `tookMs` is given, the command has just run unsplit, and may get
  * a one-time hint about `--split` instead. Most commands are known to be short, and cost only one file lookup.
  */
 export async function offerFor(spec: JobSpec, tookMs: number | null, known: OfferContext): Promise<SplitOffer> {
-  const { home, lastMs, explain } = known;
-  const none = { auto: false, hint: null };
-  const history = await readSuiteHistory(home, spec);
-  const splitMs = history.costs_ms.reduce((sum, [, ms]) => sum + ms, 0);
-  if ((tookMs ?? Math.max(lastMs, splitMs)) <= LONG_SUITE_MS || (tookMs !== null && history.was_hinted)) return none;
-  const suite = await suiteOf(spec).catch((error: unknown) => {
-    // Invalid settings are ignored here, because the job itself reports them.
-    if (error instanceof CannotSplit || error instanceof MeshError) return null;
-    throw error;
-  });
-  // The commands under [split] in .meshwork.toml replace a different command only if the user asks for a split.
-  if (suite === null || suite.isReplaced || (tookMs === null && !suite.isAuto)) return none;
-  if (suite.runner.watchesAtTerminal === true && spec.terminal !== null) return none;
-  const { length: nodes } = (await explain()).candidates;
-  if (nodes < 2 || tookMs === null || suite.isAuto) return { ...none, auto: nodes >= 2 && tookMs === null };
-  await writeSuiteHistory(home, spec, { ...history, was_hinted: true });
-  const words = quoted(spec.command.kind === 'line' ? [spec.command.line] : spec.command.argv);
-  const how = `\`${cliCommand(`run --split -- ${words}`)}\`, or \`split: true\` of cluster_bash`;
-  const rule = '[split] auto = true in .meshwork.toml makes that the rule';
-  return { ...none, hint: `${nodes} nodes could share this suite: ${how}. ${rule}` };
+  const file = commandHistory(known.home, spec.cwd, lineOf(spec.command));
+  const history = await file.read();
+  const splitMs = history.alone_ms ?? history.costs_ms.reduce((sum, [, ms]) => sum + ms, 0);
+  const isAskedForHint = tookMs !== null;
+  if ((tookMs ?? Math.max(known.lastMs, splitMs)) <= LONG_SUITE_MS) return NO_OFFER;
+  if (isAskedForHint && history.was_hinted) return NO_OFFER;
+  // Invalid settings are ignored here, because the job itself reports them.
+  const found = await splitSettingsAt(spec).catch(nullIfRefused);
+  // Where `auto` is set no hint is needed, and elsewhere nothing is split unasked.
+  if (found === null || found.settings.auto === isAskedForHint) return NO_OFFER;
+  const { names_runner: namesRunner, serves } = await known.classify();
+  const isSuite = namesRunner === true || splitMs > 0 || standsFor(found.settings, spec.command);
+  if (!isSuite || serves === true) return NO_OFFER;
+  const { length: nodes } = (await known.explain()).candidates;
+  if (nodes < 2) return NO_OFFER;
+  if (!isAskedForHint) return { auto: true, hint: null };
+  await file.write({ ...history, was_hinted: true });
+  return { auto: false, hint: hintOf(spec, nodes) };
 }
 
-async function rootOf(cwd: string): Promise<string> {
-  for (const folder of withParents(cwd))
-    for (const mark of ['.meshwork.toml', '.git', '.meshworkignore'])
-      if (await userFiles.exists(join(folder, mark))) return folder;
-  return cwd;
+function hintOf({ command }: JobSpec, nodes: number): string {
+  const words = shellWords(command.kind === 'line' ? [command.line] : command.argv);
+  const how = `\`${cliCommand(`run --split -- ${words}`)}\`, or \`split: true\` of cluster_bash`;
+  return `${nodes} nodes could share this suite: ${how}. [split] auto = true in .meshwork.toml makes that the rule`;
 }

@@ -1,9 +1,9 @@
-/** Runs the shell lines of a split run as one batch, and fetches the files that they leave in "$mw/out". */
+/** Runs the parts of a split call as jobs of one batch, and fetches the files that they leave in "$mw/out". */
 import { randomBytes } from 'node:crypto';
 import { isAbsolute, normalize, relative } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { gunzipSync } from 'node:zlib';
-import { type JobId, makeJobId, MeshError, MIB } from '../../util/index.ts';
+import { MeshError, MIB } from '../../util/index.ts';
 import { partTitle } from '../../jobs/rules/part-title.ts';
 import { Batch } from '../batch/batch.ts';
 import type { BatchApi, JobOutput } from '../batch/batch-job.ts';
@@ -11,7 +11,6 @@ import { refusalReport, type RunReport } from '../run-reports.ts';
 import type { JobEvent, JobSpec, StopSignal } from '../types.ts';
 import type { ResultFiles } from './runner.ts';
 import { lineOf } from './own-run.ts';
-import type { Step } from './suite.ts';
 
 /** How much output of one job is kept in memory. `meshwork logs` shows the rest. */
 const OUTPUT_BYTES_MAX = 128 * MIB;
@@ -73,6 +72,10 @@ export class PartOutput implements JobOutput {
     if (!this.isTruncated) this.#kept.push([stream, Buffer.from(bytes)]);
   }
 
+  get isEmpty(): boolean {
+    return this.#kept.every(([, bytes]) => bytes.byteLength === 0);
+  }
+
   async print(write: Write): Promise<void> {
     for (const [stream, bytes] of this.#kept.splice(0)) await write(stream, bytes);
   }
@@ -93,6 +96,7 @@ export class PartOutput implements JobOutput {
         if (report === null) throw new Error('the runner wrote none');
         return report.toString();
       },
+      file: (name) => this.file(name),
       // Test runners may print a path below `pwd` or below `pwd -P`, which has its symlinks resolved.
       relative: (path) => {
         const paths = isAbsolute(path) ? folders.map((folder) => relative(folder, path)) : [];
@@ -103,25 +107,24 @@ export class PartOutput implements JobOutput {
 }
 
 /** Wraps a shell line: makes the temporary folder "$mw", then prints the delimiter and the files of "$mw/out". */
-function withFiles({ setup }: Step, text: string, mark: string): string {
+function withFiles(text: string, mark: string): string {
   return [
     `mw=$(mktemp -d) && mkdir "$mw/out" || exit 125; trap 'rm -rf "$mw"' EXIT`,
-    `(${[...setup, '{ pwd; pwd -P; } >"$mw/out/folders"', `{ ${text}\n}`].join(' && ')}); code=$?`,
+    `({ pwd; pwd -P; } >"$mw/out/folders" && { ${text}\n}); code=$?`,
     `printf '\\036${mark.slice(1, -1)}\\n'`,
     `for f in "$mw"/out/*; do [ -f "$f" ] && echo "#\${f##*/}" && gzip -c <"$f" | base64; done; exit $code`,
   ].join('\n');
 }
 
-/** A job of a split run: the shell line `text`, after `step.setup`. If it `leavesFiles`, "$mw/out" is fetched. */
 export interface PartRequest {
   /** What the job is within the run, such as `part 2, 14 files`. */
   readonly what: string;
-  readonly step: Step;
+  /** The shell line, which gets the folder "$mw". */
   readonly text: string;
-  readonly leavesFiles: boolean;
+  /** Gets the output at once. Without it, the output waits for `PartOutput.print`. */
   readonly live: Write | null;
-  /** These fields replace those of the job that the user described. If they are absent, the job runs on this node. */
-  readonly spec?: Partial<JobSpec>;
+  /** These fields replace those of the job that the user described. */
+  readonly spec: Partial<JobSpec>;
 }
 
 export interface StartedPart {
@@ -137,8 +140,6 @@ interface Item {
 }
 
 export class PartJobs {
-  /** The id of the batch. `diff`, `undo` and `apply` accept it for all of its jobs together. */
-  readonly id: JobId;
   readonly #spec: JobSpec;
   readonly #items = new PassThrough({ objectMode: true });
   readonly #open = new Set<Item>();
@@ -146,9 +147,9 @@ export class PartJobs {
   readonly #done: Promise<void>;
   #isOver = false;
 
+  /** @param spec has the user's command, for the jobs' titles, and the batch, by which `undo` knows them all */
   constructor(api: BatchApi, spec: JobSpec) {
     this.#spec = spec;
-    this.id = spec.batch ?? makeJobId(Date.now(), randomBytes(16));
     this.#batch = new Batch<Item, PartOutput>(api, {
       items: this.#items,
       specOf: (item) => item.spec,
@@ -164,14 +165,13 @@ export class PartJobs {
     });
   }
 
-  start({ what, step, text, leavesFiles, live, spec: own }: PartRequest): StartedPart {
+  start({ what, text, live, spec: own }: PartRequest): StartedPart {
     const output = new PartOutput(live);
     if (this.#isOver) return { output, ended: Promise.resolve(this.#unsent()) };
-    const body = leavesFiles ? withFiles(step, text, output.mark) : [...step.setup, `{ ${text}\n}`].join(' && ');
+    const body = withFiles(text, output.mark);
     const command = { kind: 'line', line: `${partTitle(lineOf(this.#spec.command), what)}\n${body}` } as const;
-    const local = { target: { kind: 'local' }, sync: null } as const;
     // The ports of a part are not opened here, since the part that runs here may listen on the same ones.
-    const spec: JobSpec = { ports: 'back', ...this.#spec, ...local, ...own, command, batch: this.id };
+    const spec: JobSpec = { ports: 'back', ...this.#spec, ...own, command };
     const ended = new Promise<RunReport>((resolve) => {
       const item: Item = { spec, output, end: (run) => this.#open.delete(item) && resolve(run) };
       this.#open.add(item);

@@ -1,87 +1,162 @@
-/**
- * The interface between a split run and a test runner, such as jest (not the daemon's runner process). Each shell line
- * of a `Runner` gets a temporary folder "$mw" for its files.
- */
+// The contract between a split run and a test runner, such as jest (not the daemon's runner process). Each runner has
+// an adapter in `runners/`, which asks the runner itself what a call would run, and never reads its settings by patterns.
+
+export type Variables = Readonly<Record<string, string | undefined>>;
+
+/** A start of a test runner, as it was caught. */
+export interface RunnerCall {
+  /** The words that start the runner, such as `node`, its options and the runner's script. They suit other nodes, too. */
+  readonly program: readonly string[];
+  readonly args: readonly string[];
+  readonly cwd: string;
+  /** The environment that the runner was given, without what catches runners. */
+  readonly env: Variables;
+}
+
+export interface Answer {
+  readonly exitCode: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+export interface ProgramOptions {
+  /** These are set in addition to the call's own variables. Undefined removes one. */
+  readonly env?: Variables;
+  readonly cwd?: string;
+}
+
+/** Runs programs on this machine for an adapter, in the call's folder and environment. */
+export interface ThisMachine {
+  /** A private folder outside of the project, which is removed when the call ends. */
+  readonly scratch: string;
+  /** Runs a program with an empty stdin, and returns what it printed. */
+  ask(argv: readonly string[], options?: ProgramOptions): Promise<Answer>;
+  /** Runs a program on the call's own stdin, stdout and stderr. @returns its exit code */
+  show(argv: readonly string[], options?: ProgramOptions): Promise<number>;
+  /** Prints to the call's own streams. */
+  write(stream: 'stdout' | 'stderr', text: string): Promise<void>;
+  /** Prints one line of meshwork's own at once, on stderr. */
+  announce(notice: string): void;
+}
 
 /** The smallest thing that a runner can be told to run: a file, a package or a test. */
 export interface Unit {
+  /** For a file, its path relative to the call's folder. */
   readonly id: string;
-  /** How many tests it has, if the listing says so. */
+  /** How many tests it has here, if the listing says so. */
   readonly tests?: number;
-  /** All units with this flag depend on each other, so they go into one part. */
-  readonly isTied?: boolean;
+  /** The tests that would be skipped here, if the listing says so. Others may still skip themselves when they run. */
+  readonly skips?: readonly string[];
+  /** What the unit consists of here, such as a package's files. Another node has to find the same. */
+  readonly makeup?: string;
+  /** Units with the same tie depend on each other, so they go into one part, in the order of the listing. */
+  readonly tie?: string;
 }
 
 export interface TestCase {
   readonly unit: string;
   readonly file: string;
-  /** Empty if the unit failed as a whole. */
+  /** Empty if the unit failed or was skipped as a whole, as when it can't be loaded. */
   readonly name: string;
   readonly status: 'passed' | 'failed' | 'skipped';
   readonly ms: number;
   readonly message: string;
+  /** The test is skipped on any machine, as by a filter on names, `todo`, or a failure that stopped the run. */
+  readonly isSkippedEverywhere?: boolean;
+  /** What selects this test, if its name alone does not, such as the names of the suites around it. */
+  readonly selector?: readonly string[];
 }
 
+/** What a runner has said of one part. */
 export interface Report {
   /** The units that ran, each with its milliseconds. */
   readonly ran: ReadonlyMap<string, number>;
   readonly cases: readonly TestCase[];
-  /** What the runner would have printed, if it has written its report instead. */
+  /** `Unit.makeup` of each unit, as that node has found it. */
+  readonly makeups?: ReadonlyMap<string, string>;
+  /** The runner stopped at a failure, as with `--bail`, so the units that are missing have not failed. */
+  readonly hasStoppedEarly?: boolean;
+  /** What the runner would have printed on stdout, if it has written its report instead. */
   readonly text?: string;
 }
 
-/** The files that a shell line has left in "$mw/out". */
+/** The files that a part's shell line has left in "$mw/out". */
 export interface ResultFiles {
-  /** The file `report`. @throws if there is none */
+  /** The file `report`, as UTF-8. @throws if there is none */
   readonly report: () => string;
-  /** Makes a path of the node that ran the line relative to the test runner's directory. */
+  /** Any file by its name; null if there is none. */
+  readonly file: (name: string) => Buffer | null;
+  /** Makes a path of the node that ran the part relative to the call's folder. */
   readonly relative: (path: string) => string;
 }
 
-export interface Runner {
-  readonly noun: 'file' | 'package' | 'test' | 'unit';
+export interface EndedPart {
+  readonly files: ResultFiles;
+  /** The units whose results count from this part. */
+  readonly counted: readonly string[];
+  /** The units that ran here once more. What this part says of them must not reach a merged report. */
+  readonly superseded: readonly string[];
+}
+
+/** The last step of a split call, here: it replays the parts' results to the user's reporters, or merges coverage. */
+export interface Merge {
+  /** Names the failure if this step fails although no test has, such as `coverage`. */
+  readonly name: string;
+  /**
+   * @param partsExitCode that of the first part with a failed test, or 0
+   * @returns the exit code of the call @throws CannotSplit if the results can't be merged
+   */
+  run(parts: readonly EndedPart[], partsExitCode: number): Promise<number>;
+}
+
+/** A call that its runner has resolved: its units, and how to run some of them. */
+export interface Suite {
+  readonly noun: 'file' | 'package' | 'test' | 'program' | 'unit';
+  readonly units: readonly Unit[];
   /** Whether the test runner keeps all cores of a node busy. */
   readonly isParallel: boolean;
-  /** `list` is the shell line that writes the units to REPORT, and `units` parses that file. */
-  readonly list: string;
-  readonly units: (files: ResultFiles) => Unit[];
-  /** The units that failed to load during the listing, for runners that load units in order to list them. */
-  readonly unloaded?: (files: ResultFiles) => TestCase[];
-  /** `run` gives the shell line that runs these units and writes REPORT and COVERAGE, and `read` parses REPORT. */
-  readonly run: (ids: readonly string[]) => string;
-  readonly read: (files: ResultFiles, ids: readonly string[]) => Report;
-  /** The line that runs one test, or its unit if it has no name. */
-  readonly runAlone: (test: TestCase) => string;
-  /** Whether asking for the first unit also runs the second. */
-  readonly alsoRuns?: (asked: string, other: string) => boolean;
-  /** True if the command enters watch mode at a terminal, and so does not end after one run. */
-  readonly watchesAtTerminal?: boolean;
-  /** The JUnit file that the command asks for. */
+  /** Any text that changes when the runner's version or its resolved settings do, and not from run to run. */
+  readonly settings: string;
+  /**
+   * The shell line that runs these units in the call's folder, on any node. It has a temporary folder "$mw", and leaves
+   * its results in "$mw/out". If that node can't run them, it writes the reason to "$mw/out/unfit".
+   */
+  partLine(ids: readonly string[]): string;
+  /** @throws if the part has left no report that can be read */
+  read(files: ResultFiles, ids: readonly string[]): Report;
+  readonly merge?: Merge | undefined;
+  /** The results name files by absolute path, so only nodes that have the project at its own path take part. */
+  readonly needsOwnPath?: boolean;
+  /** A JUnit file that the call asks for, and that `merge` does not write. It is relative to the call's folder. */
   readonly junit?: string | undefined;
-  /** The line that merges the parts' coverage files in "$parts" and checks thresholds. Absent without coverage. */
-  readonly merge?: string | undefined;
   /** Globs of files that each part writes for itself, so that they must not travel. */
   readonly ownFiles?: readonly string[];
 }
 
-/** Thrown with the reason why a suite can't be split. Nothing has run then. */
+export interface WholeRun {
+  readonly exitCode: number;
+  /** Null if the runner has left no report. */
+  readonly report: Report | null;
+}
+
+export interface Runner {
+  /** False for a call that runs no test, such as `go build` or `jest --version`. It is passed on without a word. */
+  runsTests(call: RunnerCall): boolean;
+  /** The call as a user would type it in its folder, such as `npx vitest run`. Routing goes by these words, too. */
+  typedAs(call: RunnerCall): readonly string[];
+  /** The words that run one test here, or its unit if it has no name. */
+  wordsToRunAlone(call: RunnerCall, test: TestCase): readonly string[];
+  /** Asks the runner for the call's settings and units. It runs no test, and changes no file. @throws CannotSplit */
+  resolve(call: RunnerCall, here: ThisMachine): Promise<Suite>;
+  /**
+   * Runs the whole call here, with the output, files and exit code that it has without meshwork, and only observes its
+   * results. Without this function, such a call has no counts.
+   */
+  runWhole?(call: RunnerCall, here: ThisMachine): Promise<WholeRun>;
+}
+
+/** Thrown with the reason why a call has to run whole. The reason completes the words "it runs whole: ". */
 export class CannotSplit extends Error {}
-
-export interface Word {
-  /** The word as it was written, with its quotes. */
-  readonly text: string;
-  readonly value: string;
-  /** True if only the shell knows the word's value, as with `$NAME`. */
-  readonly isDynamic: boolean;
-}
-
-export interface RunnerCall {
-  /** The words up to the runner's name, as they were written, such as `uv run pytest`. */
-  readonly program: string;
-  readonly words: readonly Word[];
-  /** Reads those of these files that exist in the test runner's directory, and joins their texts. */
-  readonly settings: (names: readonly string[]) => Promise<string>;
-}
 
 /** Builds the report for a runner that lists only test cases: a unit counts as run if it has a case. */
 export function reportOfCases(cases: readonly TestCase[]): Report {

@@ -4,6 +4,7 @@
 // to know of the project's files, or null if none are sent. `mustLeave` says why this machine can't run the job. A job
 // `isNamed` if the user named a node or required what this machine lacks, and `mayLeave` if automatic routing may send
 // it away. `served` is a reason to stay: the command needs a local server that no tunnel would reach.
+import { isTestRunner } from '../../commands/rules/test-runners.ts';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
@@ -457,5 +458,12 @@ export async function classOf(
   const isDemanding = os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null;
   const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded);
   const stays = locks.length === 0 && (jobClass === 'bound' ? mustLeave === undefined : isLight && !isDemanding);
-  return { class: jobClass, reason, stays, ...(serves && { serves }), ...(locks.length > 0 && { locks }) };
+  return {
+    class: jobClass,
+    reason,
+    stays,
+    ...(serves && { serves }),
+    ...(locks.length > 0 && { locks }),
+    ...(classified.invocations.some(isTestRunner) && { names_runner: true }),
+  };
 }

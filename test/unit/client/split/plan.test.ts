@@ -1,5 +1,4 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { vitest } from '../../../../src/client/split/javascript-runners.ts';
 import {
   groupsOf,
   byPriority,
@@ -17,7 +16,12 @@ const TIMES = new Map(
   Array.from({ length: 180 }, (_, at) => [`f${at}`, at % 10 === 0 ? 1000 + 5 * at : 150 + (at % 7) * 20]),
 );
 const WHOLE_MS = [...TIMES.values()].reduce((sum, ms) => sum + ms, START_MS);
-const pieceOf = (id: string, costMs: number, hasFailed = false): Piece => ({ units: [{ id }], costMs, hasFailed });
+const pieceOf = (id: string, costMs: number, hasFailed = false): Piece => ({
+  units: [{ id }],
+  costMs,
+  hasFailed,
+  staysHere: false,
+});
 
 /** Plays a run on a clock of its own. @returns its time with the listing, as a share of the whole run's */
 function play(
@@ -33,7 +37,6 @@ function play(
       width: 1,
       expected: speed,
       readyMs: 0,
-      lacksBytes: 0,
       part: null,
       done: [],
     };
@@ -82,7 +85,7 @@ describe('a run on two nodes', () => {
 });
 
 describe('a part', () => {
-  const idle = { speed: 1, width: 1, freeInMs: 0 };
+  const idle = { speed: 1, width: 1, freeInMs: 0, isHere: false };
   const pieces = byPriority([
     ...Array.from({ length: 11 }, (_, at) => pieceOf(`f${at}`, 5000)),
     pieceOf('failed', 10, true),
@@ -101,11 +104,8 @@ describe('a part', () => {
     expect(nextPart(pieces, { ...idle, freeInMs: 60_000 }, [idle], first)).toEqual([]);
   });
 
-  it('keeps files together that one filter of vitest selects, and tests that are tied', async () => {
-    const { alsoRuns } = await vitest({ program: 'vitest', words: [], settings: () => Promise.resolve('') });
-    const ids = ['p/a.test.ts', 'p/sub/Data.test.ts', 'q/a.test.ts', 'q/b.test.ts', 'q/b.test.tsx'];
-    const units = [...ids.map((id) => ({ id })), { id: 'one', isTied: true }, { id: 'two', isTied: true }];
-    const groups = groupsOf(units, alsoRuns).map((group) => group.map(({ id }) => id).join(' '));
-    expect(groups).toEqual(['p/a.test.ts p/sub/Data.test.ts', 'q/a.test.ts', 'q/b.test.ts q/b.test.tsx', 'one two']);
+  it('keeps units together that are tied', () => {
+    const units = [{ id: 'a' }, { id: 'one', tie: 'db' }, { id: 'b', tie: 'other' }, { id: 'two', tie: 'db' }];
+    expect(groupsOf(units).map((group) => group.map(({ id }) => id).join(' '))).toEqual(['a', 'one two', 'b']);
   });
 });

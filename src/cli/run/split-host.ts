@@ -1,0 +1,114 @@
+// The first process in the job of a split run. It runs the user's command unchanged, with the catchers around it, and
+// then sums up the calls of test runners that they have caught.
+import { realpathSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { type JobId, messageOf, MS_PER_SECOND } from '../../util/index.ts';
+import { writeJsonFile } from '../../platform/json-file.ts';
+import { pause } from '../../platform/pause.ts';
+import { system } from '../../platform/system/this-system.ts';
+import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
+import { catchingVariables, withoutCatchers } from '../../client/split/catching.ts';
+import { writeJunit } from '../../client/split/junit.ts';
+import { lineOf, reportFileOf, type SplitFacts } from '../../client/split/own-run.ts';
+import { type SplitSettings, splitSettingsAt } from '../../client/split/project-split.ts';
+import { customCallOf, standsFor } from '../../client/split/runners/custom.ts';
+import { digestsOf, type NotedCall, Session, type SessionOrders } from '../../client/split/session.ts';
+import { commandHistory } from '../../client/split/suite-history.ts';
+import { failureLinesOf, type Summary, summaryOf } from '../../client/split/summary.ts';
+import type { JobSpec } from '../../client/types.ts';
+import { type JobCall, jobSpecOf } from '../job-options.ts';
+import { printError } from '../output.ts';
+import { runInPlace } from './auto-command.ts';
+import { addChanges, EMPTY_TOTALS, printChanges } from './changes-view.ts';
+import { EXIT_MESHWORK } from './exit-code.ts';
+
+/** After Ctrl-C, a package manager may end before its runner's parts have. A job has 5 s before it is killed. */
+const CALLS_END_MS_MAX = 4 * MS_PER_SECOND;
+const POLL_MS = 50;
+
+/** @param batch the id under which the parts run, and under which the submitter finds the result */
+export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number> {
+  const { home, words, options, json } = call;
+  const spec = { ...jobSpecOf(words, options, false), batch };
+  const { root, settings } = await splitSettingsAt(spec);
+  const session = Session.create(ordersOf(call, spec, root), [process.execPath, call.cliPath]);
+  try {
+    const beganMs = performance.now();
+    const exitCode = await runWithCatchers(call, spec, session, { root, settings });
+    const calls = await endedCalls(session);
+    const summary = calls.length === 0 ? null : summaryOf(calls, realpathSync(spec.cwd), performance.now() - beganMs);
+    const facts = summary === null ? nothingCaught(call, settings) : withJunitWritten(summary, options.junit);
+    writeJsonFile(reportFileOf(home, batch), facts, { makesFolder: true });
+    const history = { alone_ms: summary?.aloneMs ?? 0, costs_ms: [], was_hinted: true };
+    await commandHistory(home, spec.cwd, lineOf(spec.command)).write(history);
+    // With --json, the submitter puts these facts into the run object.
+    if (!json) printFacts(facts, spec);
+    return facts.error === undefined ? exitCode : EXIT_MESHWORK;
+  } finally {
+    session.remove();
+  }
+}
+
+function ordersOf({ home }: JobCall, spec: SessionOrders['spec'], root: string): SessionOrders {
+  const { env, named_env: namedInherited = [] } = spec;
+  return {
+    home: home.path,
+    job: process.env['MESHWORK_JOB_ID'] ?? null,
+    spec: { ...spec, cwd: realpathSync(spec.cwd), env: {} },
+    root: realpathSync(root),
+    namedVariables: Object.keys(env).filter((name) => namedInherited.includes(name) || !isInheritedVariable(name)),
+    variableDigests: digestsOf(withoutCatchers(process.env)),
+  };
+}
+
+function runWithCatchers(
+  { options, cliPath }: JobCall,
+  spec: JobSpec,
+  session: Session,
+  { root, settings }: { readonly root: string; readonly settings: SplitSettings },
+): Promise<number> {
+  const env = { ...spec.env, ...catchingVariables(process.env, session.folder, cliPath) };
+  if (!standsFor(settings, spec.command)) return runInPlace({ ...spec, env }, options, '');
+  const argv = [session.callScript, ...customCallOf(settings, spec.command)];
+  return runInPlace({ ...spec, env, cwd: root, command: { kind: 'argv', argv } }, options, '');
+}
+
+async function endedCalls(session: Session): Promise<NotedCall[]> {
+  const isRunning = ({ pid, result }: NotedCall): boolean => result === null && system.process(pid) !== null;
+  const untilMs = performance.now() + CALLS_END_MS_MAX;
+  for (;;) {
+    const calls = session.readCalls();
+    if (calls.every(({ result }) => result !== null)) return calls;
+    // A call may have noted its result just before its process ended.
+    if (!calls.some(isRunning) || performance.now() > untilMs) return session.readCalls();
+    await pause(POLL_MS);
+  }
+}
+
+function nothingCaught({ options }: JobCall, { run }: SplitSettings): SplitFacts {
+  const junit = options.junit === undefined ? '' : `, and ${options.junit} is not written`;
+  const remedy =
+    run === null
+      ? '[split] in .meshwork.toml can describe another'
+      : 'the lines of [split] replace only a command that is their runner alone';
+  return { notices: [`the suite runs whole${junit}: no runner that meshwork knows was started here; ${remedy}`] };
+}
+
+function withJunitWritten({ facts, cases }: Summary, file: string | undefined): SplitFacts {
+  try {
+    if (file !== undefined) writeJunit(resolve(file), cases);
+    return facts;
+  } catch (error) {
+    return {
+      ...facts,
+      error: { code: 'io', message: `the tests ran, but ${file} can't be written: ${messageOf(error)}` },
+    };
+  }
+}
+
+function printFacts({ changes, notices, tests, route, error }: SplitFacts, spec: JobSpec): void {
+  if (changes !== undefined) printChanges(addChanges(EMPTY_TOTALS, changes, null), spec.cwd, spec.sync?.root ?? null);
+  const failures = tests === undefined ? [] : failureLinesOf(tests);
+  const fault = error === undefined ? [] : `${error.message} [${error.code}]`;
+  for (const line of [notices, failures, route ?? [], fault].flat()) printError(line);
+}

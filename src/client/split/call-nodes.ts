@@ -1,0 +1,67 @@
+// Asks the daemon which nodes may run the parts of a call, and pins jobs to them.
+import { isNodeId } from '../../util/index.ts';
+import type { BatchApi } from '../batch/batch-job.ts';
+import { REQUIRES_NOTHING } from '../job-spec.ts';
+import { nullIfRefused } from '../run-reports.ts';
+import type { ExplainReport, JobSpec, SecretsReport, StatusReport } from '../types.ts';
+import type { Place } from './call-result.ts';
+import { rulesOutThisNode } from './own-run.ts';
+import { shellWords } from './shell-lines.ts';
+
+export class CallNodes {
+  readonly explained: ExplainReport;
+  readonly status: StatusReport;
+  /** What the project holds and does not send; null outside of a project. */
+  readonly secrets: SecretsReport | null;
+  readonly #spec: JobSpec;
+
+  /** @param spec the user's job, in the call's folder @param words the call as a user would type it */
+  static async find(api: BatchApi, spec: JobSpec, words: readonly string[]): Promise<CallNodes> {
+    // Automatic routing has chosen to split, so the class of this one call no longer matters.
+    const target = spec.target.kind === 'bash' ? ({ kind: 'any' } as const) : spec.target;
+    const routed: JobSpec = { ...spec, target, locks: undefined, command: { kind: 'line', line: shellWords(words) } };
+    const [explained, status, secrets] = await Promise.all([
+      api.call('explain', { spec: routed }),
+      api.call('status', {}),
+      api.call('secrets', { cwd: spec.cwd, decision: 'ask', files: [] }).catch(nullIfRefused),
+    ]);
+    return new CallNodes(spec, explained, status, secrets);
+  }
+
+  private constructor(spec: JobSpec, explained: ExplainReport, status: StatusReport, secrets: SecretsReport | null) {
+    this.#spec = spec;
+    this.explained = explained;
+    this.status = status;
+    this.secrets = secrets;
+  }
+
+  get here(): Place {
+    const { local_node: id, nodes } = this.status;
+    const { name = '', os = null, arch = null } = nodes.find((node) => node.id === id) ?? {};
+    return { name, executed_on_id: isNodeId(id) ? id : null, os, arch };
+  }
+
+  /** False if the user's options ask for something else than a run in the user's own folder. */
+  get mayRunInPlace(): boolean {
+    return this.#spec.sync?.clean !== true && !rulesOutThisNode(this.#spec, this.explained, this.status.local_node);
+  }
+
+  /** The fields that pin a job to a node. @param ownFiles globs of files that must not travel */
+  specOn(id: string, ownFiles: readonly string[] = []): Partial<JobSpec> {
+    const { sync, requires, locks } = this.#spec;
+    const isHere = id === this.status.local_node;
+    // The split run's own job holds the locks of this node.
+    if (isHere && sync?.clean !== true) {
+      const amounts = { ...REQUIRES_NOTHING, cpus: requires.cpus, memory_bytes: requires.memory_bytes };
+      return { target: { kind: 'local' }, sync: null, requires: amounts, locks: undefined };
+    }
+    // A part is a script, whose tools routing would not see, and other nodes must have their versions.
+    const tools = this.explained.tools.map((tool) => `tool:${tool}`);
+    return {
+      target: { kind: 'node', node: id },
+      sync: sync === null ? null : { ...sync, exclude: [...sync.exclude, ...ownFiles] },
+      requires: { ...requires, capabilities: [...new Set([...requires.capabilities, ...tools])] },
+      locks: isHere ? undefined : locks,
+    };
+  }
+}

@@ -1,0 +1,52 @@
+// NODE_OPTIONS loads this file into every Node.js process of a split run. It acts only in the main process of a test
+// runner, whose call it hands to meshwork. It finds the run by the PATH, since tools such as turbo drop other variables.
+'use strict';
+const { existsSync, realpathSync } = require('node:fs');
+const { basename, delimiter, join } = require('node:path');
+
+const RUNNER_SCRIPTS = {
+  vitest: /\/vitest\/vitest\.mjs$/,
+  jest: /\/jest(?:-cli)?\/bin\/jest\.js$/,
+  mocha: /\/mocha\/bin\/(?:_?mocha|mocha\.js)$/,
+  playwright: /\/(?:@playwright\/test|playwright)\/cli\.js$/,
+};
+const SIGNAL_BASE = 128;
+
+/** @returns {string | undefined} the name of the test runner that this process is */
+function runnerOf(script) {
+  if (process.execArgv.includes('--test')) return 'node';
+  // `node -e` has no script, and a script may be named without its ending.
+  if (script === undefined || !existsSync(script)) return undefined;
+  const real = realpathSync(script);
+  return Object.keys(RUNNER_SCRIPTS).find((name) => RUNNER_SCRIPTS[name].test(real));
+}
+
+function handOver(call, runner) {
+  const { execPath, execArgv, argv } = process;
+  const program = runner === 'node' ? [execPath, ...execArgv] : [execPath, ...execArgv, argv[1]];
+  const args = argv.slice(runner === 'node' ? 1 : 2);
+  const { spawnSync } = require('node:child_process');
+  const words = [runner, String(program.length), ...program, ...args];
+  const { status, signal, error } = spawnSync(call, words, { stdio: 'inherit' });
+  if (error !== undefined) throw error;
+  process.exit(status ?? SIGNAL_BASE + require('node:os').constants.signals[signal]);
+}
+
+/** The script `node` of this folder has left the PATH. Children need it again if they replace NODE_OPTIONS. */
+function restoreNodeCatcher(folders) {
+  const catcher = join(__dirname, 'node');
+  if (!folders.includes(catcher)) process.env.PATH = [catcher, ...folders].join(delimiter);
+}
+
+function main() {
+  const folders = (process.env.PATH ?? '').split(delimiter);
+  const session = folders.find((folder) => basename(folder).startsWith('meshwork-split-'));
+  if (session === undefined || !existsSync(join(session, 'call'))) return;
+  if (!require('node:worker_threads').isMainThread) return;
+  // A parent that has opened a channel to this process wants to talk to the runner itself.
+  const runner = process.send === undefined ? runnerOf(process.argv[1]) : undefined;
+  if (runner === undefined) restoreNodeCatcher(folders);
+  else handOver(join(session, 'call'), runner);
+}
+
+main();

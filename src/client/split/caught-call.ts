@@ -1,0 +1,318 @@
+// Brings one caught call of a test runner to its exit code: in parts on several nodes if that is safe and pays, and
+// otherwise whole. Whatever is unknown leads to the whole run, whose result is the one that the user would have got.
+import { hash } from 'node:crypto';
+import { resolve } from 'node:path';
+import { isAtOrBelow, MeshError, messageOf, MIB } from '../../util/index.ts';
+import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
+import type { BatchApi } from '../batch/batch-job.ts';
+import { ranToEnd, type RunReport } from '../run-reports.ts';
+import type { Home, JobSpec, StopSignal } from '../types.ts';
+import { CallNodes } from './call-nodes.ts';
+import type { CallResult, JudgedCase, PartReport, Place } from './call-result.ts';
+import { writeJunit } from './junit.ts';
+import { KnownHere } from './known-here.ts';
+import { nodesOf } from './lanes.ts';
+import { PartJobs } from './part-jobs.ts';
+import { exitCodeOf, Parts, resultsOf } from './parts.ts';
+import { type Plan, planOf } from './plan.ts';
+import { CannotSplit, type Report, type Runner, type RunnerCall, type Suite } from './runner.ts';
+import { shellWords } from './shell-lines.ts';
+import { type CallHistory, callHistory, type HistoryFile } from './suite-history.ts';
+import { type CallStreams, type ChildPrograms, signalExitCode } from './this-machine.ts';
+import { failureOf, hasFailure } from './verdict.ts';
+
+/** A node that lacks more bytes of the project than this gets its files while the suite is listed. */
+const EARLY_SYNC_BYTES_MIN = MIB;
+const EXIT_MESHWORK = 125;
+
+export interface CaughtCallOptions {
+  readonly api: BatchApi;
+  readonly home: Home;
+  /** The job as the user described it, with the call's folder and variables. */
+  readonly spec: JobSpec;
+  readonly root: string;
+  readonly runner: Runner;
+  readonly call: RunnerCall;
+  readonly here: ChildPrograms;
+  readonly streams: CallStreams;
+}
+
+/** A suite that its runner has resolved, with all that is needed to run it. */
+interface Prepared {
+  readonly suite: Suite;
+  readonly plan: Plan;
+  readonly known: KnownHere;
+  readonly history: CallHistory;
+}
+
+/** How the call has ended. What holds for all its attempts, such as notices, is added to this. */
+type Verdict = Pick<CallResult, 'exitCode' | 'cases' | 'places' | 'error'>;
+
+export class CaughtCall {
+  readonly #options: CaughtCallOptions;
+  readonly #nodes: CallNodes;
+  readonly #historyFile: HistoryFile<CallHistory>;
+  readonly #notices = new Set<string>();
+  readonly #runs: RunReport[] = [];
+  readonly #partReports: PartReport[] = [];
+  readonly #allJobs: PartJobs[] = [];
+  #suite: Suite | null = null;
+  #parts: Parts | null = null;
+  #aloneMs: number | null = null;
+  #stoppedBy: StopSignal | null = null;
+
+  /** Finds the call's nodes, but runs nothing yet. @throws MeshError */
+  static async prepare(options: CaughtCallOptions): Promise<CaughtCall> {
+    const { api, spec, runner, call } = options;
+    return new CaughtCall(options, await CallNodes.find(api, spec, runner.typedAs(call)));
+  }
+
+  private constructor(options: CaughtCallOptions, nodes: CallNodes) {
+    const { home, runner, call } = options;
+    this.#options = options;
+    this.#nodes = nodes;
+    this.#historyFile = callHistory(home, call.cwd, runner.typedAs(call));
+  }
+
+  cancel(signal: StopSignal): void {
+    this.#stoppedBy ??= signal;
+    this.#options.here.stop(signal);
+    this.#parts?.cancel(signal);
+    for (const jobs of this.#allJobs) void jobs.stop(signal);
+  }
+
+  async run(): Promise<CallResult> {
+    const verdict = await this.#reachVerdict().finally(() => Promise.all(this.#allJobs.map((jobs) => jobs.stop())));
+    return {
+      ...verdict,
+      noun: this.#suite?.noun ?? 'file',
+      units: this.#suite?.units.length ?? new Set(verdict.cases?.map(({ unit }) => unit)).size,
+      notices: [...this.#notices],
+      parts: this.#partReports,
+      changes: this.#runs.reduce((all, { changes }) => joinedChanges(all, changes), NO_CHANGES),
+      aloneMs: this.#aloneMs,
+    };
+  }
+
+  async #reachVerdict(): Promise<Verdict> {
+    const jobs = this.#newJobs();
+    this.#sendFilesEarly(jobs);
+    let prepared: Prepared;
+    try {
+      prepared = await this.#prepareSuite();
+    } catch (error) {
+      return this.#runWhole(whyOf(error));
+    }
+    const { single } = prepared.plan;
+    if (single !== null) this.#notices.add(`the suite ran whole on ${single.node.name}: ${single.why}`);
+    const runsInPlace = single?.node.isHere === true && this.#nodes.mayRunInPlace;
+    if (runsInPlace && this.#options.runner.runWhole !== undefined) return this.#runPlannedHere(prepared);
+    return this.#runParts(prepared, jobs);
+  }
+
+  #newJobs(): PartJobs {
+    // Parts get no time limit and no retries: the limit is for the whole command, and lost parts are planned anew.
+    const jobs = new PartJobs(this.#options.api, { ...this.#options.spec, timeout_ms: null, retries: 0 });
+    this.#allJobs.push(jobs);
+    return jobs;
+  }
+
+  #sendFilesEarly(jobs: PartJobs): void {
+    if (this.#options.spec.locks !== undefined) return;
+    for (const { id, sync_bytes: bytes } of this.#nodes.explained.candidates) {
+      if ((bytes ?? 0) <= EARLY_SYNC_BYTES_MIN) continue;
+      const { ended } = jobs.start({ what: 'sending files', text: 'true', live: null, spec: this.#nodes.specOn(id) });
+      void ended.then((run) => this.#runs.push(run));
+    }
+  }
+
+  /** @throws CannotSplit, or whatever an adapter throws at an answer that it does not understand */
+  async #prepareSuite(): Promise<Prepared> {
+    const { runner, call, here, streams, spec, root } = this.#options;
+    const { explained, status, secrets } = this.#nodes;
+    if (explained.candidates.length === 0) throw new CannotSplit(explained.error?.message ?? 'no node can take it');
+    streams.showProgress('listing the tests of the suite');
+    const beganMs = performance.now();
+    const resolved = await runner.resolve(call, here);
+    const listingMs = performance.now() - beganMs;
+    const suite = withV8Coverage(resolved, call, root, spec);
+    if (suite.units.length === 0) throw new CannotSplit(`its runner lists no ${suite.noun}`);
+    this.#suite = suite;
+    const history = await this.#historyFile.read();
+    if (history.stays_whole?.settings === settingsHashOf(suite))
+      throw new CannotSplit(`${history.stays_whole.why}. It is not split again until its settings change`);
+    const nodes = nodesOf(explained, status, suite, history);
+    if (nodes.length === 0) throw new CannotSplit('its results can be merged only from nodes with the same paths');
+    const known = new KnownHere(call, suite, history, secrets);
+    const inputs = { suite, cwd: call.cwd, nodes, history, known, listingMs, route: explained.route };
+    return { suite, known, history, plan: planOf({ ...inputs, holdsLock: spec.locks !== undefined }) };
+  }
+
+  async #runParts(prepared: Prepared, jobs: PartJobs): Promise<Verdict> {
+    if (this.#stoppedBy !== null) return this.#cancelled();
+    const { api, streams } = this.#options;
+    const specOn = ({ id }: { readonly id: string }) => this.#nodes.specOn(id, prepared.suite.ownFiles);
+    const parts = new Parts({ ...prepared, api, jobs, streams, specOn });
+    this.#parts = parts;
+    const end = await parts.run();
+    this.#runs.push(...parts.runs);
+    this.#partReports.push(...parts.reports);
+    for (const notice of parts.notices) this.#notices.add(notice);
+    switch (end.kind) {
+      case 'cancelled':
+        return { ...this.#cancelled(), cases: parts.cases, places: placesOf(parts) };
+      case 'no node left':
+        return this.#nodes.mayRunInPlace ? this.#runWhole(end.why) : lost(`${end.why}, and no other node is left`);
+      case 'no verdict':
+        return this.#runWholeFromNowOn(prepared, end.why);
+      default:
+        return this.#merge(prepared, parts);
+    }
+  }
+
+  async #merge(prepared: Prepared, parts: Parts): Promise<Verdict> {
+    const { suite } = prepared;
+    let exitCode = parts.exitCode;
+    try {
+      if (suite.merge !== undefined) exitCode = await suite.merge.run(parts.ended, exitCode);
+      if (suite.junit !== undefined) writeJunit(resolve(this.#options.call.cwd, suite.junit), parts.cases);
+    } catch (error) {
+      return this.#runWholeFromNowOn(prepared, whyOf(error));
+    }
+    if (this.#stoppedBy !== null) return this.#cancelled();
+    const hasFailed = hasFailure(parts.cases);
+    if (hasFailed && exitCode === 0) return this.#runWholeFromNowOn(prepared, 'its merged report lacks a failed test');
+    await this.#learn(prepared, parts.cases, parts.longestUnitMs);
+    if (exitCode === 0 || hasFailed) return { exitCode, cases: parts.cases, places: placesOf(parts) };
+    const why = `it ended with exit ${exitCode} on the results of all parts`;
+    const cases = [...parts.cases, failureOf(suite.merge?.name ?? '', this.#nodes.here.name, why)];
+    return { exitCode, cases, places: placesOf(parts) };
+  }
+
+  /** Runs a suite here that would gain nothing from parts, and measures it, since it may grow. */
+  async #runPlannedHere(prepared: Prepared): Promise<Verdict> {
+    const { lanes, pieces, single } = prepared.plan;
+    const beganMs = performance.now();
+    const { verdict, report } = await this.#runInPlace();
+    const tookMs = Math.round(performance.now() - beganMs);
+    const units = prepared.suite.units.length;
+    const part = { node: this.#nodes.here.name, job_id: null, units, return_code: verdict.exitCode };
+    this.#partReports.push({ ...part, duration_ms: tookMs });
+    if (report === null || single === null || report.ran.size < units) return verdict;
+    lanes.note(single.node, pieces, tookMs, report.ran);
+    for (const result of [...resultsOf(pieces, report).values()].flat()) prepared.known.note(result);
+    const longestMs = [...report.ran.values()].reduce((most, ms) => Math.max(most, ms), 0);
+    await this.#learn(prepared, verdict.cases ?? [], longestMs);
+    return verdict;
+  }
+
+  /** If the whole run fails, too, a test may have crashed the part, and the next run tries parts again. */
+  async #runWholeFromNowOn({ suite, history }: Prepared, why: string): Promise<Verdict> {
+    const verdict = await this.#runWhole(why);
+    if (verdict.exitCode !== 0) return verdict;
+    const stays_whole = { settings: settingsHashOf(suite), why: `when it was last split, ${why}` };
+    await this.#store({ ...history, stays_whole });
+    return verdict;
+  }
+
+  async #runWhole(why: string): Promise<Verdict> {
+    if (this.#stoppedBy !== null) return this.#cancelled();
+    for (const notice of this.#notices) if (notice.startsWith('the suite ran whole')) this.#notices.delete(notice);
+    this.#notices.add(`the suite runs whole: ${why}`);
+    return this.#nodes.mayRunInPlace ? (await this.#runInPlace()).verdict : this.#runAsOneJob();
+  }
+
+  async #runInPlace(): Promise<{ readonly verdict: Verdict; readonly report: Report | null }> {
+    const { runner, call, here } = this.#options;
+    const place = this.#nodes.here;
+    const { exitCode, report } = await runWhole(runner, call, here);
+    const cases = report?.cases.map((one) => ({ ...one, node: place.name })) ?? null;
+    return { verdict: { exitCode, cases, places: [place] }, report };
+  }
+
+  /** Runs the call unchanged on the best of the nodes that the user's options allow. */
+  async #runAsOneJob(): Promise<Verdict> {
+    const { call, streams } = this.#options;
+    const { would_run_on_id: node, error } = this.#nodes.explained;
+    if (node === null) return lost(error?.message ?? 'no node can take it');
+    const text = shellWords([...call.program, ...call.args]);
+    const order = { what: 'whole', text, live: streams.write, spec: this.#nodes.specOn(node) };
+    const run = await this.#newJobs().start(order).ended;
+    this.#runs.push(run);
+    for (const notice of run.notices) this.#notices.add(notice);
+    if (this.#stoppedBy !== null) return this.#cancelled();
+    if (!ranToEnd(run) || run.error !== undefined) return lost(run.error?.message ?? `its job is ${run.reason}`);
+    return { exitCode: exitCodeOf(run), cases: null, places: [placeOf(run)] };
+  }
+
+  #cancelled(): Verdict {
+    return { exitCode: signalExitCode(this.#stoppedBy ?? 'SIGINT'), cases: null, places: [] };
+  }
+
+  #learn({ suite, plan, known, history }: Prepared, cases: readonly JudgedCase[], longestMs: number): Promise<void> {
+    const learned = plan.lanes.learned;
+    const costs = new Map([...history.costs_ms, ...learned.costs_ms]);
+    const costs_ms = [...costs].filter(isAmong(suite));
+    if (costs_ms.length === suite.units.length)
+      this.#aloneMs = costs_ms.reduce((sum, [, ms]) => sum + ms, plan.lanes.startMs);
+    return this.#store({
+      costs_ms,
+      speeds: { ...history.speeds, ...learned.speeds },
+      failed: [...new Set(cases.filter(({ status }) => status === 'failed').map(({ unit }) => unit))],
+      longest_ms: longestMs,
+      seen_here: known.toStore(suite.units),
+    });
+  }
+
+  async #store(history: CallHistory): Promise<void> {
+    await this.#historyFile.write(history).catch((error: unknown) => {
+      this.#notices.add(`what this run has shown of the suite can't be kept: ${messageOf(error)}`);
+    });
+  }
+}
+
+/** Runs a call as it was caught, and has its adapter observe it if that can. */
+export async function runWhole(runner: Runner, call: RunnerCall, here: ChildPrograms) {
+  if (runner.runWhole !== undefined) return runner.runWhole(call, here);
+  return { exitCode: await here.show([...call.program, ...call.args]), report: null };
+}
+
+function whyOf(error: unknown): string {
+  if (error instanceof CannotSplit || error instanceof MeshError) return error.message;
+  return `its runner's answer is not understood (${messageOf(error).replaceAll(/\s+/g, ' ').slice(0, 200)})`;
+}
+
+/** c8 and nyc have each process leave its coverage in a folder, and merge what they find there after the runner's end. */
+function withV8Coverage(suite: Suite, { env, cwd }: RunnerCall, root: string, { sync }: JobSpec): Suite {
+  const folder = env['NODE_V8_COVERAGE'];
+  if (folder === undefined && env['NYC_CONFIG'] === undefined) return suite;
+  const comesHome = sync?.returns === true && isAtOrBelow(root, resolve(cwd, folder ?? '.'));
+  if (!comesHome) throw new CannotSplit('the coverage that parts write on other nodes would not come home');
+  return { ...suite, needsOwnPath: true };
+}
+
+const settingsHashOf = ({ settings }: Suite): string => hash('sha256', settings, 'hex');
+
+function isAmong({ units }: Suite): (entry: readonly [string, number]) => boolean {
+  const ids = new Set(units.map(({ id }) => id));
+  return ([id]) => ids.has(id);
+}
+
+const lost = (message: string): Verdict => ({
+  exitCode: EXIT_MESHWORK,
+  cases: null,
+  places: [],
+  error: { code: 'lost', message },
+});
+
+const placeOf = ({ executed_on: name, executed_on_id, os, arch }: RunReport): Place => ({
+  name: name ?? '',
+  executed_on_id,
+  os,
+  arch,
+});
+
+const placesOf = ({ countedRuns }: Parts): Place[] =>
+  [...countedRuns]
+    .toSorted(([one], [other]) => Number(other.isHere) - Number(one.isHere))
+    .map(([, run]) => placeOf(run));

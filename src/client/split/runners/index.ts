@@ -1,0 +1,16 @@
+// The test runners whose calls are split, by the names under which the catchers report them.
+import type { Runner } from '../runner.ts';
+import { cargo } from './cargo.ts';
+import { ctest } from './ctest.ts';
+import { custom } from './custom.ts';
+import { go } from './go.ts';
+import { jest } from './jest.ts';
+import { mocha } from './mocha.ts';
+import { nodeTest } from './node-test.ts';
+import { playwright } from './playwright.ts';
+import { pytest } from './pytest.ts';
+import { vitest } from './vitest.ts';
+
+export const RUNNERS: ReadonlyMap<string, Runner> = new Map(
+  Object.entries({ cargo, ctest, custom, go, jest, mocha, node: nodeTest, playwright, pytest, vitest }),
+);
