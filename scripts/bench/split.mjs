@@ -2,8 +2,9 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../loopback-mesh.mjs';
+import { halveSpeed } from './half-speed.mjs';
 import { LINKS } from './network.mjs';
-import { check, RUN_MS_MAX } from './programs.mjs';
+import { check } from './programs.mjs';
 import { seconds, verdict } from './report.mjs';
 import { meshwork, runThere, withTestbed } from './testbed.mjs';
 
@@ -44,9 +45,6 @@ async function installSuite(programs, cwd, scale) {
     return `${files.length} test files of zod ${zod}${copy === 0 ? '' : `, each ${copy + 1} times`}, with vitest ${vitest}`;
   };
 }
-
-/** Takes half of its host's core, until the testbed or the benchmark ends. */
-const BUSY_LOOP = `for (const end = Date.now() + ${RUN_MS_MAX}; Date.now() < end && process.ppid === ${process.pid}; );`;
 
 const passedOf = ({ stdout }) => Number(/Tests .*?(\d+) passed/.exec(stdout)?.[1]);
 
@@ -90,13 +88,16 @@ async function measure({ here, there, path, programs }, scale) {
     await bySplit('`--split`, later run', TARGETS.later),
     await byShards('two of `--shard`, started by hand'),
   ];
-  there.start([process.execPath, '-e', BUSY_LOOP]);
-  return [
-    ...rows,
-    await bySplit('one node at half speed: `--split`, which does not know that yet'),
-    await bySplit('one node at half speed: `--split`, later run', TARGETS.halfSpeed),
-    await byShards('one node at half speed: `--shard`'),
-  ];
+  const restoreSpeed = halveSpeed(there);
+  try {
+    return [
+      ...rows,
+      await bySplit('one node at half speed: `--split`, which does not know that yet'),
+      await bySplit('one node at half speed: `--split`, later run', TARGETS.halfSpeed),
+    ];
+  } finally {
+    restoreSpeed();
+  }
 }
 
 export const split = {

@@ -145,9 +145,12 @@ describe('a command that goes to another node', () => {
     );
   });
 
-  it('gets a secret once that is let go, and a failure names those that were not', async () => {
+  it('gets a secret once that is let go, and is told of one that it names and does not get', async () => {
     const line = 'export API_TOKEN=hush';
-    expect(documentOf(await there(line, 'echo "[$API_TOKEN]"'))).toMatchObject({ stdout: '[]\n', notices: [] });
+    expect(documentOf(await there(line, 'echo "[$API_TOKEN]"'))).toMatchObject({
+      stdout: '[]\n',
+      notices: [expect.stringContaining('meshwork secrets send API_TOKEN')],
+    });
     const { notices } = documentOf(await there(line, 'test -n "$API_TOKEN"'));
     expect(notices).toEqual([expect.stringContaining('meshwork secrets send API_TOKEN')]);
     expect((await after(line, meshwork('secrets'))).stdout.toString()).toContain('not decided  $API_TOKEN');

@@ -219,6 +219,11 @@ it('gives a command the Node.js that fits from the nvm of its node, and else say
   expect(await run(project({}), 'node -v')).toMatchObject(ranOn('peer', process.version));
 });
 
+it('lets a node run a command with the version that this machine has, although the project pins a third', async () => {
+  const cwd = project({ 'app/.nvmrc': '95\n' });
+  expect(await run(cwd, 'node -v')).toMatchObject({ ...ranOn('peer', process.version), notices: [] });
+});
+
 const MANAGED = [
   ['python3', '.pyenv/versions/3.98.1/bin', '3.98.1', 'python', { 'app/.python-version': '3.98' }],
   ['node', '.local/share/mise/installs/node/97.0.1/bin', '97.0.1', 'node', { 'app/mise.toml': '[tools]\nnode = "97"' }],

@@ -57,7 +57,11 @@ it.runIf(thorough)(
     const cwd = project('secrets', 'printf "no API_%s\\n" TOKEN; false', files);
     const names = ['ANTHROPIC_API_KEY', 'API_TOKEN', 'DB_PASSWORD', 'OTHER_TOKEN'];
     const env = { ...Object.fromEntries(names.map((name) => [name, 'hush'])), ELSEWHERE: '/tmp/elsewhere' };
-    expect(await typed(cwd, 'meshwork run --on tower -- true; meshwork run --on tower -- make check', env)).toBe(
+    // A command that passes is told, too, but only once.
+    expect(await typed(cwd, 'meshwork run --on tower -- true; meshwork run --on tower -- true', env)).toMatch(
+      /^meshwork: variables not sent, since they are named like secrets: DB_PASSWORD; .*\n$/,
+    );
+    expect(await typed(cwd, 'meshwork run --on tower -- make check', env)).toBe(
       'no API_TOKEN\nmeshwork: variables not sent, since they are named like secrets: API_TOKEN, DB_PASSWORD; `meshwork secrets send API_TOKEN DB_PASSWORD` lets them go along with this project, `--env NAME` with one command\n',
     );
     expect(await typed(cwd, 'meshwork secrets', env)).not.toContain('ANTHROPIC');

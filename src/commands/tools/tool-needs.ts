@@ -220,8 +220,6 @@ export function viewNeedsOf(
   };
 }
 
-const OF_A_MANAGER = /\/(?:shims|versions|installs|toolchains|fnm\w*|\.cargo)\//;
-
 interface ToolLookup {
   readonly probe: Pick<NodeProbe, 'toolsOf'>;
   readonly caller: ToolCaller;
@@ -260,12 +258,10 @@ export async function toolsAsCalled(
       versionsHere['python3'] = version;
     }
   }
-  // A user who has switched to another version than the project pins, as by `nvm use`, wants that version.
+  // If this machine runs the command with another version than the project pins, so may any node.
   const pinOf = (name: string): string => (Object.hasOwn(caller.pins, name) && caller.pins[name]) || '';
   const overruled = [...found]
-    .filter(
-      ([name, { path: file, version }]) => OF_A_MANAGER.test(file ?? '') && !pinSatisfied(pinOf(name), version, name),
-    )
+    .filter(([name, { version }]) => !pinSatisfied(pinOf(name), version, name))
     .map(([name]) => familyOf(name));
   const pins = Object.entries(caller.pins).filter(([name]) => !overruled.includes(familyOf(name)));
   return { tools: [...needed], toolsHere: [...found.keys()], versionsHere, pins: Object.fromEntries(pins) };

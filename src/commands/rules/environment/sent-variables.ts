@@ -168,7 +168,7 @@ const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
 
 /** The variables that were not sent, and that the notices of a command may name. */
 export const withheldNames = ({ outside, tooMuch, secrets, ofPlatform, ofMachine }: PassedOn, hasFailed: boolean) =>
-  [outside.map(({ name }) => name), tooMuch, ofMachine, hasFailed ? [...secrets, ...ofPlatform] : []].flat();
+  [outside.map(({ name }) => name), tooMuch, ofMachine, secrets, hasFailed ? ofPlatform : []].flat();
 
 /**
  * Notices about variables that were not sent, or not whole: some for every result, others only if the command fails.
@@ -200,9 +200,10 @@ export function noticesOf(
       ...(placesOf(true).length === 0 ? [] : [shortened]),
       ...notSent('they are too long or too many', tooMuch, ''),
       ...notSent('each node has its own', ofMachine.filter(mayBeUserSet)),
+      // A test may skip itself without its key, so a pass is no proof that the command did not need it.
+      ...notSent('they are named like secrets', secrets, plain.length === 0 ? undefined : consent),
     ],
     onFailure: [
-      ...notSent('they are named like secrets', secrets, plain.length === 0 ? undefined : consent),
       ...notSent(foreign, ofPlatform, undefined, TOOLCHAIN_NAMES_SHOWN_MAX),
       ...notSent('they name a proxy on this machine', ofMachine.filter(isProxy)),
     ],

@@ -108,7 +108,7 @@ describe('what goes to another node', () => {
     };
     const passed = filterEnv(submitter(secrets, { decisions: { NPM_TOKEN: 'send', db_password: 'skip' } }));
     expect(passed.everywhere).toEqual({ NPM_TOKEN: 't', TOKENIZERS_PARALLELISM: 'false', USE_TOKEN: '1' });
-    expect(noticesOf(passed)).toMatchObject({ notices: [], onFailure: [expect.stringContaining('AWS_ACCESS_KEY_ID')] });
+    expect(noticesOf(passed)).toMatchObject({ notices: [expect.stringContaining('AWS_ACCESS_KEY_ID')], onFailure: [] });
   });
 
   test.each([
