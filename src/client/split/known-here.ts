@@ -50,12 +50,13 @@ export class KnownHere {
    * Whether a unit has to run here from the start. If its file names a variable that is not sent, it may define other
    * tests without it, or return early, and no report would show that.
    */
-  needsThisMachine({ id }: Unit): boolean {
-    if (!this.#hasFiles || this.#withheldVariables.length === 0) return false;
-    const file = resolve(this.#cwd, id);
-    const read = (): string => (statSync(file).size > SEARCHED_BYTES_MAX ? '' : readFileSync(file, 'latin1'));
-    const text = ifThere(read, [...UNREADABLE, 'EISDIR']) ?? '';
-    return this.#withheldVariables.some((name) => text.includes(name));
+  needsThisMachine(unit: Unit): boolean {
+    if (this.#withheldVariables.length === 0) return false;
+    return this.#filesOf(unit).some((file) => {
+      const read = (): string => (statSync(file).size > SEARCHED_BYTES_MAX ? '' : readFileSync(file, 'latin1'));
+      const text = ifThere(read, [...UNREADABLE, 'EISDIR']) ?? '';
+      return this.#withheldVariables.some((name) => text.includes(name));
+    });
   }
 
   /** Whether the unit skipped tests last time, and another node's skips of them would no longer count. */
@@ -95,9 +96,13 @@ export class KnownHere {
     return seen.circumstances === this.#circumstancesOf(unit) ? seen : null;
   }
 
-  #circumstancesOf({ id, makeup }: Unit): string {
-    const content = this.#hasFiles ? stampOf(resolve(this.#cwd, id)) : makeup;
+  #circumstancesOf(unit: Unit): string {
+    const content = [unit.makeup, ...this.#filesOf(unit).map(stampOf)].join('\0');
     return hash('sha256', `${this.#surroundings}\0${content}`, 'base64');
+  }
+
+  #filesOf({ id, sources }: Unit): string[] {
+    return (sources ?? (this.#hasFiles ? [id] : [])).map((file) => resolve(this.#cwd, file));
   }
 }
 

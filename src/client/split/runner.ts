@@ -49,6 +49,8 @@ export interface Unit {
   readonly skips?: readonly string[];
   /** What the unit consists of here, such as a package's files. Another node has to find the same. */
   readonly makeup?: string;
+  /** The files that hold its tests, if it is not a file itself. They are absolute, or relative to the call's folder. */
+  readonly sources?: readonly string[];
   /** Units with the same tie depend on each other, so they go into one part, in the order of the listing. */
   readonly tie?: string;
 }
