@@ -1,9 +1,9 @@
 // The test runners whose calls are split, by the names under which the catchers report them.
 import type { Runner } from '../runner.ts';
-import { cargo } from './cargo.ts';
+import { cargo } from './cargo/cargo.ts';
 import { ctest } from './ctest.ts';
 import { custom } from './custom.ts';
-import { go } from './go.ts';
+import { go } from './go/go.ts';
 import { jest } from './jest.ts';
 import { mocha } from './mocha.ts';
 import { nodeTest } from './node-test.ts';

@@ -1,4 +1,4 @@
-import { CannotSplit, type Runner } from '../runner.ts';
+import { CannotSplit, type Runner } from '../../runner.ts';
 
 export const cargo: Runner = {
   runsTests: () => true,
