@@ -34,6 +34,14 @@ const PNPM = '10.33.0';
 const NPM = '12.2.3';
 /** One of the runners whose suites are split. */
 const JEST = '30.5.2';
+const MOCHA = '12.0.3';
+/** Only the thorough tests of split suites need these packages, each in a folder that test/fixtures/real-tools.ts names. */
+const THOROUGH_TOOLS = {
+  'mocha-10': ['mocha', '10.0.0'],
+  c8: ['c8', '12.0.0'],
+  nyc: ['nyc', '18.0.0'],
+  tsx: ['tsx', '4.23.16'],
+};
 /** Build tools from conda-forge, by the folder that test/fixtures/real-tools.ts looks into. */
 const CONDA_TOOLS = {
   tools: ['uv=0.12.21', 'sccache=0.11.0', 'git-lfs=3.7.1', 'go-nocgo=1.26.3', 'mise=2026.4.3'],
@@ -81,6 +89,7 @@ environment.TEST_SKIPPED_LIST = skippedList;
 const failures = [];
 let passed = 0;
 let failed = 0;
+let newestInstalled = null;
 
 function run(command, args, env) {
   return new Promise((resolve) => {
@@ -142,8 +151,12 @@ async function test(title, node, args) {
 }
 
 /** Installs a package of npm beside the project. Returns its folder, or null after a failure was noted. */
-async function installed(name, version, ...more) {
-  const where = join(work, 'installed', name);
+function installed(name, version, ...more) {
+  return installedIn(name, name, version, ...more);
+}
+
+async function installedIn(folder, name, version, ...more) {
+  const where = join(work, 'installed', folder);
   const args = ['install', '--prefix', where, '--no-save', '--no-audit', '--no-fund', `${name}@${version}`];
   if (
     await step(`install ${name} ${version}`, 'npm', [...args, ...more, '--loglevel=error'], { NODE_EXTRA_CA_CERTS })
@@ -158,7 +171,8 @@ async function installed(name, version, ...more) {
 /** The binary of the newest supported Node.js, which npm has as a package for Linux; null elsewhere, or if this is that one. */
 async function newestNode() {
   if (process.versions.node === NODE_NEWEST || process.platform !== 'linux') return null;
-  const folder = await installed(`node-linux-${process.arch}`, NODE_NEWEST);
+  newestInstalled ??= installed(`node-linux-${process.arch}`, NODE_NEWEST);
+  const folder = await newestInstalled;
   return folder === null ? null : join(folder, 'bin', 'node');
 }
 
@@ -166,7 +180,16 @@ async function newestNode() {
 async function installTools() {
   const root = join(work, 'installed');
   environment.TEST_TOOLS = root;
-  await Promise.all([installed('pnpm', PNPM), installed('npm', NPM), installed('jest', JEST), installFromConda(root)]);
+  const thoroughTools = isShort ? [] : Object.entries(THOROUGH_TOOLS);
+  await Promise.all([
+    installed('pnpm', PNPM),
+    installed('npm', NPM),
+    installed('jest', JEST),
+    installed('mocha', MOCHA),
+    ...thoroughTools.map(([folder, [name, version]]) => installedIn(folder, name, version)),
+    isShort || quick ? null : newestNode(),
+    installFromConda(root),
+  ]);
 }
 
 async function installFromConda(root) {
