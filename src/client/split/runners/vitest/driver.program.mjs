@@ -1,0 +1,266 @@
+// Starts vitest's own command line, and steps in at `Vitest.start`, when vitest has parsed its arguments and resolved its
+// settings. It is called as `node driver.mjs ORDER ARGUMENT...`. ORDER is a JSON file (see `Order` in driver.ts), and
+// results are left in the folder `out` beside it.
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+
+const [orderFile, ...args] = process.argv.slice(2);
+const order = JSON.parse(readFileSync(orderFile, 'utf8'));
+const scratch = dirname(orderFile);
+const script = resolve(order.script);
+const dist = join(dirname(realpathSync(script)), 'dist');
+// A config file may look at these, and vitest's parser keeps this very array.
+process.argv.splice(1, Infinity, script, ...args);
+
+const load = (file) => import(pathToFileURL(file).href);
+const api = await load(join(dist, 'node.js'));
+const parse = (words) => api.parseCLI(['vitest', ...words]);
+const unitOf = (file) => relative(process.cwd(), file);
+const leave = (name, value) => writeFileSync(join(scratch, 'out', name), JSON.stringify(value));
+const doNothing = async () => {};
+
+/** With these options, vitest does something else than to run its tests once. */
+const OTHER_MODES = ['watch', 'ui', 'standalone', 'mergeReports', 'clearCache', 'listTags'];
+/** These options select tests or make reports, so the line that runs one test does without them. */
+const NOT_FOR_ONE_TEST = 'changed coverage lastFailed outputFile project reporter run shard testNamePattern'.split(' ');
+/** The method by which vitest 5 records results. Earlier versions do that in `cache.results`. */
+const UPDATE_CACHE = '_update';
+
+/** @returns {string | undefined} the command or option by which this call is no single run of tests */
+function otherMode() {
+  const { filter, options } = parse(args);
+  const operands = parse(['run', ...args]).filter;
+  const command = operands.length > filter.length ? operands[0] : 'run';
+  if (command !== 'run' && command !== 'related') return command;
+  const option = OTHER_MODES.find((name) => options[name]);
+  return option === undefined ? undefined : `--${option}`;
+}
+
+/** Vitest ignores all that follows `--`. */
+function addOption(option) {
+  const end = process.argv.indexOf('--');
+  process.argv.splice(end < 0 ? process.argv.length : end, 0, option);
+}
+
+/** The call's options that a run of one test needs, too. Vitest's parser tells which words are their values. */
+function optionsForOneTest() {
+  const words = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
+  return words.flatMap((word, at) => {
+    if (!word.startsWith('-')) return [];
+    const next = words[at + 1] ?? '-';
+    const takesNext = !next.startsWith('-') && parse(['run', word, next]).filter.length === 0;
+    const option = takesNext ? [word, next] : [word];
+    return Object.keys(parse(option).options).some((name) => NOT_FOR_ONE_TEST.includes(name)) ? [] : option;
+  });
+}
+
+/** Vitest does not export its class. From version 3 on, one of its chunks does; else an idle instance shows it. */
+async function vitestClass() {
+  const chunks = join(dist, 'chunks');
+  for (const chunk of readdirSync(chunks).filter((name) => /^cli-api\..*\.js$/.test(name))) {
+    const found = Object.values(await load(join(chunks, chunk))).find((one) => one?.name === 'Vitest');
+    if (found !== undefined) return found;
+  }
+  const variables = { ...process.env };
+  const idle = await api.createVitest('test', { root: scratch, config: false, watch: false });
+  await idle.close();
+  for (const name of Object.keys(process.env)) if (!(name in variables)) delete process.env[name];
+  Object.assign(process.env, variables);
+  return idle.constructor;
+}
+
+const isBlobReporter = (reporter) => reporter.constructor?.name === 'BlobReporter';
+
+/** @returns {string | null} why the resolved settings do not hold for parts */
+function obstacleIn({ config, projects, reporters }) {
+  const configs = projects.map((project) => project.config);
+  const { sequencer } = config.sequence;
+  if (config.shard) return 'it is a shard already';
+  if (config.inspect || config.inspectBrk) return 'it waits for a debugger';
+  if (parse(args).options.lastFailed) return 'only this machine knows which tests failed last';
+  if (reporters.some(isBlobReporter)) return 'it writes a blob report of its own';
+  if (configs.some(({ browser }) => browser?.enabled)) return 'it needs a browser, which another node may lack';
+  if (sequencer !== api.BaseSequencer && sequencer.name !== 'RandomSequencer')
+    return 'a sequencer of its own orders its files';
+  if (new Set(configs.map(({ sequence }) => sequence.groupOrder ?? 0)).size > 1)
+    return '`sequence.groupOrder` orders its projects';
+  if (config.coverage.enabled && config.coverage.provider === 'custom')
+    return "its coverage provider can't merge parts";
+  return null;
+}
+
+/** Files that must not run at the same time stay together, and so do those that one run of the compiler checks. */
+function mustStayTogether(vitest, { project, pool }) {
+  const { config } = project.workspaceProject ?? project;
+  const isSerial = ({ fileParallelism, poolOptions }) =>
+    fileParallelism === false || poolOptions?.[pool]?.singleFork || poolOptions?.[pool]?.singleThread;
+  return pool === 'typescript' || Boolean(isSerial(config) || isSerial(vitest.config));
+}
+
+/** The resolved settings hold seeds and tokens, so the files that they come from stand for them. */
+function digestOfSettings(vitest) {
+  const configs = [vitest, ...vitest.projects].map((one) => (one.vite ?? one.server).config);
+  const files = new Set(configs.flatMap((config) => config.configFileDependencies).map((file) => resolve(file)));
+  const digest = createHash('sha256').update(`${vitest.version} ${vitest.config.coverage.enabled}`);
+  for (const file of [...files].filter((one) => existsSync(one)).toSorted()) digest.update(readFileSync(file));
+  return digest.digest('hex');
+}
+
+async function list(vitest, start) {
+  const obstacle = obstacleIn(vitest);
+  if (obstacle !== null) return leave('listing', { obstacle });
+  const facts = {
+    version: vitest.version,
+    settings: digestOfSettings(vitest),
+    hasCoverage: Boolean(vitest.config.coverage.enabled),
+    isParallel: Number(vitest.config.maxWorkers) !== 1,
+    roots: [vitest, ...vitest.projects].map(({ config }) => unitOf(config.root)),
+  };
+  const leaveListing = (specifications) => {
+    const files = specifications.map((one) => ({ id: unitOf(one.moduleId), isTied: mustStayTogether(vitest, one) }));
+    leave('listing', { ...facts, files });
+  };
+  // Reporters and coverage would clear their files. If there is no test file, `runFiles` is not called.
+  vitest.reporters = [];
+  vitest.initCoverageProvider = doNothing;
+  vitest.runFiles = async (specifications) => leaveListing(specifications);
+  leaveListing([]);
+  return start();
+}
+
+function describeTask({ name, type, mode, result, tasks }) {
+  const errors = (result?.errors ?? []).map((error) => String(error.stack || error.message || error));
+  const state = result?.state ?? mode;
+  const described = { name: String(name), state, isTodo: mode === 'todo', ms: result?.duration ?? 0, errors };
+  return type === 'suite' ? { ...described, tasks: tasks.map(describeTask) } : described;
+}
+
+/** Leaves the report when the process ends, since a reporter of the user's may end it. */
+function observe(vitest) {
+  const { state, snapshot, config, projects, version } = vitest;
+  const snapshots = [];
+  const addSnapshots = snapshot.add.bind(snapshot);
+  snapshot.add = (result) => {
+    snapshots.push(result);
+    addSnapshots(result);
+  };
+  const describeFile = (file) => {
+    const own = projects.find((project) => (project.name ?? project.getName()) === (file.projectName ?? ''))?.config;
+    const pattern = config.testNamePattern ?? own?.testNamePattern;
+    return {
+      id: unitOf(file.filepath),
+      project: file.projectName ?? '',
+      loadMs: (file.collectDuration ?? 0) + (file.setupDuration ?? 0),
+      namePattern: pattern ? { source: pattern.source, flags: pattern.flags } : null,
+      suite: describeTask(file),
+    };
+  };
+  process.on('exit', () => {
+    const failures = state.getCountOfFailedTests();
+    leave('report', {
+      version,
+      cwd: process.cwd(),
+      hasBailed: failures > 0 && projects.some((project) => project.config.bail > 0 && failures >= project.config.bail),
+      hasUnhandledErrors: state.getUnhandledErrors().length > 0,
+      optionsForOneTest: process.exitCode ? optionsForOneTest() : [],
+      files: state.getFiles().map(describeFile),
+      snapshots,
+    });
+  });
+}
+
+/** A part prints nothing and writes no report of the user's. The replay does that for all parts. */
+function runPart(vitest, start) {
+  const blob = vitest.reporters.find(isBlobReporter);
+  blob.options = { outputFile: join(scratch, 'out', 'blob') };
+  vitest.reporters = [blob];
+  vitest.logger.log = () => {};
+  vitest.config.coverage.reportsDirectory = join(scratch, 'coverage');
+  vitest.reportCoverage = doNothing;
+  // Parts would overwrite each other's record of durations and failures.
+  if (UPDATE_CACHE in vitest.cache) vitest.cache[UPDATE_CACHE] = doNothing;
+  else vitest.cache.results.writeToCache = doNothing;
+  const units = new Set(order.units);
+  const isOwn = ({ moduleId }) => units.has(unitOf(moduleId));
+  const runFiles = vitest.runFiles.bind(vitest);
+  vitest.runFiles = (specifications, ...more) => runFiles(specifications.filter(isOwn), ...more);
+  observe(vitest);
+  return start();
+}
+
+/** Vitest's replay would report coverage also after a failure, and would not hand it to the reporters. */
+function treatCoverageAsInOneRun(vitest, provider) {
+  const mergeReports = provider.mergeReports.bind(provider);
+  provider.mergeReports = async (maps) => {
+    const isWanted = vitest.state.getCountOfFailedTests() === 0 || vitest.config.coverage.reportOnFailure;
+    if (isWanted) await mergeReports(maps);
+    await provider.cleanAfterRun?.();
+  };
+  if (!vitest.reporters.some((reporter) => reporter.onCoverage)) return;
+  const report = vitest.report.bind(vitest);
+  vitest.report = async (event, ...values) => {
+    if (event === 'onTestRunEnd' && vitest.state.blobs !== undefined) {
+      const merged = provider.createCoverageMap();
+      for (const map of vitest.state.blobs.coverages) merged.merge(structuredClone(map));
+      await report('onCoverage', merged);
+    }
+    return report(event, ...values);
+  };
+}
+
+async function replay(vitest) {
+  await vitest.initCoverageProvider();
+  const provider = vitest.coverageProvider;
+  if (provider) {
+    await provider.clean(vitest.config.coverage.clean);
+    treatCoverageAsInOneRun(vitest, provider);
+  }
+  for (const result of order.snapshots) vitest.snapshot.add(result);
+  vitest.config.mergeReports = order.blobs;
+  // A reporter that ends the process has given its verdict, too. Only an error means that the replay has failed.
+  leave('replayed', true);
+  try {
+    await vitest.mergeReports();
+  } catch (error) {
+    leave('replayed', String(error?.message ?? error));
+    return;
+  }
+  await recordResults(vitest);
+}
+
+/** By this record, vitest orders the files of its next run. */
+async function recordResults({ cache, state }) {
+  if (UPDATE_CACHE in cache) {
+    const specifications = state.getTestModules().map((module) => module.toTestSpecification());
+    return cache[UPDATE_CACHE](specifications, Date.now());
+  }
+  cache.results.updateResults(state.getFiles());
+  return cache.results.writeToCache();
+}
+
+function runWhole(vitest, start) {
+  observe(vitest);
+  return start();
+}
+
+async function stepIn(step) {
+  const { prototype } = await vitestClass();
+  const { start } = prototype;
+  prototype.start = function (...filters) {
+    prototype.start = start;
+    return step(this, () => start.apply(this, filters));
+  };
+}
+
+const mode = otherMode();
+if (mode === undefined) {
+  // At a terminal, plain `vitest` would keep watching.
+  if (parse(args).options.run === undefined) addOption('--run');
+  if (order.step === 'part') addOption('--reporter=blob');
+  await stepIn({ list, part: runPart, replay, whole: runWhole }[order.step]);
+}
+if (mode !== undefined && order.step === 'list')
+  leave('listing', { obstacle: `\`${mode}\` is no single run of tests` });
+else await load(script);
