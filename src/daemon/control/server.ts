@@ -334,6 +334,8 @@ function refusalInsideJob(request: ApiRequest, parent: string | null, nested: Ne
   const depth = parent === null ? null : nested.depthOf(parent);
   if (parent === null || depth === null) return null;
   if (QUERY_METHODS.includes(request.method)) return null;
+  // Without names, this decides nothing. A split run asks it which variables and files other nodes lack.
+  if (request.method === 'secrets' && request.params.files.length === 0) return null;
   const refusal = (code: ApiErrorBody['code'], why: string) => ({
     code,
     message: `refused inside job ${parent}: ${why}`,
