@@ -1,8 +1,8 @@
 // NODE_OPTIONS loads this file into every Node.js process of a split run. It acts only in the main process of a test
 // runner, whose call it hands to meshwork. It finds the run by the PATH, since tools such as turbo drop other variables.
 'use strict';
-const { existsSync, realpathSync } = require('node:fs');
-const { basename, delimiter, join } = require('node:path');
+const { existsSync, realpathSync, statSync } = require('node:fs');
+const { basename, delimiter, isAbsolute, join } = require('node:path');
 
 const RUNNER_SCRIPTS = {
   vitest: /\/vitest\/vitest\.mjs$/,
@@ -13,11 +13,12 @@ const RUNNER_SCRIPTS = {
 const SIGNAL_BASE = 128;
 
 /** @returns {string | undefined} the name of the test runner that this process is */
-function runnerOf(script) {
+function runnerOf(script = '') {
   if (process.execArgv.includes('--test')) return 'node';
-  // `node -e` has no script, and a script may be named without its ending.
-  if (script === undefined || !existsSync(script)) return undefined;
-  const real = realpathSync(script);
+  // Node.js makes the path of a script absolute, though not an argument of `node -e`. The path may lack its ending.
+  const file = isAbsolute(script) ? [script, `${script}.js`].find((path) => existsSync(path)) : undefined;
+  if (file === undefined || !statSync(file).isFile()) return undefined;
+  const real = realpathSync(file);
   return Object.keys(RUNNER_SCRIPTS).find((name) => RUNNER_SCRIPTS[name].test(real));
 }
 
@@ -38,14 +39,25 @@ function restoreNodeCatcher(folders) {
   if (!folders.includes(catcher)) process.env.PATH = [catcher, ...folders].join(delimiter);
 }
 
+/** Whether a runner has to go on in this very process. */
+function isBoundToProcess() {
+  // A parent that has opened a channel to this process wants to talk to the runner itself.
+  if (process.send !== undefined) return true;
+  // Without isolation, `node --test` loads this file only after its global setup has run and its reports have begun.
+  return process.execArgv.includes('--test') && process.listenerCount('beforeExit') > 0;
+}
+
 function main() {
+  // Under the permission model, even a look at a file may throw.
+  if (process.permission !== undefined) return;
   const folders = (process.env.PATH ?? '').split(delimiter);
   const session = folders.find((folder) => basename(folder).startsWith('meshwork-split-'));
   if (session === undefined || !existsSync(join(session, 'call'))) return;
   if (!require('node:worker_threads').isMainThread) return;
-  // A parent that has opened a channel to this process wants to talk to the runner itself.
-  const runner = process.send === undefined ? runnerOf(process.argv[1]) : undefined;
+  const runner = runnerOf(process.argv[1]);
   if (runner === undefined) restoreNodeCatcher(folders);
+  // Without the run in the PATH, the runners that this one's tests start are left alone.
+  else if (isBoundToProcess()) process.env.PATH = folders.filter((folder) => folder !== session).join(delimiter);
   else handOver(join(session, 'call'), runner);
 }
 

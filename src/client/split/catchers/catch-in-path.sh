@@ -22,9 +22,14 @@ PATH=${mw_path#:}
 
 case $mw_name in
   node)
+    mw_catcher="--require=\"${mw_own%/*}/catch-in-node.cjs\""
     case ${NODE_OPTIONS-} in
       *catch-in-node.cjs*) ;;
-      *) export NODE_OPTIONS="--require=\"${mw_own%/*}/catch-in-node.cjs\"${NODE_OPTIONS:+ $NODE_OPTIONS}" ;;
+      *) export NODE_OPTIONS="$mw_catcher${NODE_OPTIONS:+ $NODE_OPTIONS}" ;;
+    esac
+    # Under its permission model, Node.js may be forbidden to read the catcher, and would not start.
+    case " $NODE_OPTIONS $* " in
+      *" --permission "* | *" --experimental-permission "*) NODE_OPTIONS=${NODE_OPTIONS#"$mw_catcher"} ;;
     esac
     ;;
   python | python3 | pytest)
