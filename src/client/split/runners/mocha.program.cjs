@@ -1,0 +1,166 @@
+// Given to mocha by `--require`, so mocha itself has read its settings and collected its files when this program acts.
+// Its orders have one of these modes:
+//   list     loads the files, runs nothing, and reports the tests and the resolved settings
+//   part     runs the tests of the given files, and reports them
+//   observe  changes nothing, and reports the tests
+// A part loads all files, as the plain run does. So `.only`, and the hooks and globals that one file sets up for the
+// others, hold in every part. Under `--parallel` files share nothing, and only those of the part are loaded.
+'use strict';
+const { openSync, readFileSync, writeFileSync } = require('node:fs');
+const { join, relative } = require('node:path');
+
+const orders = JSON.parse(readFileSync(join(__dirname, 'orders.json'), 'utf8'));
+// Tests may change the folder, or replace the clock.
+const cwd = process.cwd();
+const now = performance.now.bind(performance);
+
+const Mocha = Object.values(require.cache)
+  .map((loaded) => loaded.exports)
+  .find((exported) => typeof exported === 'function' && exported.prototype?.loadFilesAsync !== undefined);
+
+const openReport = () => openSync(join(__dirname, 'out', 'report'), 'w');
+
+/** @returns the file that has defined a test or a hook, or '' if there is none */
+function unitOf(runnable) {
+  if (!runnable) return '';
+  return runnable.file ? relative(cwd, runnable.file) : unitOf(runnable.parent);
+}
+
+function SilentReporter() {}
+
+/** Calls `prepare(runner)` when a runner is made, and `begin(runner)` once `.only` and `--delay` have had their effect. */
+function extendRunner(mocha, { prepare, begin }) {
+  mocha['_runnerClass'] = class extends mocha['_runnerClass'] {
+    constructor(...given) {
+      super(...given);
+      prepare?.(this);
+    }
+
+    runSuite(suite, done) {
+      if (suite.root) begin?.(this);
+      return super.runSuite(suite, done);
+    }
+  };
+}
+
+/** The tests that the filters let through, by file. */
+function testsOf(runner) {
+  const byUnit = new Map();
+  runner.suite.eachTest((test) => {
+    if (runner.grepTotal({ eachTest: (visit) => visit(test) }) === 0) return;
+    const id = unitOf(test);
+    if (!byUnit.has(id)) byUnit.set(id, { id, tests: 0, skips: [] });
+    const unit = byUnit.get(id);
+    unit.tests += 1;
+    if (test.isPending()) unit.skips.push(test.fullTitle());
+  });
+  return [...byUnit.values()];
+}
+
+function settingsOf(mocha) {
+  const { options } = mocha;
+  const isBuiltIn = ([, reporter]) => reporter === mocha['_reporter'];
+  const builtIn = Object.entries(Mocha.reporters).find(isBuiltIn)?.[0].toLowerCase();
+  const required = (options.require ?? []).filter((name) => !name.startsWith(__dirname));
+  return {
+    reporter: builtIn ?? `the reporter ${options.reporter}`,
+    output: options.reporterOption?.output ?? null,
+    isParallel: Boolean(options.parallel),
+    isWatching: Boolean(options.watch),
+    bails: Boolean(options.bail),
+    exitCodeIsOne: process.argv.includes('--posix-exit-codes'),
+    settings: JSON.stringify([mocha.version, process.version, { ...options, require: required }], (_, value) =>
+      value instanceof RegExp ? String(value) : value,
+    ),
+  };
+}
+
+function list(mocha) {
+  const settings = settingsOf(mocha);
+  const answer = (units) => {
+    writeFileSync(openReport(), JSON.stringify({ ...settings, units }));
+    // A handler of `exit` belongs to a run of the tests, and may write files.
+    process.removeAllListeners('exit');
+    process.exit(0);
+  };
+  if (settings.isParallel || settings.isWatching) answer(mocha.files.map((file) => ({ id: unitOf({ file }) })));
+  mocha.reporter(SilentReporter).enableGlobalSetup(false);
+  extendRunner(mocha, { begin: (runner) => answer(testsOf(runner)) });
+}
+
+function caseOf(runnable, status, error) {
+  const stack = String(error?.stack ?? '');
+  const message = String(error?.message ?? error ?? '');
+  return {
+    unit: unitOf(runnable),
+    name: runnable.fullTitle(),
+    status,
+    ms: runnable.duration ?? 0,
+    message: stack.includes(message) ? stack : `${message}\n${stack}`,
+    selector: runnable.type === 'hook' ? [runnable.parent.fullTitle()] : [],
+  };
+}
+
+/** Reports a runner's tests when the process ends. @param units these count as run even without a test */
+function reportTests(runner, units) {
+  const report = openReport();
+  const cases = [];
+  const ran = new Map(units.map((unit) => [unit, 0]));
+  let hasEnded = false;
+  let failureOfAll = null;
+  let lastMs = now();
+  const note = (test) => {
+    cases.push(test);
+    // Hooks take time, too. Workers send their results in batches, so only the tests' own durations are known of them.
+    ran.set(test.unit, (ran.get(test.unit) ?? 0) + (runner.isParallelMode() ? test.ms : now() - lastMs));
+    lastMs = now();
+  };
+  runner.on('pass', (test) => note(caseOf(test, 'passed')));
+  runner.on('pending', (test) => note(caseOf(test, 'skipped')));
+  runner.on('fail', (runnable, error) => {
+    const test = caseOf(runnable, 'failed', error);
+    note(test);
+    if (test.unit === '' || (runnable.type !== 'test' && runnable.parent?.root)) failureOfAll ??= test.name;
+  });
+  runner.on('end', () => (hasEnded = true));
+  process.on('exit', () => {
+    const isCutShort = !hasEnded || Boolean(runner['_abort']);
+    writeFileSync(report, JSON.stringify({ ran: [...ran], cases, isCutShort, failureOfAll }));
+  });
+}
+
+/** Mocha passes over a suite without tests, and over its hooks. */
+function keepTests(suite, units) {
+  suite.tests = suite.tests.filter((test) => units.has(unitOf(test)));
+  for (const inner of suite.suites) keepTests(inner, units);
+}
+
+function part(mocha) {
+  const units = new Set(orders.files);
+  const { parallel, bail } = mocha.options;
+  if (parallel) mocha.files = mocha.files.filter((file) => units.has(unitOf({ file })));
+  if (orders.isSilent) mocha.reporter(SilentReporter);
+  const given = parallel && !bail ? mocha.files.map((file) => unitOf({ file })) : [];
+  extendRunner(mocha, {
+    prepare: (runner) => reportTests(runner, given),
+    begin: (runner) => keepTests(runner.suite, units),
+  });
+}
+
+function observe(mocha) {
+  const files = mocha.options.parallel ? mocha.files.map((file) => unitOf({ file })) : [];
+  extendRunner(mocha, { prepare: (runner) => reportTests(runner, files) });
+}
+
+// A mocha that this program does not know runs unchanged. It must not run for a listing, though.
+if (Mocha === undefined && orders.mode !== 'observe') process.exit(1);
+if (Mocha !== undefined) {
+  const { run } = Mocha.prototype;
+  Mocha.prototype.run = function (...given) {
+    // Tests may run a mocha of their own.
+    Mocha.prototype.run = run;
+    const modes = { list, part, observe };
+    if (!this.isWorker) modes[orders.mode](this);
+    return run.apply(this, given);
+  };
+}

@@ -1,0 +1,141 @@
+/** `run --split` with the newest mocha, and with the oldest that the docs name. */
+import { describe, expect, it } from 'vitest';
+import { readJunit } from '../../src/client/split/junit.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
+import { thorough } from '../fixtures/soak.ts';
+import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
+
+const BOTH = ['here', 'there'];
+const newest = toolFolder('mocha');
+const oldest = thorough ? toolFolder('mocha-10') : null;
+const c8 = thorough ? toolFolder('c8') : null;
+const nyc = thorough ? toolFolder('nyc') : null;
+
+const meshWith = (...folders: readonly (string | null)[]): SplitMesh =>
+  new SplitMesh({ path: folders.filter((folder) => folder !== null), tools: { mocha: '1.0.0' }, env: { CI: '' } });
+
+const testFile = (body: string): string => `const assert = require('node:assert');
+const hook = (name) => require('node:child_process').execFileSync('./hook', [name]);
+${body}\n`;
+
+const filesOf = (names: readonly string[], bodyOf: (name: string) => string): Files =>
+  Object.fromEntries(names.map((name) => [`test/${name}.js`, testFile(bodyOf(name))]));
+
+const NAMES = ['a', 'b', 'c'];
+const PASSING = filesOf(NAMES, (name) => `it('${name}', () => {});`);
+const FAILING = filesOf(NAMES, (name) => `it('${name}1', () => assert.fail()); it('${name}2', () => assert.fail());`);
+
+/** What has to hold with each version of mocha. */
+function testEachVersion(mesh: SplitMesh): void {
+  it('runs each test once with the settings, hooks and globals of the plain run, and counts its failures', async () => {
+    const bodyOf = (name: string): string => `describe('${name}', () => {
+  it('is set up', () => { hook('${name}'); assert.deepEqual([byFile, byRequire, bySibling], [1, 2, 3]); });
+  it('adds (tax)', () => assert.equal(119, 120));
+  it.skip('later');
+});`;
+    const project = mesh.project({
+      ...filesOf(['a', 'b'], bodyOf),
+      'more/c.js': testFile(bodyOf('c')),
+      'test/helper.js': 'before(() => { global.bySibling = 3; });',
+      'first.js': 'global.byFile = 1;',
+      'hooks.js': 'exports.mochaHooks = { beforeAll() { global.byRequire = 2; } };',
+      '.mocharc.yml': 'spec: test/*.js\nfile: first.js\ntimeout: 0\nnode-option: no-warnings',
+      'package.json': JSON.stringify({ mocha: { require: './hooks.js' } }),
+    });
+    const { split } = await project.compare('mocha more/c.js');
+    expect(split).toMatchObject({ code: 3, notices: [], tests: { passed: 3, failed: 3, skipped: 3 } });
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(project.ran.map((line) => line.split(' ')[0])).toEqual(NAMES);
+    const failure = split.tests.failures.find(({ file }) => file === 'test/b.js');
+    expect(failure).toMatchObject({ name: 'b adds (tax)', message: expect.stringContaining('119') });
+    const alone = await project.plain(failure?.rerun ?? '');
+    expect([alone.code, alone.stdout.toString()]).toEqual([1, expect.stringMatching(/0 passing.*\n +1 failing/)]);
+  });
+
+  it.runIf(thorough)('lets `.only` and --grep silence the tests of other parts', async () => {
+    const only = filesOf(['d', 'e'], (name) => `it.only('${name}', () => {}); it.only('no', () => assert.fail());`);
+    const { split } = await mesh.project({ ...FAILING, ...only }).compare('mocha --grep no --invert');
+    expect([split.tests.passed, split.tests.failed, nodesOf(split)]).toEqual([2, 0, BOTH]);
+  });
+
+  it.runIf(thorough)('is split under --parallel, with one report of xunit', async () => {
+    const project = mesh.project({ ...PASSING, 'test/d.js': testFile("it('d', () => assert.fail());") });
+    const command = 'mocha --parallel --jobs 2 -R xunit -O output=out/all.xml';
+    const { split } = await project.compare(command, { differing: /all\.xml/ });
+    expect([split.tests.passed, split.tests.failed, nodesOf(split)]).toEqual([3, 1, BOTH]);
+    expect(readJunit(project.text('out/all.xml'))).toHaveLength(4);
+  });
+}
+
+describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, () => {
+  const mesh = meshWith(newest, c8, nyc);
+  testEachVersion(mesh);
+
+  it.runIf(thorough)('keeps the command that follows it', async () => {
+    const project = mesh.project(PASSING);
+    const { split } = await project.compare('mocha && echo done >linted && exit 4');
+    expect([split.code, nodesOf(split), project.text('linted')]).toEqual([4, BOTH, 'done\n']);
+  });
+
+  it.runIf(thorough)('does not count the tests that --bail kept from running as failures', async () => {
+    const { split } = await mesh.project(FAILING).compare('mocha --bail');
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(split.tests.failures.map(({ name }) => name).join()).toMatch(/^[abc]1(?:,[abc]1)?$/);
+  });
+
+  it.runIf(thorough)('names a hook that fails, and says how to run it', async () => {
+    const body = "describe('shop', () => { before(() => assert.fail('closed')); it('sells', () => {}); });";
+    const project = mesh.project({ ...PASSING, 'test/d.js': testFile(body) });
+    const { split } = await project.compare('mocha');
+    expect(split.tests).toMatchObject({ passed: 3, failures: [{ message: expect.stringContaining('closed') }] });
+    expect((await project.plain(split.tests.failures[0]?.rerun ?? '')).code).toBe(1);
+  });
+
+  it.runIf(thorough).each([
+    ['a root hook fails', { 'test/z.js': testFile('before(() => assert.fail());') }, 'belongs to all files'],
+    ["a file can't be loaded", { 'test/z.js': "require('missing');" }, 'before it had listed its tests'],
+    [
+      'its reporter is not one of its own',
+      {
+        '.mocharc.json': '{ "reporter": "./strict.js" }',
+        'strict.js': 'module.exports = class { done(failures, end) { end(9); } };',
+      },
+      'the reporter ./strict.js',
+    ],
+  ])('runs whole if %s', async (_, files, why) => {
+    const { split } = await mesh.project({ ...PASSING, ...files }).compare('mocha');
+    expect(split.code).not.toBe(0);
+    expect(split.notices).toEqual([expect.stringContaining(why)]);
+  });
+
+  it.runIf(thorough).each([
+    ['skips itself', "it('pays', function () { if (!key) this.skip(); assert.fail(); });"],
+    ['is not defined', "it('t', () => {}); if (key) it('pays', () => assert.fail());"],
+  ])('fails if a test fails here that %s without a secret', async (_, body) => {
+    const files = filesOf(['a', 'b'], () => `const key = require('../key.js');\n${body}`);
+    const project = mesh.project({ ...files, 'key.js': 'module.exports = process.env.SHOP_API_KEY;' });
+    const { split } = await project.compare('mocha', { env: { SHOP_API_KEY: 'sk-1' } });
+    expect(split.tests.failures).toMatchObject([1, 2].map(() => ({ name: 'pays', node: 'here' })));
+    expect(split.notices.join()).toContain('ran here again');
+  });
+
+  it.runIf(thorough && c8 !== null && nyc !== null).each(['c8', 'nyc'])(
+    'has its whole coverage under %s',
+    async (tool) => {
+      const project = mesh.project({
+        '.gitignore': 'coverage\n.nyc_output\nnode_modules\n',
+        'package.json': '{}',
+        'lib.js': 'exports.a = () => {\n  return 1;\n};\nexports.b = () => {\n  return 2;\n};\n',
+        ...filesOf(['a', 'b'], (name) => `it('${name}', () => { require('../lib.js').${name}(); });`),
+      });
+      const split = await project.split(`${tool} --check-coverage --lines 100 mocha`);
+      expect(split).toMatchObject({ code: 0, notices: [] });
+      expect(nodesOf(split)).toEqual(BOTH);
+      expect(split.stdout).toMatch(/lib\.js +\| +100 \| +100 \| +100 \| +100/);
+    },
+  );
+});
+
+describe.runIf(thorough && oldest !== null)('a suite of mocha 10', { timeout: SPLIT_MS_MAX }, () => {
+  testEachVersion(meshWith(oldest));
+});
