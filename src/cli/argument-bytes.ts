@@ -1,7 +1,9 @@
 // Preserves command-line arguments that are not valid UTF-8, which Node.js would otherwise corrupt.
 import { readFileSync } from 'node:fs';
-import { losslessText, MeshError } from '../util/index.ts';
+import { losslessText, MeshError, quoteArgument as quote } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
+
+export { quote };
 
 /**
  * Restores bytes that are not UTF-8 in the last arguments of this process, which Node.js replaces. Each becomes a lone
@@ -24,14 +26,6 @@ export function wordsAsTyped(words: readonly string[]): readonly string[] {
 
 const SURROGATE = /\p{Surrogate}/u;
 const SURROGATES = /\p{Surrogate}/gu;
-
-/** Quotes a word for a POSIX shell (XCU 2.2.2), or for bash if it is not UTF-8. */
-export function quote(text: string): string {
-  if (/^[A-Za-z0-9_./:@%+,-]+$/.test(text)) return text;
-  if (!SURROGATE.test(text)) return `'${text.replaceAll("'", `'\\''`)}'`;
-  const octal = (byte: string): string => `\\${(byte.charCodeAt(0) & 0xff).toString(8)}`;
-  return `$'${text.replaceAll(/[\\']/g, String.raw`\$&`).replaceAll(SURROGATES, octal)}'`;
-}
 
 export const isUtf8 = (text: string): boolean => !SURROGATE.test(text);
 

@@ -6,6 +6,14 @@ export const quoted = (text: string): string => `'${text.replaceAll("'", String.
 /** Quotes a word only if a shell would not take it as it is. */
 export const quoteWord = (text: string): string => (/^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text));
 
+/** Quotes an argument for a POSIX shell (XCU 2.2.2), or for bash if lone surrogates stand for bytes that are not UTF-8. */
+export function quoteArgument(text: string): string {
+  if (/^[A-Za-z0-9_./:@%+,-]+$/.test(text)) return text;
+  if (!/\p{Surrogate}/u.test(text)) return quoted(text);
+  const octal = (byte: string): string => `\\${(byte.charCodeAt(0) & 0xff).toString(8)}`;
+  return `$'${text.replaceAll(/[\\']/g, String.raw`\$&`).replaceAll(/\p{Surrogate}/gu, octal)}'`;
+}
+
 /**
  * Fills in a shell script template: each `@name@` becomes its value, which the caller must have quoted if it is a
  * word. Lines of comment are dropped, since scripts are given on command lines and show in lists of processes.
