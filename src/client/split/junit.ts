@@ -1,4 +1,5 @@
 // Reads the JUnit reports of runners, and writes one for all parts.
+import { isUtf8 } from 'node:buffer';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { parseXml, XmlElement } from '@rgrove/parse-xml';
@@ -14,11 +15,39 @@ export interface JunitCase extends Pick<TestCase, 'name' | 'status' | 'ms' | 'me
 
 /** Characters that XML 1.0 does not allow, even if they are escaped. Runners write them all the same. */
 const NOT_XML = /[^\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]/gu;
+const CHARACTER_REFERENCE = /&#(x[\dA-Fa-f]+|\d+);/g;
+const CODE_POINT_MAX = 0x10_ff_ff;
+/** A colour of a terminal, whose escape character may be written as a reference. */
+const COLOUR = new RegExp(String.raw`(?:\x1B|&#0*27;|&#x0*1[Bb];)\[[\d;]*m`, 'g');
+const DECLARED_ENCODING = /^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']+)/;
+const DECLARATION_BYTES_MAX = 200;
 
-/** @throws if the text is not well-formed */
-export function readJunit(text: string): JunitCase[] {
-  const { root } = parseXml(text.replaceAll(NOT_XML, ''));
+/** @param report bytes may be in any usual encoding @throws if it is not well-formed */
+export function readJunit(report: string | Buffer): JunitCase[] {
+  const text = typeof report === 'string' ? report : decodeXml(report);
+  const { root } = parseXml(withoutForbiddenCharacters(text).trimStart());
   return root === null ? [] : casesIn(root, []);
+}
+
+/** @throws RangeError if the document declares an encoding that is not known */
+const decodeXml = (bytes: Buffer): string => new TextDecoder(encodingOf(bytes)).decode(bytes);
+
+/** The first bytes count more than the declaration, which stays as it is when a file is converted (XML 1.0, appendix F). */
+function encodingOf(bytes: Buffer): string {
+  const start = bytes.toString('latin1', 0, DECLARATION_BYTES_MAX);
+  if (start.startsWith('\u00FF\u00FE') || start[1] === '\0') return 'utf-16le';
+  if (start.startsWith('\u00FE\u00FF') || start[0] === '\0') return 'utf-16be';
+  if (start.startsWith('\u00EF\u00BB\u00BF') || isUtf8(bytes)) return 'utf8';
+  const declared = DECLARED_ENCODING.exec(start)?.[1] ?? 'latin1';
+  return /^utf/i.test(declared) ? 'utf8' : declared;
+}
+
+function withoutForbiddenCharacters(text: string): string {
+  const ifAllowed = (reference: string, digits: string): string => {
+    const code = Number(digits.replace('x', '0x'));
+    return code <= CODE_POINT_MAX && String.fromCodePoint(code).search(NOT_XML) < 0 ? reference : '';
+  };
+  return text.replaceAll(COLOUR, '').replaceAll(NOT_XML, '').replaceAll(CHARACTER_REFERENCE, ifAllowed);
 }
 
 function casesIn(element: XmlElement, above: readonly string[]): JunitCase[] {
