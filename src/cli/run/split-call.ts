@@ -12,6 +12,7 @@ import { byNameInPath, withoutCatchers } from '../../client/split/catching.ts';
 import { CaughtCall, type CaughtCallOptions, runWhole } from '../../client/split/caught-call.ts';
 import { lineMakerOf } from '../../client/split/rerun-line.ts';
 import type { RunnerCall, Variables } from '../../client/split/runner.ts';
+import { CUSTOM_RUNNER, customRunner } from '../../client/split/runners/custom/custom-runner.ts';
 import { RUNNERS } from '../../client/split/runners/index.ts';
 import { Session, type SessionOrders } from '../../client/split/session.ts';
 import { type CallStreams, ChildPrograms } from '../../client/split/this-machine.ts';
@@ -26,10 +27,12 @@ const PARENT_CHECK_MS = 500;
 /** @param words as catchers/call.sh passes them @returns the exit code */
 export async function splitCallCommand(words: readonly string[]): Promise<number> {
   const [folder = '', nodeOptions = '', v8Coverage = '', name = '', count = '', ...argv] = words;
-  const runner = RUNNERS.get(name);
-  if (runner === undefined) throw new MeshError('bad_argument', 'split-call is only for the catchers of `run --split`');
+  const misuse = new MeshError('bad_argument', 'split-call is only for the catchers of `run --split`');
+  if (name !== CUSTOM_RUNNER && !RUNNERS.has(name)) throw misuse;
   const session = new Session(folder);
   const orders = session.readOrders();
+  const runner = RUNNERS.get(name) ?? customRunner(orders.split);
+  if (runner === undefined) throw misuse;
   const given = { ...process.env, NODE_OPTIONS: nodeOptions, NODE_V8_COVERAGE: v8Coverage || undefined };
   const call = callOf(argv.slice(0, Number(count)), argv.slice(Number(count)), given, orders);
   const streams = ownStreams();

@@ -1,7 +1,7 @@
 // The first process in the job of a split run. It runs the user's command unchanged, with the catchers around it, and
 // then sums up the calls of test runners that they have caught.
 import { realpathSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { delimiter, resolve } from 'node:path';
 import { type JobId, messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import { writeJsonFile } from '../../platform/json-file.ts';
 import { pause } from '../../platform/pause.ts';
@@ -11,7 +11,9 @@ import { catchingVariables, withoutCatchers } from '../../client/split/catching.
 import { writeJunit } from '../../client/split/junit.ts';
 import { lineOf, reportFileOf, type SplitFacts } from '../../client/split/own-run.ts';
 import { type SplitSettings, splitSettingsAt } from '../../client/split/project-split.ts';
-import { customCallOf, standsFor } from '../../client/split/runners/custom.ts';
+import { CUSTOM_RUNNER, listingNoticeOf, wordsOfLine } from '../../client/split/runners/custom/custom-runner.ts';
+import { installOwnCatchers } from '../../client/split/runners/custom/own-catchers.ts';
+import { standsFor } from '../../client/split/runners/custom/stands-for.ts';
 import { digestsOf, type NotedCall, Session, type SessionOrders } from '../../client/split/session.ts';
 import { commandHistory } from '../../client/split/suite-history.ts';
 import { failureLinesOf, type Summary, summaryOf } from '../../client/split/summary.ts';
@@ -31,10 +33,11 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
   const { home, words, options, json } = call;
   const spec = { ...jobSpecOf(words, options, false), batch };
   const { root, settings } = await splitSettingsAt(spec);
-  const session = Session.create(ordersOf(call, spec, root), [process.execPath, call.cliPath]);
+  const orders = ordersOf(call, spec, root, settings);
+  const session = Session.create(orders, [process.execPath, call.cliPath]);
   try {
     const beganMs = performance.now();
-    const exitCode = await runWithCatchers(call, spec, session, { root, settings });
+    const exitCode = await runWithCatchers(call, spec, session, orders);
     const calls = await endedCalls(session);
     const summary = calls.length === 0 ? null : summaryOf(calls, realpathSync(spec.cwd), performance.now() - beganMs);
     const facts = summary === null ? nothingCaught(call, settings) : withJunitWritten(summary, options.junit);
@@ -42,20 +45,21 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const history = { alone_ms: summary?.aloneMs ?? 0, costs_ms: [], was_hinted: true };
     await commandHistory(home, spec.cwd, lineOf(spec.command)).write(history);
     // With --json, the submitter puts these facts into the run object.
-    if (!json) printFacts(facts, spec);
+    if (!json) printFacts(facts, spec, settings);
     return facts.error === undefined ? exitCode : EXIT_MESHWORK;
   } finally {
     session.remove();
   }
 }
 
-function ordersOf({ home }: JobCall, spec: SessionOrders['spec'], root: string): SessionOrders {
+function ordersOf({ home }: JobCall, spec: SessionOrders['spec'], root: string, split: SplitSettings): SessionOrders {
   const { env, named_env: namedInherited = [] } = spec;
   return {
     home: home.path,
     job: process.env['MESHWORK_JOB_ID'] ?? null,
     spec: { ...spec, cwd: realpathSync(spec.cwd), env: {} },
     root: realpathSync(root),
+    split,
     namedVariables: Object.keys(env).filter((name) => namedInherited.includes(name) || !isInheritedVariable(name)),
     variableDigests: digestsOf(withoutCatchers(process.env)),
   };
@@ -65,12 +69,18 @@ function runWithCatchers(
   { options, cliPath }: JobCall,
   spec: JobSpec,
   session: Session,
-  { root, settings }: { readonly root: string; readonly settings: SplitSettings },
+  orders: SessionOrders,
 ): Promise<number> {
-  const env = { ...spec.env, ...catchingVariables(process.env, session.folder, cliPath) };
-  if (!standsFor(settings, spec.command)) return runInPlace({ ...spec, env }, options, '');
-  const argv = [session.callScript, ...customCallOf(settings, spec.command)];
-  return runInPlace({ ...spec, env, cwd: root, command: { kind: 'argv', argv } }, options, '');
+  const { command } = spec;
+  const catching = catchingVariables(process.env, session.folder, cliPath);
+  const PATH = [...installOwnCatchers(session.folder, orders, process.env), catching['PATH']].join(delimiter);
+  const env = { ...spec.env, ...catching, PATH };
+  // In another folder, the same words are another suite.
+  const isReplaced = orders.spec.cwd === orders.root && standsFor(orders.split, command);
+  if (!isReplaced) return runInPlace({ ...spec, env }, options, '');
+  const words = command.kind === 'line' ? wordsOfLine(command.line, process.env) : command.argv;
+  const argv = [session.callScript, CUSTOM_RUNNER, '1', ...words];
+  return runInPlace({ ...spec, env, command: { kind: 'argv', argv } }, options, '');
 }
 
 async function endedCalls(session: Session): Promise<NotedCall[]> {
@@ -90,7 +100,7 @@ function nothingCaught({ options }: JobCall, { run }: SplitSettings): SplitFacts
   const remedy =
     run === null
       ? '[split] in .meshwork.toml can describe another'
-      : 'the lines of [split] replace only a command that is their runner alone';
+      : "the lines of [split] replace only their runner alone, or what `command` there names, typed in the project's root";
   return { notices: [`the suite runs whole${junit}: no runner that meshwork knows was started here; ${remedy}`] };
 }
 
@@ -106,9 +116,15 @@ function withJunitWritten({ facts, cases }: Summary, file: string | undefined): 
   }
 }
 
-function printFacts({ changes, notices, tests, route, error }: SplitFacts, spec: JobSpec): void {
+function printFacts(
+  { changes, notices, tests, route, error }: SplitFacts,
+  spec: JobSpec,
+  settings: SplitSettings,
+): void {
   if (changes !== undefined) printChanges(addChanges(EMPTY_TOTALS, changes, null), spec.cwd, spec.sync?.root ?? null);
   const failures = tests === undefined ? [] : failureLinesOf(tests);
   const fault = error === undefined ? [] : `${error.message} [${error.code}]`;
-  for (const line of [notices, failures, route ?? [], fault].flat()) printError(line);
+  // The call has said this one before its listing.
+  const unsaid = notices.filter((notice) => notice !== listingNoticeOf(settings));
+  for (const line of [unsaid, failures, route ?? [], fault].flat()) printError(line);
 }

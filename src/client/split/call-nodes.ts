@@ -6,7 +6,6 @@ import { nullIfRefused } from '../run-reports.ts';
 import type { ExplainReport, JobSpec, SecretsReport, StatusReport } from '../types.ts';
 import type { Place } from './call-result.ts';
 import { rulesOutThisNode } from './own-run.ts';
-import { shellWords } from './shell-lines.ts';
 
 export class CallNodes {
   readonly explained: ExplainReport;
@@ -15,11 +14,11 @@ export class CallNodes {
   readonly secrets: SecretsReport | null;
   readonly #spec: JobSpec;
 
-  /** @param spec the user's job, in the call's folder @param words the call as a user would type it */
-  static async find(api: BatchApi, spec: JobSpec, words: readonly string[]): Promise<CallNodes> {
+  /** @param spec the user's job, in the call's folder @param line routing goes by its tools and files */
+  static async find(api: BatchApi, spec: JobSpec, line: string): Promise<CallNodes> {
     // Automatic routing has chosen to split, so the class of this one call no longer matters.
     const target = spec.target.kind === 'bash' ? ({ kind: 'any' } as const) : spec.target;
-    const routed: JobSpec = { ...spec, target, locks: undefined, command: { kind: 'line', line: shellWords(words) } };
+    const routed: JobSpec = { ...spec, target, locks: undefined, command: { kind: 'line', line } };
     const [explained, status, secrets] = await Promise.all([
       api.call('explain', { spec: routed }),
       api.call('status', {}),

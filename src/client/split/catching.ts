@@ -11,7 +11,8 @@ import { pythonFolderOf, SESSION_PREFIX } from './session.ts';
 const NODE_CATCHER_OPTION = new RegExp(String.raw`--require="[^"]*/${NODE_CATCHER}" ?`, 'g');
 
 const foldersOf = (list: string | undefined): string[] => (list ? list.split(delimiter) : []);
-const isSession = (folder: string): boolean => basename(folder).startsWith(SESSION_PREFIX);
+const isInSession = (folder: string): boolean =>
+  [folder, dirname(folder)].some((one) => basename(one).startsWith(SESSION_PREFIX));
 const isPathCatcher = (folder: string): boolean =>
   basename(dirname(folder)) === CATCHERS_FOLDER && CAUGHT_IN_PATH.includes(basename(folder));
 
@@ -30,8 +31,8 @@ export function catchingVariables(given: Variables, session: string, cliPath: st
 
 /** The environment without the catchers of any split run. A variable that only they filled is undefined. */
 export function withoutCatchers(env: Variables): Variables {
-  const path = foldersOf(env['PATH']).filter((folder) => !isSession(folder) && !isPathCatcher(folder));
-  const pythonPath = foldersOf(env['PYTHONPATH']).filter((folder) => !isSession(dirname(folder)));
+  const path = foldersOf(env['PATH']).filter((folder) => !isInSession(folder) && !isPathCatcher(folder));
+  const pythonPath = foldersOf(env['PYTHONPATH']).filter((folder) => !isInSession(folder));
   return {
     ...env,
     PATH: path.join(delimiter) || undefined,

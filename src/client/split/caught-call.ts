@@ -15,6 +15,7 @@ import { nodesOf } from './lanes.ts';
 import { PartJobs } from './part-jobs.ts';
 import { exitCodeOf, Parts, resultsOf } from './parts.ts';
 import { type Plan, planOf } from './plan.ts';
+import type { ProjectLines } from './project-split.ts';
 import { CannotSplit, type Report, type Runner, type RunnerCall, type Suite } from './runner.ts';
 import { shellWords } from './shell-lines.ts';
 import { type CallHistory, callHistory, type HistoryFile } from './suite-history.ts';
@@ -31,7 +32,7 @@ export interface CaughtCallOptions {
   /** The job as the user described it, with the call's folder and variables. */
   readonly spec: JobSpec;
   readonly root: string;
-  readonly runner: Runner;
+  readonly runner: Runner & Partial<ProjectLines>;
   readonly call: RunnerCall;
   readonly here: ChildPrograms;
   readonly streams: CallStreams;
@@ -64,7 +65,8 @@ export class CaughtCall {
   /** Finds the call's nodes, but runs nothing yet. @throws MeshError */
   static async prepare(options: CaughtCallOptions): Promise<CaughtCall> {
     const { api, spec, runner, call } = options;
-    return new CaughtCall(options, await CallNodes.find(api, spec, runner.typedAs(call)));
+    const line = runner.lineForRouting ?? shellWords(runner.typedAs(call));
+    return new CaughtCall(options, await CallNodes.find(api, spec, line));
   }
 
   private constructor(options: CaughtCallOptions, nodes: CallNodes) {
@@ -131,6 +133,10 @@ export class CaughtCall {
     const { runner, call, here, streams, spec, root } = this.#options;
     const { explained, status, secrets } = this.#nodes;
     if (explained.candidates.length === 0) throw new CannotSplit(explained.error?.message ?? 'no node can take it');
+    if (runner.noticeBeforeListing !== undefined) {
+      here.announce(runner.noticeBeforeListing);
+      this.#notices.add(runner.noticeBeforeListing);
+    }
     streams.showProgress('listing the tests of the suite');
     const beganMs = performance.now();
     const resolved = await runner.resolve(call, here);

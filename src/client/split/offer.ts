@@ -6,7 +6,7 @@ import { nullIfRefused } from '../run-reports.ts';
 import type { ApiResults, ExplainReport, Home, JobSpec, SplitOffer } from '../types.ts';
 import { lineOf } from './own-run.ts';
 import { splitSettingsAt } from './project-split.ts';
-import { standsFor } from './runners/custom.ts';
+import { standsFor } from './runners/custom/stands-for.ts';
 import { shellWords } from './shell-lines.ts';
 import { commandHistory } from './suite-history.ts';
 

@@ -9,6 +9,14 @@ const ROOT_MARKS = ['.meshwork.toml', '.git', '.meshworkignore'];
 
 export type SplitSettings = ProjectSettings['split'];
 
+/** What a runner has besides, if the lines of `[split]` describe it. */
+export interface ProjectLines {
+  /** Is said before `resolve` runs anything, and again in the result. */
+  readonly noticeBeforeListing: string;
+  /** A shell line with the tools that parts need, which the typed command need not name. */
+  readonly lineForRouting: string;
+}
+
 /** @returns `root` is the command's folder if it lies in no project @throws MeshError `bad_config` */
 export async function splitSettingsAt(spec: JobSpec): Promise<{ root: string; settings: SplitSettings }> {
   const root = spec.sync?.root ?? (await rootOf(spec.cwd));

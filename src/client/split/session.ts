@@ -10,6 +10,7 @@ import type { JobSpec } from '../types.ts';
 import type { CallResult } from './call-result.ts';
 import CALL_SCRIPT from './catchers/call.sh' with { type: 'text' };
 import PYTEST_CATCHER from './catchers/catch_in_pytest.py' with { type: 'text' };
+import type { SplitSettings } from './project-split.ts';
 import type { Variables } from './runner.ts';
 import { shellWords } from './shell-lines.ts';
 
@@ -26,6 +27,8 @@ export interface SessionOrders {
   readonly spec: JobSpec;
   /** The project's root, or the command's folder if it lies in no project. */
   readonly root: string;
+  /** The section `[split]` of the project's settings. */
+  readonly split: SplitSettings;
   /** The variables that `--env` named. */
   readonly namedVariables: readonly string[];
   /** A `variableDigest` for each variable that the command began with. */

@@ -84,6 +84,7 @@ const sections = {
     auto: z.boolean().default(false).register(accepts, { text: 'true or false' }),
     list: splitLine('a shell line that prints one unit on each line'),
     run: splitLine('a shell line with {} in the place of the units', line.includes('{}')),
+    command: splitLine('the command that list and run stand for, as it is typed'),
     junit: splitLine('a path relative to this file, without ".."', inside),
   },
   ship: {
@@ -131,7 +132,7 @@ export async function readProjectSettings(root: string): Promise<ProjectSettings
   const parsed = projectSettingsSchema.safeParse(values);
   if (!parsed.success) throw badSettings(`${file}: ${describeFault(parsed.error.issues, values, KNOWN)}`);
   const { prepare, split } = parsed.data;
-  if ((split.list ?? split.run ?? split.junit) !== null && (split.list === null || split.run === null))
+  if ((split.list ?? split.run ?? split.junit ?? split.command) !== null && (split.list === null || split.run === null))
     throw badSettings(`${file}: a runner in [split] needs both split.list and split.run`);
   if (prepare.run === null && prepare.makes.length > 0) {
     throw badSettings(`${file}: prepare.makes = ${shownValue(prepare.makes)} needs prepare.run: what makes it?`);

@@ -2,7 +2,6 @@
 import type { Runner } from '../runner.ts';
 import { cargo } from './cargo/cargo.ts';
 import { ctest } from './ctest.ts';
-import { custom } from './custom.ts';
 import { go } from './go/go.ts';
 import { jest } from './jest.ts';
 import { mocha } from './mocha.ts';
@@ -12,5 +11,5 @@ import { pytest } from './pytest.ts';
 import { vitest } from './vitest.ts';
 
 export const RUNNERS: ReadonlyMap<string, Runner> = new Map(
-  Object.entries({ cargo, ctest, custom, go, jest, mocha, node: nodeTest, playwright, pytest, vitest }),
+  Object.entries({ cargo, ctest, go, jest, mocha, node: nodeTest, playwright, pytest, vitest }),
 );

@@ -14,6 +14,8 @@ const BUILTINS =
   read readarray readonly return set shift shopt source suspend test time times trap true type typeset ulimit umask
   unalias unset wait [[ ((`);
 
+export const isBuiltin = (name: string): boolean => BUILTINS.has(name);
+
 const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
   'npm npx yarn pnpm pnpx corepack': ['node'],
   'gradle mvn sbt ant lein': ['java'],

@@ -1,0 +1,22 @@
+// Catches the runner of `[split]` where a script calls it alone, as `bats && lint` does, so that the rest still runs.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fillScript, quoted } from '../../../../util/index.ts';
+import CATCHER from '../../catchers/catch-own-runner.sh' with { type: 'text' };
+import { findInPath } from '../../catching.ts';
+import type { Variables } from '../../runner.ts';
+import type { SessionOrders } from '../../session.ts';
+import { CUSTOM_RUNNER } from './custom-runner.ts';
+import { callsInScripts } from './stands-for.ts';
+
+/** Only a program that is found by its name can be caught. @returns the folders that have to come first in the PATH */
+export function installOwnCatchers(session: string, { split, root }: SessionOrders, env: Variables): string[] {
+  const calls = callsInScripts(split).filter(([name = '']) => !name.includes('/') && findInPath(name, env) !== null);
+  if (calls.length === 0) return [];
+  const folder = join(session, 'own-runner');
+  const spelled = calls.map((words) => quoted([...words, '.'].join('\n'))).join(' ');
+  const script = fillScript(CATCHER, { root: quoted(root), calls: spelled, runner: CUSTOM_RUNNER });
+  mkdirSync(folder);
+  for (const [name = ''] of calls) writeFileSync(join(folder, name), script, { mode: 0o700 });
+  return [folder];
+}
