@@ -121,7 +121,7 @@ export class Parts {
     if (pieces.length === 0) return;
     const ids = unitsOf(pieces).map(({ id }) => id);
     const units = countOf(ids.length, suite.noun);
-    const text = suite.partLine(ids);
+    const text = suite.partLine(ids, node.isHere);
     if (text.length > PART_LINE_CHARS_MAX)
       return this.#endEarly({
         kind: 'no verdict',

@@ -123,10 +123,12 @@ export interface Suite {
    * The shell line that runs these units in the call's folder, on any node. It has a temporary folder "$mw", and leaves
    * its results in "$mw/out". If that node can't run them, it writes the reason to "$mw/out/unfit".
    */
-  partLine(ids: readonly string[]): string;
+  partLine(ids: readonly string[], isHere?: boolean): string;
   /** @throws if the part has left no report that can be read */
   read(files: ResultFiles, ids: readonly string[]): Report;
   readonly merge?: Merge | undefined;
+  /** Its tests often fail only because of the machine, so a unit that fails on another node runs here again. */
+  readonly failsOnlyHere?: boolean;
   /** The results name files by absolute path, so only nodes that have the project at its own path take part. */
   readonly needsOwnPath?: boolean;
   /** A JUnit file that the call asks for, and that `merge` does not write. It is relative to the call's folder. */
