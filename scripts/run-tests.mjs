@@ -38,6 +38,9 @@ const MOCHA = '12.0.3';
 /** Only the thorough tests of split suites need these packages, each in a folder that test/fixtures/real-tools.ts names. */
 const THOROUGH_TOOLS = {
   'mocha-10': ['mocha', '10.0.0'],
+  'jest-29': ['jest', '29.7.0'],
+  playwright: ['@playwright/test', '1.66.1'],
+  'playwright-158': ['@playwright/test', '1.58.0'],
   c8: ['c8', '12.0.0'],
   nyc: ['nyc', '18.0.0'],
   tsx: ['tsx', '4.23.16'],
