@@ -15,7 +15,9 @@ const dist = join(dirname(realpathSync(script)), 'dist');
 process.argv.splice(1, Infinity, script, ...args);
 
 const load = (file) => import(pathToFileURL(file).href);
-const api = await load(join(dist, 'node.js'));
+const { version } = JSON.parse(readFileSync(join(dist, '..', 'package.json'), 'utf8'));
+const isTooOld = /^(?:[01]|2\.0)\./.test(version);
+const api = isTooOld ? null : await load(join(dist, 'node.js'));
 const parse = (words) => api.parseCLI(['vitest', ...words]);
 const unitOf = (file) => relative(process.cwd(), file);
 const leave = (name, value) => writeFileSync(join(scratch, 'out', name), JSON.stringify(value));
@@ -28,14 +30,15 @@ const NOT_FOR_ONE_TEST = 'changed coverage lastFailed outputFile project reporte
 /** The method by which vitest 5 records results. Earlier versions do that in `cache.results`. */
 const UPDATE_CACHE = '_update';
 
-/** @returns {string | undefined} the command or option by which this call is no single run of tests */
-function otherMode() {
+/** @returns {string | null} why vitest has to be left alone with this call */
+function obstacleInCall() {
+  if (isTooOld) return `vitest ${version} is older than 2.1`;
   const { filter, options } = parse(args);
   const operands = parse(['run', ...args]).filter;
   const command = operands.length > filter.length ? operands[0] : 'run';
-  if (command !== 'run' && command !== 'related') return command;
+  if (command !== 'run' && command !== 'related') return `\`${command}\` is no single run of tests`;
   const option = OTHER_MODES.find((name) => options[name]);
-  return option === undefined ? undefined : `--${option}`;
+  return option === undefined ? null : `\`--${option}\` is no single run of tests`;
 }
 
 /** Vitest ignores all that follows `--`. */
@@ -45,15 +48,16 @@ function addOption(option) {
 }
 
 /** The call's options that a run of one test needs, too. Vitest's parser tells which words are their values. */
-function optionsForOneTest() {
+function optionsForOneTest({ coverage }) {
   const words = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
-  return words.flatMap((word, at) => {
+  const kept = words.flatMap((word, at) => {
     if (!word.startsWith('-')) return [];
     const next = words[at + 1] ?? '-';
     const takesNext = !next.startsWith('-') && parse(['run', word, next]).filter.length === 0;
     const option = takesNext ? [word, next] : [word];
     return Object.keys(parse(option).options).some((name) => NOT_FOR_ONE_TEST.includes(name)) ? [] : option;
   });
+  return coverage.enabled ? [...kept, '--coverage.enabled=false'] : kept;
 }
 
 /** Vitest does not export its class. From version 3 on, one of its chunks does; else an idle instance shows it. */
@@ -74,7 +78,7 @@ async function vitestClass() {
 const isBlobReporter = (reporter) => reporter.constructor?.name === 'BlobReporter';
 
 /** @returns {string | null} why the resolved settings do not hold for parts */
-function obstacleIn({ config, projects, reporters }) {
+function obstacleInSettings({ config, projects, reporters }) {
   const configs = projects.map((project) => project.config);
   const { sequencer } = config.sequence;
   if (config.shard) return 'it is a shard already';
@@ -103,16 +107,15 @@ function mustStayTogether(vitest, { project, pool }) {
 function digestOfSettings(vitest) {
   const configs = [vitest, ...vitest.projects].map((one) => (one.vite ?? one.server).config);
   const files = new Set(configs.flatMap((config) => config.configFileDependencies).map((file) => resolve(file)));
-  const digest = createHash('sha256').update(`${vitest.version} ${vitest.config.coverage.enabled}`);
+  const digest = createHash('sha256').update(`${version} ${vitest.config.coverage.enabled}`);
   for (const file of [...files].filter((one) => existsSync(one)).toSorted()) digest.update(readFileSync(file));
   return digest.digest('hex');
 }
 
 async function list(vitest, start) {
-  const obstacle = obstacleIn(vitest);
+  const obstacle = obstacleInSettings(vitest);
   if (obstacle !== null) return leave('listing', { obstacle });
   const facts = {
-    version: vitest.version,
     settings: digestOfSettings(vitest),
     hasCoverage: Boolean(vitest.config.coverage.enabled),
     isParallel: Number(vitest.config.maxWorkers) !== 1,
@@ -137,9 +140,18 @@ function describeTask({ name, type, mode, result, tasks }) {
   return type === 'suite' ? { ...described, tasks: tasks.map(describeTask) } : described;
 }
 
+/** A later vitest may have other insides. That costs the counts, but must not change how the run ends. */
+function withoutHarm(watch) {
+  try {
+    watch();
+  } catch (error) {
+    console.error(`meshwork: the tests of vitest ${version} can't be counted: ${error.message}`);
+  }
+}
+
 /** Leaves the report when the process ends, since a reporter of the user's may end it. */
 function observe(vitest) {
-  const { state, snapshot, config, projects, version } = vitest;
+  const { state, snapshot, config, projects } = vitest;
   const snapshots = [];
   const addSnapshots = snapshot.add.bind(snapshot);
   snapshot.add = (result) => {
@@ -157,18 +169,19 @@ function observe(vitest) {
       suite: describeTask(file),
     };
   };
-  process.on('exit', () => {
+  const leaveReport = () => {
     const failures = state.getCountOfFailedTests();
     leave('report', {
       version,
       cwd: process.cwd(),
       hasBailed: failures > 0 && projects.some((project) => project.config.bail > 0 && failures >= project.config.bail),
       hasUnhandledErrors: state.getUnhandledErrors().length > 0,
-      optionsForOneTest: process.exitCode ? optionsForOneTest() : [],
+      optionsForOneTest: process.exitCode ? optionsForOneTest(config) : [],
       files: state.getFiles().map(describeFile),
       snapshots,
     });
-  });
+  };
+  process.on('exit', () => withoutHarm(leaveReport));
 }
 
 /** A part prints nothing and writes no report of the user's. The replay does that for all parts. */
@@ -190,12 +203,23 @@ function runPart(vitest, start) {
   return start();
 }
 
+/**
+ * A part reports each file that it has not loaded as uncovered. Before version 4, such a placeholder has a function and a
+ * branch that the file lacks, so it is dropped if another part has loaded the file.
+ */
+function withoutPlaceholders(maps) {
+  const hasHits = ([, file]) => Object.values(file.s).some((hits) => hits > 0);
+  const loaded = new Set(maps.flatMap((map) => Object.entries(map).filter(hasHits)).map(([path]) => path));
+  const counts = (entry) => hasHits(entry) || !loaded.has(entry[0]);
+  return maps.map((map) => Object.fromEntries(Object.entries(map).filter(counts)));
+}
+
 /** Vitest's replay would report coverage also after a failure, and would not hand it to the reporters. */
 function treatCoverageAsInOneRun(vitest, provider) {
   const mergeReports = provider.mergeReports.bind(provider);
   provider.mergeReports = async (maps) => {
     const isWanted = vitest.state.getCountOfFailedTests() === 0 || vitest.config.coverage.reportOnFailure;
-    if (isWanted) await mergeReports(maps);
+    if (isWanted) await mergeReports(withoutPlaceholders(maps));
     await provider.cleanAfterRun?.();
   };
   if (!vitest.reporters.some((reporter) => reporter.onCoverage)) return;
@@ -241,7 +265,7 @@ async function recordResults({ cache, state }) {
 }
 
 function runWhole(vitest, start) {
-  observe(vitest);
+  withoutHarm(() => observe(vitest));
   return start();
 }
 
@@ -254,13 +278,16 @@ async function stepIn(step) {
   };
 }
 
-const mode = otherMode();
-if (mode === undefined) {
-  // At a terminal, plain `vitest` would keep watching.
-  if (parse(args).options.run === undefined) addOption('--run');
-  if (order.step === 'part') addOption('--reporter=blob');
-  await stepIn({ list, part: runPart, replay, whole: runWhole }[order.step]);
+async function main() {
+  const obstacle = obstacleInCall();
+  if (obstacle !== null && order.step === 'list') return leave('listing', { obstacle });
+  if (obstacle === null) {
+    // At a terminal, plain `vitest` would keep watching.
+    if (parse(args).options.run === undefined) addOption('--run');
+    if (order.step === 'part') addOption('--reporter=blob');
+    await stepIn({ list, part: runPart, replay, whole: runWhole }[order.step]);
+  }
+  return load(script);
 }
-if (mode !== undefined && order.step === 'list')
-  leave('listing', { obstacle: `\`${mode}\` is no single run of tests` });
-else await load(script);
+
+await main();

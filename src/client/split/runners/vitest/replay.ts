@@ -16,7 +16,7 @@ const fileEntry = z.object({ filepath: z.string() });
  * A blob is in the format of the package `flatted`: an array of all objects and strings, which refer to each other by
  * their indexes. The first entry is the outermost value.
  */
-export function withoutFiles(blob: string, paths: ReadonlySet<string>): string {
+function withoutFiles(blob: string, paths: ReadonlySet<string>): string {
   if (paths.size === 0) return blob;
   const entries = references.parse(JSON.parse(blob));
   const entryAt = (reference: unknown): unknown => entries[Number(reference)];
@@ -27,7 +27,7 @@ export function withoutFiles(blob: string, paths: ReadonlySet<string>): string {
 }
 
 /** Makes the paths in a JSON text those of this machine, if the part's node has the project somewhere else. */
-export function withFolderReplaced(json: string, there: string, here: string): string {
+function withFolderReplaced(json: string, there: string, here: string): string {
   const inJson = (folder: string): string => JSON.stringify(join(folder, sep)).slice(1, -1);
   return there === here || there === sep ? json : json.replaceAll(inJson(there), () => inJson(here));
 }
