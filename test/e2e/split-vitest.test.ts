@@ -70,6 +70,7 @@ async function expectFailureToBeNamed(project: SplitProject): Promise<void> {
   const failure = { file: "it's here.test.js", name: `outer ${FAILING}`, message: expect.stringContaining('boom <&>') };
   expect(split).toMatchObject({ code: 1, tests: { passed: 4, failed: 1, skipped: 1, failures: [failure] } });
   expect([nodesOf(split), split.notices]).toEqual([BOTH, []]);
+  expect(split.changes.conflicts).toEqual([]);
   expect(namesThatRan(project)).toEqual(['a', 'data', 'quoted']);
   expect(split.stdout?.match(/Tests .*/g)).toEqual(['Tests  1 failed | 4 passed | 1 todo (6)']);
 
