@@ -7,7 +7,7 @@ import type { ResultFiles, RunnerCall, Suite, ThisMachine } from '../../../../sr
 import { vitest } from '../../../../src/client/split/runners/vitest.ts';
 import { type ObservedRun, reportOfPart, reportOfWhole } from '../../../../src/client/split/runners/vitest/report.ts';
 import { thorough } from '../../../fixtures/soak.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const SCRIPT = resolve('node_modules/vitest/vitest.mjs');
 const PASSING = "test('t', () => {});";
@@ -73,6 +73,17 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     expect(failure?.selector).toEqual(['--globals', '-t', '^t$']);
     expect(await suite.merge?.run([{ files: part, counted: ['a.test.js'], superseded: ['b.test.js'] }], 0)).toBe(0);
     expect(here.shown.join('')).toBe(`saw ${call.cwd}/a.test.js\n`);
+  });
+
+  it('replays the files that the compiler has checked', async () => {
+    const files = { 'a.test-d.ts': PASSING, 'tsconfig.json': '{}' };
+    const call = callIn(files, 'run', '--typecheck', '--typecheck.checker=./check');
+    writeScript(join(call.cwd, 'check'), 'echo');
+    const here = machineFor(call);
+    const suite = await vitest.resolve(call, here);
+    const counted = ['a.test-d.ts'];
+    expect(await suite.merge?.run([{ files: runPart(suite, counted, call), counted, superseded: [] }], 0)).toBe(0);
+    expect(here.shown.join('')).toMatch(/Tests +1 passed/);
   });
 
   it('changes no report and no coverage while it lists', async () => {

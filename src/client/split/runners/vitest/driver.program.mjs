@@ -184,11 +184,16 @@ function observe(vitest) {
   process.on('exit', () => withoutHarm(leaveReport));
 }
 
+/** Vitest 3 and 4 note no pool for the files that the compiler checks, and their replay would leave those out. */
+function namePoolOfTypeTests(modules) {
+  for (const { task } of modules) if (task.meta?.typecheck) task.pool ??= 'typescript';
+}
+
 /** A part prints nothing and writes no report of the user's. The replay does that for all parts. */
 function runPart(vitest, start) {
   const blob = vitest.reporters.find(isBlobReporter);
   blob.options = { outputFile: join(scratch, 'out', 'blob') };
-  vitest.reporters = [blob];
+  vitest.reporters = [{ onTestRunEnd: namePoolOfTypeTests }, blob];
   vitest.logger.log = () => {};
   vitest.config.coverage.reportsDirectory = join(scratch, 'coverage');
   vitest.reportCoverage = doNothing;
