@@ -1,0 +1,165 @@
+"""Collects the tests of a call without running any, and notes them with the settings that pytest has resolved."""
+
+import hashlib
+import os
+
+import pytest
+
+from meshwork_guard import Guard, keep_cache_in_memory, leave_results_to_the_replay
+from meshwork_notes import (
+    OWN_FOLDER,
+    allow_empty_coverage,
+    functions_by_unit,
+    note,
+    place_of,
+    plugins_of,
+    refuse,
+    running_coverage,
+)
+
+# With these options the call waits for its user, runs no test, or depends on the run before.
+WHOLE_OPTIONS = {
+    "usepdb": "--pdb",
+    "trace": "--trace",
+    "looponfail": "--looponfail",
+    "collectonly": "--collect-only",
+    "setuponly": "--setup-only",
+    "setupplan": "--setup-plan",
+    "lf": "--last-failed",
+    "stepwise": "--stepwise",
+    "stepwise_skip": "--stepwise-skip",
+    "stepwise_reset": "--stepwise-reset",
+    "basetemp": "--basetemp",
+    "pastebin": "--pastebin",
+}
+JUNIT_FIXTURES = {"record_testsuite_property", "record_xml_attribute"}
+# pytest's own plugins reorder tests only to save time.
+REORDERING_BUILTINS = ("funcmanage", "lfplugin", "nfplugin")
+
+
+class Listing:
+    def __init__(self, args, has_cov_plugin):
+        self.args = [str(word) for word in args]
+        self.has_cov_plugin = has_cov_plugin
+        self.has_junit = False
+        # All items, in the order in which they were collected.
+        self.collected = []
+        self.files = set()
+        self.skipped_collectors = []
+
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_cmdline_main(self, config):
+        for name, option in WHOLE_OPTIONS.items():
+            if getattr(config.option, name, None):
+                refuse(f"`{option}` needs all tests in one process")
+        self.has_junit = bool(getattr(config.option, "xmlpath", None))
+        config.option.collectonly = True
+        leave_results_to_the_replay(config)
+        yield
+
+    def pytest_sessionstart(self, session):
+        keep_cache_in_memory(session.config)
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_make_collect_report(self, collector):
+        report = (yield).get_result()
+        unit, name = place_of(collector)
+        if report.failed:
+            note("refused", why=f"pytest can't collect {unit}")
+        elif report.skipped:
+            self.skipped_collectors.append((unit, name))
+        elif isinstance(collector, pytest.File):
+            self.files.add(unit)
+
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_collection_modifyitems(self, items):
+        self.collected = list(items)
+        yield
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtestloop(self, session):
+        config = session.config
+        units = self.units_of(session.items)
+        note(
+            "listed",
+            units=list(units.values()),
+            files_without_tests=sorted(self.files - set(units)),
+            plugins=plugins_of(config),
+            settings=settings_of(config, self.args),
+            is_parallel=bool(getattr(config.option, "tx", None)),
+            has_coverage=self.has_cov_plugin or running_coverage() is not None,
+        )
+        if self.has_junit and any(JUNIT_FIXTURES.intersection(fixtures_of(item)) for item in session.items):
+            note("refused", why="its tests write into the JUnit report themselves")
+        if self.is_ordered_across_files(session):
+            note("refused", why="a plugin or conftest.py orders its tests across files")
+        return True
+
+    def units_of(self, items):
+        functions = functions_by_unit(items)
+        units = {unit: {"id": unit, "functions": names, "skips": []} for unit, names in functions.items()}
+        for unit, name in [*self.skipped_collectors, *map(place_of, filter(is_skipped_by_mark, items))]:
+            units.setdefault(unit, {"id": unit, "functions": [], "skips": []})["skips"].append(name)
+        return units
+
+    def is_ordered_across_files(self, session):
+        """The order that a plugin wants may happen to be that of the files, so it is also shown the files in reverse."""
+        plugins = session.config.pluginmanager
+        left_out = [self, *filter(None, map(plugins.get_plugin, REORDERING_BUILTINS))]
+        modify = plugins.subset_hook_caller("pytest_collection_modifyitems", remove_plugins=left_out)
+        selected = set(map(id, session.items))
+        forward = [item for item in self.collected if id(item) in selected]
+        for given in (forward, forward[::-1]):
+            items = list(given)
+            modify(session=session, config=session.config, items=items)
+            kept = set(map(id, items))
+            if [item.path for item in items] != [item.path for item in given if id(item) in kept]:
+                return True
+        return False
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_load_initial_conftests(early_config, args):
+    options = early_config.known_args_namespace
+    has_cov_plugin = bool(getattr(options, "cov_source", None)) and not options.no_cov
+    check_coverage_run(has_cov_plugin)
+    options.no_cov = True
+    Guard().begin(early_config, args)
+    early_config.pluginmanager.register(Listing(args, has_cov_plugin), "meshwork_listing")
+    yield
+
+
+def check_coverage_run(has_cov_plugin):
+    coverage = running_coverage()
+    if coverage is None:
+        return
+    if has_cov_plugin:
+        refuse("both coverage.py and pytest-cov measure it")
+    if not os.path.abspath(coverage.get_option("run:data_file")).startswith(OWN_FOLDER):
+        refuse("each part would write the data file that `coverage run` is given")
+    allow_empty_coverage()
+
+
+def fixtures_of(item):
+    return getattr(item, "fixturenames", ())
+
+
+def is_skipped_by_mark(item):
+    """If pytest can't tell, the test is not known to be skipped here, which costs at most one more run of its file."""
+    try:
+        from _pytest.skipping import evaluate_skip_marks, evaluate_xfail_marks
+
+        return bool(evaluate_skip_marks(item) or evaluate_xfail_marks(item))
+    except (Exception, pytest.fail.Exception):
+        return False
+
+
+def settings_of(config, args):
+    versions = sorted(f"{dist.project_name} {dist.version}" for _, dist in config.pluginmanager.list_plugin_distinfo())
+    modules = [getattr(plugin, "__file__", None) or "" for plugin in config.pluginmanager.get_plugins()]
+    files = sorted(path for path in modules if os.path.basename(path) == "conftest.py")
+    digest = hashlib.sha256(repr([pytest.__version__, versions, args]).encode())
+    for path in files if config.inipath is None else [config.inipath, *files]:
+        with open(path, "rb") as file:
+            digest.update(file.read())
+    return digest.hexdigest()
