@@ -86,6 +86,12 @@ function testAnyVersion(mesh: SplitMesh, isInShortRun: boolean): void {
     expectSplit(split, { passed: 2, failed: 0 });
   });
 
+  it.runIf(thorough)('counts the tests of a suite that runs whole, and adds nothing to its coverage', async () => {
+    const command = 'python3 -m coverage run -m pytest test_one.py && python3 -m coverage report >report.txt';
+    const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
+    expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 1, ['here']]);
+  });
+
   it.runIf(thorough)('takes its settings from the file that -c names', async () => {
     const project = mesh.project({
       'ci/pytest.ini': '[pytest]\npython_files = check_*.py\naddopts = --junitxml=all.xml\n',

@@ -27,11 +27,19 @@ def pytest_addoption():
     if program is None:
         # Catchers act only with the session in the PATH, so this leaves alone the runners that the tests start.
         os.environ["PATH"] = os.pathsep.join(folder for folder in folders if folder != SESSION)
+        hide_from_coverage()
         return
     os.environ.pop("PYTEST_VERSION", None)
     os.environ.pop("COVERAGE_RUN", None)
     # The process is replaced, so that `coverage run` does not save its empty data over that of the tests.
     os.execv(CALL, [CALL, "pytest", str(len(program))] + program + sys.argv[1:])
+
+
+def hide_from_coverage():
+    """`coverage run` has measured this file, and `coverage report` would fail once it is gone."""
+    current = getattr(getattr(sys.modules.get("coverage"), "Coverage", None), "current", lambda: None)()
+    if current is not None:
+        getattr(current._collector, "data", {}).pop(os.path.realpath(__file__), None)
 
 
 def can_hand_over():

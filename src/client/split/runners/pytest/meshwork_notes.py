@@ -2,25 +2,23 @@
 
 import os
 import sys
-from json import dumps, load
-from os import write
+from json import dumps
 
 import pytest
 
-PLUGINS_FOLDER = os.path.dirname(os.path.abspath(__file__))
-OWN_FOLDER = os.path.dirname(PLUGINS_FOLDER)
+# The loader sets these two before this module runs.
+ORDERS: dict
+OWN_FOLDER: str
 START_FOLDER = os.getcwd()
 
-with open(os.path.join(PLUGINS_FOLDER, "orders.json"), encoding="utf-8") as orders_file:
-    ORDERS = load(orders_file)
-
 # Tests replace functions of `os` and `json`, and even the whole file system, so all that a note needs is taken now.
-NOTES = os.open(os.path.join(OWN_FOLDER, "out", "report"), os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+NOTES_FD = os.open(os.path.join(OWN_FOLDER, "out", "report"), os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+NOTES = open(NOTES_FD, "ab", buffering=0, closefd=False)
 
 
 def note(kind, **fields):
     """Each note is one write, since the workers of pytest-xdist append to the same file."""
-    write(NOTES, (dumps({"kind": kind, **fields}, default=str, skipkeys=True) + "\n").encode())
+    NOTES.write((dumps({"kind": kind, **fields}, default=str, skipkeys=True) + "\n").encode())
 
 
 def refuse(why):

@@ -5,6 +5,7 @@ import pytest
 from meshwork_notes import ORDERS, is_worker, note, place_of, unit_of
 
 PLACE = "meshwork_place"
+OWN_ARGUMENTS = ("-p", "meshwork_loader")
 
 
 def pytest_addoption(parser, pluginmanager):
@@ -46,7 +47,7 @@ class RerunOptions:
 
     def pytest_sessionstart(self, session):
         config = session.config
-        args = [str(word) for word in config.invocation_params.args[ORDERS["own_arguments"] :]]
+        args = [str(word) for word in config.invocation_params.args[len(OWN_ARGUMENTS) :]]
         paths = set(config.option.file_or_dir or ())
         words = [word for at, word in enumerate(args) if word != "--" and not self.is_path(args, at, paths)]
         # One test alone would not reach a threshold of coverage.

@@ -11,7 +11,7 @@ import pytest
 from _pytest import timing
 
 from meshwork_guard import Allowed, Guard
-from meshwork_notes import ORDERS, PLUGINS_FOLDER, allow_empty_coverage, note, running_coverage
+from meshwork_notes import ORDERS, allow_empty_coverage, note, running_coverage
 
 STDOUT = 1
 guard = Guard()
@@ -113,19 +113,7 @@ def merge_coverage(files):
         part = CoverageData(file)
         part.read()
         merged.update(part)
-    forget_own_plugins(merged.data_filename())
     guard.exempt_path(merged.data_filename())
-
-
-def forget_own_plugins(data_file):
-    """Without a `source`, coverage.py measures these plugins, too. It documents its tables, and has no call for this."""
-    import sqlite3
-
-    own = "select id from file where instr(path, ?)"
-    folder = [os.path.basename(PLUGINS_FOLDER) + os.sep]
-    with contextlib.closing(sqlite3.connect(data_file)) as database, database:
-        for table, column in (("line_bits", "file_id"), ("arc", "file_id"), ("tracer", "file_id"), ("file", "id")):
-            database.execute(f"delete from {table} where {column} in ({own})", folder)
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)

@@ -6,6 +6,7 @@ import type { RunnerCall, ThisMachine, Variables } from '../../runner.ts';
 import { line, REPORT, shellWords, writeFile } from '../../shell-lines.ts';
 import GUARD from './meshwork_guard.py' with { type: 'text' };
 import LIST from './meshwork_list.py' with { type: 'text' };
+import LOADER from './meshwork_loader.py' with { type: 'text' };
 import NOTES from './meshwork_notes.py' with { type: 'text' };
 import OBSERVE from './meshwork_observe.py' with { type: 'text' };
 import PART from './meshwork_part.py' with { type: 'text' };
@@ -13,7 +14,7 @@ import REPLAY from './meshwork_replay.py' with { type: 'text' };
 import { type Note, notesIn } from './notes.ts';
 
 const FOLDER = 'meshwork_plugins';
-const LIBRARIES = { meshwork_notes: NOTES, meshwork_guard: GUARD };
+const LIBRARIES = { meshwork_loader: LOADER, meshwork_notes: NOTES, meshwork_guard: GUARD };
 const PLUGINS = { meshwork_list: LIST, meshwork_observe: OBSERVE, meshwork_part: PART, meshwork_replay: REPLAY };
 /** The name of a part's coverage data. coverage.py adds an ending for each process if its settings say so. */
 export const COVERAGE_DATA = 'coverage';
@@ -40,17 +41,11 @@ export function programOf({ program: [first = '', ...rest], cwd }: RunnerCall): 
   return [path.includes('/') ? path : `./${path}`, ...rest];
 }
 
-const optionsFor = (plugins: readonly Plugin[]): string[] => plugins.flatMap((name) => ['-p', name]);
-
-const commandOf = (call: RunnerCall, plugins: readonly Plugin[]): string[] => [
-  ...programOf(call),
-  ...optionsFor(plugins),
-  ...call.args,
-];
+const commandOf = (call: RunnerCall): string[] => [...programOf(call), '-p', 'meshwork_loader', ...call.args];
 
 function filesFor(plugins: readonly Plugin[], orders: Orders): (readonly [name: string, text: string])[] {
   const modules = [...Object.entries(LIBRARIES), ...plugins.map((name) => [name, PLUGINS[name]] as const)];
-  const allOrders = { ...orders, own_arguments: optionsFor(plugins).length };
+  const allOrders = { ...orders, modules: plugins };
   return [...modules.map(([name, text]) => [`${name}.py`, text] as const), ['orders.json', JSON.stringify(allOrders)]];
 }
 
@@ -61,7 +56,7 @@ export function prepareRun(call: RunnerCall, here: ThisMachine, plugin: Plugin, 
   for (const [name, text] of filesFor([plugin], orders)) writeFileSync(join(folder, FOLDER, name), text);
   writeFileSync(report, '');
   return {
-    argv: commandOf(call, [plugin]),
+    argv: commandOf(call),
     env: { PYTHONPATH: [call.env['PYTHONPATH'] ?? [], join(folder, FOLDER)].flat().join(delimiter) },
     folder,
     notes: () => notesIn(readFileSync(report, 'utf8')),
@@ -76,7 +71,7 @@ export function partLineOf(call: RunnerCall, orders: Orders, hasCoverage: boolea
     ...filesFor(plugins, { ...orders, is_replayed: true }).map(([name, text]) => writeFile(`${FOLDER}/${name}`, text)),
     `PYTHONPATH="\${PYTHONPATH:+$PYTHONPATH:}$mw/${FOLDER}"`,
     hasCoverage ? `COVERAGE_FILE="$mw/out/${COVERAGE_DATA}"` : '',
-    shellWords(commandOf(call, plugins)),
+    shellWords(commandOf(call)),
   );
   return [
     start,
