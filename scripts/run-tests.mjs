@@ -50,6 +50,9 @@ const CONDA_TOOLS = {
   tools: ['uv=0.12.21', 'sccache=0.11.0', 'git-lfs=3.7.1', 'go-nocgo=1.26.3', 'mise=2026.4.3'],
   // This is the first git whose settings can define hooks.
   git: ['git=2.54.0'],
+  pytest: ['python=3.13', 'pytest=9.1.1', 'pytest-cov=7.1.0', 'pytest-order=1.3.0', 'pytest-xdist=3.8.0'],
+  // conda-forge's syrupy does not go with pytest 9.
+  syrupy: ['python=3.13', 'pytest=8.4.2', 'syrupy=5.1.0'],
   rust: ['rust=1.94.0', 'rust-std-aarch64-unknown-linux-gnu=1.94.0'],
 };
 const CLAUDE_CODE = '2.1.357';

@@ -32,7 +32,7 @@ case $mw_name in
       *" --permission "* | *" --experimental-permission "*) NODE_OPTIONS=${NODE_OPTIONS#"$mw_catcher"} ;;
     esac
     ;;
-  python | python3 | pytest)
+  coverage | python | python3 | pytest | uv)
     case :${PYTHONPATH-}: in
       *:"$mw_session/python":*) ;;
       *) export PYTHONPATH="${PYTHONPATH:+$PYTHONPATH:}$mw_session/python" ;;
