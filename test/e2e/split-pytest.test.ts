@@ -1,4 +1,5 @@
 /** `run --split` with the real pytest: Debian's is the oldest, and the newest and the plugins come from conda-forge. */
+import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { lacks } from '../fixtures/needs.ts';
@@ -111,7 +112,10 @@ describe.skipIf(lacks('pytest-cov'))('a split run of the oldest pytest', { timeo
 });
 
 describe.skipIf(!thorough || NEWEST === null)('a split run of the newest pytest', { timeout: SPLIT_MS_MAX }, () => {
-  const mesh = new SplitMesh({ path: [NEWEST ?? [], UV ?? []].flat() });
+  const version =
+    NEWEST === null ? '' : execFileSync(`${NEWEST}/python`, ['-V'], { encoding: 'utf8' }).replaceAll(/[^\d.]/g, '');
+  const tools = { python: version, python3: version };
+  const mesh = new SplitMesh({ path: [NEWEST ?? [], UV ?? []].flat(), tools });
   testAnyVersion(mesh, false);
 
   it('heeds pytest.toml in a parent folder and PYTEST_ADDOPTS, behind make', async () => {

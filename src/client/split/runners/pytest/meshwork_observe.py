@@ -83,7 +83,6 @@ class Observer:
 
     def observe(self, report, phase):
         unit, name = self.take_place(report)
-        data = self.serialized(report)
         # The terminal's reporter turns a pass into a failure if a subtest has failed.
         yield
         note(
@@ -94,7 +93,7 @@ class Observer:
             outcome=report.outcome,
             seconds=getattr(report, "duration", 0),
             message=report.longreprtext if report.failed else "",
-            data=data,
+            data=self.serialized(report),
         )
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
