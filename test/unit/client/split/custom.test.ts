@@ -136,9 +136,15 @@ describe('a unit of [split]', () => {
     ]);
   });
 
-  it.each(['a b', 'a;true', '$HOME'])('such as `%s` is not handed to a second shell', async (unit) => {
+  it.each(['a b', 'a;true', '$HOME', 'a*'])('such as `%s` is not handed to a second shell', async (unit) => {
     const project = new Project(settingsOf(IN_FOLDERS), { units: `plain\n${unit}\n` });
     await expect(project.resolve()).rejects.toThrow(`would take the unit '${unit}' apart`);
+  });
+
+  it('may have a blank, but no `$`, within the double quotes of a second shell', async () => {
+    const settings = settingsOf(`bash -c 'echo "{}"'`);
+    expect((await new Project(settings, { units: 'a  b\n' }).runPart()).stdout).toBe('a  b\n');
+    await expect(new Project(settings, { units: '$HOME\n' }).resolve()).rejects.toThrow('apart');
   });
 
   it('is not put where the shell takes no text', async () => {

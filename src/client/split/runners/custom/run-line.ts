@@ -68,12 +68,11 @@ export class RunLine {
    */
   findUnitThatIsReadAgain(units: readonly string[]): string | undefined {
     const expected = innermostWordsIn(this.forUnit(ANY_UNIT));
-    return units
-      .filter((unit) => shellWords([unit]) !== unit)
-      .find((unit) => {
-        const found = innermostWordsIn(this.forUnit(unit));
-        return found !== expected.replaceAll(ANY_UNIT, () => unit);
-      });
+    const isChanged = (unit: string): boolean =>
+      innermostWordsIn(this.forUnit(unit)) !== expected.replaceAll(ANY_UNIT, () => unit);
+    // Where a blank divides a unit, it stands without quotes, and the shell would also expand a `*` in it.
+    const isUnquoted = isChanged('two words');
+    return units.find((unit) => shellWords([unit]) !== unit && (isUnquoted || isChanged(unit)));
   }
 
   get #placeholders(): number {
@@ -85,5 +84,5 @@ export class RunLine {
 const innermostWordsIn = (line: string): string =>
   commandsIn(line)
     .filter(({ transparent }) => !transparent)
-    .map((command) => wordsOf(command).join('\0'))
+    .map(({ argv }) => argv.map(({ text, dynamic }) => (dynamic ? `expands ${text}` : text)).join('\0'))
     .join('\0\0');
