@@ -1,7 +1,7 @@
 // The test runners whose calls are split, by the names under which the catchers report them.
 import type { Runner } from '../runner.ts';
 import { cargo } from './cargo/cargo.ts';
-import { ctest } from './ctest.ts';
+import { ctest } from './ctest/ctest.ts';
 import { go } from './go/go.ts';
 import { jest } from './jest.ts';
 import { mocha } from './mocha.ts';

@@ -1,8 +1,0 @@
-import { CannotSplit, type Runner } from '../runner.ts';
-
-export const ctest: Runner = {
-  runsTests: () => true,
-  typedAs: ({ program, args }) => [...program, ...args],
-  wordsToRunAlone: ({ program, args }) => [...program, ...args],
-  resolve: () => Promise.reject(new CannotSplit('its runner has no adapter')),
-};
