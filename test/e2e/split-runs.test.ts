@@ -1,47 +1,206 @@
-/** What holds for `run --split` with any runner. A project's own runner stands for them all here. */
-import { describe, expect, it } from 'vitest';
-import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
+/** What holds for `run --split` with any runner. `node --test` and a project's own runner stand for them all here. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { readJunit } from '../../src/client/split/junit.ts';
+import { commandHistory } from '../../src/client/split/suite-history.ts';
+import { homeAt } from '../../src/settings/home-paths.ts';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { until } from '../fixtures/nodes.ts';
+import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
+import { thorough } from '../fixtures/soak.ts';
+import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
 
 const mesh = new SplitMesh();
+const UNITS = ['a', 'b', 'c', 'd'];
 
-/** The unit `b` fails if FAIL is set, and each unit writes a snapshot. */
+/**
+ * A project whose runner is a shell script. The unit `b` fails if FAIL is set, and each unit writes a snapshot. With
+ * SKIP, units skip themselves without SHOP_API_KEY. With PICKY, the runner fails unless it is given no unit.
+ */
 function ownProject(): SplitProject {
   const script = `#!/bin/sh
-[ $# = 0 ] && set -- a b c d
+[ $# = 0 ] && whole=1 && set -- a b c d
+echo '<testsuite>' >report.xml
 for unit; do
-  ./hook "$unit"; echo "ran $unit"; echo new >"$unit.snap"
-  [ "$unit" = b ] && [ -n "$FAIL" ] && code=1
+  ./hook "$unit"; echo "ran $unit"; echo new >"$unit.snap"; inner=
+  if [ -n "$SKIP" ] && [ -z "$SHOP_API_KEY" ]; then inner='<skipped/>'
+  elif [ "$unit" = "$FAIL" ] || [ "$FAIL" = all ]; then inner='<failure message="boom"/>' code=3; fi
+  echo "<testcase name='t' file='$unit'>$inner</testcase>" >>report.xml
 done
+echo '</testsuite>' >>report.xml
+[ -n "$PICKY" ] && [ -z "$whole" ] && exit 9
 exit \${code:-0}\n`;
-  const settings = '[split]\nlist = "cat units"\nrun = "./test.sh {}"\n';
-  return mesh.project({ 'test.sh': script, units: 'a\nb\nc\nd\n', '.meshwork.toml': settings });
+  const settings = '[split]\nlist = "cat units"\nrun = "./test.sh {}"\njunit = "report.xml"\n';
+  return mesh.project({ 'test.sh': script, units: UNITS.join('\n'), '.meshwork.toml': settings });
 }
 
-describe('a split run', { timeout: SPLIT_MS_MAX }, () => {
-  it('runs each unit once on two nodes, and ends as the plain command does', async () => {
-    const project = ownProject();
-    const { split } = await project.compare('./test.sh', { env: { FAIL: '1' } });
-    expect(split.tests).toMatchObject({ passed: 3, failed: 1 });
+const REPORT = /^report\.xml$/;
+const unitsIn = (ran: readonly string[]): string[] => ran.map((line) => line.split(' ')[0] ?? '');
+
+function nodeProject(scripts: Files, more: Files = {}): SplitProject {
+  const test = (name: string): string =>
+    `require('node:test')('t', () => void require('node:child_process').execFileSync('./hook', ['${name}']));`;
+  return mesh.project({
+    'package.json': JSON.stringify({ scripts }),
+    'a.test.js': test('a'),
+    'b.test.js': test('b'),
+    ...more,
+  });
+}
+
+describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
+  it('runs once and here, with the steps before and after its runner', async () => {
+    const project = nodeProject({ pretest: './hook pre', test: 'node --test && ./hook lint', posttest: './hook post' });
+    const split = await project.split('npm test', { options: ['--junit', 'out/all.xml'] });
+    expect(split).toMatchObject({ code: 0, success: true, notices: [], tests: { passed: 2, failed: 0 } });
     expect(nodesOf(split)).toEqual(['here', 'there']);
-    expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b', 'c', 'd']);
+    expect(project.ran.filter((line) => !/^[ab] /.test(line))).toEqual(['lint here', 'post here', 'pre here']);
+    expect(readJunit(project.text('out/all.xml'))).toHaveLength(2);
   });
 
-  it('simply runs a command that starts no runner, and says so in one line', async () => {
+  it.runIf(thorough).each([
+    ['a script that replaces NODE_OPTIONS', 'npm run other', ''],
+    ['node-options in .npmrc', 'npm test', 'node-options=--no-warnings'],
+    ['make and a pipe', 'make check | cat', ''],
+    ['a tool that drops all variables but the PATH', 'env -i PATH="$PATH" node --test', ''],
+  ])('is split behind %s', async (_, command, npmrc) => {
+    const scripts = { test: 'node --test', other: 'NODE_OPTIONS=--no-warnings node --test' };
+    const project = nodeProject(scripts, { '.npmrc': npmrc, Makefile: 'check:\n\tnode --test\n' });
+    const split = await project.split(command);
+    expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 2, ['here', 'there']]);
+  });
+
+  it.runIf(thorough)('fails with its own exit code if a step after the passing tests fails', async () => {
+    const { split } = await nodeProject({}).compare('node --test && exit 4');
+    expect(split).toMatchObject({ code: 4, success: false, tests: { passed: 2, failed: 0 } });
+  });
+
+  it.runIf(thorough)('has a runner that one of its tests starts left alone', async () => {
+    const inner = `const { NODE_TEST_CONTEXT, ...env } = process.env;
+require('node:test')('outer', () => void require('node:child_process').execSync('node --test inner.js', { env }));`;
+    const project = nodeProject({}, { 'c.test.js': inner, 'inner.js': "require('node:test')('inner', () => {});" });
+    expect((await project.split('node --test')).route).toMatch(/^3 files on here and there: 3 passed, 0 failed/);
+  });
+
+  it('has simply run if it starts no runner, and one line says so', async () => {
     const { code, stdout, stderr } = await mesh.project({}).start(['--split', '--', 'echo whole; exit 3']).done;
     expect([code, stdout.toString()]).toEqual([3, 'whole\n']);
     expect(stderr.toString()).toMatch(/^meshwork: the suite runs whole: no runner .*\n$/);
   });
 
-  it.each([
-    ['npm', 'npm test', ''],
-    ['a script that replaces NODE_OPTIONS', 'npm run other', ''],
-    ['node-options in .npmrc', 'npm test', 'node-options=--no-warnings'],
-    ['a pipe and timeout', 'timeout 100 node --test | cat', ''],
-  ])('catches a runner behind %s', async (_, command, npmrc) => {
-    const scripts = { test: 'node --test', other: 'NODE_OPTIONS=--no-warnings node --test' };
-    const test = "require('node:test')('t', () => {});";
-    const project = mesh.project({ 'package.json': JSON.stringify({ scripts }), '.npmrc': npmrc, 'a.test.js': test });
-    const split = await project.split(command);
-    expect([split.code, split.route]).toEqual([0, expect.stringContaining('1 passed, 0 failed')]);
+  it.runIf(thorough)('runs on the node that was named if it names no runner, and is refused for no node', async () => {
+    const project = mesh.project({});
+    expect(await project.split('./hook all', { options: ['--on', 'there'] })).toMatchObject({ executed_on: 'there' });
+    expect(await project.split('./hook all', { options: ['--os', 'windows'] })).toMatchObject({ reason: 'refused' });
+    expect(project.ran).toEqual(['all there']);
   });
+});
+
+describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
+  it('follows the output of the parts, each under its node and failures last', async () => {
+    const project = ownProject();
+    const { code, stdout, stderr } = await project.start(['--split', '--', './test.sh'], { FAIL: 'b' }).done;
+    expect(stderr.toString()).toMatch(/^meshwork: \d units? on there:$/m);
+    expect(stderr.toString()).toMatch(
+      /\nmeshwork: failed on t?here: b: t\n {4}boom\n {4}to run it here: \.\/test\.sh b\nmeshwork: 4 units on here and there: 3 passed, 1 failed, in .* on here alone\)\n$/,
+    );
+    expect(code).toBe(3);
+    expect(stdout.toString().trim().split('\n').toSorted()).toEqual(['ran a', 'ran b', 'ran c', 'ran d']);
+    expect(stdout.toString()).toMatch(/ran b\n(ran .\n)?$/);
+    expect(UNITS.map((unit) => project.text(`${unit}.snap`))).toEqual(Array(4).fill('new\n'));
+  });
+
+  it('is that of a whole run if a part fails without a failed test, until the settings change', async () => {
+    const project = ownProject();
+    const { split } = await project.compare('./test.sh', { env: { PICKY: '1' } });
+    expect(split.notices.join()).toMatch(/runs whole: a part on t?here ended with exit 9/);
+    expect(split).toMatchObject({ code: 0, executed_on: 'here' });
+    const again = await project.split('./test.sh', { env: { PICKY: '1' } });
+    expect([again.code, again.parts, again.notices.join()]).toEqual([0, [], expect.stringContaining('until its')]);
+    project.write({ '.meshwork.toml': project.text('.meshwork.toml').replace('cat units', 'sort units') });
+    expect(nodesOf(await project.split('./test.sh'))).toEqual(['here', 'there']);
+  });
+
+  it('counts no skip of another node, but what that unit does here', async () => {
+    const env = { SKIP: '1', SHOP_API_KEY: 'hush', FAIL: 'all' };
+    const { split } = await ownProject().compare('./test.sh', { env, differing: REPORT });
+    expect(split).toMatchObject({ code: 3, executed_on: 'here', tests: { passed: 0, failed: 4, skipped: 0 } });
+    expect(split.notices.join()).toMatch(/units? ran here again, since there skipped tests/);
+  });
+
+  it.runIf(thorough)('names only the node that ran the suite if it holds a lock, or is known to be short', async () => {
+    const project = ownProject();
+    const locked = await project.split('./test.sh', { options: ['--lock', 'db'] });
+    expect([locked.executed_on, locked.notices.join()]).toEqual(['here', expect.stringContaining('holds a lock')]);
+    const short = await project.split('./test.sh');
+    expect([short.parts?.length, short.notices.join()]).toEqual([1, expect.stringContaining('too short')]);
+    expect(short.route).toMatch(/^4 units on t?here: 4 passed/);
+  });
+
+  it.runIf(thorough)('counts the units of a node that dies, which run elsewhere', async () => {
+    const project = ownProject();
+    project.hold();
+    const running = project.split('./test.sh');
+    await project.untilRunsThere();
+    await mesh.node('there').crash();
+    const run = await running.finally(async () => {
+      project.release();
+      await mesh.node('there').up();
+      await mesh.started.linked();
+    });
+    expect(run).toMatchObject({ code: 0, executed_on: 'here', tests: { passed: 4, failed: 0 } });
+    expect(run.notices.join()).toMatch(/there dropped out, so its \d+ \w+ ran elsewhere/);
+    expect(unitsIn(project.ran.filter((line) => line.endsWith(' here')))).toEqual(UNITS);
+  });
+
+  it('reaches cluster_bash, and job_output if the call has not waited', async () => {
+    const { root } = ownProject();
+    const mcp = await McpSession.start(mesh.node('here').home, root);
+    onTestFinished(() => mcp.close());
+    const asked = { command: './test.sh', split: true, cwd: root, env: { FAIL: 'b' } };
+    const tests = { passed: 3, failed: 1, failures: [{ file: 'b', message: 'boom', rerun: './test.sh b' }] };
+    const waited = await mcp.call('cluster_bash', { ...asked, wait_s: 200 });
+    expect(waited.document).toMatchObject({ return_code: 3, tests, stdout: expect.stringContaining('ran a') });
+    const job = String((await mcp.call('cluster_bash', { ...asked, wait_s: 0 })).document['job_id']);
+    expect((await mesh.node('here').run(['wait', job])).code).toBe(3);
+    expect((await mcp.call('job_output', { job_id: job })).document).toMatchObject({ return_code: 3, tests });
+  });
+});
+
+describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
+  const runsThere = async (): Promise<boolean> =>
+    (await mesh.node('there').ask((api) => api.call('jobs', { all: false }))).jobs.some(
+      ({ state }) => state === 'running',
+    );
+
+  it('ends all parts at Ctrl-C', async () => {
+    const project = ownProject();
+    project.hold();
+    const running = project.start(['--split', '--', './test.sh']);
+    await project.untilRunsThere();
+    running.child.kill('SIGINT');
+    expect((await running.done).code).toBe(130);
+    expect(await runsThere()).toBe(false);
+  });
+
+  it.runIf(thorough)('ends all parts at its time limit', async () => {
+    const project = nodeProject({ test: 'node --test' });
+    project.hold();
+    expect(await project.split('npm test', { options: ['--timeout', '4s'] })).toMatchObject({ code: 124 });
+    await until('no part runs any more', async () => !(await runsThere()));
+  });
+});
+
+it('a long suite gets one hint, and is split unasked under [split] auto', { timeout: SPLIT_MS_MAX }, async () => {
+  const project = nodeProject({ test: 'node --test', build: 'tsc' });
+  const offer = (line: string) => {
+    const spec = lineSpec(line, { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
+    return mesh.node('here').ask((api) => api.call('split_offer', { spec, took_ms: 31_000 }));
+  };
+  expect((await offer('npm test')).hint).toMatch(/run --split .*-- 'npm test'/);
+  expect([(await offer('npm test')).hint, (await offer('npm run build')).hint]).toEqual([null, null]);
+  const history = { alone_ms: 40_000, costs_ms: [], was_hinted: true };
+  await commandHistory(homeAt(mesh.node('here').home), project.root, 'npm test').write(history);
+  project.write({ '.meshwork.toml': '[split]\nauto = true\n' });
+  const { code, stderr } = await project.start(['--auto', '--shim', '--', 'npm', 'test']).done;
+  expect([code, stderr.toString()]).toEqual([0, expect.stringContaining('2 files on here and there: 2 passed')]);
 });
