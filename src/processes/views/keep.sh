@@ -2,6 +2,7 @@
 # Keeps the tree at the project's paths. Linux drops a mount if its folder is removed outside of the view, and moves it
 # along if that is renamed. A folder that is then made at the path is somebody else's, so the tree is put on top of it.
 # Each line on stdin asks for that. The answer says whether the view now shows the tree at all its paths.
+# shellcheck disable=SC2034 # The functions of places.sh read it.
 mw_own=@own@
 @places@
 cd / || exit
