@@ -35,10 +35,12 @@ const NPM = '12.2.3';
 /** One of the runners whose suites are split. */
 const JEST = '30.5.2';
 const MOCHA = '12.0.3';
-/** Only the thorough tests of split suites need these packages, each in a folder that test/fixtures/real-tools.ts names. */
+/** Only the thorough tests of split suites need these packages. By folder: a package, its version, and what it needs beside it. */
 const THOROUGH_TOOLS = {
   'mocha-10': ['mocha', '10.0.0'],
-  'jest-29': ['jest', '29.7.0'],
+  'jest-29': ['jest', '29.0.0'],
+  'vitest-2': ['vitest', '2.1.9', '@vitest/coverage-v8@2.1.9'],
+  'vitest-5': ['vitest', '5.1.2', '@vitest/coverage-v8@5.1.2'],
   playwright: ['@playwright/test', '1.66.1'],
   'playwright-158': ['@playwright/test', '1.58.0'],
   c8: ['c8', '12.0.0'],
@@ -192,7 +194,7 @@ async function installTools() {
     installed('npm', NPM),
     installed('jest', JEST),
     installed('mocha', MOCHA),
-    ...thoroughTools.map(([folder, [name, version]]) => installedIn(folder, name, version)),
+    ...thoroughTools.map(([folder, words]) => installedIn(folder, ...words)),
     isShort || quick ? null : newestNode(),
     installFromConda(root),
   ]);

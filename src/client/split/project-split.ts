@@ -13,8 +13,6 @@ export type SplitSettings = ProjectSettings['split'];
 export interface ProjectLines {
   /** Is said before `resolve` runs anything, and again in the result. */
   readonly noticeBeforeListing: string;
-  /** A shell line with the tools that parts need, which the typed command need not name. */
-  readonly lineForRouting: string;
 }
 
 /** @returns `root` is the command's folder if it lies in no project @throws MeshError `bad_config` */

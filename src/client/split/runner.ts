@@ -148,6 +148,8 @@ export interface Runner {
   runsTests(call: RunnerCall): boolean;
   /** The call as a user would type it in its folder, such as `npx vitest run`. Routing goes by these words, too. */
   typedAs(call: RunnerCall): readonly string[];
+  /** Routing goes by this shell line instead, if the typed words would mislead it about what parts need. */
+  readonly lineForRouting?: string;
   /** The words that run one test here, or its unit if it has no name. */
   wordsToRunAlone(call: RunnerCall, test: TestCase): readonly string[];
   /** Asks the runner for the call's settings and units. It runs no test, and changes no file. @throws CannotSplit */
