@@ -9,7 +9,12 @@ import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from 
 const GO_FOLDER = toolFolder('go');
 /** It outlasts the test, since compiling Go's own library takes longer than all else here. */
 const GOCACHE = join(process.env['TEST_TOOLS'] ?? tmpdir(), 'go-cache');
-const mesh = new SplitMesh({ path: [GO_FOLDER ?? []].flat(), tools: { go: '1.26.0' }, env: { GOCACHE } });
+const mesh = new SplitMesh({
+  path: [GO_FOLDER ?? []].flat(),
+  tools: { go: '1.26.0' },
+  env: { GOCACHE },
+  nodeEnv: { GOCACHE },
+});
 
 const GO_TEST = 'go test -vet=off -count=1';
 const HEADER = `package p
