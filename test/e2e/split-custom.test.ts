@@ -104,6 +104,21 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
     expect(project.text('lint.txt')).toBe('linted\n');
   });
 
+  it.runIf(thorough)('is caught in node_modules behind `npm test`, which still runs its other commands', async () => {
+    const project = ownProject('junit = "report.xml"\n[ship]\nignored = ["node_modules"]', 'npx own-tests {}');
+    const scripts = { pretest: 'own-tests e', test: 'own-tests && echo linted >lint.txt' };
+    project.write({
+      '.gitignore': 'node_modules\n',
+      'package.json': JSON.stringify({ scripts }),
+      'node_modules/.bin/own-tests': `#!/usr/bin/env node
+        const ran = require('node:child_process').spawnSync('./test.sh', process.argv.slice(2), { stdio: 'inherit' });
+        process.exitCode = ran.status;\n`,
+    });
+    const { split } = await project.compare('npm test', { differing: /^report/ });
+    expect([split.tests.passed, unitsThatRan(project)]).toEqual([4, ['a', 'b', 'c', 'd', 'e']]);
+    expect([nodesOf(split), project.text('lint.txt')]).toEqual([['here', 'there'], 'linted\n']);
+  });
+
   it.runIf(thorough)('runs only on nodes that have the tools of its `run` line', async () => {
     const project = ownProject('junit = "report.xml"', 'only-here && ./test.sh {}');
     const bin = mesh.project({ 'only-here': '#!/bin/sh\n' }).root;

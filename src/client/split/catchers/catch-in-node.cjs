@@ -1,8 +1,8 @@
 // NODE_OPTIONS loads this file into every Node.js process of a split run. It acts only in the main process of a test
 // runner, whose call it hands to meshwork. It finds the run by the PATH, since tools such as turbo drop other variables.
 'use strict';
-const { existsSync, realpathSync, statSync } = require('node:fs');
-const { basename, delimiter, isAbsolute, join } = require('node:path');
+const { existsSync, readFileSync, realpathSync, statSync } = require('node:fs');
+const { basename, delimiter, dirname, isAbsolute, join } = require('node:path');
 
 const RUNNER_SCRIPTS = {
   vitest: /\/vitest\/vitest\.mjs$/,
@@ -20,6 +20,18 @@ function runnerOf(script = '') {
   if (file === undefined || !statSync(file).isFile()) return undefined;
   const real = realpathSync(file);
   return Object.keys(RUNNER_SCRIPTS).find((name) => RUNNER_SCRIPTS[name].test(real));
+}
+
+/**
+ * Whether the lines of the project's [split] stand for this process. Package managers put node_modules/.bin first in the
+ * PATH, so catch-own-runner.sh never sees a runner from there.
+ */
+function isOwnRunner(session, [script = '', ...args]) {
+  const file = join(session, 'own-calls.json');
+  if (basename(dirname(script)) !== '.bin' || !existsSync(file)) return false;
+  const { root, calls } = JSON.parse(readFileSync(file, 'utf8'));
+  const words = [basename(script), ...args].join('\0');
+  return process.cwd() === root && calls.some((call) => call.join('\0') === words);
 }
 
 function handOver(call, runner) {
@@ -54,7 +66,7 @@ function main() {
   const session = folders.find((folder) => basename(folder).startsWith('meshwork-split-'));
   if (session === undefined || !existsSync(join(session, 'call'))) return;
   if (!require('node:worker_threads').isMainThread) return;
-  const runner = runnerOf(process.argv[1]);
+  const runner = runnerOf(process.argv[1]) ?? (isOwnRunner(session, process.argv.slice(1)) ? 'custom' : undefined);
   if (runner === undefined) restoreNodeCatcher(folders);
   // Without the run in the PATH, the runners that this one's tests start are left alone.
   else if (isBoundToProcess()) process.env.PATH = folders.filter((folder) => folder !== session).join(delimiter);

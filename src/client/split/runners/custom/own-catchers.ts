@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fillScript, quoted } from '../../../../util/index.ts';
+import { writeJsonFile } from '../../../../platform/json-file.ts';
 import CATCHER from '../../catchers/catch-own-runner.sh' with { type: 'text' };
 import { findInPath } from '../../catching.ts';
 import type { Variables } from '../../runner.ts';
@@ -9,9 +10,14 @@ import type { SessionOrders } from '../../session.ts';
 import { CUSTOM_RUNNER } from './custom-runner.ts';
 import { callsInScripts } from './stands-for.ts';
 
+/** catch-in-node.cjs reads this file of the session. */
+const CALLS_FILE = 'own-calls.json';
+
 /** Only a program that is found by its name can be caught. @returns the folders that have to come first in the PATH */
 export function installOwnCatchers(session: string, { split, root }: SessionOrders, env: Variables): string[] {
-  const calls = callsInScripts(split).filter(([name = '']) => !name.includes('/') && findInPath(name, env) !== null);
+  const byName = callsInScripts(split).filter(([name = '']) => !name.includes('/'));
+  if (byName.length > 0) writeJsonFile(join(session, CALLS_FILE), { root, calls: byName });
+  const calls = byName.filter(([name = '']) => findInPath(name, env) !== null);
   if (calls.length === 0) return [];
   const folder = join(session, 'own-runner');
   const spelled = calls.map((words) => quoted([...words, '.'].join('\n'))).join(' ');
