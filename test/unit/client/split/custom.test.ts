@@ -36,7 +36,7 @@ describe('the lines of [split]', () => {
     [RSPEC, 'bundle exec rspec --format RspecJunitFormatter'],
     ['mocha "{}"', 'npx mocha'],
     ['npx -y mocha {}', 'mocha'],
-    ['make && timeout 60 ./t {} | tee log', 'timeout 60 ./t'],
+    ['make && nice -n 5 ./t {} | tee log', 'nice -n 5 ./t'],
     ['bash test.sh {}', 'bash test.sh'],
     ['python3 -m unittest {}', 'python3 -m unittest'],
   ])('with run = `%s` stand for `%s`', (run, line) => {
@@ -63,7 +63,7 @@ describe('the lines of [split]', () => {
       'rspec | tee log',
       'rspec >log',
     ].map((line) => [RSPEC, line]),
-    ...['npm test', 'CI=1 rspec', 'env CI=1 rspec', 'timeout 5 rspec', 'rspec $ONLY'].map((line) => [RSPEC, line]),
+    ...['npm test', 'CI=1 rspec', 'env CI=1 rspec', 'nice -n 5 rspec', 'rspec $ONLY'].map((line) => [RSPEC, line]),
   ])('with run = `%s` do not stand for `%s`', (run, line) => {
     expect(standsFor(settingsOf(run), { kind: 'line', line })).toBe(false);
   });
