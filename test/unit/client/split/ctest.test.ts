@@ -1,12 +1,13 @@
 /** The adapter for ctest, with the real ctest and without daemons. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
-import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { delimiter, join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ResultFiles, RunnerCall, Suite } from '../../../../src/client/split/runner.ts';
 import { ctest } from '../../../../src/client/split/runners/ctest/ctest.ts';
 import { ChildPrograms } from '../../../../src/client/split/this-machine.ts';
-import { lacks } from '../../../fixtures/needs.ts';
+import { toolFolder } from '../../../fixtures/real-tools.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();
@@ -57,7 +58,17 @@ const FIXTURE = [
   test('x3', 'true', 'LABELS x'),
 ];
 
-describe.skipIf(lacks('ctest'))('a call of ctest', { timeout: 60_000 }, () => {
+/** Besides this machine's own, these are the oldest and the newest version that the docs name. */
+const VERSIONS = thorough ? ['ctest', 'ctest-321', 'ctest-4'] : ['ctest'];
+
+describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
+  const folder = toolFolder(version);
+  beforeEach(({ skip }) => {
+    skip(folder === null);
+    vi.stubEnv('PATH', [folder, process.env['PATH']].join(delimiter));
+  });
+  afterEach(() => void vi.unstubAllEnvs());
+
   it('has only those tests tied that are connected', async () => {
     const suite = await suiteOf(
       callOf([
