@@ -57,6 +57,8 @@ const CONDA_TOOLS = {
   syrupy: ['python=3.13', 'pytest=8.4.2', 'syrupy=5.1.0'],
   rust: ['rust=1.94.0', 'rust-std-aarch64-unknown-linux-gnu=1.94.0'],
 };
+/** Only thorough tests need these. */
+const THOROUGH_CONDA_TOOLS = { 'cmake-321': ['cmake=3.21.3'], 'cmake-4': ['cmake=4.4.4'] };
 const CLAUDE_CODE = '2.1.357';
 const CODEX = '0.177.3';
 const USAGE = 'it takes --all, --soak, --quick, --changed[=COMMIT], --agents or --arm64';
@@ -205,7 +207,7 @@ async function installFromConda(root) {
     console.log(`\nNo tools are installed from conda-forge: that takes Linux and micromamba.`);
     return;
   }
-  for (const [folder, packages] of Object.entries(CONDA_TOOLS)) {
+  for (const [folder, packages] of Object.entries({ ...CONDA_TOOLS, ...(isShort ? {} : THOROUGH_CONDA_TOOLS) })) {
     const create = ['create', '--yes', '--quiet', '--prefix', join(root, folder), '--channel', 'conda-forge'];
     await check(`install ${packages.join(' ')}`, 'micromamba', [...create, ...packages]);
   }
