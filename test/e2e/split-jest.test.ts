@@ -109,7 +109,9 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     const files = {
       'package.json': '{ "type": "module" }',
       'jest.config.js': `const project = (displayName, name) => ({ displayName, transform: {}, testMatch: ['**/' + name] });
-        export default { watchman: false, maxWorkers: 1, projects: [project('all', '*.test.js'), project('one', 'a.test.js')] };`,
+        // jest crashes if two projects both remove one obsolete snapshot.
+        const one = { ...project('one', 'a.test.js'), modulePathIgnorePatterns: ['gone.test'] };
+        export default { watchman: false, maxWorkers: 1, projects: [project('all', '*.test.js'), one] };`,
       'a.test.js': snapshot('a'),
       'b.test.js': snapshot('b'),
       '__snapshots__/gone.test.js.snap': '',
