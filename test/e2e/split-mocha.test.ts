@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { thorough } from '../fixtures/soak.ts';
-import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
+import { type Files, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
+import { splitOver } from '../fixtures/split-outcome.ts';
 
 const BOTH = ['here', 'there'];
 const newest = toolFolder('mocha');
@@ -44,7 +45,7 @@ function testEachVersion(mesh: SplitMesh): void {
     });
     const { split } = await project.compare('mocha more/c.js');
     expect(split).toMatchObject({ code: 3, notices: [], tests: { passed: 3, failed: 3, skipped: 3 } });
-    expect(nodesOf(split)).toEqual(BOTH);
+    expect(splitOver(split)).toEqual(BOTH);
     expect(project.ran.map((line) => line.split(' ')[0])).toEqual(NAMES);
     const failure = split.tests.failures.find(({ file }) => file === 'test/b.js');
     expect(failure).toMatchObject({ name: 'b adds (tax)', message: expect.stringContaining('119') });
@@ -55,14 +56,14 @@ function testEachVersion(mesh: SplitMesh): void {
   it.runIf(thorough)('lets `.only` and --grep silence the tests of other parts', async () => {
     const only = filesOf(['d', 'e'], (name) => `it.only('${name}', () => {}); it.only('no', () => assert.fail());`);
     const { split } = await mesh.project({ ...FAILING, ...only }).compare('mocha --grep no --invert');
-    expect([split.tests.passed, split.tests.failed, nodesOf(split)]).toEqual([2, 0, BOTH]);
+    expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([2, 0, BOTH]);
   });
 
   it.runIf(thorough)('is split under --parallel, with one report of xunit', async () => {
     const project = mesh.project({ ...PASSING, 'test/d.js': testFile("it('d', () => assert.fail());") });
     const command = 'mocha --parallel --jobs 2 -R xunit -O output=out/all.xml';
     const { split } = await project.compare(command, { differing: /all\.xml/ });
-    expect([split.tests.passed, split.tests.failed, nodesOf(split)]).toEqual([3, 1, BOTH]);
+    expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([3, 1, BOTH]);
     expect(readJunit(project.text('out/all.xml'))).toHaveLength(4);
   });
 }
@@ -74,12 +75,12 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
   it.runIf(thorough)('keeps the command that follows it', async () => {
     const project = mesh.project(PASSING);
     const { split } = await project.compare('mocha && echo done >linted && exit 4');
-    expect([split.code, nodesOf(split), project.text('linted')]).toEqual([4, BOTH, 'done\n']);
+    expect([split.code, splitOver(split), project.text('linted')]).toEqual([4, BOTH, 'done\n']);
   });
 
   it.runIf(thorough)('does not count the tests that --bail kept from running as failures', async () => {
     const { split } = await mesh.project(FAILING).compare('mocha --bail');
-    expect(nodesOf(split)).toEqual(BOTH);
+    expect(splitOver(split)).toEqual(BOTH);
     expect(split.tests.failures.map(({ name }) => name).join()).toMatch(/^[abc]1(?:,[abc]1)?$/);
   });
 
@@ -128,9 +129,9 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
         'lib.js': 'exports.a = () => {\n  return 1;\n};\nexports.b = () => {\n  return 2;\n};\n',
         ...filesOf(['a', 'b'], (name) => `it('${name}', () => { require('../lib.js').${name}(); });`),
       });
-      const split = await project.split(`${tool} --check-coverage --lines 100 mocha`);
+      const split = await project.split(`${tool} --check-coverage --lines 100 mocha --timeout 0`);
       expect(split).toMatchObject({ code: 0, notices: [] });
-      expect(nodesOf(split)).toEqual(BOTH);
+      expect(splitOver(split)).toEqual(BOTH);
       expect(split.stdout).toMatch(/lib\.js +\| +100 \| +100 \| +100 \| +100/);
     },
   );

@@ -1,12 +1,14 @@
 /** `run --split` with the test runner of Node.js, on the version that runs these tests and on the newest. */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
+import { bareHome } from '../fixtures/bare-machine.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { thorough } from '../fixtures/soak.ts';
-import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
+import { type Files, SPLIT_MS_MAX, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
+import { splitOver } from '../fixtures/split-outcome.ts';
 
 const BOTH = ['here', 'there'];
 const tsx = thorough ? toolFolder('tsx') : null;
@@ -51,7 +53,7 @@ function testEachVersion(mesh: SplitMesh): void {
       'test/plain.test.js': 'console.log("no test");',
     });
     const { split, plainOutput } = await project.compare('node --test');
-    expect(nodesOf(split)).toEqual(BOTH);
+    expect(splitOver(split)).toEqual(BOTH);
     expect(split.tests).toMatchObject({ passed: 5, failed: 2, skipped: 1 });
     expect(countLinesOf(split.stdout)).toEqual(countLinesOf(plainOutput));
     expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b', 'c', 'other', 'subtest']);
@@ -69,10 +71,10 @@ function testEachVersion(mesh: SplitMesh): void {
       const project = mesh.project({ ...PASSING, 'test/d.test.js': testFile(lingering) });
       const forced = await project.compare("node --test --test-force-exit --test-name-pattern '^[abc]'");
       expect(forced.split).toMatchObject({ code: 0, notices: [], tests: { passed: 4, failed: 0 } });
-      expect(nodesOf(forced.split)).toEqual(BOTH);
+      expect(splitOver(forced.split)).toEqual(BOTH);
       const command = 'node --test --test-reporter=junit --test-reporter-destination=all.xml test/[abc].test.js';
       const { split } = await project.compare(command, { differing: /all\.xml/ });
-      expect(nodesOf(split)).toEqual(BOTH);
+      expect(splitOver(split)).toEqual(BOTH);
       expect(readJunit(project.text('all.xml')).map(({ name }) => name)).toEqual(['a', 'b', 'c']);
     },
   );
@@ -86,7 +88,7 @@ function testEachVersion(mesh: SplitMesh): void {
       'c.test.js': "require('missing');",
     });
     const { split } = await project.compare('node --test');
-    expect(nodesOf(split)).toEqual(BOTH);
+    expect(splitOver(split)).toEqual(BOTH);
     const messages = Object.fromEntries(split.tests.failures.map(({ name, message }) => [name, message]));
     expect(messages).toEqual({
       inner: expect.stringContaining('late'),
@@ -109,12 +111,12 @@ function testEachVersion(mesh: SplitMesh): void {
       '.npmrc': 'node-options=--test-reporter=./strict.cjs',
     });
     const { split } = await project.compare('npm test');
-    expect([split.code, nodesOf(split), failedNames(split)]).toEqual([7, BOTH, ['a reporter']]);
+    expect([split.code, splitOver(split), failedNames(split)]).toEqual([7, BOTH, ['a reporter']]);
   });
 
   it.runIf(thorough)('reports the coverage of all parts together', async () => {
     const { split, plainOutput } = await mesh.project(COVERING).compare('node --test --experimental-test-coverage');
-    expect(nodesOf(split)).toEqual(BOTH);
+    expect(splitOver(split)).toEqual(BOTH);
     const tableOf = (output: string) => output.slice(output.indexOf('start of coverage report'));
     expect(tableOf(split.stdout)).toBe(tableOf(plainOutput));
     expect(split.stdout).toMatch(/lib\.js +\| 100\.00 \| +100\.00 \| +100\.00/);
@@ -162,14 +164,16 @@ describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
     expect(split).toMatchObject({ notices: [expect.stringContaining(why)], tests: { passed } });
   });
 
-  it.runIf(thorough && tsx !== null)('is split behind tsx', async () => {
+  it.runIf(thorough && tsx !== null)('is counted behind a tsx that only this machine has', async () => {
     const text = "import { test } from 'node:test';\nenum Kind { One }\ntest('t', () => void Kind.One);";
     const { split } = await mesh.project({ 'a.test.ts': text, 'b.test.ts': text }).compare('tsx --test *.test.ts');
-    expect([split.tests.passed, nodesOf(split)]).toEqual([2, BOTH]);
+    expect([split.tests.passed, splitOver(split)]).toEqual([2, expect.stringContaining('outside the project')]);
   });
 });
 
 describe.runIf(thorough && newest !== null)('a suite of the newest `node --test`', { timeout: SPLIT_MS_MAX }, () => {
+  // A node's jobs get the PATH of a login, in which /etc/profile puts the system's Node.js first.
+  beforeAll(() => writeFileSync(join(bareHome(), '.profile'), `PATH="${newest}:$PATH"\n`));
   const mesh = new SplitMesh({ path: [newest ?? ''], tools: { node: versionIn(newest) } });
   testEachVersion(mesh);
 
@@ -178,17 +182,17 @@ describe.runIf(thorough && newest !== null)('a suite of the newest `node --test`
     const files = { ...COVERING, 'settings.json': JSON.stringify(settings) };
     const command = 'node --experimental-config-file=settings.json --test';
     const covered = await mesh.project(files).compare(command);
-    expect([covered.split.code, nodesOf(covered.split)]).toEqual([0, BOTH]);
+    expect([covered.split.code, splitOver(covered.split)]).toEqual([0, BOTH]);
     const lacking = await mesh
       .project({ ...files, 'lib.js': `${files['lib.js']}exports.c = () => 3;` })
       .compare(command);
-    expect([nodesOf(lacking.split), failedNames(lacking.split)]).toEqual([BOTH, ['coverage or a reporter']]);
+    expect([splitOver(lacking.split), failedNames(lacking.split)]).toEqual([BOTH, ['coverage or a reporter']]);
   });
 
   it('brings the snapshots of all parts home', async () => {
     const project = mesh.project(filesOf(['a', 'b'], (name) => `test('t', (t) => t.assert.snapshot('${name}'));`));
     const { split } = await project.compare('node --test --test-update-snapshots');
-    expect(nodesOf(split)).toEqual(BOTH);
+    expect(splitOver(split)).toEqual(BOTH);
     expect(['a', 'b'].every((name) => existsSync(join(project.root, `test/${name}.test.js.snapshot`)))).toBe(true);
   });
 

@@ -59,11 +59,14 @@ function testsOf(runner) {
 
 function settingsOf(mocha) {
   const { options } = mocha;
-  const isBuiltIn = ([, reporter]) => reporter === mocha['_reporter'];
-  const builtIn = Object.entries(Mocha.reporters).find(isBuiltIn)?.[0].toLowerCase();
+  const isChosen = ([, reporter]) => reporter === mocha['_reporter'];
+  // Mocha's own reporters are listed under two names each. It adds any other under the name that the user gave.
+  const names = Object.entries(Mocha.reporters)
+    .filter(isChosen)
+    .map(([name]) => name);
   const required = (options.require ?? []).filter((name) => !name.startsWith(__dirname));
   return {
-    reporter: builtIn ?? `the reporter ${options.reporter}`,
+    reporter: names.find((name) => name === name.toLowerCase()) ?? String(options.reporter),
     output: options.reporterOption?.output ?? null,
     isParallel: Boolean(options.parallel),
     isWatching: Boolean(options.watch),

@@ -43,7 +43,6 @@ const listingSchema = z.object({
       z.object({ id: z.string() }),
     ]),
   ),
-  /** The name of one of mocha's own reporters, or else some words that name the reporter. */
   reporter: z.string(),
   /** The reporter's option `output`. */
   output: z.string().nullable(),
@@ -111,7 +110,7 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
   const junit = listing.reporter === 'xunit' ? (listing.output ?? undefined) : undefined;
   if (listing.isWatching) throw new CannotSplit('it is in watch mode');
   if (junit === undefined && !FOR_PEOPLE.has(listing.reporter))
-    throw new CannotSplit(`mocha can't merge the results of parts for ${listing.reporter}`);
+    throw new CannotSplit(`mocha can't merge the results of parts for the reporter ${listing.reporter}`);
   if (listing.units.some(({ id }) => id === '')) throw new CannotSplit('some of its tests belong to no file');
   const command = line(shellWords(portableProgramOf(call)), `--require=${PRELOAD_IN_PART}`, shellWords(call.args));
   const isSilent = junit !== undefined;
