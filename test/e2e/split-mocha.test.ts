@@ -1,6 +1,7 @@
 /** `run --split` with the newest mocha, and with the oldest that the docs name. */
 import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
+import { installInto } from '../fixtures/installed-tool.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { type Files, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
@@ -25,6 +26,16 @@ const filesOf = (names: readonly string[], bodyOf: (name: string) => string): Fi
 const NAMES = ['a', 'b', 'c'];
 const PASSING = filesOf(NAMES, (name) => `it('${name}', () => {});`);
 const FAILING = filesOf(NAMES, (name) => `it('${name}1', () => assert.fail()); it('${name}2', () => assert.fail());`);
+/** Each file covers one function, so that only all of them together cover everything. */
+const COVERING = {
+  '.gitignore': 'coverage\n.nyc_output\nnode_modules\n',
+  'package.json': '{}',
+  'lib.js': 'exports.a = () => {\n  return 1;\n};\nexports.b = () => {\n  return 2;\n};\n',
+  ...filesOf(['a', 'b'], (name) => `it('${name}', () => { require('../lib.js').${name}(); });`),
+};
+/** On a busy machine, nyc takes longer to instrument a file than mocha gives a test. */
+const ALL_COVERED = '--check-coverage --lines 100 mocha --timeout 0';
+const FULL_COVERAGE = /lib\.js +\| +100 \| +100 \| +100 \| +100/;
 
 /** What has to hold with each version of mocha. */
 function testEachVersion(mesh: SplitMesh): void {
@@ -120,21 +131,22 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     expect(split.notices.join()).toContain('ran here again');
   });
 
-  it.runIf(thorough && c8 !== null && nyc !== null).each(['c8', 'nyc'])(
-    'has its whole coverage under %s',
-    async (tool) => {
-      const project = mesh.project({
-        '.gitignore': 'coverage\n.nyc_output\nnode_modules\n',
-        'package.json': '{}',
-        'lib.js': 'exports.a = () => {\n  return 1;\n};\nexports.b = () => {\n  return 2;\n};\n',
-        ...filesOf(['a', 'b'], (name) => `it('${name}', () => { require('../lib.js').${name}(); });`),
-      });
-      const split = await project.split(`${tool} --check-coverage --lines 100 mocha --timeout 0`);
-      expect(split).toMatchObject({ code: 0, notices: [] });
-      expect(splitOver(split)).toEqual(BOTH);
-      expect(split.stdout).toMatch(/lib\.js +\| +100 \| +100 \| +100 \| +100/);
-    },
-  );
+  it.runIf(thorough && c8 !== null && nyc !== null).each([
+    ['c8', 'c8', null],
+    ["the project's nyc", 'npx nyc', nyc],
+  ])('has its whole coverage under %s', async (_, tool, dependency) => {
+    const project = mesh.project(COVERING);
+    if (dependency !== null) installInto(project.root, dependency);
+    const split = await project.split(`${tool} ${ALL_COVERED}`);
+    expect(split).toMatchObject({ code: 0, notices: [], stdout: expect.stringMatching(FULL_COVERAGE) });
+    expect(splitOver(split)).toEqual(BOTH);
+  });
+
+  it.runIf(thorough && nyc !== null)('has its whole coverage under a nyc that only this machine has', async () => {
+    const split = await mesh.project(COVERING).split(`nyc ${ALL_COVERED}`);
+    expect(split).toMatchObject({ code: 0, executed_on: 'here', stdout: expect.stringMatching(FULL_COVERAGE) });
+    expect(split.notices).toEqual([expect.stringContaining("it can't measure coverage")]);
+  });
 });
 
 describe.runIf(thorough && oldest !== null)('a suite of mocha 10', { timeout: SPLIT_MS_MAX }, () => {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { bareHome } from '../fixtures/bare-machine.ts';
+import { installInto } from '../fixtures/installed-tool.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { type Files, SPLIT_MS_MAX, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
@@ -28,6 +29,9 @@ const COVERING = {
   'lib.js': 'exports.a = () => {\n  return 1;\n};\nexports.b = () => {\n  return 2;\n};\n',
   ...filesOf(['a', 'b'], (name) => `test('${name}', () => { require('../lib.js').${name}(); });`),
 };
+/** Node.js can't run an enum by itself. */
+const WITH_ENUM = "import { test } from 'node:test';\nenum Kind { One }\ntest('t', () => void Kind.One);";
+const IN_TYPESCRIPT = { 'a.test.ts': WITH_ENUM, 'b.test.ts': WITH_ENUM };
 
 /** The lines in which the runner counts its tests. */
 const countLinesOf = (output: string): string[] =>
@@ -164,9 +168,15 @@ describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
     expect(split).toMatchObject({ notices: [expect.stringContaining(why)], tests: { passed } });
   });
 
+  it.runIf(thorough && tsx !== null)("is split behind the project's tsx", async () => {
+    const project = mesh.project({ ...IN_TYPESCRIPT, 'package.json': '{}' });
+    installInto(project.root, tsx ?? '');
+    const { split } = await project.compare('npx tsx --test *.test.ts');
+    expect([split.tests.passed, splitOver(split)]).toEqual([2, BOTH]);
+  });
+
   it.runIf(thorough && tsx !== null)('is counted behind a tsx that only this machine has', async () => {
-    const text = "import { test } from 'node:test';\nenum Kind { One }\ntest('t', () => void Kind.One);";
-    const { split } = await mesh.project({ 'a.test.ts': text, 'b.test.ts': text }).compare('tsx --test *.test.ts');
+    const { split } = await mesh.project(IN_TYPESCRIPT).compare('tsx --test *.test.ts');
     expect([split.tests.passed, splitOver(split)]).toEqual([2, expect.stringContaining('outside the project')]);
   });
 });

@@ -2,13 +2,14 @@
 // otherwise whole. Whatever is unknown leads to the whole run, whose result is the one that the user would have got.
 import { hash } from 'node:crypto';
 import { resolve } from 'node:path';
-import { isAtOrBelow, MeshError, messageOf, MIB } from '../../util/index.ts';
+import { MeshError, messageOf, MIB } from '../../util/index.ts';
 import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { BatchApi } from '../batch/batch-job.ts';
 import { ranToEnd, type RunReport } from '../run-reports.ts';
 import type { Home, JobSpec, StopSignal } from '../types.ts';
 import { CallNodes } from './call-nodes.ts';
 import type { CallResult, JudgedCase, PartReport, Place } from './call-result.ts';
+import { underCoverageTool } from './coverage-tools.ts';
 import { writeJunit } from './junit.ts';
 import { KnownHere } from './known-here.ts';
 import { nodesOf } from './lanes.ts';
@@ -141,7 +142,7 @@ export class CaughtCall {
     const beganMs = performance.now();
     const resolved = await runner.resolve(call, here);
     const listingMs = performance.now() - beganMs;
-    const suite = withV8Coverage(resolved, call, root, spec);
+    const suite = underCoverageTool(resolved, call, root, spec);
     if (suite.units.length === 0) throw new CannotSplit(`its runner lists no ${suite.noun}`);
     this.#suite = suite;
     const history = await this.#historyFile.read();
@@ -286,15 +287,6 @@ export async function runWhole(runner: Runner, call: RunnerCall, here: ChildProg
 function whyOf(error: unknown): string {
   if (error instanceof CannotSplit || error instanceof MeshError) return error.message;
   return `its runner's answer is not understood (${messageOf(error).replaceAll(/\s+/g, ' ').slice(0, 200)})`;
-}
-
-/** c8 and nyc have each process leave its coverage in a folder, and merge what they find there after the runner's end. */
-function withV8Coverage(suite: Suite, { env, cwd }: RunnerCall, root: string, { sync }: JobSpec): Suite {
-  const folder = env['NODE_V8_COVERAGE'];
-  if (folder === undefined && env['NYC_CONFIG'] === undefined) return suite;
-  const comesHome = sync?.returns === true && isAtOrBelow(root, resolve(cwd, folder ?? '.'));
-  if (!comesHome) throw new CannotSplit('the coverage that parts write on other nodes would not come home');
-  return { ...suite, needsOwnPath: true };
 }
 
 const settingsHashOf = ({ settings }: Suite): string => hash('sha256', settings, 'hex');
