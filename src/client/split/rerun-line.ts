@@ -6,9 +6,9 @@ import type { RunnerCall } from './runner.ts';
 import { type SessionOrders, variableDigest } from './session.ts';
 import { shellWords } from './shell-lines.ts';
 
-/** Shells, package managers and make set these for every script. A test seldom needs them, and there are dozens. */
+/** Shells, package managers, make and tools for coverage set these. A test seldom needs them, and there are dozens. */
 const SET_BY_TOOLS =
-  /^(?:npm_|pnpm_|PNPM_|YARN_|BERRY_|COREPACK_|TURBO_|NX_|UV|MESHWORK_|PYENV_|PYTEST_VERSION$|MAKE|MFLAGS$|(?:_|PATH|PWD|OLDPWD|SHLVL|NODE|NODE_PATH|INIT_CWD|PROJECT_CWD|COLOR|EDITOR|VIRTUAL_ENV)$)/;
+  /^(?:npm_|pnpm_|PNPM_|YARN_|BERRY_|COREPACK_|TURBO_|NX_|UV|MESHWORK_|PYENV_|NYC_|PYTEST_VERSION$|MAKE|MFLAGS$|(?:_|PATH|PWD|OLDPWD|SHLVL|NODE|NODE_PATH|NODE_V8_COVERAGE|INIT_CWD|PROJECT_CWD|COLOR|EDITOR|VIRTUAL_ENV)$)/;
 const VARIABLE_NAME = /^[A-Za-z_]\w*$/;
 
 /** @returns a function that puts the call's folder, and the variables that a script has set for it, before some words */
