@@ -34,7 +34,7 @@ const COVERING = {
   ...filesOf(['a', 'b'], (name) => `it('${name}', () => { require('../lib.js').${name}(); });`),
 };
 /** On a busy machine, nyc takes longer to instrument a file than mocha gives a test. */
-const ALL_COVERED = '--check-coverage --lines 100 mocha --timeout 0';
+const ALL_COVERED = '--check-coverage --lines 100 mocha --timeout=0';
 const FULL_COVERAGE = /lib\.js +\| +100 \| +100 \| +100 \| +100/;
 
 /** What has to hold with each version of mocha. */
