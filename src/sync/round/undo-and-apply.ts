@@ -208,7 +208,7 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
   const failed = new Map<string, string>();
   for (const { path, entry } of filesOf(plan, differing)) {
     const name = store.endpoint.newStagedName();
-    const isKept = await copyKept(store, path, entry.hash ?? '', store.endpoint.stagedPath(name));
+    const isKept = entry.hash !== null && (await copyKept(store, path, entry.hash, store.endpoint.stagedPath(name)));
     if (isKept && (await store.endpoint.hashOfStaged(name)) === entry.hash) staged.set(path, name);
     else failed.set(path, 'its copy on the shelf is damaged, or is the difference to a file that has changed');
   }

@@ -19,6 +19,7 @@ import { hashOf, openRegular, READ_FLAGS } from '../files/file-content.ts';
 const MODE_MASK = 0o777;
 /** Among installed dependencies, only files with these extensions and executables are checked for machine code. */
 const LIBRARY = /\.(?:node|so|so\.[\d.]+|dylib|bundle|dll|a|o)$/;
+const OWNER_READS = 0o400;
 const EXECUTABLE = 0o111;
 const head = Buffer.alloc(HEAD_BYTES);
 
@@ -145,14 +146,16 @@ export class FileEntries {
     const { hash, timeUs, readMs = this.#scanMs, before = stat } = file;
     const isProved =
       file.isOwnContent === true || this.#proofs.wasClosed(path, stat) || this.#cached(path, before)?.hash === hash;
-    if (isProved) this.#proofs.forget(path);
+    // No scan could read a file again whose mode locks its owner out, and `undo` of that mode needs the hash.
+    const isKept = isProved || (stat.mode & OWNER_READS) === 0;
+    if (isKept) this.#proofs.forget(path);
     else this.#proofs.markUnproved(path);
     const { mtimeMs, ctimeMs } = stat;
     // If the file's time is older than its reading, any write gives it a new one; only on a disk that stores whole
     // seconds is there time to write and to set that old time again.
     const isRacy =
       mayHaveChangedSince(ctimeMs, readMs) && (mayHaveChangedSince(mtimeMs, readMs) || ctimeMs % 1000 === 0);
-    const isDoubted = isRacy || !isProved;
+    const isDoubted = isRacy || !isKept;
     if (isDoubted) this.#racyHashes.set(path, hash);
     this.#trackRewrite(path, stat, this.#hashCache.get(path));
     this.#hashCache.set(path, stat, timeUs, isDoubted ? null : hash, this.#cached(path, stat)?.isCode ?? null);
