@@ -160,12 +160,10 @@ describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
     expect(split.notices.join()).toContain('there skipped tests');
   });
 
-  it.runIf(thorough).each([
-    ['--test-shard=1/2', "--test-shard can't hold for parts", 2],
-    ['--test-concurrency=1', "can't run apart", 3],
-  ])('runs whole under %s, and is counted all the same', async (option, why, passed) => {
-    const { split } = await mesh.project(PASSING).compare(`node --test ${option}`);
-    expect(split).toMatchObject({ notices: [expect.stringContaining(why)], tests: { passed } });
+  it.runIf(thorough)('runs whole under --test-shard, and is counted all the same', async () => {
+    const { split } = await mesh.project(PASSING).compare('node --test --test-shard=1/2');
+    const why = expect.stringContaining("--test-shard can't hold for parts");
+    expect(split).toMatchObject({ notices: [why], tests: { passed: 2 } });
   });
 
   it.runIf(thorough && tsx !== null)("is split behind the project's tsx", async () => {

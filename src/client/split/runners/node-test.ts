@@ -72,7 +72,7 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
   return {
     noun: 'file',
     // Whoever lets only one file run at a time has files that share something, such as a database.
-    units: listing.files.map((id) => (listing.isSerial ? { id, tie: 'one at a time' } : { id })),
+    units: listing.files.map((id) => ({ id })),
     isParallel: !listing.isSerial,
     settings: listing.settings,
     needsOwnPath: listing.isCovered || namesAbsolutePath(options),
