@@ -40,7 +40,7 @@ it('the build for the quick commands lacks only what other commands import late'
   const leftOut = Array.from(text.matchAll(/require\(\s*"(\.[^"]*\.ts)"/g), ([, path = '']) => path);
   const ofMain = readFileSync(new URL('../../src/main.ts', import.meta.url), 'utf8');
   expect(leftOut.filter((path) => !ofMain.includes(`import('${path}')`))).toEqual([
-    './split-command.ts',
+    './split-host.ts',
     './other-commands.ts',
     './map/map-command.ts',
   ]);

@@ -104,15 +104,17 @@ it('a change here that the file watcher misses makes the check exit with 1, and 
   const installed = join(project.root, 'node_modules/left-pad/index.js');
   const inStore = join(dirname(project.root), 'store.js');
   mkdirSync(dirname(installed), { recursive: true });
-  writeFileSync(inStore, 'old');
+  // Each scan reads a few small files again, and would see the change.
+  const padding = ' '.repeat(300_000);
+  writeFileSync(inStore, `old${padding}`);
   utimesSync(inStore, 1e9, 1e9);
   linkSync(inStore, installed);
   await project.play('n1', 'true');
   await project.settle();
-  writeFileSync(inStore, 'new');
+  writeFileSync(inStore, `new${padding}`);
   expect(await check(project)).toEqual({ code: 1, lines: ['n1: node_modules/left-pad/index.js, both, no reason'] });
   await project.play('n1', 'true');
-  expect(readFileSync(join(project.treeOn('n1'), 'node_modules/left-pad/index.js'), 'utf8')).toBe('new');
+  expect(readFileSync(join(project.treeOn('n1'), 'node_modules/left-pad/index.js'), 'utf8').trim()).toBe('new');
   expect(await check(project)).toEqual({ code: 0, lines: [] });
 });
 

@@ -42,7 +42,7 @@ function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
 test('names what is here of others, and which members have something of this node', async () => {
   const { settle, asked } = dataLeftBehind();
   expect(await settle(false)).toEqual([
-    'this node keeps files of a project of tower (2.0 KiB): `meshwork workspaces rm` removes them',
+    'this node keeps files of a project of tower (2.0 KiB): `meshwork workspaces rm` removes those that are copies',
     'this node keeps the output of a command of others for 7 days at most (jobs.keep_days)',
     expect.stringMatching(/^desk, tower may keep files of this node's projects/),
   ]);

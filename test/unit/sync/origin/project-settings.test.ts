@@ -13,7 +13,7 @@ const DEFAULTS = {
   locks: {},
   prepare: { run: null, inputs: [], makes: [] },
   route: { os: 'same' },
-  split: { auto: false, list: null, run: null, junit: null },
+  split: { auto: false, list: null, run: null, junit: null, command: null },
   ship: { ignored: [], include: [], exclude: [], git: true },
 };
 
