@@ -17,4 +17,4 @@ export type { RunHandlers, Runner, RunnerClient, RunRequest } from './runner-cli
 export { startRunner } from './runner-start.ts';
 export { PathViews } from './views/path-views.ts';
 export { viewTrialWords } from './views/view-making.ts';
-export { linkProofLines } from './views/view-scripts.ts';
+export { outermost, type ShownPlace } from './views/shown-places.ts';

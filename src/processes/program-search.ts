@@ -2,6 +2,7 @@ import { constants } from 'node:fs';
 import path from 'node:path';
 import { messageOf, systemCodeOf } from '../util/index.ts';
 import { userFiles } from '../platform/user-files.ts';
+import { whyNotLinked } from './views/shown-places.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 
 /** Why a command did not start. `not_executable` has the exit code that a shell would give; `failed` is the rest. */
@@ -19,12 +20,12 @@ export interface Program {
 export const failed = (message: string): NotStarted => ({ kind: 'failed', message });
 
 /**
- * Finds the program that a run request names, and checks that its directory can be entered.
+ * Finds the program that a run request names, and checks its links and that its directory can be entered.
  * @param known the files that were found for earlier items of a group, by name. They are not searched for again
  */
 export async function findProgram(order: RunnerRun, known: Map<string, Lookup>): Promise<Program | NotStarted> {
   const { command, cwd } = order;
-  const problem = known.size > 0 ? null : await cwdProblem(cwd);
+  const problem = (await whyNotLinked(order.links ?? [])) ?? (known.size > 0 ? null : await cwdProblem(cwd));
   if (problem !== null) return failed(problem);
   const find = async (name: string): Promise<Lookup> => {
     const lookup = known.get(name) ?? (await lookUpCommand(name, order.env['PATH'], cwd));

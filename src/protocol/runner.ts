@@ -41,6 +41,8 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
     contain: z.boolean(),
     /** Processes that the command leaves running go on. A runner of an earlier release ends them. */
     keeps_leftovers: z.boolean().optional(),
+    /** The command starts only if each `path` leads to the folder `real`. A runner of an earlier release starts it anyway. */
+    links: z.array(z.object({ path: z.string().min(1), real: z.string().min(1) })).optional(),
     user: z.object({ uid: userId, gid: userId, groups: z.array(userId).max(1024) }).nullable(),
     /**
      * The items of a group, which run in place of `command`. A runner of an earlier release runs `command`, which does

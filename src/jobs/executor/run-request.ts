@@ -38,6 +38,7 @@ export function runRequestOf(node: ExecutorServiceOptions, effect: RunEffect, ap
     timeout_ms: timeoutMs === Infinity ? null : timeoutMs,
     output_bytes_max: exec.output_max_bytes === 0 ? null : exec.output_max_bytes,
     user: node.user,
+    ...(place?.links !== undefined && { links: place.links }),
     ...(effect.from === node.self() && node.originJobs.keepsLeftovers?.(job) === true && { keeps_leftovers: true }),
     ...(spec.unrecorded === true ? { log_bytes_max: 0 } : {}),
   };

@@ -77,6 +77,7 @@ const isOrder = tagged<ToRunner, 't'>('t', {
     log_bytes_max: intAtLeast(0),
     contain: isFlag,
     keeps_leftovers: orAbsent(isFlag),
+    links: orAbsent(listOf(objectWith({ path: isNonEmptyText, real: isNonEmptyText }), 0)),
     user: orNull(isUser),
     items: orAbsent(objectWith({ commands: listOf(isCommand, 1), halts: isFlag })),
     launch: orAbsent(objectWith({ folder: isNonEmptyText, command: isCommand, env: isTexts })),

@@ -1,7 +1,7 @@
 // Builds the shell scripts in a view's private folder. They keep the view's commands from using build servers (such as
 // Gradle's) outside the view, which see other files at the same paths. The scripts' variables begin with `mw_`, since
 // an assignment would also change an exported variable of the same name.
-import { fillScript, isAtOrBelow, quoted } from '../../util/index.ts';
+import { fillScript, quoted } from '../../util/index.ts';
 import {
   APPENDED_WORDS,
   CONTAINER_CLIENTS,
@@ -15,19 +15,15 @@ import {
 import END from './end.sh' with { type: 'text' };
 import ENTER from './enter.sh' with { type: 'text' };
 import KEEP from './keep.sh' with { type: 'text' };
-import LINKED from './linked.sh' with { type: 'text' };
 import PLACES_SCRIPT from './places.sh' with { type: 'text' };
+import { lostPlaceMessage, outermost, type ShownPlace } from './shown-places.ts';
 import WRAPPER from './wrapper.sh' with { type: 'text' };
 
 /** A background loop beside a command must survive signals sent to the command's process group, such as SIGUSR1. */
 export const IGNORE_SIGNALS = "trap '' HUP INT QUIT PIPE ALRM TERM TSTP USR1 USR2";
 const PLACES = { own: `"$${VIEW_VARIABLE}"`, kept: '"$mw_kept"', port: '' };
 
-/** A path that leads into the tree for a command. */
-interface ShownPlace {
-  readonly path: string;
-  /** The path of the same folder for every other process of this machine. */
-  readonly real: string;
+interface PlaceInView extends ShownPlace {
   readonly isInHome?: boolean | undefined;
 }
 
@@ -35,26 +31,11 @@ export interface ViewLayout {
   /** The folder on the disk that the tree's build servers may fill. */
   readonly kept: string;
   readonly own: string;
-  readonly paths: readonly ShownPlace[];
+  readonly paths: readonly PlaceInView[];
   readonly hasOneAccount: boolean;
 }
 
-const refusalAt = (path: string): string =>
-  quoted(
-    `meshwork: ${path} was just removed or replaced on this node, and no longer leads to its copy of the project. Nothing was run. Run the command again`,
-  );
-
-/** Leaves out each path that lies in another. That is a link of the project itself, which commands may change. */
-const outermost = (paths: readonly ShownPlace[]): ShownPlace[] =>
-  paths.filter(({ path }) => !paths.some((other) => other.path !== path && isAtOrBelow(other.path, path)));
-
-/** For a node without views: shell lines that end with 125 unless the links at these paths lead to the tree. */
-export const linkProofLines = (paths: readonly ShownPlace[]): string[] =>
-  outermost(paths).map(({ path, real }) =>
-    fillScript(LINKED, { path: quoted(path), real: quoted(real), refusal: refusalAt(path) }),
-  );
-
-function placesScript(paths: readonly ShownPlace[]): string {
+function placesScript(paths: readonly PlaceInView[]): string {
   const calls = outermost(paths).map(
     ({ path, real, isInHome }) => `"$1" ${quoted(path)} ${quoted(real)} ${isInHome === true ? 'in-home' : "''"}`,
   );
@@ -80,7 +61,7 @@ export function privateFolderScript({ kept, own, paths, hasOneAccount }: ViewLay
   const before = [...appended, ...LINES_BEFORE].join('\n');
   const write = (file: string, text: string): string => `printf '%s\\n' ${quoted(text)} > ${file}`;
   const root = paths[0]?.path ?? '';
-  const proof = { places: placesScript(paths), refusal: refusalAt(root) };
+  const proof = { places: placesScript(paths), refusal: quoted(`meshwork: ${lostPlaceMessage(root)}`) };
   return [
     `mkdir -p commands ${names.map((name) => `wrappers/${name}`).join(' ')}`,
     write(

@@ -60,7 +60,7 @@ export interface PrepareRequest {
   /** The project's files must be in place there. */
   readonly openedTree: Pick<OpenedTree, 'id' | 'tree'>;
   /** The steps see the project as commands do. */
-  readonly place: Pick<ProjectPlace, 'root' | 'enter'>;
+  readonly place: Pick<ProjectPlace, 'root' | 'enter' | 'links'>;
   /** Ends the running step; `prepare` resolves once its processes are gone. */
   readonly signal: AbortSignal;
   /** Gets the command when a step begins, then the last line of its output. */
@@ -318,7 +318,8 @@ class Preparation {
     onProgress(`running ${escapeControls(labelOf(step))}`);
     const command = place.enter({ kind: 'line', line }, cwd);
     const rights = { user, umask: wish.umask, timeoutMaxS: this.#context.exec.timeout_max_s };
-    const run = { job, command, cwd: join(this.#tree, folder), env: { ...this.#env, PWD: cwd }, ...rights };
+    const env = { ...this.#env, PWD: cwd };
+    const run = { job, command, cwd: join(this.#tree, folder), env, links: place.links, ...rights };
     this.hasRun = true;
     running.add(job);
     const { result, failure } = await runPreparation(runner, run, signal, onProgress).finally(() =>

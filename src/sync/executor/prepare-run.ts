@@ -25,7 +25,9 @@ const STEP_RUN_OPTIONS = {
   durable: false,
 } as const;
 
-type Step = Pick<RunRequest, 'job' | 'command' | 'cwd' | 'env' | 'umask' | 'user'> & { readonly timeoutMaxS: number };
+type Step = Pick<RunRequest, 'job' | 'command' | 'cwd' | 'env' | 'umask' | 'user' | 'links'> & {
+  readonly timeoutMaxS: number;
+};
 
 /**
  * Runs an install step such as `npm ci` as a job, so that the next daemon can end its processes if this one is killed.

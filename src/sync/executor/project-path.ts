@@ -1,8 +1,8 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { linkProofLines, type PathViews } from '../../processes/index.ts';
+import { outermost, type PathViews, type ShownPlace } from '../../processes/index.ts';
 import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
-import { err, isAtOrBelow, messageOf, ok, type Result, textOfBytes, wrapInShell } from '../../util/index.ts';
+import { err, isAtOrBelow, messageOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { belowHome, shownFolders, replaceRoot, whyNotShown, withHomeExpanded } from '../rules/own-path.ts';
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 import { ifThere, UNREADABLE, whenThere } from '../../platform/if-there.ts';
@@ -17,6 +17,8 @@ export interface ProjectPlace {
   readonly cwd: string;
   /** True if the project's real path, which compilers write into their products, is the same as at its origin. */
   readonly isOwnPath: boolean;
+  /** The links by which a node without views shows the tree. The runner checks them at each start, which may be late. */
+  readonly links?: ShownPlace[];
   /**
    * Changes a command so that it finds its project at `root`.
    * @param cwd its directory, as the command sees it @param named the variables that its submitter has set
@@ -116,10 +118,8 @@ export async function placeOf(
   // Scripts that name the project's path need the link in any case.
   const isLinked = isAllowed && !shunsView && (await views.link(tree, shown));
   if (isLinked && !keepsBuilds) {
-    // The start may come long after this, as that of a later item of a group does.
-    const first = linkProofLines(shown.map((one) => ({ path: one.path, real: join(tree, one.folder) })));
-    const proved = (command: Command): Command => ({ kind: 'argv', argv: wrapInShell(spelled(command), { first }) });
-    return { ...WITHOUT_VIEW, root, cwd, enter: proved };
+    const links = outermost(shown.map((one) => ({ path: one.path, real: join(tree, one.folder) })));
+    return { ...WITHOUT_VIEW, root, cwd, enter: spelled, links };
   }
   const real = ifThere(() => realpathSync(tree)) ?? tree;
   const here = (text: string): string =>

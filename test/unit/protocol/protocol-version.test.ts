@@ -58,6 +58,7 @@ const LATER_HERE: readonly string[] = [
   'runner.cancel:signal',
   'runner.run:launch',
   'runner.run:keeps_leftovers',
+  'runner.run:links',
   'request:params.spec.keeps_leftovers',
 ];
 /** Later fields of the hello, which is made for the version of the other side. */
