@@ -2,10 +2,10 @@
 
 import { formatSize, MeshError, messageOf, namesOf, type NodeId, cliCommand } from '../util/index.ts';
 import type { ExecutorJobs, MeshJobs, OriginJobs } from '../jobs/index.ts';
-import { onlyCopiesText } from '../protocol/sync/only-copies.ts';
+import { heldChangesTexts, onlyCopiesText } from '../protocol/sync/only-copies.ts';
 import type { LocalProjects } from './local-projects.ts';
 import type { ThisNode } from '../mesh/index.ts';
-import type { ExecutorFiles } from '../sync/index.ts';
+import type { ExecutorFiles, ProjectFiles } from '../sync/index.ts';
 
 export interface DataLeftBehindOptions extends ThisNode {
   readonly originJobs: Pick<OriginJobs, 'records'>;
@@ -18,6 +18,10 @@ export interface DataLeftBehindOptions extends ThisNode {
 export interface OnlyCopiesOptions extends ThisNode {
   readonly jobs: Pick<MeshJobs, 'askForOnlyCopies'>;
   readonly files: Pick<ExecutorFiles, 'onlyCopies'>;
+}
+
+interface Shelves {
+  readonly files: Pick<ProjectFiles, 'listStores'>;
 }
 
 const OURS = "files of this node's projects and output of its commands";
@@ -37,8 +41,9 @@ export async function onlyCopiesAtStake(parts: OnlyCopiesOptions): Promise<strin
 }
 
 /** Call this before `leave --purge`. @throws MeshError `refused` if the only copy of a file is at stake */
-export async function refuseToLoseOnlyCopies(parts: OnlyCopiesOptions): Promise<void> {
-  const losses = await onlyCopiesAtStake(parts);
+export async function refuseToLoseOnlyCopies(parts: OnlyCopiesOptions & Shelves): Promise<void> {
+  const held = (await parts.files.listStores()).flatMap(heldChangesTexts);
+  const losses = [...held, ...(await onlyCopiesAtStake(parts))];
   if (losses.length === 0) return;
   const remedy = `Save it first. \`${cliCommand('leave --purge --force')}\` gives up what lies on this node`;
   throw new MeshError('refused', `work would be lost (${losses.join('; ')}); nothing was changed. ${remedy}`);

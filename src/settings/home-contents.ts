@@ -109,6 +109,9 @@ const isNamedById = (path: string): boolean => NAMED_BY_ID.some((form) => form.t
 const isNodePath = (path: string): boolean =>
   isNodeFile(path) || NODE_FOLDERS.has(path) || isNamedById(path) || AUDIT_SEGMENT.test(path);
 
+/** Whether this path, which a node has written, holds the trees of an origin or the shelf of a project. */
+export const isTreeOrShelf = (path: string): boolean => /^workspaces\/(for|projects)\//.test(path);
+
 /** The names at the top of the home that a node has to read and write. */
 export const topNamesInUse = (home: string): string[] =>
   namesIn(home).filter(

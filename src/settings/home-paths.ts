@@ -25,7 +25,15 @@ import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { removePlainPath, restorePlainPath } from '../platform/plain-path.ts';
 import { system } from '../platform/system/this-system.ts';
 import { withParents } from '../platform/with-parents.ts';
-import { hasRunIn, JOURNALS, SHARED_FOLDERS, takenPaths, topNamesInUse, writtenPaths } from './home-contents.ts';
+import {
+  hasRunIn,
+  isTreeOrShelf,
+  JOURNALS,
+  SHARED_FOLDERS,
+  takenPaths,
+  topNamesInUse,
+  writtenPaths,
+} from './home-contents.ts';
 
 /** A node's files, by their paths within MESHWORK_HOME. `home-contents.ts` has to know each, or it is never removed. */
 const HOME_PATHS = {
@@ -151,6 +159,13 @@ export function requireFreeNames(home: Home): void {
 
 /** The paths that meshwork has written, relative to MESHWORK_HOME, which may be a folder of the user's. */
 export const nodeOwnedPaths = (home: Home): string[] => writtenPaths(home.path, isOfNode(home));
+
+/** Call this for a home without a key. @returns why removing it may lose work; null if it has no tree and no shelf */
+export function uncheckedWork(home: Home): string | null {
+  if (!nodeOwnedPaths(home).some(isTreeOrShelf)) return null;
+  const what = `${home.workspaces} holds files of projects, which may be only copies`;
+  return `${what}, and the node has no key: \`${cliCommand('up')}\` starts a new node that can check them`;
+}
 
 const isUsersHome = ({ path }: Home): boolean => ifThere(() => realpathSync(path) === realpathSync(homedir())) === true;
 

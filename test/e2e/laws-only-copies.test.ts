@@ -98,10 +98,22 @@ describe('a tree on a node of the same kind', () => {
     expect(await nodes.cleanUp(root)).toBe('gone');
   });
 
+  it('goes with a left-out target/ beside a Cargo.toml', async () => {
+    const root = nodes.project('echo target | tee .gitignore > .meshworkignore; mkdir crate; touch crate/Cargo.toml');
+    await nodes.run(root, 'mkdir crate/target; echo 1 > crate/target/app.d');
+    expect(await nodes.cleanUp(root)).toBe('gone');
+  });
+
   it.each([
     ['results in a left-out logs/', LEAVES_OUT_LOGS, WRITES_LOG, ['logs']],
     ['results in a left-out .runs/', 'echo .runs > .meshworkignore', 'mkdir .runs; echo 1 > .runs/a', ['.runs']],
     ['a left-out file named like scratch', 'echo "*.tmp" > .meshworkignore', 'echo 1 > a.tmp', ['a.tmp']],
+    [
+      'results in folders that are only named like those of Cargo and Composer',
+      'printf "target\\nvendor\\n" | tee .gitignore > .meshworkignore',
+      'mkdir target vendor; echo 1 | tee target/labels.csv > vendor/prices.csv',
+      ['target', 'vendor'],
+    ],
     [
       'results below a link that stays here',
       'mkdir ../big; ln -s "$PWD/../big" results; echo results > .gitignore',
@@ -257,6 +269,32 @@ it('uninstall and leave --purge refuse on both nodes while results lie in a tree
   expect(removes).toContain(`the copy of here:${spare}`);
   await nodes.here.must(['uninstall', '--yes', '--force']);
   expect([nodes.treeOf(kept), nodes.treeOf(spare)]).toEqual([null, null]);
+});
+
+it('leave --purge refuses while the shelf has the only copy of a held change', async () => {
+  const nodes = await TwoNodes.forThisTest();
+  const root = nodes.project();
+  await nodes.run(root, 'echo "use nix" > .envrc');
+  // The only admin of a mesh is refused for another reason.
+  await nodes.here.must(['promote', 'there']);
+  const refusal = await refusalOf(nodes.here, 'leave --purge');
+  const job = new RegExp(`changes of job (\\w+) to ${root} are held`).exec(refusal)?.[1] ?? refusal;
+  await nodes.here.must(['apply', job], { cwd: root });
+  expect(readFileSync(join(root, '.envrc'), 'utf8')).toBe('use nix\n');
+  await nodes.here.must(['leave', '--purge']);
+});
+
+it('uninstall and leave --purge keep the trees of a node whose identity was moved away, until --force', async () => {
+  const nodes = await TwoNodes.forThisTest();
+  const root = nodes.project(LEAVES_OUT_LOGS);
+  await nodes.run(root, WRITES_LOG);
+  await nodes.there.down();
+  rmSync(join(nodes.there.home, 'identity'), { recursive: true });
+  for (const words of ['uninstall --yes', 'leave --purge'])
+    expect(await refusalOf(nodes.there, words)).toContain('has no key');
+  expect(existsSync(`${nodes.treeOf(root)}/logs/run.txt`)).toBe(true);
+  await nodes.there.must(['leave', '--purge', '--force']);
+  expect(nodes.treeOf(root)).toBeNull();
 });
 
 it.runIf(thorough)(

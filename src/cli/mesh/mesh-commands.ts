@@ -28,7 +28,7 @@ import { nameAndId, printAnswer, printError, printReport } from '../output.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { checkUpFlags, conflictingFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
 import { commandText } from '../argument-bytes.ts';
-import { removeHome } from '../../client/home-paths.ts';
+import { removeHome, uncheckedWork } from '../../client/home-paths.ts';
 import type { ApiClient, ApiResults } from '../../client/types.ts';
 import { pollFor } from '../../platform/pause.ts';
 
@@ -228,6 +228,7 @@ export const NO_LISTEN_FLAGS = ['--listen', '127.0.0.1:0', '--no-mdns'];
 async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
   const { purge = false, force = false } = options;
   if (purge && !existsSync(context.home.identity)) {
+    if (!force) refuseUncheckedWork(context);
     const nothing = { left_mesh_id: null, mesh_id: null, notices: [], purged: true };
     const rest = existsSync(context.home.path) ? [await removeNode(context)] : [];
     return printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
@@ -243,6 +244,13 @@ async function leaveCommand(context: CliContext, options: LeaveOptions): Promise
   const renewed = wasAlone ? 'it has a new key now' : 'this node is a mesh of one again, with a new key';
   const after = purge ? await removeNode(context) : renewed;
   printAnswer(context, { ...left, purged: purge }, [...(wasAlone ? [] : ['left the mesh']), ...left.notices, after]);
+}
+
+function refuseUncheckedWork({ home }: CliContext): void {
+  const loss = uncheckedWork(home);
+  if (loss === null) return;
+  const remedy = `\`${cliCommand('leave --purge --force')}\` gives them up`;
+  throw new MeshError('refused', `${loss}. Nothing was changed. ${remedy}`);
 }
 
 /** Lets `--purge --force` go on if the daemon can't start, such as on a full disk. Otherwise throws the error. */

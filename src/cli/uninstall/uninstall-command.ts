@@ -3,13 +3,14 @@ import { existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { escapeControls, formatSize, MeshError, messageOf, nullOn, cliCommand } from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
+import { heldChangesTexts } from '../../protocol/sync/only-copies.ts';
 import { bringDown, ensureDaemon, installedService, linkNotices, stopService } from '../../client/daemon-control.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
 import { handOver, removeNode, NO_LISTEN_FLAGS } from '../mesh/mesh-commands.ts';
 import { printAnswer, printError, printLine, requireConsent } from '../output.ts';
 import { signalExitCode } from '../run/exit-code.ts';
 import type { Trace } from './traces.ts';
-import { hasNode, nodeOwnedPaths, resolveHome } from '../../client/home-paths.ts';
+import { hasNode, nodeOwnedPaths, resolveHome, uncheckedWork } from '../../client/home-paths.ts';
 import type { ApiClient, Home } from '../../client/types.ts';
 
 interface UninstallOptions {
@@ -41,7 +42,7 @@ async function uninstallCommand(context: CliContext, typed: UninstallOptions): P
   // Catch Ctrl-C, or it would leave a daemon running that was started only for this. A second one exits at once.
   process.on('SIGINT', () => (interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort()));
   const options = { ...typed, interrupt: interrupt.signal };
-  if (!hasNode(home)) return uninstall(context, options, null, () => storedFindings(home));
+  if (!hasNode(home)) return uninstall(context, options, null, () => findingsWithoutKey(home));
   // A daemon that is started only for this should accept no links. But an installed service would keep the flags that
   // say so for all later starts, so then none are given.
   const flags = (await installedService(home)) === null ? NO_LISTEN_FLAGS : [];
@@ -207,6 +208,12 @@ async function storedFindings(home: Home, running: readonly string[] = []): Prom
   return { jobs: [], roots, removes: [], losses: [...changes, ...products], notices: [] };
 }
 
+async function findingsWithoutKey(home: Home): Promise<NodeFindings> {
+  const stored = await storedFindings(home);
+  const unchecked = uncheckedWork(home);
+  return unchecked === null ? stored : { ...stored, losses: [...stored.losses, unchecked] };
+}
+
 const advice = (command: string, words: string): string => `\`${cliCommand(`${command} ${words}`)}\``;
 
 async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
@@ -243,11 +250,7 @@ async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
         ({ job, command }) =>
           `job ${job} (${command}) has not finished: ${advice('wait', job)} waits for it, and \`cancel\` ends it`,
       ),
-      ...projects.flatMap(({ root, waiting }) =>
-        waiting.map(
-          (job) => `changes of job ${job} to ${root} are held: ${advice('apply', job)} takes them, \`diff\` shows them`,
-        ),
-      ),
+      ...projects.flatMap(heldChangesTexts),
       ...unfetched.map((job) => `the node that submitted job ${job} has not fetched its result: start that node`),
       ...stored.losses,
       ...losses,

@@ -31,3 +31,17 @@ export function onlyCopiesText({ name, root, tree, paths, more }: OnlyCopies, no
   const save = `\`${cliCommand(`cp ${example} .`)}\` or \`--out\` fetches such files, and \`apply JOB\` a job's changes`;
   return escapeControls(`${what}: ${save}. \`meshwork workspaces rm ${quoteWord(name)}\` on ${node} gives them up`);
 }
+
+/** Names the changes that wait on a project's shelf, which has their only copy, and the way to save them. */
+export function heldChangesTexts({
+  root,
+  waiting,
+}: {
+  readonly root: string;
+  readonly waiting: readonly string[];
+}): string[] {
+  return waiting.map(
+    (job) =>
+      `changes of job ${job} to ${root} are held: \`${cliCommand(`apply ${job}`)}\` takes them, \`diff\` shows them`,
+  );
+}

@@ -8,6 +8,7 @@ import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
 import { AgreedStates } from '../repository/agreed-states.ts';
 import { tipsOf } from '../rules/git-state.ts';
+import { remakeableLeftOut } from '../rules/remakeable.ts';
 import { overBudgetThere } from '../rules/round/carried-products.ts';
 import { isRemade } from '../rules/round/left-there.ts';
 import { foldersAboveAll, hasSameContent, pathsWhere } from '../rules/round/path-states.ts';
@@ -42,7 +43,9 @@ export async function newsOfCopies(
   const keepsRecord = parts.tree.speaks(ONLY_COPIES_PROTOCOL) && parts.request.isMirror !== true;
   if (!keepsRecord) return { holdsOnlyCopies: mayHoldOnlyCopies(parts, situation) };
   const unwanted = hasBroughtAll ? productsOfCleanRun(parts, situation) : [];
-  return { agreed: await agreedUpdateOf(parts, situation, [...remakeableIn(situation), ...unwanted].toSorted()) };
+  return {
+    agreed: await agreedUpdateOf(parts, situation, [...remakeableIn(parts, situation), ...unwanted].toSorted()),
+  };
 }
 
 /** @returns undefined if the tree's record is up to date */
@@ -76,8 +79,8 @@ async function agreedUpdateOf(
 }
 
 /** The tree's dependencies, caches and builds of another place. Caches that its node knows by name are not listed. */
-function remakeableIn({ scans, states }: Situation): string[] {
-  const leftOut = pathsWhere(scans.there.excluded, (why, path) => isRemade(why) && !isSelfChecking(path));
+function remakeableIn({ request }: RoundParts, { scans, states }: Situation): string[] {
+  const leftOut = remakeableLeftOut(scans.there, request.prepared).filter((path) => !isSelfChecking(path));
   const sent = pathsWhere(scans.there.entries, ({ top }, path) => top === path && scans.here.isInstalled(path));
   return [...leftOut, ...sent, ...states.unportable];
 }

@@ -13,6 +13,8 @@ export interface DependencyRecipe {
   readonly makes: readonly string[];
   /** The folder's name is a common one, so it counts as dependencies only if a lockfile lies beside it. */
   readonly onlyBesideLock?: true;
+  /** People use the folder's name for their own files, too. It is deleted only if one of `inputs` lies beside it. */
+  readonly hasEverydayName?: true;
   readonly makesFiles?: true;
   /** Lockfiles. One of them beside the folder shows that this recipe makes it. */
   readonly locks: readonly string[];
@@ -50,7 +52,14 @@ const JAVASCRIPT = {
 const YARN = { ...JAVASCRIPT, tool: 'yarn', locks: ['yarn.lock'], installs: ['', 'install'] } as const;
 const YARN_2 = { ...YARN, inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'], run: 'yarn install --immutable' };
 /** The project's imports also decide what is in `vendor`, so a change of its `modules.txt` causes a new install. */
-const GO = { tool: 'go', runtime: null, makes: ['vendor'], copy: 'works', list: 'modules.txt' } as const;
+const GO = {
+  tool: 'go',
+  runtime: null,
+  makes: ['vendor'],
+  hasEverydayName: true,
+  copy: 'works',
+  list: 'modules.txt',
+} as const;
 /** A virtual environment of Python holds its own absolute path. */
 const PYTHON = { runtime: 'python3', makes: ['.venv'], copy: 'is removed', leftOut: '.venv/' } as const;
 const PYTHON_PINS = ['pyproject.toml', '.python-version'];
@@ -159,6 +168,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
     tool: 'composer',
     runtime: 'php',
     makes: ['vendor'],
+    hasEverydayName: true,
     locks: ['composer.lock'],
     inputs: ['composer.json', 'composer.lock'],
     run: 'composer install --no-interaction',
@@ -177,6 +187,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
     tool: 'bundle',
     runtime: 'ruby',
     makes: ['vendor', 'vendor/bundle'],
+    hasEverydayName: true,
     locks: ['Gemfile.lock'],
     inputs: ['Gemfile', 'Gemfile.lock', '.ruby-version'],
     // The setting stays in .bundle, where `bundle exec` finds it.
@@ -211,6 +222,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
     tool: 'cargo',
     runtime: null,
     makes: ['target'],
+    hasEverydayName: true,
     locks: ['Cargo.toml'],
     inputs: ['Cargo.toml', 'Cargo.lock'],
     run: null,
@@ -241,6 +253,21 @@ export function isDependencyFolder(path: string): boolean {
 export function isBuildFolder(path: string): boolean {
   const makers = recipesFor(path);
   return makers.length > 0 && makers.every(({ run, isProduct }) => run === null && isProduct);
+}
+
+/**
+ * Whether nothing but an everyday name, such as `vendor`, suggests that a tool has made this folder.
+ * @param has says whether the project has a file
+ */
+export function isOnlyNamedLikeDependencies(path: string, has: (file: string) => boolean): boolean {
+  const isRuledOut = (recipe: DependencyRecipe): boolean => {
+    const above = path.slice(0, -(matchedSuffix(recipe, path) ?? '').length);
+    return (
+      recipe.hasEverydayName === true && !recipe.inputs.some((name) => typeof name === 'string' && has(above + name))
+    );
+  };
+  const recipes = recipesFor(path);
+  return recipes.length > 0 && recipes.every(isRuledOut);
 }
 
 /** The lockfiles beside which an ignored folder of this name counts as dependencies. */

@@ -12,8 +12,8 @@ import { lstatOrNull } from '../files/byte-files.ts';
 import { describeFailure } from '../repository/failure.ts';
 import { Repositories, type Repository } from '../repository/repository.ts';
 import { tipsOf } from '../rules/git-state.ts';
-import { isRemade } from '../rules/round/left-there.ts';
-import { foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
+import { remakeableLeftOut } from '../rules/remakeable.ts';
+import { foldersAboveAll } from '../rules/round/path-states.ts';
 import { isSameStamp } from '../scan/disk-facts.ts';
 import { HashCache } from '../scan/hash-cache.ts';
 import { scannerThere } from '../scan/scanners.ts';
@@ -149,8 +149,8 @@ async function scanByOwnRules({ root, meta }: Tree) {
   const scanner = scannerThere({ root, memory: join(meta, 'look') });
   const scanned = await scanner.scan({ rules, outputs: [], prepared: [], filesMax: MANIFEST_ENTRIES_MAX }, 'thorough');
   if (!scanned.ok) return { remakeable: new Set<string>(), repositories: [] };
-  const { entries, excluded, repositories } = scanned.value;
-  const remakeable = new Set(pathsWhere(excluded, isRemade));
+  const { entries, repositories } = scanned.value;
+  const remakeable = new Set(remakeableLeftOut(scanned.value, []));
   for (const entry of entries.values())
     if (entry.kind === 'file' && entry.isBuilt === true && entry.top !== undefined) remakeable.add(entry.top);
   return { remakeable, repositories };

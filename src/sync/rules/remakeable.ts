@@ -1,0 +1,17 @@
+// Says which of the paths that a tree's scan leaves out may go with the tree, since a tool makes them again.
+import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
+import { isOnlyNamedLikeDependencies } from './dependency-recipes.ts';
+import { isRemade } from './round/left-there.ts';
+import { pathsWhere } from './round/path-states.ts';
+
+interface TreeScan {
+  readonly entries: Entries;
+  readonly excluded: ReadonlyMap<string, ExclusionReason>;
+}
+
+/** @param prepared the folders that the node has installed itself */
+export function remakeableLeftOut({ entries, excluded }: TreeScan, prepared: readonly string[]): string[] {
+  const isMadeByTool = (path: string): boolean =>
+    prepared.includes(path) || !isOnlyNamedLikeDependencies(path, (file) => entries.has(file));
+  return pathsWhere(excluded, (why, path) => isRemade(why) && isMadeByTool(path));
+}
