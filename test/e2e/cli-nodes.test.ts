@@ -119,7 +119,7 @@ it('cp goes on after a source that fails, and says so', async () => {
 });
 
 it('the receiver of cp places nothing of a whole archive whose token has not come', async () => {
-  const script = `sh '${join(process.cwd(), 'src/cli/transfer/copy.sh')}'`;
+  const script = `sh '${join(process.cwd(), 'src/commands/rules/copy.sh')}'`;
   const line = `mkdir cut; cd cut; echo new > a; echo old > b; ${script} send ./a | ${script} receive ./b a token; echo $?; cat b; ls -A`;
   expect(await here(line)).toBe('1\nold\na\nb\n');
 });

@@ -8,7 +8,7 @@ import { requireNode } from '../../client/nodes.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { isUtf8, quote, wellFormed } from '../argument-bytes.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import SCRIPT from './copy.sh' with { type: 'text' };
+import { COPY_ARGV } from '../../commands/rules/helper-commands.ts';
 import { printError, printJson } from '../output.ts';
 import { helperJobSpec } from '../job-options.ts';
 
@@ -114,7 +114,7 @@ interface ProcessSpec {
 
 /** Starts the sender or the receiver: as a job on `node`, or else as a child process. Its `done` never rejects. */
 function start(api: ApiClient, { node }: Place, { serves, words, stdin, write, unrecorded }: ProcessSpec): CopyProcess {
-  const argv = ['sh', '-c', SCRIPT, 'sh', ...words];
+  const argv = [...COPY_ARGV, ...words];
   const errorOutput = new HeadAndTail(STDERR_BYTES_MAX, STDERR_BYTES_MAX);
   const ended = (ok: boolean, fault?: string): Awaited<CopyProcess['done']> => {
     const { head, tail } = errorOutput.parts();

@@ -2,6 +2,7 @@
 // A port is `by_hand` if `ports open` opened it. Its job is `durable`, so it outlives this process, and only sleeps.
 import { escapeControls, JOB_ID_CHARS, MeshError, cliCommand, PORT_MAX } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
+import { SLEEP_ARGV } from '../../commands/rules/helper-commands.ts';
 import { requireNode } from '../../client/nodes.ts';
 import type { ApiClient, ListedPort } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
@@ -12,8 +13,6 @@ import { cutToWidth, headerOf, painter, textTable, widthOf } from '../text-table
 const COMMAND_CELLS_MIN = 12;
 const OPEN_MS_MAX = 30_000;
 const POLL_MS = 100;
-/** While the job of `ports open` runs, its origin may forward the port, also after a restart. */
-const SLEEP_ARGV = ['sleep', '2147483647'];
 
 export function addPortsCommand(program: CliCommand): void {
   const ports = program
