@@ -1,7 +1,7 @@
 // Prints what a job changed: which files came back, and which stayed on other nodes.
 import { existsSync, realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { escapeControls, formatSize, literalGlob, countOf, quoted } from '../../util/index.ts';
+import { escapeControls, formatSize, literalGlob, countOf, namesOf, quoted } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { changeCounts, isExplained } from '../../client/run-reports.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
@@ -10,27 +10,33 @@ import { printError, stderrColourWanted } from '../output.ts';
 import { painter } from '../text-table.ts';
 
 const LEFT_SHOWN_MAX = 3;
+const NAMES_SHOWN_MAX = 3;
+const NAMES_KEPT_MAX = 256;
 const ROOT_MARKS = ['.git', '.meshwork.toml', '.meshworkignore'] as const;
 
+/** A number of files, and the names of the first ones. */
+interface SomeFiles {
+  readonly count: number;
+  readonly names: readonly string[];
+}
+
+const NO_FILES: SomeFiles = { count: 0, names: [] };
+
 interface ChangeTotals {
-  readonly returned: number;
-  readonly returnedName: string | null;
-  readonly deleted: number;
-  readonly conflicts: number;
-  readonly conflictName: string | null;
-  readonly heldBack: number;
+  readonly returned: SomeFiles;
+  readonly deleted: SomeFiles;
+  readonly conflicts: SomeFiles;
+  readonly heldBack: SomeFiles;
   /** Files and folders that stayed on other nodes. One that several jobs name is listed once. */
   readonly left: readonly (LeftThere & { readonly node: string | null })[];
   readonly leftCount: number;
 }
 
 export const EMPTY_TOTALS: ChangeTotals = {
-  returned: 0,
-  returnedName: null,
-  deleted: 0,
-  conflicts: 0,
-  conflictName: null,
-  heldBack: 0,
+  returned: NO_FILES,
+  deleted: NO_FILES,
+  conflicts: NO_FILES,
+  heldBack: NO_FILES,
   left: [],
   leftCount: 0,
 };
@@ -46,28 +52,40 @@ export function addChanges(
   const known = (left: LeftThere): boolean => seen.left.some((one) => one.path === left.path && one.node === node);
   const news = changes.left_there.filter((left) => !known(left) && !isExplained(left, notices));
   return {
-    returned: seen.returned + counts.returned,
-    returnedName: seen.returnedName ?? changes.returned[0] ?? null,
-    deleted: seen.deleted + counts.deleted,
-    conflicts: seen.conflicts + counts.conflicts,
-    conflictName: seen.conflictName ?? changes.conflicts[0] ?? null,
-    heldBack: seen.heldBack + counts.heldBack,
+    returned: withFiles(seen.returned, changes.returned, counts.returned),
+    deleted: withFiles(seen.deleted, changes.deleted, counts.deleted),
+    conflicts: withFiles(seen.conflicts, changes.conflicts, counts.conflicts),
+    heldBack: withFiles(seen.heldBack, changes.held_back, counts.heldBack),
     left: [...seen.left, ...news.slice(0, LEFT_SHOWN_MAX).map((left) => ({ ...left, node }))].slice(0, LEFT_SHOWN_MAX),
     leftCount: seen.leftCount + news.length + counts.leftThere - changes.left_there.length,
   };
 }
 
-export function returnedLine(seen: ChangeTotals): string | null {
-  const { returned, deleted, conflicts, heldBack } = seen;
-  const named = (count: number, name: string | null): string =>
-    count === 1 && name !== null ? escapeControls(name) : files(count);
-  const came = [
-    ...(returned > 0 ? [`${named(returned, seen.returnedName)} came back`] : []),
-    ...(deleted > 0 ? [`${returned > 0 ? deleted : files(deleted)} deleted`] : []),
-    ...(conflicts > 0 ? [`${named(conflicts, seen.conflictName)} changed here too (one version was kept aside)`] : []),
-    ...(heldBack > 0 ? [`${heldBack} held back`] : []),
+/** A file that several jobs have changed counts once, as far as its name is known. */
+function withFiles(known: SomeFiles, names: readonly string[], count: number): SomeFiles {
+  const fresh = names.filter((name) => !known.names.includes(name));
+  return {
+    count: known.count + count - (names.length - fresh.length),
+    names: [...known.names, ...fresh].slice(0, NAMES_KEPT_MAX),
+  };
+}
+
+/** `a.c came back`, or `5 files came back (a.c, b.c, c.c and 2 more)`. Nothing if there are no such files. */
+function clauseOf({ count, names }: SomeFiles, what: string): string[] {
+  if (count === 0) return [];
+  if (names.length === 0) return [`${files(count)} ${what}`];
+  const listed = namesOf(names, count, NAMES_SHOWN_MAX);
+  return [count === 1 ? `${listed} ${what}` : `${files(count)} ${what} (${listed})`];
+}
+
+export function returnedLine({ returned, deleted, conflicts, heldBack }: ChangeTotals): string | null {
+  const clauses = [
+    ...clauseOf(returned, 'came back'),
+    ...clauseOf(deleted, 'deleted'),
+    ...clauseOf(conflicts, 'changed here too').map((clause) => `${clause}: one version was kept aside`),
+    ...clauseOf(heldBack, 'held back'),
   ];
-  return came.length === 0 ? null : came.join(', ');
+  return clauses.length === 0 ? null : clauses.join('; ');
 }
 
 /** Names the first files that stayed on other nodes, each with the `--out` that returns it, relative to `folder`. */

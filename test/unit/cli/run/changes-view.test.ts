@@ -38,7 +38,7 @@ describe('what became of the files, on a terminal', () => {
       'b',
     );
     expect(changesLines(seen, '')).toEqual([
-      '2 files came back, 1 deleted, d changed here too (one version was kept aside), 1 held back',
+      '2 files came back (a, b); c deleted; d changed here too: one version was kept aside; e held back',
       "build/ (12 files, 3.4 MiB) stayed on b: to bring it back, run the command with --out 'build/**'",
     ]);
     expect(changesLines(seen, 'sub/dir')[1]).toContain("--out '../../build/**'");
@@ -61,12 +61,12 @@ describe('what became of the files, on a terminal', () => {
     expect(hint('build/', 2, 'build')).toContain("--out '**'");
   });
 
-  test('of a batch is added up, each folder once a node', () => {
+  test('of a batch is added up, each file once and each folder once a node', () => {
     const one = { ...NONE, returned: ['a'], left_there: [build] };
     let seen = EMPTY_TOTALS;
     for (const node of ['b', 'b', 'c', 'd', 'e']) seen = addChanges(seen, one, node);
     const lines = changesLines(seen, '');
-    expect(lines[0]).toBe('5 files came back');
+    expect(lines[0]).toBe('a came back');
     expect(lines.slice(1).map((line) => line.split(':')[0])).toEqual([
       'build/ (12 files, 3.4 MiB) stayed on b',
       'build/ (12 files, 3.4 MiB) stayed on c',
