@@ -239,6 +239,10 @@ export class LocalProjects implements ProjectSync {
     return this.#options.files.onlyCopies(origin);
   }
 
+  treeRootOf(origin: NodeId, project: string): Promise<string | null> {
+    return this.#options.files.sharedRoot(origin, project);
+  }
+
   async #removeGone(from: NodeId, { projects, for_good: isForGood }: TreeMessageOf<'ws.gone'>): Promise<void> {
     const { files, log } = this.#options;
     try {

@@ -15,13 +15,14 @@ import { changeCounts } from '../client/run-reports.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { type OnlyCopies, onlyCopiesText } from '../protocol/sync/only-copies.ts';
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
+import { findTreeRoot, type TreeRootOptions } from './tree-root.ts';
 import { checkWorkspaces } from './workspace-check.ts';
 import type { AttemptJournal, CommandMarks, OriginService } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
 export interface ProjectRequestsOptions extends ThisNode {
   readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove' | 'onlyCopies'>;
-  readonly jobs: OnlyCopiesOptions['jobs'];
+  readonly jobs: OnlyCopiesOptions['jobs'] & TreeRootOptions['jobs'];
   readonly projects: LocalProjects;
   readonly marks: CommandMarks;
   readonly attempts: AttemptJournal;
@@ -49,6 +50,7 @@ export class ProjectRequests {
     workspaces: (params) => this.workspaces(params),
     workspaces_rm: (params) => this.remove(params),
     workspaces_check: (params) => checkWorkspaces(this.#options, params),
+    tree_root: (params) => findTreeRoot(this.#options, params),
     secrets: (params, _signal, environment) => this.secrets(params, environment),
     // A command runs here without a job; the code is null at its start. If it failed elsewhere and now passes on the
     // same files, it gets a mark, which keeps it on this machine until `unmark`.

@@ -116,6 +116,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('workspaces_rm', { names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) }),
   /** Compares the project around `cwd` with its tree on that node, or with all its trees. */
   request('workspaces_check', { cwd: absolutePath, node: typedNode.optional() }),
+  /** Where that node keeps the tree that the commands of the project around `cwd` share. */
+  request('tree_root', { cwd: absolutePath, node: nodeIdSchema }),
   /** The temporary project of `doctor --try` on that node. It is deleted once it `is_over` or this client has gone. */
   request('passing_project', { root: z.string().max(PATH_CHARS_MAX), node: nodeIdSchema, is_over: z.boolean() }),
   /** Sets whether a project's secret files (absolute or relative to `cwd`) and variables are sent, or lists them. */
@@ -529,6 +531,8 @@ export interface ApiResults {
     readonly notices: readonly string[];
   };
   readonly workspaces_check: AuditReport;
+  /** The real paths of the project and of its tree. Null without a project or a tree, or if the node does not say. */
+  readonly tree_root: { readonly roots: { readonly here: string; readonly there: string } | null };
   readonly passing_project: Readonly<Record<string, never>>;
   readonly secrets: SecretsReport;
   readonly invite: InviteReport;

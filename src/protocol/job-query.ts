@@ -2,6 +2,8 @@
 // `submit` or `admin` get answers.
 import { z } from 'zod';
 import { onlyCopiesSchema, TREES_REPORTED_MAX } from './sync/only-copies.ts';
+import { projectKeySchema } from './sync/tree-session.ts';
+import { PATH_CHARS_MAX } from './job-spec.ts';
 import { countOf } from '../util/index.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';
@@ -70,6 +72,8 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
   }),
   /** Since version 5: which files exist only in the asker's trees there. Answered by `only_copies`. */
   z.object({ kind: z.literal('only_copies') }),
+  /** Since version 5: where the shared tree of this project of the asker lies there. Answered by `tree_root`. */
+  z.object({ kind: z.literal('tree_root'), project: projectKeySchema }),
   /** Sent by an admin, since version 2: take no new jobs of others (`drain`), or take them again. Answered by `drain`. */
   z.object({ kind: z.literal('drain'), drain: z.boolean() }),
   /** Since version 2: how many jobs that wait there could only run on this node. Answered by `stranded`. */
@@ -85,7 +89,7 @@ export type DrainQuestion = Extract<JobQuestion, { kind: 'drain' | 'stranded' }>
 /** Questions that are answered with records alone. */
 export type PlainQuestion = Exclude<
   JobQuestion,
-  DrainQuestion | { kind: 'read' | 'steer' | 'forget' | 'only_copies' | 'upgrade' }
+  DrainQuestion | { kind: 'read' | 'steer' | 'forget' | 'only_copies' | 'tree_root' | 'upgrade' }
 >;
 
 /** How a read ended. It stops at a gap of dropped output. If it starts in a gap, both offsets lie after that gap. */
@@ -113,6 +117,8 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('drain'), changed: z.boolean() }),
   z.object({ kind: z.literal('stranded'), jobs: z.int().nonnegative() }),
   z.object({ kind: z.literal('only_copies'), trees: z.array(onlyCopiesSchema).max(TREES_REPORTED_MAX).readonly() }),
+  /** `root` is the tree's real path; null if there is no tree. */
+  z.object({ kind: z.literal('tree_root'), root: z.string().max(PATH_CHARS_MAX).startsWith('/').nullable() }),
   upgradeAnswerSchema,
   z.object({ kind: z.literal('error'), code: z.string().max(64), message: z.string().max(2000) }),
 ]);

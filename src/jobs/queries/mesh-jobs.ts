@@ -18,6 +18,9 @@ const PROOF_MS_MAX = 120_000;
 const WATCH_MS_MAX = 10_000;
 /** The first protocol version that has the `watch` question. */
 const WATCH_PROTOCOL = 3;
+const TREE_ROOT_MS_MAX = 10_000;
+/** The first protocol version that has the `tree_root` question. */
+const TREE_ROOT_PROTOCOL = 5;
 
 export type MeshJobsOptions = Omit<LocalJobsOptions & JobAnswersOptions, 'own' | 'localSteering' | 'output' | 'only'>;
 
@@ -93,6 +96,13 @@ export class MeshJobs {
     if ((this.#options.link(node)?.protocol ?? 0) < ONLY_COPIES_PROTOCOL) return [];
     const answer = await this.questions.ask(node, { kind: 'only_copies' }, PROOF_MS_MAX);
     return answer.kind === 'only_copies' ? answer.trees : [];
+  }
+
+  /** Asks a linked member for the path of its shared tree of a project. @returns null if it has none, or does not say */
+  async askForTreeRoot(node: NodeId, project: string): Promise<string | null> {
+    if ((this.#options.link(node)?.protocol ?? 0) < TREE_ROOT_PROTOCOL) return null;
+    const answer = await this.questions.ask(node, { kind: 'tree_root', project }, TREE_ROOT_MS_MAX);
+    return answer.kind === 'tree_root' ? answer.root : null;
   }
 
   receive(from: NodeId, message: QueryMessage): void {

@@ -26,6 +26,7 @@ export interface JobAnswersOptions extends ThisNode {
     /** Removes a member's projects. @returns how many of them remain, and the only copies for which some do */
     forget(node: NodeId, givesUp: boolean): Promise<{ remaining: number; kept: readonly OnlyCopies[] }>;
     onlyCopiesOf(node: NodeId): Promise<readonly OnlyCopies[]>;
+    treeRootOf(node: NodeId, project: string): Promise<string | null>;
   };
   readonly drain: { answer(from: NodeId, question: DrainQuestion): JobAnswer };
   readonly upgrades: { answer(from: NodeId, step: UpgradeStep): JobAnswer };
@@ -111,6 +112,8 @@ export class PeerAnswers {
         const trees = await this.#options.projects.onlyCopiesOf(from);
         return { kind: 'only_copies', trees: trees.slice(0, TREES_REPORTED_MAX) };
       }
+      case 'tree_root':
+        return { kind: 'tree_root', root: await this.#options.projects.treeRootOf(from, question.project) };
       case 'steer':
         return this.#options.localSteering.answer(from, question);
       case 'upgrade':

@@ -214,6 +214,11 @@ export class ExecutorOperations {
     return { workspaces };
   }
 
+  /** The real path of the tree that the commands of a project share; null if there is none. */
+  sharedRoot(origin: NodeId, project: string): Promise<string | null> {
+    return Promise.resolve(this.trees.find(`${origin}/${project}/${SHARED_TREE}`)?.root ?? null);
+  }
+
   /** Proves afresh what the trees here hold that exists nowhere else. @param of restricts that to one origin's trees */
   async onlyCopies(of?: NodeId): Promise<OnlyCopies[]> {
     const found: OnlyCopies[] = [];

@@ -80,6 +80,7 @@ const LATER_METHODS = new Set<unknown>([
   'reach',
   'passing_project',
   'workspaces_check',
+  'tree_root',
   'undo',
   'diff',
   'ports',
@@ -87,7 +88,16 @@ const LATER_METHODS = new Set<unknown>([
   'watch',
 ]);
 /** Later questions between nodes, and their answers: nodes of the first release are not asked them. */
-const LATER_QUESTIONS = new Set<unknown>(['forget', 'only_copies', 'drain', 'stranded', 'steer', 'watch', 'upgrade']);
+const LATER_QUESTIONS = new Set<unknown>([
+  'forget',
+  'only_copies',
+  'tree_root',
+  'drain',
+  'stranded',
+  'steer',
+  'watch',
+  'upgrade',
+]);
 /** Later reasons for a refusal, which answer only requests with a later field. */
 const LATER_REASONS = new Set<unknown>(['locked']);
 /** Later messages between nodes, which only links of a later version carry, and of the runner. */

@@ -75,6 +75,7 @@ class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
       projects: {
         forget: () => Promise.resolve({ remaining: this.stillUsed, kept: [] }),
         onlyCopiesOf: () => Promise.resolve([]),
+        treeRootOf: () => Promise.resolve(null),
       },
       localSteering: { answer: () => Promise.reject(new Error('no test steers a job')) },
       drain: { answer: () => ({ kind: 'drain', changed: true }) },

@@ -1,0 +1,25 @@
+// Tells `meshwork cp` where another node keeps its tree of a project. Nothing is sent there, and no tree is made.
+import type { MeshJobs } from '../jobs/index.ts';
+import { whenResponsive } from '../platform/user-files.ts';
+import type { ApiParams, ApiResults } from '../protocol/control-socket.ts';
+import type { ProjectFiles } from '../sync/index.ts';
+import type { NodeId } from '../util/index.ts';
+import type { LocalProjects } from './local-projects.ts';
+
+export interface TreeRootOptions {
+  readonly files: Pick<ProjectFiles, 'findProject'>;
+  readonly projects: Pick<LocalProjects, 'nodesWithTreeOf'>;
+  readonly jobs: Pick<MeshJobs, 'askForTreeRoot'>;
+}
+
+export async function findTreeRoot(
+  { files, projects, jobs }: TreeRootOptions,
+  { cwd, node }: ApiParams<'tree_root'>,
+): Promise<ApiResults['tree_root']> {
+  await whenResponsive(cwd);
+  const found = await files.findProject(cwd, null);
+  const project = found.ok ? found.value : null;
+  if (project === null || !projects.nodesWithTreeOf(project).includes(node as NodeId)) return { roots: null };
+  const there = await jobs.askForTreeRoot(node as NodeId, project.key);
+  return { roots: there === null ? null : { here: project.root, there } };
+}
