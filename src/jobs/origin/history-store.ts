@@ -56,8 +56,11 @@ export class HistoryStore {
     this.#memory = new MemoryHistory(memory);
   }
 
-  /** Records a job's memory peak and duration. Durations of failed or interactive jobs say little, and are skipped. */
-  onFinished(record: JobRecord, spec: JobSpec, hadInput: boolean): void {
+  /**
+   * Records a job's memory peak and duration. Durations of failed or interactive jobs say little, and are skipped.
+   * @param loadFactor how many times longer its node's load made it. It is taken out, since estimates add the load anew
+   */
+  onFinished(record: JobRecord, spec: JobSpec, hadInput: boolean, loadFactor = 1): void {
     const { reason, return_code: code, executed_on_id: node, duration_ms: durationMs } = record;
     const { memory_peak_bytes: peakBytes } = record;
     if (peakBytes !== undefined) {
@@ -66,7 +69,7 @@ export class HistoryStore {
     }
     const isAttended = spec.terminal !== null && hadInput;
     if (reason !== 'exited' || code !== 0 || node === null || durationMs <= 0 || isAttended) return;
-    this.record(spec.cwd, spec.command, node, durationMs / MS_PER_SECOND);
+    this.record(spec.cwd, spec.command, node, durationMs / MS_PER_SECOND / loadFactor);
   }
 
   record(cwd: string, command: Command, node: NodeId, seconds: number): void {
@@ -92,7 +95,7 @@ export class HistoryStore {
     return this.#memory.estimate(this.#keyOf(cwd, command));
   }
 
-  /** How many seconds the command takes here; null if nothing is known. */
+  /** How many seconds the command takes here if this node is idle; null if nothing is known. */
   estimate(cwd: string, command: Command): number | null {
     return this.#secondsHere(this.#keyOf(cwd, command));
   }

@@ -66,7 +66,7 @@ export class OriginEnds {
     const record = this.#recordOf(active, result);
     if (result.kind !== 'ended' || returns === undefined || returns.nodeOf(result.ended) !== result.place.node) {
       const lost = result.kind === 'unknown' ? this.#adviceOnLoss(active, result.place) : [];
-      this.#closeItems(active, items);
+      this.#closeItems(active, result, items);
       return this.#closeJob(active, lost.reduce(withNotice, record), result);
     }
     const { name } = result.place;
@@ -95,10 +95,10 @@ export class OriginEnds {
     const items = this.#itemRecords(active, itemResults(result, ended, false));
     const outcome = outcomeForChanges(ended);
     const hasTree = projects?.returns.nodeOf(result.ended) === result.place.node;
-    if (outcome === undefined || !hasTree) return this.#closeItems(active, items);
+    if (outcome === undefined || !hasTree) return this.#closeItems(active, result, items);
     const returned = await projects.returns.bringBackPart(result.ended, itemIdOf(active.job, 0), outcome);
     // If their changes did not come, these items wait for the round at the end of the group.
-    if (!isReleased() && returned.missing === null) this.#closeItems(active, items, returned);
+    if (!isReleased() && returned.missing === null) this.#closeItems(active, result, items, returned);
   }
 
   #itemRecords(group: ActiveJob, results: readonly EndedResult[]): JobRecord[] {
@@ -106,14 +106,14 @@ export class OriginEnds {
     return known.map((result, at) => ({ ...this.#recordOf(itemOf(group, at), result), group: group.job }));
   }
 
-  #closeItems(group: ActiveJob, items: readonly JobRecord[], returned?: ReturnResult): void {
+  #closeItems(group: ActiveJob, result: JobResult, items: readonly JobRecord[], returned?: ReturnResult): void {
     const { store } = this.#options;
     for (const [index, ended] of items.entries()) {
       const item = returned === undefined ? ended : withChanges(ended, returned);
       const known = store.finished.get(item.job);
       if (known === undefined) store.note({ e: 'finished', record: item });
       group.client?.onEvent({ kind: 'item', index, run: runObjectOf(known ?? item) });
-      if (known === undefined) this.#onRecorded(item, itemOf(group, index));
+      if (known === undefined) this.#onRecorded(item, itemOf(group, index), result);
     }
   }
 
@@ -135,7 +135,7 @@ export class OriginEnds {
     if (active.spec.target.kind === 'bash' && record.reason === 'exited' && record.return_code !== 0)
       await this.#options.marks?.onFailedThere(active.spec, record.executed_on ?? '');
     if (this.#options.isReleased()) return;
-    this.#closeItems(active, items, returned);
+    this.#closeItems(active, result, items, returned);
     // If the node went down, the record's error does not say where the changes are, so a notice is added.
     const isLeft = returned.missing !== null && endedByShutdown(record) && result.kind === 'ended';
     const left = isLeft ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? []) : [];
@@ -189,7 +189,7 @@ export class OriginEnds {
     // The stored record has a shortened refusal. The waiting client gets the whole one, with each node's reasons.
     const isRefusal = result.kind === 'refused';
     client?.resolve(isRefusal ? { ...object, error: { code: result.code, message: result.message } } : object);
-    this.#onRecorded(record, active);
+    this.#onRecorded(record, active, result);
   }
 
   /** Reports a command's end to `CommandMarks`. A failure on another node is reported in `#finishWithChanges`. */
@@ -202,8 +202,10 @@ export class OriginEnds {
     return isHere || hasPassed ? marks.onEnded(spec, isHere && hasPassed) : [];
   }
 
-  #onRecorded(record: JobRecord, { spec, streams }: ActiveJob): void {
-    if (spec.group === undefined) this.#options.history?.onFinished(record, spec, streams?.hasInput === true);
+  #onRecorded(record: JobRecord, { spec, streams }: ActiveJob, result: JobResult): void {
+    const loadFactor = result.kind === 'ended' ? result.place.loadFactor : undefined;
+    const hadInput = streams?.hasInput === true;
+    if (spec.group === undefined) this.#options.history?.onFinished(record, spec, hadInput, loadFactor);
     this.#options.answerWaits(record.job);
   }
 

@@ -48,6 +48,8 @@ export interface AttemptPlace {
   readonly differs?: readonly string[];
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
+  /** How many times longer the node's load was expected to make the job. Absent after a restart of this daemon. */
+  readonly loadFactor?: number | undefined;
   /** When the slot was asked for. */
   readonly reservedAtMs: number;
   /** How long it took to send the project's files and to prepare dependencies; 0 if none were sent. */
