@@ -46,9 +46,11 @@ interface ServerNeeds {
   /** Why the command should stay on this machine, if a port that it needs can't be tunnelled; else null. */
   readonly served: StaysHere | null;
   readonly ports: JobContext['ports'];
+  /** The named ports on which nothing listens yet. */
+  readonly silentPorts: readonly NamedPort[];
 }
 
-export const NO_SERVERS = { served: null, ports: undefined } as const;
+export const NO_SERVERS = { served: null, ports: undefined, silentPorts: [] } as const;
 
 const listenerText = ({ by, port }: NamedPort): string =>
   `${escapeControls(by)} names port ${port} of localhost, where something listens`;
@@ -86,8 +88,9 @@ export async function findLocalServers(outgoing: OutgoingJob, access: ServerAcce
   ];
   const listening = inherited.length + ofLine.length === 0 ? new Set() : await system.listeningPorts();
   const needed = [...inherited, ...ofLine].filter(({ port }) => listening.has(port));
+  const silentPorts = [...inherited, ...ofLine].filter(({ port }) => !listening.has(port));
   const [first] = needed;
-  if (first === undefined) return { ...NO_SERVERS, workspace: terms };
+  if (first === undefined) return { ...NO_SERVERS, workspace: terms, silentPorts };
   // Automatic routing can avoid older nodes, which have no tunnels, only through `terms`, which need a project.
   const mayLead = access !== undefined && spec.ports !== 'none' && (terms !== null || isNamed);
   const knownThere = mayLead ? [...localPortsNamedBy(access.sent(outgoing)), ...ofLine] : [];
@@ -101,6 +104,7 @@ export async function findLocalServers(outgoing: OutgoingJob, access: ServerAcce
   const ofOlder = `runs an older meshwork, which leads no port back here, and ${listenerText(first)}`;
   return {
     served,
+    silentPorts,
     ports: back.length === 0 ? undefined : { back, required: !isNamed },
     workspace: terms && {
       ...terms,

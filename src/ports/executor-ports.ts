@@ -7,6 +7,7 @@ import type { TunnelMessageOf } from '../protocol/ports.ts';
 import type { Config } from '../settings/config-schema.ts';
 import { JobListeners } from './job-listeners.ts';
 import { isOfOwnAccount, listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
+import type { HeldPort } from './taken-ports.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
 /** Origins ask at least once a second. If none has asked for this long, the executor checks the ports by itself. */
@@ -87,6 +88,13 @@ export class ExecutorPorts {
         void (this.#back.get(port)?.origin === origin || this.#tunnels.resetPort(origin, port, true));
       if (!this.#back.has(port)) setTimeout(cut, LAST_BYTES_MS).unref();
     }
+  }
+
+  /** The ports that lead back from here to origins, each with the first of its jobs. */
+  held(nameOf: (node: NodeId) => string): HeldPort[] {
+    return [...this.#back].flatMap(([port, { origin, jobs }]) =>
+      [...jobs].slice(0, 1).map((job) => ({ port, job, leadsTo: nameOf(origin), isOwn: false })),
+    );
   }
 
   /** An origin may reach only the ports on which its own job listens, or which that job forwards. */

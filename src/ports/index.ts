@@ -6,8 +6,11 @@
 // those (`executor-ports.ts`). The origin asks for that list, and opens the ports on its own machine (`origin-ports.ts`).
 // Each TCP connection is a `Tunnel`: two streams over the link between the nodes. It keeps its last bytes, so that it
 // outlives a lost link.
+// `taken-ports.ts` and `late-servers.ts` tell a user why a command could not open a port, or found no server at one.
 // Begin with `port-service.ts`. docs/ports.md has the user's view.
 
 export type { ExecutorPorts } from './executor-ports.ts';
+export { LateServers } from './late-servers.ts';
 export type { OriginPorts } from './origin-ports.ts';
 export { PortService } from './port-service.ts';
+export { TakenPorts } from './taken-ports.ts';

@@ -6,6 +6,9 @@ import { system } from '../platform/system/this-system.ts';
 export type LoopbackHost = '127.0.0.1' | '::1';
 export const LOCALHOST: readonly LoopbackHost[] = ['127.0.0.1', '::1'];
 
+/** From here on, systems choose the port for a program that asks for any. */
+export const EPHEMERAL_PORT_MIN = 32_768;
+
 /** Connect timeout for each address. It is long, so that a busy server is not skipped in favour of the next address. */
 const ADDRESS_MS_MAX = 10_000;
 /** These error codes mean that the port is in use, or that only root may open it. */

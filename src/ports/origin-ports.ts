@@ -6,7 +6,8 @@ import type { JobPort } from '../protocol/job-record.ts';
 import { type JobSpec, PORTS_MAX } from '../protocol/job-spec.ts';
 import { JOBS_ASKED_MAX, type TunnelMessageOf } from '../protocol/ports.ts';
 import { nowMs } from '../platform/machine-loop.ts';
-import { listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
+import { EPHEMERAL_PORT_MIN, listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
+import type { HeldPort } from './taken-ports.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
 /** Executors are polled at a twentieth of the youngest job's age, within these bounds: servers mostly start early. */
@@ -17,8 +18,6 @@ const PORTS_TRIED_MAX = 100;
 const ROOT_PORT_MAX = 1023;
 /** Ports up to ROOT_PORT_MAX belong to this machine's services. The search begins this much higher: 80 becomes 8080. */
 const ROOT_PORT_SHIFT = 8000;
-/** Test suites open many ephemeral ports, so the user is notified only of the first one of each job. */
-const EPHEMERAL_PORT_MIN = 32_768;
 const NOTICES_MAX = 8;
 
 /** An attempt of this origin that runs on another node. */
@@ -119,6 +118,27 @@ export class OriginPorts {
     return ports.some((here) => here.port === port || this.#tunnels.linkTo(node)?.isHere === true);
   }
 
+  /** Whether a job on `node` finds its server at this port without a way back: it runs there, or that is this machine. */
+  isServedAt(node: NodeId, job: JobId, port: number): boolean {
+    const isOwn = this.#jobs.get(job)?.opened.has(port) === true;
+    return isOwn || this.isForwardedTo(node, port) || this.#tunnels.linkTo(node)?.isHere === true;
+  }
+
+  /** The ports that are open here for jobs on other nodes. */
+  heldHere(): HeldPort[] {
+    return [...this.#jobs.values()].flatMap(({ job, name, opened }) =>
+      [...opened.values()].flatMap((one) => (one === null ? [] : { port: one.port, job, leadsTo: name, isOwn: true })),
+    );
+  }
+
+  /** The ports that another node leads back here. */
+  heldThere(node: NodeId): HeldPort[] {
+    const there = [...this.#jobs.values()].filter((one) => one.node === node);
+    return there.flatMap(({ job, backPorts }) =>
+      backPorts.map((port) => ({ port, job, leadsTo: 'this machine', isOwn: true })),
+    );
+  }
+
   /** Answers the request `ports`. @throws MeshError `bad_argument` if the port to close is not open */
   report(close: number | undefined, commandOf: (job: JobId) => string): ApiResults['ports'] {
     const list = (): (ListedPort & { readonly job: JobId })[] =>
@@ -190,6 +210,7 @@ export class OriginPorts {
       if (this.#jobs.get(job) !== watched) return one?.close();
       opened.set(there, one);
       const line = portNotice(watched, there, one);
+      // Test suites open many ephemeral ports, so the user is notified only of the first one of each job.
       const isOneOfMany = there >= EPHEMERAL_PORT_MIN && Math.max(...reported.values()) >= EPHEMERAL_PORT_MIN;
       if (reported.has(line) || reported.size >= NOTICES_MAX || isOneOfMany) continue;
       reported.set(line, there);

@@ -2,15 +2,24 @@ import type { NodeId } from '../util/index.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
 import { ExecutorPorts, type ExecutorPortsOptions } from './executor-ports.ts';
 import { OriginPorts } from './origin-ports.ts';
+import type { HeldPort } from './taken-ports.ts';
 import { type Destination, type TunnelLink, Tunnels } from './tunnels.ts';
+
+interface PortServiceOptions extends ExecutorPortsOptions {
+  readonly self: () => NodeId;
+  readonly nameIfKnown: (node: NodeId) => string;
+  readonly link: (node: NodeId) => TunnelLink | null;
+}
 
 /** Joins the parts that handle TCP ports of jobs: the origin's side, the executor's side, and the connections. */
 export class PortService {
   readonly tunnels: Tunnels;
   readonly origin: OriginPorts;
   readonly executor: ExecutorPorts;
+  readonly #options: PortServiceOptions;
 
-  constructor(options: ExecutorPortsOptions & { readonly link: (node: NodeId) => TunnelLink | null }) {
+  constructor(options: PortServiceOptions) {
+    this.#options = options;
     const admit = (asked: Destination) => this.origin.admit(asked) ?? this.executor.admit(asked);
     this.tunnels = new Tunnels({ ...options, admit });
     this.origin = new OriginPorts(this.tunnels, options.log);
@@ -21,6 +30,13 @@ export class PortService {
     if (message.t === 'port.ask') void this.executor.answer(from, message);
     else if (message.t === 'port.list') void this.origin.receive(from, message);
     else this.tunnels.receive(from, message);
+  }
+
+  /** The ports that a node's daemon holds for jobs. Of another node, only those for jobs of this one are known. */
+  heldOn(node: NodeId): HeldPort[] {
+    const { self, nameIfKnown } = this.#options;
+    if (node !== self()) return this.origin.heldThere(node);
+    return [...this.origin.heldHere(), ...this.executor.held(nameIfKnown)];
   }
 
   stop(): void {

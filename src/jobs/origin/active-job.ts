@@ -16,7 +16,8 @@ import type { StepTimes } from './job-trace.ts';
 import type { PreparedJob } from './job-preparation.ts';
 import type { OriginStreams } from './origin-streams.ts';
 import type { JobEnds, JobStarts } from '../../sync/index.ts';
-import type { OriginPorts } from '../../ports/index.ts';
+import type { NamedPort } from '../../commands/rules/environment/local-ports.ts';
+import type { LateServers, OriginPorts, PortService, TakenPorts } from '../../ports/index.ts';
 import type { JobLinks } from '../job-links.ts';
 import type { CommandMarks } from './command-marks.ts';
 import type { HistoryStore } from './history-store.ts';
@@ -41,7 +42,9 @@ export interface OriginServiceOptions extends ThisNode {
   readonly marks?: Pick<CommandMarks, 'onFailedThere' | 'onBeginsHere' | 'onEnded' | 'onLeftRunning'>;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentFilter, 'to'>;
-  readonly ports?: { readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'isForwardedTo'> };
+  readonly ports?: Pick<PortService, 'heldOn'> & {
+    readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'isForwardedTo' | 'isServedAt'>;
+  };
 }
 
 /** What `OriginService` shares with its helper classes. */
@@ -129,6 +132,10 @@ export interface ActiveJob {
   lastItem?: number;
   /** How long the executor was asked to wait if the link is lost; absent if its own `jobs.reconnect_s` applies. */
   longWaitMs?: number | undefined;
+  /** The ports of localhost that the command names, and on which nothing listened here when it was examined. */
+  silentPorts?: readonly NamedPort[] | undefined;
+  /** Explains the present attempt's troubles with ports; absent if no attempt is under way. */
+  portAdvice?: { readonly taken: TakenPorts; readonly late: LateServers } | undefined;
   notices: readonly string[];
   /** The latest notices of `notifyFollowers`. They are shown while the job is unfinished, and are not in its result. */
   news: readonly string[];
