@@ -47,9 +47,11 @@ export async function schedule(parts: IntakeParts, active: ActiveJob): Promise<v
     if (active.spec.durable) answerUnfinished(parts, active);
   };
   try {
-    const { notices = [], ...submission } = await reportIfBlocked(() => examine(parts, active), spec.cwd, onBlocked);
+    const prepared = await reportIfBlocked(() => examine(parts, active), spec.cwd, onBlocked);
+    const { notices = [], silentPorts, ...submission } = prepared;
     if (parts.jobs.get(job) !== active) return;
     active.notices = [...active.notices, ...notices];
+    active.silentPorts = silentPorts;
     const [staysHere, context] = [whatKeepsHere(submission.placement), submission.context];
     active.stage = { at: 'scheduled', staysHere, sent: null, syncNotices: [], passed: null, context };
     parts.post({ kind: 'submit', submission: { ...submission, terms: termsOf(entry) } });

@@ -57,6 +57,7 @@ import {
   findLocalServers,
 } from '../../commands/index.ts';
 import type { CommandMarks } from './command-marks.ts';
+import type { NamedPort } from '../../commands/rules/environment/local-ports.ts';
 import type { HistoryStore } from './history-store.ts';
 import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { ApiResults } from '../../protocol/control-socket.ts';
@@ -96,7 +97,11 @@ export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>> {
 }
 
 /** A job that is ready for placement, with notices for the user that apply wherever it runs. */
-export type PreparedJob = Submission & { readonly notices?: readonly string[] };
+export type PreparedJob = Submission & {
+  readonly notices?: readonly string[];
+  /** See `ActiveJob`. */
+  readonly silentPorts?: readonly NamedPort[];
+};
 
 const SCRIPT_FOLDERS_MAX = 16;
 /** `meshwork shell` is classified like this command. The real shell is chosen only when the job runs. */
@@ -137,7 +142,7 @@ export async function prepareJob(
   const terms = (await context.projects?.terms(job, spec, classification, outside)) ?? null;
   const sent = context.projects?.placeOf(job) ?? null;
   const leaving = { job, spec, environment, variables, calls: caller.calls, classified, sent, terms, isNamed };
-  const { workspace, served, ports } =
+  const { workspace, served, ports, silentPorts } =
     mayLeave || isNamed ? await findLocalServers(leaving, context.servers) : { ...NO_SERVERS, workspace: terms };
   const isLeaving = context.projects?.mayLeave(spec, classification) ?? mayLeave;
   if (workspace === null && isLeaving) found.reasonToStay = await whyStayUnsent(classified, caller);
@@ -176,7 +181,8 @@ export async function prepareJob(
   const notices =
     isNamed && isLeaving ? noticesThere(found.reasonToStay, classified, nameOf(target)) : [here ?? []].flat();
   const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
-  return withGroup({ job, command, cwd, placement, ...carried, ...(notices.length > 0 && { notices }) }, spec, view);
+  const advice = { ...(notices.length > 0 && { notices }), ...(silentPorts.length > 0 && { silentPorts }) };
+  return withGroup({ job, command, cwd, placement, ...carried, ...advice }, spec, view);
 }
 
 const classifierOf =

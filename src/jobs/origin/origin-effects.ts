@@ -13,6 +13,7 @@ import { noticesAtStart, longWaitMsAt, olderLimitNotice } from './long-waits.ts'
 import { awayText, backText } from '../rules/node-away-text.ts';
 import { otherFolderNotices } from './job-records.ts';
 import { markToEnd, JOURNAL_DAMAGED, placeEntryOf, attemptOf, type ActiveJob, type SentAttempt } from './active-job.ts';
+import { beginPortAdvice, endPortAdvice } from './port-advice.ts';
 import { oddNamesLost } from './sent-environment.ts';
 import { isPortNotice, knowsContext, settingsForOlder, withoutContext } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -21,6 +22,8 @@ import type { JobLink } from '../executor/executor-streams.ts';
 import type { IntakeParts } from './job-intake.ts';
 
 type EffectOf<K extends OriginEffect['kind']> = Extract<OriginEffect, { kind: K }>;
+
+const hasFailed = ({ outcome }: JobMessageOf<'job.ended'>): boolean => outcome.kind !== 'exited' || outcome.code !== 0;
 
 export class OriginEffects {
   readonly #options: IntakeParts;
@@ -99,6 +102,10 @@ export class OriginEffects {
         // The executor missed the acknowledgement and repeats the end.
         if (!jobs.has(job) && !store.isUnresolved(job, attempt) && store.finished.has(job))
           return this.#options.ends.ack(from, job, attempt);
+        // The command may have failed for want of a server that has come up here just now. Its result then says so.
+        const late = active?.portAdvice?.late;
+        if (late?.isAwaiting === true && hasFailed(message))
+          return void late.lookLastTime().then(() => this.receive(from, message));
         if (active === undefined || active.streams === null) return post({ kind: 'message', from, message });
         const sent = attemptOf(active);
         // A node before protocol 4 does not say why it ended a command, so a notice names its limit on lost links.
@@ -155,7 +162,12 @@ export class OriginEffects {
     }
     const passed = this.#options.environments?.to(place.node, active) ?? null;
     active.stage.passed = passed;
-    if (active.streams !== null) active.streams.onOutput = (bytes) => passed?.onOutput?.(bytes);
+    if (active.streams !== null) {
+      active.streams.onOutput = (bytes) => {
+        passed?.onOutput?.(bytes);
+        active.portAdvice?.taken.read(bytes);
+      };
+    }
     const variables = passed?.at(place.cwd);
     const context = this.#contextAt(place.node, active.stage.context);
     const older = context === undefined || knowsContext(executor) ? null : withoutContext(context, active.spec.command);
@@ -228,8 +240,10 @@ export class OriginEffects {
     });
   }
 
-  #watchPorts(active: ActiveJob, attempt: number, { node, name }: AttemptPlace, mayLeadBack = true): void {
+  #watchPorts(active: ActiveJob, attempt: number, place: AttemptPlace, mayLeadBack = true): void {
     const { job, spec, stage } = active;
+    const { node, name } = place;
+    beginPortAdvice(this.#options, active, place);
     if (node === this.#options.self() || stage.at !== 'scheduled') return;
     this.#options.ports?.origin.watch({
       job,
@@ -293,6 +307,7 @@ export class OriginEffects {
     active.stage.sent = null;
     active.stage.syncNotices = [];
     active.stage.passed = null;
+    endPortAdvice(active);
     active.streams?.dropAttempt();
   }
 

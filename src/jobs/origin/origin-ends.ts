@@ -21,6 +21,7 @@ import { noticesOf, placeEntryOf, type ActiveJob, type OriginParts, factsOfJob }
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 import { timeHereMs, type MeasuredRun } from '../rules/history/same-work.ts';
+import { shownCommand } from '../executor/job-end.ts';
 import type { JobStore } from './job-store.ts';
 
 /** How many acknowledgements per node are kept for resending. A broken link loses fewer than this. */
@@ -58,6 +59,7 @@ export class OriginEnds {
     // Work that fails because this daemon stops is not the job's end: the next daemon finds the job in the journal.
     if (active === undefined || active.stage.at === 'returning' || this.#options.isReleased()) return;
     this.#options.ports?.origin.forget(job);
+    active.portAdvice?.late.stop();
     const returns = this.#options.projects?.returns;
     const ends = result.kind === 'ended' && active.spec.group !== undefined ? begunItems(result) : null;
     const items =
@@ -146,13 +148,15 @@ export class OriginEnds {
     const { job, entry, spec, stage, end, streams } = active;
     const root = this.#options.history?.projectOf(spec.cwd) ?? spec.cwd;
     const where = `${root} ${result.kind === 'ended' ? result.place.node : ''}`;
+    const ofVariables = stage.at === 'scheduled' ? (stage.passed?.notices(true) ?? []) : [];
+    const ofPorts = active.portAdvice?.taken.notices(shownCommand(spec.command)) ?? [];
     return recordOf(result, {
       ...factsOfJob(this.#options, entry, spec),
       job,
       environment: active.environment,
       notices: noticesOf(active),
       staysHere: stage.at === 'scheduled' ? stage.staysHere : null,
-      onFailure: stage.at === 'scheduled' ? (stage.passed?.notices(true) ?? []) : [],
+      onFailure: [...ofVariables, ...ofPorts],
       due: (recurring) => this.#recurring.dueFor(job, spec.command, where, recurring, nowMs()),
       cancelAsked: end !== null,
       lostBecause: end?.lostBecause ?? null,

@@ -19,7 +19,8 @@ export function beginPortAdvice(parts: OriginParts, active: ActiveJob, { node, n
       const holding = jobs.get(holder);
       return holding === undefined ? null : recordOfActive(parts, holding).command;
     },
-    isOutputRead: active.streams !== null,
+    // Of an attempt that an earlier daemon has started, output has passed unread.
+    isOutputRead: active.streams !== null && active.steps !== null,
   });
   const late = new LateServers({
     silent: isHere ? [] : silentPorts,

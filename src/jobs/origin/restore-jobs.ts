@@ -6,6 +6,7 @@ import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
 import type { JobView, RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
+import type { PreparedJob } from './job-preparation.ts';
 import { liveRecordOf } from './job-records.ts';
 import {
   markToEnd,
@@ -106,7 +107,7 @@ export class OriginRestore {
       markToEnd(active, 'the daemon of this node started again before all of its stdin was there');
     }
     if (entry.place === null && active.end !== null) return ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
-    let prepared: Submission;
+    let prepared: PreparedJob;
     try {
       prepared = await this.#options.prepare(job, spec, active.environment);
     } catch (error) {
@@ -117,6 +118,7 @@ export class OriginRestore {
     }
     if (jobs.get(job) !== active) return;
     const { context } = prepared;
+    active.silentPorts = prepared.silentPorts;
     active.stage = { at: 'scheduled', staysHere: null, context, sent: null, syncNotices: [], passed: null };
     post({ kind: 'restore', job: { ...restoredOf(entry, prepared), cancelAsked: active.end !== null } });
   }
