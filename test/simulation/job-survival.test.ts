@@ -181,7 +181,10 @@ describe.runIf(thorough)('executors that keep little', () => {
 });
 
 describe('journals that are damaged while a daemon is down', () => {
-  test.each(shareOfSeeds(0.2))('nothing runs twice, nobody else is harmed (seed %i)', (seed) => {
+  /** With this seed, a job asks for the lock of an attempt that the journal has lost and that ignores SIGTERM. */
+  const LOST_LOCK_SEED = 2_061_617_470;
+
+  test.each([LOST_LOCK_SEED, ...shareOfSeeds(0.2)])('nothing runs twice, nobody else is harmed (seed %i)', (seed) => {
     const world = new JobWorld({ seed, nodes: [0, 1, 2].map(() => ({ slots: 3, cores: 4 })) });
     const { random, clock } = world;
     for (let i = 0; i < 60; i++) {

@@ -7,7 +7,7 @@ import type { ExecutorEffect, ExecutorInput } from '../../src/jobs/rules/executo
 import { AttemptJournal } from '../../src/jobs/executor/attempt-journal.ts';
 import type { RunHandlers } from '../../src/processes/runner-client.ts';
 import type { Facts, Load } from '../../src/protocol/facts.ts';
-import type { JobMessage, JobMessageOf, Reason } from '../../src/protocol/jobs.ts';
+import type { JobMessage, JobMessageOf, Reason, RunResult } from '../../src/protocol/jobs.ts';
 import type { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import type { SimulatedRunner } from './simulated-runner.ts';
 import { NOT_PLACED, SimulatedExecutorSync, type WorldMessage } from './simulated-sync.ts';
@@ -182,16 +182,17 @@ export class SimulatedExecutor {
     const { records } = this.#journal;
     const { kept } = this.#runner;
     const strangers = kept.filter((attempt) => records.get(attempt) === undefined);
-    const { attempts, given, entries, isWhole } = records.restore(kept, this.#wallMs);
+    const { attempts, given, unjournaled, entries, isWhole } = records.restore(kept, this.#wallMs);
     for (const entry of entries) this.#journal.record(entry);
     this.step({
       kind: 'restored',
       attempts,
       given,
+      unjournaled,
       isWhole: this.#journal.updateCompleteness(this.#runner.instance) && isWhole,
     });
     for (const attempt of strangers) {
-      if (attempt.kind === 'running') this.#runner.cancel(attempt);
+      if (attempt.kind === 'running') this.#endUnjournaled(keyOf(attempt));
       else this.#runner.acknowledge(attempt);
     }
     for (const attempt of kept) {
@@ -200,6 +201,15 @@ export class SimulatedExecutor {
       else this.#runner.adopt(keyOf(attempt), this.#handlers(keyOf(attempt)));
     }
     this.#dropDue();
+  }
+
+  #endUnjournaled(key: AttemptKey): void {
+    const onEnded = (result: RunResult): void => {
+      this.#runner.acknowledge(key);
+      this.step({ kind: 'ended', ...key, result });
+    };
+    this.#runner.adopt(key, { onStarted: () => undefined, onEnded });
+    this.#runner.cancel(key);
   }
 
   /** What is more than is kept. */

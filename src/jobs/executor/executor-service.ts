@@ -192,7 +192,8 @@ export class ExecutorService implements ExecutorJobs {
     for (const entry of restored.entries) this.#record(entry);
     for (const each of has) if (each.kind === 'ended') workspaces?.release(attemptKey(each));
     const isWhole = attempts.updateCompleteness(runner?.instance ?? null) && restored.isWhole;
-    this.post({ kind: 'restored', attempts: restored.attempts, given: restored.given, isWhole });
+    const { given, unjournaled } = restored;
+    this.post({ kind: 'restored', attempts: restored.attempts, given, unjournaled, isWhole });
     if (runner !== null) this.#takeOverAttempts(runner);
     this.#dropExpired();
   }
@@ -226,6 +227,7 @@ export class ExecutorService implements ExecutorJobs {
     const forget = (): void => {
       runner.acknowledge(key);
       runner.drop(key);
+      this.post({ kind: 'ended', ...key, result: emptyResult({ kind: 'unknown', message: 'its record was lost' }) });
     };
     runner.adopt(key, { onStarted: () => undefined, onEnded: forget });
     this.#options.log.warn('the runner has an attempt that is not in the journal: it is ended', { ...key });

@@ -35,6 +35,8 @@ export interface Restored {
   readonly attempts: readonly RestoredAttempt[];
   /** Attempts that were handed to a runner and are over. They must never start again. */
   readonly given: readonly AttemptKey[];
+  /** Attempts that still run, although the journal has lost them. The caller ends them, and reports each end. */
+  readonly unjournaled: readonly AttemptKey[];
   /** False if the journal may lack some attempts that were handed to a runner. */
   readonly isWhole: boolean;
   /** New entries for the journal: attempts that ended while no daemon ran. */
@@ -160,6 +162,7 @@ export class AttemptRecords {
     return {
       attempts,
       given: [...acked, ...unjournaled, ...this.#droppedAttempts()].map(attemptKey),
+      unjournaled: unjournaled.filter(({ kind }) => kind === 'running').map(attemptKey),
       isWhole: this.#dropped.size < DROPPED_MAX,
       entries,
     };

@@ -77,6 +77,7 @@ export type ExecutorInput =
       readonly kind: 'restored';
       readonly attempts: readonly RestoredAttempt[];
       readonly given: readonly AttemptKey[];
+      readonly unjournaled: readonly AttemptKey[];
       readonly isWhole: boolean;
     }
   | LeaseInput

@@ -1,5 +1,5 @@
 import type { AttemptKey, JobId, LeaseId, NodeId } from '../../../util/index.ts';
-import { attemptKey, unreachable } from '../../../util/index.ts';
+import { attemptKey, attemptName, unreachable } from '../../../util/index.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import { type Attempt, type AttemptOf, AttemptTable, dueMs, type GrantHolder } from './attempt-table.ts';
 import { ExecutorAnswers } from './executor-answers.ts';
@@ -42,6 +42,8 @@ export class Executor {
   readonly #attempts = new AttemptTable();
   readonly #waiters = new WaitingOrigins();
   readonly #locks = new Locks(this.#attempts);
+  /** The attempts that a damaged journal has lost, until they have ended. They may hold any lock. */
+  readonly #unjournaled = new Set<string>();
   readonly #admission: Admission;
   readonly #answers: ExecutorAnswers;
   readonly #reconnectMs: number;
@@ -120,6 +122,7 @@ export class Executor {
       case 'started':
         return this.#onStarted(input);
       case 'ended':
+        this.#unjournaled.delete(attemptName(input));
         return this.#onEnded(input, input.result, nowMs);
       case 'not_run':
         return this.#onNotRun(input, input.reason, nowMs);
@@ -134,6 +137,7 @@ export class Executor {
         this.#admission.runnerAnswers = input.answers;
         return;
       case 'runner_lost':
+        this.#unjournaled.clear();
         for (const attempt of this.#attempts.all('running')) {
           this.#onEnded(attempt, emptyResult({ kind: 'unknown', message: input.message }), nowMs);
         }
@@ -141,6 +145,7 @@ export class Executor {
       case 'restored':
         // `given` attempts are over and must never start again. Unless the journal `isWhole`, others may have run, too.
         for (const key of input.given) this.#attempts.remember(key);
+        for (const key of input.unjournaled) this.#unjournaled.add(attemptName(key));
         if (!input.isWhole) this.#attempts.markIncomplete();
         for (const attempt of input.attempts) this.#attempts.restore(attempt, nowMs);
         return;
@@ -234,7 +239,7 @@ export class Executor {
     const admitted = this.#admission.decide(checking, verdict, this.#waiters.keptForOthers(from, nowMs), nowMs);
     if (!reserve.dry_run) this.#waiters.onDecided(from);
     // Which refusal is reported: a permanent reason first, then a lock that is taken, then the lack of a slot.
-    const locked = admitted.ok || admitted.waitsFor !== null ? this.#locks.obstacle(from, reserve, nowMs) : null;
+    const locked = admitted.ok || admitted.waitsFor !== null ? this.#whyLocked(from, reserve, nowMs) : null;
     if (locked !== null) return this.#answers.refused(from, reserve, [reasonOf('locked', locked)], true, nowMs);
     if (!admitted.ok || !verdict.ok) {
       const waitsFor = admitted.ok ? null : admitted.waitsFor;
@@ -250,6 +255,12 @@ export class Executor {
     );
     this.#attempts.put(leased);
     this.#answers.reserved(leased, nowMs);
+  }
+
+  #whyLocked(from: NodeId, reserve: JobMessageOf<'job.reserve'>, nowMs: number): string | null {
+    const wantsLocks = (reserve.locks ?? []).length > 0;
+    if (wantsLocks && this.#unjournaled.size > 0) return 'is still ending a job whose locks it does not know';
+    return this.#locks.obstacle(from, reserve, nowMs);
   }
 
   /** Starts an attempt that has a lease for this command, else answers `not_started`. Duplicates are ignored. */

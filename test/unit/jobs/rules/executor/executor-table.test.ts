@@ -235,7 +235,7 @@ const REACH: Record<State, (world: World) => void> = {
 const NO_GRANT = { cpus: 0, memoryBytes: 0, parent: null, lender: null };
 const GIVEN = { ...key, from: ORIGIN, durable: false, nesting: 0, grant: NO_GRANT };
 function restore(world: World, attempts: readonly RestoredAttempt[]): void {
-  expect(world.step({ kind: 'restored', attempts, given: [], isWhole: true })).toBe('-');
+  expect(world.step({ kind: 'restored', attempts, given: [], unjournaled: [], isWhole: true })).toBe('-');
 }
 
 const HAPPEN: Record<Event, (world: World) => string> = {
