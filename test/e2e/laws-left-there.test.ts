@@ -129,7 +129,7 @@ describe('--out', () => {
     await p.here.only(LINK_OUT);
     const ran = await p.cli('run', '--on', 'n1', '--out', 'results/run2', '--', `echo ran; ${WRITE_RESULT}`);
     expect([ran.code, ran.stdout, isLink(p, 'results')]).toEqual([125, '', true]);
-    expect(ran.stderr).toMatch(/results is a link.*nothing was run/);
+    expect(ran.stderr).toMatch(/nothing ran:\n.*results is a link that leads out/);
   });
 
   it('leaves a link alone that only a wildcard leads to, and names what is below it', async () => {
