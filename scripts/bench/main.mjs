@@ -12,6 +12,7 @@ import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
 import { parseArgs } from 'node:util';
 import { leaveCleanly } from '../loopback-mesh.mjs';
 import { compile } from './compile.mjs';
+import { estimates } from './estimates.mjs';
 import { headline } from './headline.mjs';
 import { firstSync, insert, unchanged } from './large-projects.mjs';
 import { LINKS, linkKind } from './network.mjs';
@@ -33,6 +34,7 @@ const PARTS = {
   unchanged,
   compile,
   overhead,
+  estimates,
   split,
 };
 

@@ -65,6 +65,7 @@ export type OriginJobState =
       readonly route: string;
       readonly tools: AttemptPlace['tools'];
       readonly differs: readonly string[];
+      readonly loadFactor: number;
       readonly isShipped: boolean;
       readonly tried: readonly NodeId[];
       readonly askedAtMs: number;

@@ -10,6 +10,8 @@ export interface ScoreTerms {
   readonly usableMemoryBytes: number | null;
   readonly queueWaitS: number;
   readonly runS: number;
+  /** How many times longer the job takes under the load that the node has now than on the idle node; at least 1. */
+  readonly loadFactor: number;
   readonly syncS: number;
   readonly syncBytes: number | null;
   /** All round trips that the job waits for. */
@@ -39,8 +41,10 @@ const PROFILES = {
   light: { durationS: 1, coresUsed: 1, parallelShare: 0 },
 } as const;
 
-/** Even on a fully busy node, the OS scheduler gives a new process some CPU time: at least this share is assumed. */
-const IDLE_SHARE_MIN = 0.02;
+/** From this use of its processor on, threads wait for a node's cores, and only the load average tells how many. */
+const SATURATED_PERCENT = 90;
+/** A load average also counts threads that wait for a disk or are niced, so it is believed only up to this. */
+const THREADS_PER_CORE_MAX = 4;
 
 /** How fast files are read, compressed and written. A link's measured speed is used instead if it is lower. */
 const SYNC_BYTES_PER_S = 25e6;
@@ -57,30 +61,31 @@ export function expectationOf(
   memoryPeakBytes?: number,
 ): Expectation {
   const { durationS, parallelShare } = PROFILES[jobClass];
-  const hereS = known.durationS ?? durationS / speedup(coresHere, parallelShare);
+  const hereS = known.durationS ?? durationS * timeShare(coresHere, 0, parallelShare);
   const source = known.durationS === null ? 'class' : 'history';
   return { hereS, source, coresHere, slownessOf: known.slownessOf, bytesTo, memoryPeakBytes };
 }
 
 /**
- * Estimates when a job would end on a node: queue wait + duration / (speed × idle share) + sync + round trips. Each job
- * that the node has, or that we are sending it, takes its share of the idle cores. The speed comes from earlier runs,
- * or else from the number of cores by Amdahl's law (1967).
+ * Estimates when a job would end on a node: queue wait + time on the idle node × load factor + sync + round trips. The
+ * node's speed comes from earlier runs, or else from its number of cores. The history divides each run's time by the
+ * load factor with which it was placed, so under the same load the estimate is the time that the command took.
  */
 export function scoreOf(jobClass: keyof typeof PROFILES, node: Candidate, expected: Expectation): ScoreTerms {
   const { coresUsed, parallelShare } = PROFILES[jobClass];
-  const cores = node.facts.cores;
-  const idleShare = Math.max(IDLE_SHARE_MIN, 1 - (node.load?.cpu_percent ?? 0) / 100);
-  const contention = 1 + committedSlots(node) * Math.min(1, coresUsed / cores);
-  const idleCores = (cores * idleShare) / contention;
+  const { cores } = node.facts;
+  const idleShare = timeShare(cores, 0, parallelShare);
   const known = expected.slownessOf(node.id);
-  const slowness = known ?? speedup(expected.coresHere, parallelShare) / speedup(cores, parallelShare);
-  const idleS = expected.hereS * slowness;
-  const runS = (idleS * speedup(cores, parallelShare)) / speedup(idleCores, parallelShare);
+  const slowness = known ?? idleShare / timeShare(expected.coresHere, 0, parallelShare);
+  const busyThreads = busyThreadsOf(node);
+  const loadFactor = timeShare(cores, busyThreads, parallelShare) / idleShare;
+  // Jobs that we are sending there are not in the node's load yet. They are assumed to be like this one.
+  const comingThreads = node.inFlight * Math.min(coresUsed, cores);
+  const runS = (expected.hereS * slowness * timeShare(cores, busyThreads + comingThreads, parallelShare)) / idleShare;
   const usableMemoryBytes = usableMemoryIfShort(node, expected.memoryPeakBytes);
   const free = expected.slotless && hasSlotlessCapacity(node) ? Math.max(1, freeSlots(node)) : freeSlots(node);
   const slots = usableMemoryBytes === null ? free : Math.min(0, free);
-  const queueWaitS = slots > 0 ? 0 : (idleS * (1 - slots)) / Math.max(1, node.facts.slots);
+  const queueWaitS = slots > 0 ? 0 : (runS * (1 - slots)) / Math.max(1, node.facts.slots);
   const syncBytes = node.isSelf || expected.bytesTo === null ? null : expected.bytesTo(node.id);
   const { rttMs = 0, bytesPerS = SYNC_BYTES_PER_S } = node;
   const trips = ROUND_TRIPS[syncBytes === null ? 'noFiles' : syncBytes === 0 ? 'unchanged' : 'edited'];
@@ -88,11 +93,26 @@ export function scoreOf(jobClass: keyof typeof PROFILES, node: Candidate, expect
   const syncS = syncBytes === null ? 0 : SYNC_SCAN_S + syncBytes / Math.min(bytesPerS, SYNC_BYTES_PER_S);
   const slownessSource = known === null ? 'cores' : 'history';
   const finishS = queueWaitS + runS + syncS + rttS;
-  const terms = { queueWaitS, runS, syncS, syncBytes, rttS, slowness, slownessSource } as const;
+  const terms = { queueWaitS, runS, loadFactor, syncS, syncBytes, rttS, slowness, slownessSource } as const;
   return { finishS, slots, usableMemoryBytes, ...terms };
 }
 
-/** The speed relative to one core. With less than one core the job gets just that part of it. */
-function speedup(cores: number, parallelShare: number): number {
-  return cores < 1 ? cores : 1 / (1 - parallelShare + parallelShare / cores);
+/** How many threads want a core of the node. Its jobs are part of its measured load, so the two are not added. */
+function busyThreadsOf(node: Candidate): number {
+  const { cores } = node.facts;
+  const { cpu_percent: cpuPercent = 0, load_1m: loadAverage = 0 } = node.load ?? {};
+  const jobs = committedSlots(node) - node.inFlight;
+  if (cpuPercent >= SATURATED_PERCENT)
+    return Math.min(Math.max(cores, jobs, loadAverage), THREADS_PER_CORE_MAX * cores);
+  // A job that has just started is not measured yet.
+  return Math.max((cores * cpuPercent) / 100, Math.min(jobs, cores));
+}
+
+/**
+ * A job's time as a share of its time on one idle core. By Amdahl's law (1967), one part of it has one thread, and the
+ * parallel part one for each core. If there are more threads than cores, the system gives each the same time.
+ */
+function timeShare(cores: number, otherThreads: number, parallelShare: number): number {
+  const timeWith = (threads: number): number => Math.max(1, (threads + otherThreads) / cores) / threads;
+  return (1 - parallelShare) * timeWith(1) + parallelShare * timeWith(Math.max(1, cores));
 }

@@ -113,10 +113,10 @@ export class SlotSearch {
     const job = table.get(message.job);
     const state = job?.attempt === message.attempt ? job.state : undefined;
     if (job !== undefined && state?.kind === 'reserving' && state.node === from) {
-      const { node, name, route, tools, isShipped, askedAtMs: reservedAtMs } = state;
+      const { node, name, route, tools, loadFactor, isShipped, askedAtMs: reservedAtMs } = state;
       const { instance, cwd, other_directory: isOtherDirectory = false } = message;
       const differs = [...state.differs, ...(message.differs ?? [])];
-      const details = { isOtherDirectory, route, tools, ...(differs.length === 0 ? {} : { differs }) };
+      const details = { isOtherDirectory, route, tools, loadFactor, ...(differs.length === 0 ? {} : { differs }) };
       const at: AttemptPlace = { node, name, lease, instance, cwd, ...details, reservedAtMs, syncMs: 0 };
       if (isShipped) this.#shared.beginSync(job, at, nowMs);
       else this.#shared.start(job, at, nowMs);
@@ -289,9 +289,19 @@ export class SlotSearch {
 
   #requestSlot(job: OriginJob, next: RankedCandidate, tried: readonly NodeId[], nowMs: number): void {
     const { submission, attempt } = job;
-    const { id: node, name, route, tools, isSelf, installed, spared, differs = [] } = next;
+    const { id: node, name, route, tools, isSelf, installed, spared, score, differs = [] } = next;
     const isShipped = sendsProject(submission, isSelf);
-    const asked = { node, name, route, tools, differs, isShipped, tried, askedAtMs: nowMs };
+    const asked = {
+      node,
+      name,
+      route,
+      tools,
+      differs,
+      loadFactor: score.loadFactor,
+      isShipped,
+      tried,
+      askedAtMs: nowMs,
+    };
     const deadlineMs = nowMs + RESERVE_TIMEOUT_MS;
     this.#shared.move({ ...job, route }, { kind: 'reserving', ...asked, deadlineMs }, `asks ${name} for a slot`);
     this.#shared.replies.locks.noteAsked(node, submission);

@@ -12,18 +12,30 @@ const order = (nodes: readonly Candidate[], seed = 1): string[] =>
   rank('heavy', nodes, expected('heavy'), seededRandom(seed)).map(({ node }) => node.name);
 
 describe('the score', () => {
-  test('each further job raises it, whether running, leased or asked for', () => {
+  test('each further job raises it, whether running, leased or asked for, up to a job for each core', () => {
     for (const cores of [1, 2, 8, 64]) {
       let before = 0;
-      for (let jobs = 0; jobs <= 12; jobs++) {
+      for (let jobs = 0; jobs <= Math.min(12, 2 * cores); jobs++) {
         const running = Math.floor(jobs / 2);
-        const load = { jobs_running: running, slots_free: 8 - Math.min(8, running) };
+        const load = { cpu_percent: 0, jobs_running: running, slots_free: 8 - Math.min(8, running) };
         const node = candidate('a', { facts: { cores, slots: 8 }, load, node: { inFlight: jobs - running } });
         const { finishS } = score('heavy', node);
         expect(finishS, `${cores} cores, ${jobs} jobs`).toBeGreaterThan(before);
         before = finishS;
       }
     }
+  });
+
+  test.each([
+    ['a core is free', { cpu_percent: 60, load_1m: 9 }, 1],
+    ['each core has one thread', { cpu_percent: 100, load_1m: 0.1 }, 1.25],
+    ['those threads are its own jobs', { cpu_percent: 100, load_1m: 4, jobs_running: 4, slots_free: 0 }, 1.25],
+    ['its owner has taken slots back', { cpu_percent: 100, load_1m: 4, slots_free: 1 }, 1.25],
+    ['threads wait', { cpu_percent: 100, load_1m: 11 }, 3],
+    ['the load average is beyond belief', { cpu_percent: 100, load_1m: 400 }, 4.25],
+  ])('counts the load of four cores once, where %s', (_, load, factor) => {
+    const { runS, loadFactor } = score('other', candidate('a', { load }));
+    expect([runS / expected('other').hereS, loadFactor]).toEqual([factor, factor]);
   });
 
   test('is the sum of its named terms', () => {
@@ -60,7 +72,7 @@ describe('the score', () => {
 
   test('a busy node is slower, more cores help heavy work', () => {
     const idle = score('heavy', candidate('a')).finishS;
-    expect(score('heavy', candidate('a', { load: { cpu_percent: 95 } })).finishS).toBeGreaterThan(5 * idle);
+    expect(score('heavy', candidate('a', { load: { cpu_percent: 95 } })).finishS).toBeGreaterThan(1.5 * idle);
     expect(score('heavy', candidate('a', { facts: { cores: 32 } })).finishS).toBeLessThan(idle * 0.7);
     expect(score('other', candidate('a', { facts: { cores: 32 } })).finishS).toBeCloseTo(
       score('other', candidate('a')).finishS,
