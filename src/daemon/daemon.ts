@@ -121,6 +121,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const probe = new MachineProbe({
     env: login.env,
     home: login.home,
+    readLoginPath: async () => (await captureLoginEnvironment({ user, daemonEnv: process.env })).env['PATH'] ?? '',
     user: user.own ? null : user,
     labels: config.labels,
     factsFile: process.env['MESHWORK_FACTS_FILE'] ?? null,

@@ -277,6 +277,7 @@ export function withoutOwnLoad(own: NodeProbe): NodeProbe {
     stop: () => own.stop(),
     whenProbed: () => own.whenProbed(),
     refreshManagers: () => own.refreshManagers(),
+    lookFor: (names) => own.lookFor(names),
     hasTool: (name) => own.hasTool(name),
     toolsOf: (names, caller) => own.toolsOf(names, caller),
     sampleLoad: () => ({ ...own.sampleLoad(), ...IDLE }),

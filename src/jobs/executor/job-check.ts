@@ -54,7 +54,7 @@ export async function checkJob(
   const required = requiredTools(reserve.requires);
   const wanted = [...reserve.tools, ...required];
   if (!isLocal && !reserve.dry_run) await context.probe.refreshManagers();
-  const toolsFound = await toolsHere(context.probe, wanted);
+  const toolsFound = isLocal ? await toolsHere(context.probe, wanted) : await toolsHereByNow(context.probe, wanted);
   if (!reserve.dry_run) context.probe.managers.choose(reserve.job, isLocal ? [] : wanted);
   // For this node's own jobs, the shell reports a missing executable, as without meshwork.
   for (const tool of isLocal ? [] : new Set(wanted)) {
@@ -122,6 +122,15 @@ export function requiredTools(requires: Requirements): string[] {
   return requires.capabilities
     .filter((capability) => capability.startsWith(TOOL_PREFIX))
     .map((capability) => capability.slice(TOOL_PREFIX.length));
+}
+
+/** Like `toolsHere`, but looks afresh before it leaves a tool out. */
+async function toolsHereByNow(probe: NodeProbe, tools: readonly string[]): Promise<string[]> {
+  const found = await toolsHere(probe, tools);
+  const missing = tools.filter((tool) => !found.includes(tool));
+  if (missing.length === 0) return found;
+  await probe.lookFor(missing);
+  return toolsHere(probe, tools);
 }
 
 export async function toolsHere(probe: NodeProbe, tools: readonly string[]): Promise<string[]> {

@@ -76,7 +76,7 @@ export class PeerAnswers {
       return errorAnswer('limit', `one node reads at most ${READS_PER_PEER_MAX} outputs at once`);
     }
     const isList =
-      ['list', 'watch', 'stranded', 'only_copies'].includes(question.kind) ||
+      ['list', 'watch', 'stranded', 'tools', 'only_copies'].includes(question.kind) ||
       (question.kind === 'find' && !isJobId(question.prefix));
     if (!isList) return null;
     const lists = this.#lists.get(from) ?? new TokenBucket(LISTS_PER_S, LISTS_BURST, nowMs());
@@ -114,6 +114,9 @@ export class PeerAnswers {
       }
       case 'tree_root':
         return { kind: 'tree_root', root: await this.#options.projects.treeRootOf(from, question.project) };
+      case 'tools':
+        await this.#options.probe.lookFor(question.names);
+        return { kind: 'tools', tools: this.#options.facts().tools };
       case 'steer':
         return this.#options.localSteering.answer(from, question);
       case 'upgrade':

@@ -26,6 +26,7 @@ const MANAGERS: readonly Manager[] = [
   { variable: 'RUSTUP_HOME', usual: '.rustup', versions: 'toolchains', tool: 'rustc' },
   { variable: 'MISE_DATA_DIR', usual: '.local/share/mise', versions: 'installs' },
   { variable: 'ASDF_DATA_DIR', usual: '.asdf', versions: 'installs' },
+  { variable: 'VOLTA_HOME', usual: '.volta', versions: 'tools/image' },
 ];
 const PROGRAM_FOLDERS = ['bin', 'installation/bin', 'go/bin', '.'];
 /** A folder's name gives the version only if it has all three numbers. Otherwise the program is run to get it. */
@@ -47,14 +48,22 @@ export class InstalledVersions {
   readonly #env: Environment;
   readonly #home: string;
   readonly #ask: (name: string, path: string) => Promise<string>;
+  readonly #completePath: (path: string) => string;
   readonly #chosen = new RecentMap<JobId, readonly string[]>(JOBS_MAX);
   #installed: ReadonlyMap<string, Installed> = new Map();
   #listed: string | null = null;
 
-  constructor(env: Environment, home: string, ask: (name: string, path: string) => Promise<string>) {
+  /** @param completePath appends the folders of tools that were installed after the login environment was read */
+  constructor(
+    env: Environment,
+    home: string,
+    ask: (name: string, path: string) => Promise<string>,
+    completePath = (path: string): string => path,
+  ) {
     this.#env = env;
     this.#home = home;
     this.#ask = ask;
+    this.#completePath = completePath;
   }
 
   /** For the node's facts: `{'node@22.1.0': '22.1.0'}`. */
@@ -96,11 +105,12 @@ export class InstalledVersions {
     return this.#chosen.get(job) ?? [];
   }
 
-  /** The login environment in which a job finds the versions that were chosen for it. */
+  /** The login environment in which a job finds the versions that were chosen for it, and tools installed since. */
   loginFor<T extends { readonly env: Environment }>(job: JobId, login: T): T {
     const chosen = this.chosenFor(job).flatMap((name) => this.#installed.get(name) ?? []);
-    if (chosen.length === 0) return login;
-    const PATH = [...chosen.flatMap(({ programs }) => programs ?? []), login.env['PATH'] ?? ''].join(':');
+    const usual = login.env['PATH'] ?? '';
+    const PATH = [...chosen.flatMap(({ programs }) => programs ?? []), this.#completePath(usual)].join(':');
+    if (chosen.length === 0 && PATH === usual) return login;
     const variables = Object.fromEntries(chosen.flatMap((one) => Object.entries(one.variables)));
     return { ...login, env: { ...login.env, ...variables, PATH } };
   }

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { type Logger, MeshError, messageOf } from '../../util/index.ts';
+import { type Logger, MeshError, messageOf, sharedRuns } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../if-there.ts';
 import type { MemoryReading } from '../system/system-interface.ts';
 import { userFiles } from '../user-files.ts';
@@ -13,6 +13,7 @@ import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable, pathStamp, scanTools } from './path-scan.ts';
 import { isShim, type ToolCaller, ToolVersions } from './tool-versions.ts';
 import { InstalledVersions } from './installed-versions.ts';
+import { LaterFolders } from './later-folders.ts';
 import { waitUpTo } from '../pause.ts';
 import { nowMs } from '../machine-loop.ts';
 
@@ -29,6 +30,8 @@ export interface SystemProbeOptions {
   /** Environment of jobs. Tools are searched in its PATH. */
   readonly env: Readonly<Record<string, string>>;
   readonly home: string;
+  /** Gives the PATH that a new login would have now. Without it, that of `env` is taken to stay. */
+  readonly readLoginPath?: () => Promise<string>;
   readonly user: { readonly uid: number; readonly gid: number } | null;
   readonly labels: Readonly<Record<string, string>>;
   readonly factsFile: string | null;
@@ -47,12 +50,14 @@ interface CalledTool {
 export class MachineProbe {
   readonly managers: InstalledVersions;
   readonly #options: SystemProbeOptions;
-  readonly #path: string;
+  readonly #laterFolders: LaterFolders;
   readonly #factsFile: FactsFile | null;
   readonly #versions;
   readonly #sampler = createLoadSampler({ hasProc: system.hasProc, root: '/', nowMs, memory: () => this.#memory });
   readonly #platform = detectPlatform(process.platform, process.arch);
   readonly #timers: NodeJS.Timeout[] = [];
+  /** The programs that the next `#lookAgain` searches outside of the PATH. */
+  readonly #missed = new Set<string>();
   #memory: MemoryReading | null = null;
   #tools: Record<string, string> = {};
   #gpus: readonly string[] = [];
@@ -69,20 +74,24 @@ export class MachineProbe {
   /** @throws MeshError `bad_config` if the facts file is unusable, `daemon_start_failed` on an unknown system */
   constructor(options: SystemProbeOptions) {
     this.#options = options;
-    this.#path = options.env['PATH'] ?? '';
+    this.#laterFolders = new LaterFolders(options.home, options.readLoginPath ?? (async () => ''));
     this.#factsFile = options.factsFile === null ? null : openFactsFile(options.factsFile, options.log, nowMs);
     const cwd = existsSync(options.home) ? options.home : '/';
     this.#versions = new ToolVersions({ ...options, cwd });
     const caller = { env: options.env, cwd, pins: {} };
-    this.managers = new InstalledVersions(options.env, options.home, (name, path) =>
-      this.#versions.versionFor(name, path, caller),
-    );
+    const askVersion = (name: string, path: string): Promise<string> => this.#versions.versionFor(name, path, caller);
+    const completePath = (path: string): string => this.#laterFolders.appendedTo(path);
+    this.managers = new InstalledVersions(options.env, options.home, askVersion, completePath);
+  }
+
+  get #path(): string {
+    return this.#laterFolders.appendedTo(this.#options.env['PATH'] ?? '');
   }
 
   /** Resolves with the facts known within START_WAIT_MS. `onFacts` gets each later change, by a scan or facts file. */
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
     if (system.readMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
-    this.#firstProbe = this.#detect();
+    this.#firstProbe = this.#logFailure(() => this.#laterFolders.begin()).then(() => this.#detect());
     await waitUpTo(this.#firstProbe, START_WAIT_MS);
     this.#onFacts = onFacts;
     const facts = this.facts();
@@ -110,6 +119,20 @@ export class MachineProbe {
       await this.#logFailure(() => this.#detectInstalled());
   }
 
+  /** Looks for these programs afresh, since they may have been installed just now, and reports the changed facts. */
+  async lookFor(names: readonly string[]): Promise<void> {
+    for (const name of names) if (!(await this.hasTool(name))) this.#missed.add(name);
+    await this.#logFailure(this.#lookAgain);
+  }
+
+  readonly #lookAgain = sharedRuns(async () => {
+    const missed = [...this.#missed];
+    this.#missed.clear();
+    if (missed.length > 0) await this.#laterFolders.addFoldersOf(missed);
+    await Promise.all([this.#detectInstalled(), this.#detectTools()]);
+    this.#reportChangedFacts();
+  });
+
   /** If a facts file lists tools, KNOWN_TOOLS that it omits count as missing. Other programs are searched in PATH. */
   async hasTool(name: string): Promise<boolean> {
     const overridden = this.#factsFile?.current().tools;
@@ -128,7 +151,10 @@ export class MachineProbe {
       // If jobs run as another user, they get that user's login environment, whatever the caller's PATH is.
       const path = this.#options.user === null ? await findExecutable(name, caller.env['PATH'] ?? this.#path) : usual;
       if ((await isSameFile(path, usual)) && (path === null || overridden || !isShim(path))) {
-        if (await this.hasTool(name)) found.set(name, { path, version: tools[name] ?? '' });
+        if (!(await this.hasTool(name))) continue;
+        // The facts lack a tool that was installed since the last scan.
+        const version = tools[name] ?? (path === null ? '' : await this.#versions.versionFor(name, path, caller));
+        found.set(name, { path, version });
       } else if (path !== null) {
         found.set(name, { path, version: await this.#versions.versionFor(name, path, caller) });
       }
@@ -146,7 +172,7 @@ export class MachineProbe {
     if (this.#factsFile?.poll() !== true) return;
     this.#reportChangedFacts();
     if (this.#factsFile.current().tools !== undefined || this.#pathStamp !== null) return;
-    await this.#detectTools(true);
+    await this.#detectTools();
     this.#reportChangedFacts();
   }
 
@@ -173,12 +199,12 @@ export class MachineProbe {
     try {
       const full = this.#probes % FULL_PROBE_EVERY === 0;
       this.#probes += 1;
-      if (full) this.#versions.forget();
+      if (full) this.#forgetTools();
       this.#sampler.refreshLimits();
       this.managers.forget();
       await Promise.all([
         this.#logFailure(() => this.#detectInstalled()),
-        this.#logFailure(() => this.#detectTools(full)),
+        this.#logFailure(() => this.#detectTools()),
         this.#logFailure(() => this.#detectBatteryAndGpus(full)),
         this.#logFailure(() => this.#readMemory()),
       ]);
@@ -188,12 +214,20 @@ export class MachineProbe {
     }
   }
 
-  /** Scans the PATH for tools and gets their versions. Unless `full`, only if a PATH directory has changed. */
-  async #detectTools(full: boolean): Promise<void> {
+  #forgetTools(): void {
+    this.#versions.forget();
+    this.#pathStamp = null;
+  }
+
+  /** Scans never overlap, so that each caller goes on only once the versions are known. */
+  readonly #detectTools = sharedRuns(() => this.#scanPath());
+
+  /** Scans the PATH for tools and gets their versions, if a directory of it has changed since the last scan. */
+  async #scanPath(): Promise<void> {
     const stamp = await pathStamp(this.#path);
     // Tools from a facts file replace the real ones. Nodes in tests start faster without running 20 programs.
     if (this.#factsFile?.current().tools !== undefined) return;
-    if (!full && stamp === this.#pathStamp) return;
+    if (stamp === this.#pathStamp) return;
     const stubs = await system.stubs();
     const found = new Map([...(await scanTools(this.#path))].filter(([, path]) => !stubs.has(path)));
     const tools: Record<string, string> = {};

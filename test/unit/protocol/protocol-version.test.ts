@@ -91,6 +91,7 @@ const LATER_METHODS = new Set<unknown>([
 const LATER_QUESTIONS = new Set<unknown>([
   'forget',
   'only_copies',
+  'tools',
   'tree_root',
   'drain',
   'stranded',
