@@ -1,4 +1,5 @@
 import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../util/index.ts';
+import { sentenceOf, staysBecause } from '../jobs/rules/scheduling/route-text.ts';
 import type { ExplainReport } from '../client/types.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { jobSpecOf, type JobOptions } from './job-options.ts';
@@ -32,7 +33,7 @@ export async function explainCommand({ connect, json, words }: CliContext, optio
 /** One sentence: where the command would run, and why. */
 function verdictOf({ error, route, would_run_on: node }: ExplainReport): string {
   // Keep only an error's first line, since its reasons are listed below. From a route, drop the leading place name.
-  const [why = ''] = error?.message.split(/, so nothing ran:\n|\n/) ?? [route.replace(/^[\w.-]+: /, '')];
+  const [why = ''] = error?.message.split(/, so nothing ran:\n|\n/) ?? [sentenceOf(route)];
   return `This command runs on ${error === undefined ? node : 'no node'}: ${why.replace(/\.$/, '')}.`;
 }
 
@@ -47,7 +48,9 @@ export function explainView(report: ExplainReport): string {
   if (report.expected !== null) {
     const source =
       report.expected.source === 'history' ? 'from earlier runs' : 'a guess, since no earlier run is known';
-    lines.push(`takes     about ${formatDuration(report.expected.seconds_here * MS_PER_SECOND)} here (${source})`);
+    lines.push(
+      `takes     about ${formatDuration(report.expected.seconds_here * MS_PER_SECOND)} here when idle (${source})`,
+    );
     const { memory_peak_bytes: peakBytes } = report.expected;
     if (peakBytes !== undefined) lines.push(`needs     about ${formatSize(peakBytes)} of memory (from earlier runs)`);
   }
@@ -74,7 +77,7 @@ export function explainView(report: ExplainReport): string {
   for (const node of report.rejected) {
     // A reason that the first line names already is not repeated for every node.
     const texts = node.reasons.map(({ text }) =>
-      report.route.includes(`: ${text}`) ? 'see above' : escapeControls(text),
+      staysBecause(report.route, { text }) ? 'see above' : escapeControls(text),
     );
     lines.push(`    ${escapeControls(node.name)}  ${texts.join('; ')}`);
   }

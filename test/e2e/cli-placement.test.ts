@@ -222,8 +222,8 @@ describe.runIf(thorough)('the same platform', () => {
   it('a node of another system is not chosen; --os any lets it in, and named it may be asked for', async () => {
     await setFacts({ origin: { cpu_percent: 95 }, calm: { os: 'darwin' }, busy: { cpu_percent: 95 } });
     const report = await explain(['--', 'make']);
-    expect(reasonsAgainst(report, 'calm')).toMatch(/runs darwin, here is linux/);
-    expect(report.route).toMatch(/calm not taken: runs darwin.*--os any would allow it/);
+    expect(reasonsAgainst(report, 'calm')).toMatch(/runs darwin instead of linux/);
+    expect(report.route).toMatch(/calm runs darwin.*--os any would allow it/);
     const kept = await runJson(['--', 'make']);
     expect(kept.executed_on).not.toBe('calm');
     expect(kept.route).toMatch(/--os any/);
@@ -236,10 +236,10 @@ describe.runIf(thorough)('the same platform', () => {
     const older = { tools: { ...TOOLS, node: '18.20.4' } };
     await setFacts({ origin: { cpu_percent: 95 }, calm: older, busy: { cpu_percent: 95 } });
     const report = await explain(['--', 'node --test']);
-    expect(reasonsAgainst(report, 'calm')).toMatch(/has node 18\.20\.4, here is 20\.19\.5/);
+    expect(reasonsAgainst(report, 'calm')).toMatch(/has node 18\.20\.4 instead of 20\.19\.5/);
     const kept = await runJson(['--', 'node --test']);
     expect(kept.executed_on).not.toBe('calm');
-    expect(kept.route).toMatch(/calm not taken: has node 18/);
+    expect(kept.route).toMatch(/calm has node 18/);
     const relaxed = await runJson(['--os', 'any', '--', 'node --test']);
     expectOn('calm', relaxed);
     if (relaxed.executed_on === 'calm') {
@@ -320,7 +320,7 @@ describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same
   it('another directory of that name is not chosen, and route and explain say why', async () => {
     const kept = await from(['run', '--', 'make -n -f /dev/null x; true'], plain);
     expect(kept).toMatchObject({ executed_on: 'near', auto_routed: true });
-    if (!wasPassedOver(kept)) expect(kept.route).toMatch(/far refused: .*director/);
+    if (!wasPassedOver(kept)) expect(kept.route).toMatch(/for far, .*director/);
     const reasons = await until('the far one answers in time', async () => {
       const ran = await two.node('near').run(['--json', 'explain', '--', 'make'], { cwd: plain });
       const text = reasonsAgainst(JSON.parse(ran.stdout.toString()) as ExplainJson, 'far');
@@ -348,7 +348,7 @@ describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same
       writeFileSync(join(checkout, 'new.txt'), 'not there');
       const dirty = await from(['run', '--no-sync', '--', 'make'], checkout);
       expect(dirty).toMatchObject({ executed_on: 'near' });
-      if (!wasPassedOver(dirty)) expect(dirty.route).toMatch(/far refused/);
+      if (!wasPassedOver(dirty)) expect(dirty.route).toMatch(/for far, /);
       rmSync(join(checkout, 'new.txt'));
       expect(await fromFullNode(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({ executed_on: 'far' });
       expect((await from(['run', '--no-sync', '--on', 'far', '--', 'touch dirt-there'], checkout)).executed_on).toBe(

@@ -138,7 +138,7 @@ describe('run --on all', () => {
 it.runIf(thorough)('explain gives a reason to stay once', async () => {
   const { out } = await said(desk, 'explain', '--json', '--', 'gcc -o /opt/meshwork-none/a a.c');
   const { route } = JSON.parse(out) as { route: string };
-  expect(route).toContain('tower refused');
+  expect(route).toContain('stays here because');
   expect(route.split('/opt/meshwork-none')).toHaveLength(2);
 });
 

@@ -338,7 +338,7 @@ it.runIf(thorough)(
     };
     const reason = 'it writes ../log, outside the project';
     expect(explained.would_run_on).toBe('origin');
-    expect(explained.route).toBe(`here: \`make\` is heavy, but stays here: ${reason}`);
+    expect(explained.route).toBe(`here: \`make\` is heavy, but stays here because ${reason}`);
     expect(explained.rejected).toMatchObject([{ name: 'peer', reasons: [{ code: 'files', text: reason }] }]);
     const kept = await cli(['run', '--', 'sort ../notes > ../sorted && cat ../sorted']);
     expect(kept.stdout.toString()).toBe('a\nb\n');

@@ -111,7 +111,7 @@ describe.runIf(thorough)('a hook of git that calls meshwork', () => {
     expect(code).toBe(1);
     expect(said).toMatch(/nothing ran:\s+tower: GIT_INDEX_FILE names \S+\/index\.lock/);
     expect((await commit(hooked('explain -- make'), 'git commit -am x')).said).toMatch(
-      /runs on desk: .*stays here: GIT_INDEX_FILE/,
+      /runs on desk: .*stays here because GIT_INDEX_FILE/,
     );
   });
 

@@ -231,7 +231,7 @@ describe('automatic routing', () => {
     expect(await explained('', command)).toMatchObject({ would_run_on: 'peer' });
     const kept = await explained(line, command);
     expect(kept.would_run_on).toBe('origin');
-    expect(reasons(kept)).toContain('here is 4.9.1');
+    expect(reasons(kept)).toContain('instead of 4.9.1');
     expect((await after(line, meshwork('run', '--', command))).stdout.toString()).toBe('v4.9.1\n');
   });
 

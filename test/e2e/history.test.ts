@@ -53,7 +53,7 @@ describe.runIf(thorough)('a heavy command', () => {
     expect(explained).toMatchObject({ would_run_on: 'origin', class: 'heavy' });
     const second = await session.call('cluster_bash', { command: "make  'quick'" });
     expect(second.document['executed_on']).toBe('origin');
-    expect(second.document['route']).toMatch(/^here: `make` is heavy, but took \d+ ms here before, so it stays here/);
+    expect(second.document['route']).toMatch(/^here: `make` is heavy, but takes only about \d+ ms, so it stays here/);
   });
 
   it('is as new where it only failed, with other words, or in another directory', async () => {

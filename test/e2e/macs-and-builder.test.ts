@@ -273,9 +273,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       const root = project(C);
       const built = await machines.bash(root, 'make');
       ranOn('desk', built);
-      expect(built.route).toContain(
-        'laptop not taken: has the project at another path, so what it builds could not come home',
-      );
+      expect(built.route).toContain('laptop has the project at another path, so what it builds could not come home');
       expect(ranOn('laptop', await machines.bash(root, 'make test'))).toContain('v1 for mac');
     });
 
@@ -283,7 +281,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       await machines.overload('desk', 'laptop');
       const root = project(C);
       const { route } = await machines.bash(root, 'make test');
-      expect(route).toMatch(/builder not taken: .*requires_os="any".*\[route\] os = "any" in \.meshwork\.toml/);
+      expect(route).toMatch(/builder .*requires_os="any".*\[route\] os = "any" in \.meshwork\.toml/);
       expect(route).not.toContain('--os');
       writeFileSync(join(root, '.meshwork.toml'), '[route]\nos = "any"\n');
       expect(ranOn('builder', await machines.bash(root, 'make test'))).toContain('v1 for linux');

@@ -192,12 +192,12 @@ describe.runIf(thorough)('what cannot be prepared', () => {
       const answer = await until('the peer has answered', async () => {
         const ran = await mesh.node('origin').run(['run', '--json', '--', 'ls node_modules'], { cwd: root });
         const end = JSON.parse(ran.stdout.toString()) as Answer;
-        return end.route.includes('peer refused') ? end : null;
+        return end.route.includes('for peer, ') ? end : null;
       });
       expect(answer).toMatchObject({
         executed_on: 'origin',
         stdout: 'word-a\n',
-        route: expect.stringMatching(/peer refused: `npm ci` needs npm, which this node has not$/),
+        route: expect.stringMatching(/for peer, `npm ci` needs npm, which this node has not$/),
       });
     } finally {
       mesh.node('peer').setFacts({});

@@ -32,7 +32,7 @@ describe.runIf(thorough)('explain', () => {
     const reasons = await reasonsAgainstOther('--need', 'tool:no-such-tool', '--', 'make');
     expect(reasons.map(({ text }) => text).toSorted()).toEqual([
       'has no no-such-tool (tool:no-such-tool is required)',
-      'runs darwin, here is linux',
+      'runs darwin instead of linux',
     ]);
   });
 

@@ -198,7 +198,7 @@ it('gives a command the Node.js that fits from the nvm of its node, and else say
   const nvm = (node: 'here' | 'peer', version: string): string =>
     install(node, `.nvm/versions/node/v${version}/bin/node`, version);
   const env = { PATH: `${nvm('here', '98.1.0')}:${PATH}` };
-  expect(await run(cwd, 'make', [], env)).toMatchObject(ranOn('here', 'v98.1.0', 'here is 98.1.0'));
+  expect(await run(cwd, 'make', [], env)).toMatchObject(ranOn('here', 'v98.1.0', 'instead of 98.1.0'));
   const told = `peer runs node ${process.versions.node}, but here is 98.1.0 and the project pins 98: no version manager`;
   expect((await run(cwd, 'node -v', ON_PEER, env)).notices).toEqual(noticeWith(told));
   for (const version of ['99.0.0', '98.9.0', '98.10.0']) nvm('peer', version);

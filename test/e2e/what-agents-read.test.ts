@@ -43,7 +43,9 @@ it('a failure says where it ran; once it has passed here on the same files, it s
   );
   const { route } = (await mesh.node('desk').json(['explain', '--', 'make', 'check'], { cwd })) as { route: string };
   const [id] = /(?<=unmark )\w+/.exec(route) ?? [];
-  expect(route.replace(/ --home [^`]*/, '')).toContain(`stays here: ${why} (\`meshwork unmark ${id}\` lets it go)`);
+  expect(route.replace(/ --home [^`]*/, '')).toContain(
+    `stays here because ${why} (\`meshwork unmark ${id}\` lets it go)`,
+  );
   expect(readFileSync(join(mesh.node('desk').home, 'jobs/marks.json'), 'utf8')).toContain(id);
   expect(await typed(cwd, `meshwork unmark ${id}; meshwork explain -- make check`)).toMatch(
     /^the command may run on other nodes again\n[^]*runs on +tower/,

@@ -2,6 +2,7 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { formatDuration, MS_PER_SECOND } from '../../util/index.ts';
+import { sentenceOf } from '../../jobs/rules/scheduling/route-text.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import type { KnownHere } from './known-here.ts';
 import { byPriority, groupsOf, Lanes, listOfNames, type Node, type Piece } from './lanes.ts';
@@ -76,7 +77,7 @@ function singleNodeOf(inputs: PlanInputs, lanes: Lanes, pieces: readonly Piece[]
   const fastest = lanes.all.reduce((least, node) => (endOn([node]) < endOn([least]) ? node : least));
   const isTiedToHere = holdsLock || pieces.some(({ staysHere }) => staysHere);
   const node = isTiedToHere ? (here ?? fastest) : fastest;
-  if (lanes.all.length === 1) return { node, why: `only one node can take it (${route})` };
+  if (lanes.all.length === 1) return { node, why: sentenceOf(route) };
   if (holdsLock) return { node, why: 'it holds a lock, which each node has only for itself' };
   if (suite.units.length === 1) return { node, why: `it has one ${suite.noun}` };
   if (pieces.length === 1) return { node, why: `its ${suite.noun}s can't run apart` };

@@ -220,10 +220,10 @@ function classifyWalk(command: Command, context: ClassContext): { readonly walk:
 
 function stricterIfUnread(verdict: Verdict, walk: Walk): Verdict {
   if (walk.unseen && verdict.class !== 'bound') {
-    return { class: 'bound', reason: 'it runs more commands, or deeper ones, than are looked at: bound' };
+    return { class: 'bound', reason: 'it runs more commands, or deeper ones, than are looked at' };
   }
   if (walk.incomplete && verdict.class === 'light') {
-    return { class: 'other', reason: 'a shell would refuse the line as it is: other' };
+    return { class: 'other', reason: 'a shell would refuse the line as it is' };
   }
   return verdict;
 }
@@ -245,11 +245,15 @@ function classifyInvocation(invocation: Invocation, lists: ClassLists, isAttende
     return { class: 'bound', reason: `\`${match.pattern} --watch\` is bound` };
   }
   if (isAttended && match !== null && watchesAtTerminal(name, args)) {
-    return { class: 'bound', reason: `\`${match.pattern}\` watches at a terminal, unless it is told \`run\`: bound` };
+    return { class: 'bound', reason: `\`${match.pattern}\` watches at a terminal, unless it is told \`run\`` };
   }
   const found = match?.class ?? 'other';
-  const what = match === null ? `\`${name}\` is in no list: other` : `\`${match.pattern}\` is ${found}`;
-  return { class: found, reason: via === null ? what : `\`${via}\` runs it: ${what}` };
+  const program = `\`${match?.pattern ?? name}\``;
+  const listed = match === null ? 'is in no list' : `is ${found}`;
+  return {
+    class: found,
+    reason: via === null ? `${program} ${listed}` : `\`${via}\` runs ${program}, which ${listed}`,
+  };
 }
 
 function servesOrWatches(invocation: Invocation, { lists, isAttended = false, env }: ClassContext): boolean {

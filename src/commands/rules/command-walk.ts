@@ -371,7 +371,7 @@ class Walker implements Walk {
 
   /** Adds a command whose name is known only when it runs, such as `$X`. */
   private addUnknown(argv: Argv, scope: Scope): void {
-    const reason = `\`${argv[0]?.text ?? ''}\` is known only when it runs: other`;
+    const reason = `\`${argv[0]?.text ?? ''}\` is known only when it runs`;
     const first = { ...argv[0], written: argv[0]?.text ?? '', text: './unknown', dynamic: true };
     this.addInvocation([first, ...argv.slice(1)], scope, { ...NOTHING, verdict: { class: 'other', reason } });
   }

@@ -99,7 +99,7 @@ function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommand
   const { argv } = unwrap(PARALLEL, own);
   const options = own.slice(0, own.length - argv.length);
   if (options.some(({ text }) => REMOTE_OPTION.test(text))) {
-    return { ...NOTHING, verdict: bound(`\`${name}\` runs it on other machines by ssh: bound`) };
+    return { ...NOTHING, verdict: bound(`\`${name}\` runs it on other machines by ssh`) };
   }
   const found = { ...NOTHING, label: name, transparent: true };
   if (options.some(({ text }) => text === '-q' || text === '--quote')) return { ...found, argvs: [argv] };
@@ -139,7 +139,7 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
 const UNSEEN_PROGRAM = /^\s*(?:\$\(…\)|`…`)/;
 
 const unseenProgram = (name: string): Verdict =>
-  bound(`\`${name}\` runs a program that another command writes, unseen: bound`);
+  bound(`\`${name}\` runs a program that another command writes, unseen`);
 
 function asPath(argv: readonly CommandArg[]): readonly CommandArg[] {
   const [first, ...rest] = argv;
@@ -212,7 +212,7 @@ function browserVerdict(name: string, args: readonly CommandArg[]): Verdict | nu
     wanted === undefined
       ? MAY_USE_BROWSER.has(name) && args.some(({ text }) => BROWSER_OPTION.test(text))
       : wanted === null || operandsOf(name, args).operands[0] === wanted;
-  const reason = `\`${name}\` needs a browser, which another node may lack: bound`;
+  const reason = `\`${name}\` needs a browser, which another node may lack`;
   return isMeant ? bound(reason) : null;
 }
 
@@ -226,7 +226,7 @@ function verdictByOperands(name: string, args: readonly CommandArg[]): Verdict |
   if (asksForHelpOrVersion(args)) return null;
   if (FETCHERS.has(name)) {
     const local = args.find((arg) => LOCAL_URL.test(arg.text) || /^:\d/.test(arg.text));
-    return local === undefined ? null : bound(`\`${name} ${local.text}\` speaks to a server of this machine: bound`);
+    return local === undefined ? null : bound(`\`${name} ${local.text}\` speaks to a server of this machine`);
   }
   if (TAKE_TARGETS.has(name)) {
     const target = BOUND_TARGET.exec(args.map(({ text }) => ` ${text}`).join(''))?.[1];

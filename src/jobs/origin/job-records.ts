@@ -3,7 +3,7 @@
 import { homedir } from 'node:os';
 import type { ErrorCode, JobId, MeshId, NodeId } from '../../util/index.ts';
 import { bounded, countOf, escapeControls, isAtOrBelow } from '../../util/index.ts';
-import { staysBecause } from '../rules/scheduling/eligible-nodes.ts';
+import { staysBecause } from '../rules/scheduling/route-text.ts';
 import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import { DIFFERENCES_START } from '../../sync/rules/package-differences.ts';

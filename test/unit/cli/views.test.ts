@@ -198,7 +198,7 @@ describe('the text of explain', () => {
         { code: 'full' as const, text: 'is full' },
       ],
     }));
-    const view = explainView({ ...report, route: `here: \`make\` is heavy, but stays here: ${text}`, rejected });
+    const view = explainView({ ...report, route: `here: \`make\` is heavy, but stays here because ${text}`, rejected });
     expect(view.split(text)).toHaveLength(2);
     expect(view).toMatch(/ lap {2}see above; is full\n +tower {2}see above; is full$/m);
   });
@@ -210,7 +210,7 @@ describe('the text of explain', () => {
     expect(view).toContain(
       '  lap  done in about 2.0 s: 1.5 s waiting, 500 ms running  (takes 5 × as long as here)  (has the files)',
     );
-    expect(view).toContain('\ntakes     about 12.3 s here (from earlier runs)\n');
+    expect(view).toContain('\ntakes     about 12.3 s here when idle (from earlier runs)\n');
     expect(view).toMatch(/not considered:\n.*; is full$/m);
     expect(view).not.toMatch(CONTROLS);
   });

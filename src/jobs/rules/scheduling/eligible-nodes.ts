@@ -1,29 +1,36 @@
 // One step of placement: of the nodes that could run a job, picks those that automatic routing considers. The target
 // `any` takes the best node; `bash` also keeps light and short commands here. `hard` and `tools` are a node's reasons
-// against the job, and `why` becomes the explanation for the user. `mustLeave` says why this machine can't run it: it
+// against the job, and `ground` becomes the explanation for the user. `mustLeave` says why this machine can't run it: it
 // lacks the tool for `containers`, or it fails a `requirement`, which counts as the user's choice (`isUserPlaced`).
 import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { freeSlots, type Candidate } from './candidate.ts';
 import { reasonsOf, type Assessment } from './node-objections.ts';
 import { isUserPlaced, type PlacementRequest, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
-import { reasonOf, reasonsText } from '../../../protocol/refusal-reasons.ts';
+import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import { objectionText, relativeObjectionText, staysText } from './route-text.ts';
 import type { Expectation } from './score.ts';
 
 /** A command known to take fewer seconds than this here is not sent away: sending it costs about as much time. */
 const SHORT_S = 1;
 
-const STAYS_HERE = ', but stays here: ';
-
-export const staysBecause = (route: string, staysHere: { readonly text: string }): boolean =>
-  route.includes(STAYS_HERE + staysHere.text);
+/** On what ground nodes were chosen. A `note` is empty, or says that the project's products are elsewhere. */
+export type Ground =
+  /** A rule has decided, and `why` says all that there is to say. */
+  | { readonly kind: 'rule'; readonly why: string }
+  /** All capable nodes were chosen, and compete. */
+  | { readonly kind: 'capable'; readonly note: string }
+  /** No node is capable, so the job runs here, where the shell reports what `lack` names. */
+  | { readonly kind: 'last resort'; readonly lack: string; readonly note: string };
 
 export interface Choice {
   readonly nodes: readonly Candidate[];
-  readonly why: string;
+  readonly ground: Ground;
   /** Why the other capable nodes are not considered; null if they are. */
   readonly othersStayOut: Reason | null;
 }
+
+const byRule = (why: string): Ground => ({ kind: 'rule', why });
 
 /** Chooses the nodes that may get the job, by its class, the project's products and the time that it took before. */
 export function chooseNodes(
@@ -40,9 +47,9 @@ export function chooseNodes(
   );
   const leaves = request.mustLeave === 'containers' ? hasToolElsewhere : request.mustLeave !== undefined;
   if (request.jobClass === 'bound' && !leaves) {
-    const why = `${label}, so it stays here`;
+    const ground = byRule(`${label}, so it stays here`);
     const only = reasonOf('other', 'bound commands stay here unless a node is named');
-    return { nodes: hereMeets ? [self] : [], why, othersStayOut: only };
+    return { nodes: hereMeets ? [self] : [], ground, othersStayOut: only };
   }
   if (request.mustLeave !== undefined && request.usesContainers) return chooseForContainers(assessed, self, request);
   const { choice, note = '' } = followProducts(assessed, request);
@@ -53,31 +60,29 @@ export function chooseNodes(
     (request.jobClass === 'light' || (request.jobClass === 'other' && self.load?.overloaded !== true));
   if (stays && hereCapable) {
     const only = request.jobClass === 'light' ? 'light commands stay here' : 'only heavy commands leave a calm node';
-    return { nodes: [self], why: `${label}, so it stays here${note}`, othersStayOut: reasonOf('other', only) };
+    const ground = byRule(`${label}, so it stays here${note}`);
+    return { nodes: [self], ground, othersStayOut: reasonOf('other', only) };
   }
-  const took = expected.source === 'history' ? formatDuration(expected.hereS * MS_PER_SECOND) : null;
-  const isShort = took !== null && expected.hereS < SHORT_S;
+  const isShort = expected.source === 'history' && expected.hereS < SHORT_S;
   if (request.target.kind === 'bash' && isShort && hasCapacity(self) && hereCapable) {
-    const why = `${label}, but took ${took} here before, so it stays here${note}`;
+    const takes = formatDuration(expected.hereS * MS_PER_SECOND);
+    const ground = byRule(`${label}, but takes only about ${takes}, so it stays here${note}`);
     const limit = formatDuration(SHORT_S * MS_PER_SECOND);
     const only = reasonOf('other', `commands known to take less than ${limit} stay here`);
-    return { nodes: [self], why, othersStayOut: only };
+    return { nodes: [self], ground, othersStayOut: only };
   }
-  return { ...chooseCapable(assessed, self, request, took, note), othersStayOut: null };
+  return { ...chooseCapable(assessed, self, request, note), othersStayOut: null };
 }
 
 /** Always picks the same node (most cores), so that a project's first container commands share it even if they race. */
 function chooseForContainers(assessed: readonly Assessment[], self: Candidate, request: PlacementRequest): Choice {
-  const { nodes, why } = chooseCapable(assessed, self, request, null, '');
+  const { nodes, ground } = chooseCapable(assessed, self, request, '');
   const [largest] = nodes.toSorted((one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1));
-  if (largest === undefined || nodes.length === 1) return { nodes, why, othersStayOut: null };
+  if (largest === undefined || nodes.length === 1) return { nodes, ground, othersStayOut: null };
   const text = `container commands of a project keep to one node, ${largest.name}`;
-  return { nodes: [largest], why: `${labelOf(request)}; ${text}`, othersStayOut: reasonOf('other', text) };
-}
-
-function labelOf({ classReason, jobClass, mustLeave }: PlacementRequest): string {
-  if (jobClass !== 'bound' || mustLeave === undefined) return classReason;
-  return `${classReason}, but this machine ${mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required'}`;
+  const lack = request.mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required';
+  const why = `${request.classReason}, but this node ${lack}, and ${text}`;
+  return { nodes: [largest], ground: byRule(why), othersStayOut: reasonOf('other', text) };
 }
 
 /** Chooses all capable nodes, or else this one if it lacks only programs: its shell then reports which are missing. */
@@ -85,26 +90,20 @@ function chooseCapable(
   assessed: readonly Assessment[],
   self: Candidate,
   request: PlacementRequest,
-  took: string | null,
   note: string,
-): Pick<Choice, 'nodes' | 'why'> {
-  const label = labelOf(request);
+): Pick<Choice, 'nodes' | 'ground'> {
   const capable = assessed.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
   const staysHere = isUserPlaced(request) ? null : whatKeepsHere(request);
-  if (staysHere !== null && capable.length > 0) {
-    return { nodes: capable, why: `${label}${STAYS_HERE}${staysHere.text}${note}` };
-  }
-  if (capable.length > 0) {
-    const among = capable.length === 1 ? 'the only capable node' : `estimated best of ${capable.length} capable nodes`;
-    const known = took === null || capable.length === 1 ? '' : ` (takes about ${took} here)`;
-    return { nodes: capable, why: `${label}; ${among}${known}${note}` };
-  }
+  const stays = staysHere === null ? null : staysText(request.classReason, staysHere);
+  if (capable.length > 0)
+    return { nodes: capable, ground: stays === null ? { kind: 'capable', note } : byRule(stays + note) };
   const here = assessed.find((item) => item.node.isSelf);
   // A container command is not run here: "command not found" would hide why it can't go to the node with its tool.
   if (here === undefined || here.hard.length > 0 || request.mustLeave === 'containers')
-    return { nodes: [], why: label };
-  const missing = reasonsText(here.tools);
-  return { nodes: [self], why: `${label}; no other node can take it, though this one ${missing}${note}` };
+    return { nodes: [], ground: { kind: 'capable', note } };
+  const lack = objectionText('this node', here.tools);
+  const ground: Ground = stays === null ? { kind: 'last resort', lack, note } : byRule(`${stays}, although ${lack}`);
+  return { nodes: [self], ground };
 }
 
 /** Chooses the other node with the newest products. If it can't run the job, `note` says where they are. */
@@ -116,18 +115,19 @@ function followProducts(
   if (products === null || jobClass === 'light') return {};
   const named = `the project's newest products (${products.what})`;
   const there = assessed.find(({ node }) => node.id === products.node);
-  if (there === undefined) return { note: `; ${named} are on a node that is not known here any more` };
+  if (there === undefined) return { note: `, although ${named} are on a node that is not known here any more` };
   if (there.node.isSelf) return {};
   const reasons = reasonsOf(there);
   const { name } = there.node;
   if (reasons.length > 0) {
     // The route text already says what keeps the command here, so that reason is not repeated.
     const ofNode = reasons.filter(({ code }) => code !== workspace?.staysHere?.code);
-    const why = ofNode.length === 0 ? '' : `, which ${reasonsText(ofNode)}`;
-    return { note: `; ${named} are on ${name}${why}` };
+    const why = ofNode.length === 0 ? '' : relativeObjectionText(ofNode);
+    return { note: `, although ${named} are on ${name}${why}` };
   }
   const othersStayOut = reasonOf('products', `${named} are on ${name}`);
-  return { choice: { nodes: [there.node], why: `${classReason}; ${named} are there`, othersStayOut } };
+  const ground = byRule(`${classReason}, and goes where ${named} are`);
+  return { choice: { nodes: [there.node], ground, othersStayOut } };
 }
 
 const hasCapacity = (node: Candidate): boolean => node.load?.overloaded !== true && freeSlots(node) > 0;

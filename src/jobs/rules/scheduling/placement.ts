@@ -1,7 +1,7 @@
 // Picks the nodes to ask for a slot. It collects each node's reasons against the job (`node-objections.ts`), narrows
 // the rest by the command's class (`eligible-nodes.ts`), and orders them by estimated finish (`ranking.ts`). A `route`
-// is the sentence that tells the user why a node was chosen. `hard` reasons always exclude a node, `tools` are programs
-// that it lacks, and `platform` reasons yield to `--os any`: a node with only those is `relaxable`.
+// is the sentence that tells the user why a node was chosen (`routes.ts`). `hard` reasons always exclude a node, `tools`
+// are programs that it lacks, and `platform` reasons yield to `--os any`: a node with only those is `relaxable`.
 import type { ErrorCode, NodeId } from '../../../util/index.ts';
 import { assert, formatDuration, ID_CHARS_SHOWN, MS_PER_SECOND } from '../../../util/index.ts';
 import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
@@ -10,10 +10,11 @@ import { fitVersions } from './fitting-versions.ts';
 import { assessNode, type Assessment, type PlacementContext, reasonsOf } from './node-objections.ts';
 import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { NO_HISTORY, optionalTools, isUserPlaced, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
+import { NO_HISTORY, optionalTools } from '../../../commands/rules/placement-request.ts';
 import { findPassedOver, type PassedOver, rank, type Scored } from './ranking.ts';
 import { reasonOf, reasonsText } from '../../../protocol/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
+import { routeSentences } from './routes.ts';
 import { type Expectation, expectationOf, type ScoreTerms } from './score.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 
@@ -90,7 +91,7 @@ function placeOn(
   }
   const expected = expectedOf(self, request, context);
   const scored = rank(request.jobClass, [node], expected, context.random);
-  const ordered = toRankedCandidates(scored, self, request, context, why);
+  const ordered = toRankedCandidates(scored, self, request, context, () => why);
   return { kind: 'candidates', ordered, rejected: others, route: routeOf(ordered), expected, passedOver: [] };
 }
 
@@ -113,11 +114,11 @@ function placeAutomatically(self: Candidate, request: PlacementRequest, context:
     const code = only !== undefined && more.length === 0 ? codeOf(only.reasons) : 'no_capable_node';
     return { kind: 'impossible', code, message: impossibleMessage(rejected, self.id), rejected };
   }
-  const notes = choice.othersStayOut === null ? routeNotes(rejected, request, context.refusals) : '';
   const scored = rank(request.jobClass, choice.nodes, expected, context.random);
   const slow = context.backlog === undefined ? [] : findPassedOver(scored, context.backlog);
   const taken = scored.filter(({ node }) => !slow.some((item) => item.node.id === node.id));
-  const ordered = toRankedCandidates(taken, self, request, context, choice.why + notes);
+  const sentenceFor = routeSentences({ request, choice, ranked: taken, rejected, nodes: context.nodes, expected });
+  const ordered = toRankedCandidates(taken, self, request, context, sentenceFor);
   const left = [...rejected, ...slow.map(slowRejection)];
   return { kind: 'candidates', ordered, rejected: left, route: routeOf(ordered), expected, passedOver: slow };
 }
@@ -147,7 +148,7 @@ function expectedOf(
 
 function slowRejection({ node, faster, thereS, fasterS }: PassedOver): Rejection {
   const [there, sooner] = [thereS, fasterS].map((seconds) => formatDuration(seconds * MS_PER_SECOND));
-  const text = `is slow: about ${there} there, ${sooner} with the wait for ${faster.name}`;
+  const text = `is slow (about ${there} there, ${sooner} with the wait for ${faster.name})`;
   return { id: node.id, name: node.name, reasons: [reasonOf('other', text)], relaxable: false, isTemporary: true };
 }
 
@@ -172,21 +173,19 @@ function toRankedCandidates(
   self: Candidate,
   request: PlacementRequest,
   { rules }: PlacementContext,
-  why: string,
+  sentenceFor: (item: Scored) => string,
 ): RankedCandidate[] {
   const versionsAt = ({ facts }: Candidate): Pick<RankedCandidate, 'tools' | 'installed' | 'differs' | 'spared'> => {
     const { facts: fitted, ...chosen } = fitVersions(request, self.facts, facts, rules);
     const spared = optionalTools(request, self.facts, facts);
     return { ...chosen, tools: toolDifferences(request, self.facts, fitted), ...(spared.length > 0 ? { spared } : {}) };
   };
-  return scored.map(({ node, score }) => ({
-    id: node.id,
-    name: node.name,
-    isSelf: node.isSelf,
-    score,
-    route: `${node.isSelf ? 'here' : node.name}: ${why}`,
-    ...(node.isSelf ? { tools: {} } : versionsAt(node)),
-  }));
+  return scored.map((item) => {
+    const { node, score } = item;
+    const route = `${node.isSelf ? 'here' : node.name}: ${sentenceFor(item)}`;
+    const versions = node.isSelf ? { tools: {} } : versionsAt(node);
+    return { id: node.id, name: node.name, isSelf: node.isSelf, score, route, ...versions };
+  });
 }
 
 const routeOf = (ordered: readonly RankedCandidate[]): string => ordered[0]?.route ?? '';
@@ -204,53 +203,6 @@ function codeOf(reasons: readonly Reason[], node?: Pick<Candidate, 'mismatch'>):
     return 'refused';
   return 'no_capable_node';
 }
-
-const NODES_NAMED_MAX = 3;
-const FILE_OR_PLATFORM: readonly string[] = ['sync', 'products', 'os', 'arch', 'tool_version'];
-
-/** Notes for the route text: which nodes refused the job, and which were excluded by its files or platform. */
-function routeNotes(
-  rejected: readonly Rejection[],
-  request: PlacementRequest,
-  refusals: ReadonlyMap<NodeId, readonly Reason[]> | undefined,
-): string {
-  const isRefused = (node: Rejection): boolean => refusals?.has(node.id) === true;
-  // If the job must stay here regardless of the other nodes, the route text already says why, so it is not repeated.
-  const isKeptOutByFiles = (node: Rejection): boolean =>
-    whatKeepsHere(request) === null &&
-    !isRefused(node) &&
-    node.reasons.some(({ code }) => code === 'sync' || code === 'products') &&
-    node.reasons.every(({ code }) => FILE_OR_PLATFORM.includes(code));
-  const setting =
-    request.workspace?.checksRunAnywhere === false
-      ? '; so would [route] os = "any" in .meshwork.toml, for tests and checks'
-      : '';
-  const ofOtherPlatform = rejected.filter((node) => node.relaxable);
-  const relaxable = notesOn(ofOtherPlatform, 'not taken');
-  const kept = isUserPlaced(request) ? null : whatKeepsHere(request);
-  const keptText = kept === null ? null : reasonOf(kept.code, kept.text).text;
-  const refused = rejected
-    .filter(isRefused)
-    .map((node) => ({ ...node, reasons: node.reasons.filter(({ text }) => text !== keptText) }))
-    .filter(({ reasons }) => reasons.length > 0);
-  const notes = [
-    ...notesOn(refused, 'refused'),
-    ...notesOn(rejected.filter(isKeptOutByFiles), 'not taken'),
-    ...relaxable.map((note, at) => `${note} (--os any would allow it${at === relaxable.length - 1 ? setting : ''})`),
-  ];
-  return notes.map((note) => `; ${note}`).join('');
-}
-
-function notesOn(nodes: readonly Rejection[], verb: string): string[] {
-  const texts = nodes
-    .slice(0, NODES_NAMED_MAX)
-    .map((node) => `${node.name} ${verb}: ${reasonsText(node.reasons.map(firstLineOf))}`);
-  const more = nodes.length - texts.length;
-  return more > 0 ? [...texts, `${more} more ${verb}`] : texts;
-}
-
-/** Drops any output that a reason quotes, which follows its first line. */
-const firstLineOf = ({ code, text }: Reason): Reason => ({ code, text: text.split('\n')[0] ?? '' });
 
 /** An error text of several lines, which names each of these nodes with all its reasons. */
 function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string {

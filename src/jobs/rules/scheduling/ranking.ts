@@ -25,10 +25,18 @@ export function rank(jobClass: JobClass, nodes: readonly Candidate[], expected: 
 }
 
 /** A node's tier in `rank`: 0 comes first, 1 is overloaded or short of memory, 2 has no free slot. */
-function tierOf({ node, score }: Scored, { memoryPeakBytes = 0 }: Expectation): 0 | 1 | 2 {
+export function tierOf({ node, score }: Scored, { memoryPeakBytes = 0 }: Expectation): 0 | 1 | 2 {
   if (score.slots <= 0) return 2;
   const isShort = node.load !== null && node.load.memory_available_bytes < memoryPeakBytes;
   return isShort || node.load?.overloaded === true ? 1 : 0;
+}
+
+/** What puts a node behind others whatever its estimate, as a phrase to follow its name; null if nothing does. */
+export function handicapOf(item: Scored, expected: Expectation): string | null {
+  const tier = tierOf(item, expected);
+  if (tier === 0) return null;
+  if (tier === 2) return item.score.usableMemoryBytes === null ? 'has no free slot' : 'is short of memory';
+  return item.node.load?.overloaded === true ? 'is overloaded' : 'is short of memory';
 }
 
 const takenShare = ({ node }: Scored): number => committedSlots(node) / Math.max(1, node.facts.slots);

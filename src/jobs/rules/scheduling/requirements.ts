@@ -76,19 +76,19 @@ const isRelaxed = ({ os, arch }: Requirements): boolean => os !== null || (arch 
 export function platformReasons(request: PlacementRequest, here: Facts, there: Facts, rules: ToolRules): Reason[] {
   if (isRelaxed(request.requires) || request.workspace?.runsAnywhere === true) return [];
   const reasons: Reason[] = [];
-  if (there.os !== here.os) reasons.push(reasonOf('os', `runs ${there.os}, here is ${here.os}`));
+  if (there.os !== here.os) reasons.push(reasonOf('os', `runs ${there.os} instead of ${here.os}`));
   if (request.requires.arch === null && there.arch !== here.arch) {
-    reasons.push(reasonOf('arch', `is ${there.arch}, here is ${here.arch}`));
+    reasons.push(reasonOf('arch', `is ${there.arch} instead of ${here.arch}`));
   }
   for (const tool of [...request.tools, ...(request.innerTools ?? [])]) {
     const [ours, theirs] = [versionHere(request, here, tool), versionOf(there, tool)];
     if (theirs === '') continue;
     const pin = Object.hasOwn(request.pins, tool) ? request.pins[tool] : undefined;
     if (ours !== '' && !rules.compatible(tool, ours, theirs)) {
-      reasons.push(reasonOf('tool_version', `has ${tool} ${theirs}, here is ${ours}`));
+      reasons.push(reasonOf('tool_version', `has ${tool} ${theirs} instead of ${ours}`));
     }
     if (pin !== undefined && !rules.pinSatisfied(pin, theirs, tool)) {
-      reasons.push(reasonOf('tool_version', `has ${tool} ${theirs}, the project pins ${pin}`));
+      reasons.push(reasonOf('tool_version', `has ${tool} ${theirs} though the project pins ${pin}`));
     }
   }
   return reasons;

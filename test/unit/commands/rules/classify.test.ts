@@ -166,12 +166,10 @@ describe('package scripts', () => {
   });
 
   it('say why', () => {
-    expect(ofLine('npm test').reason).toBe('`npm test` runs it: `vitest run` is heavy');
+    expect(ofLine('npm test').reason).toBe('`npm test` runs `vitest run`, which is heavy');
     expect(ofLine('cargo test').reason).toBe('`cargo test` is heavy');
-    expect(ofLine('npx playwright test').reason).toBe(
-      '`playwright` needs a browser, which another node may lack: bound',
-    );
-    expect(ofLine('frob x').reason).toBe('`frob` is in no list: other');
+    expect(ofLine('npx playwright test').reason).toBe('`playwright` needs a browser, which another node may lack');
+    expect(ofLine('frob x').reason).toBe('`frob` is in no list');
   });
 });
 

@@ -284,7 +284,7 @@ test('what of the project kept it here is a notice, where that alone did', () =>
   const staysHere = { code: 'too_large', text: 'the project has 9 files. Its largest folders: a (8)' } as const;
   const noticesFor = (route: string): readonly string[] =>
     recordOf({ ...ended({ kind: 'exited', code: 0 }), route }, { ...CONTEXT, staysHere }).notices;
-  expect(noticesFor(`here: \`make\` is heavy, but stays here: ${staysHere.text}`)).toEqual([
+  expect(noticesFor(`here: \`make\` is heavy, but stays here because ${staysHere.text}`)).toEqual([
     'ran here: the project has 9 files',
   ]);
   expect(noticesFor('here: `ls` is light, so it stays here')).toEqual([]);

@@ -41,7 +41,7 @@ describe('a command that is known to be short', () => {
   test('stays here under the rules of cluster_bash, and the route says why', () => {
     const placement = decide({ ...HEAVY, target: { kind: 'bash' } }, nodes, { durationS: 0.3 });
     expect(names(placement)).toEqual(['here']);
-    expect(route(placement)).toBe('here: `make` is heavy, but took 300 ms here before, so it stays here');
+    expect(route(placement)).toBe('here: `make` is heavy, but takes only about 300 ms, so it stays here');
     expect(why(placement, 'beta')).toBe('commands known to take less than 1.0 s stay here');
     expect(placement).toMatchObject({ expected: { hereS: 0.3, source: 'history' } });
   });
@@ -75,10 +75,10 @@ describe('the score', () => {
     }
   });
 
-  test('tells the known duration in the route, and counts with it', () => {
+  test('counts with the known duration', () => {
     const placement = decide(any, nodes, { durationS: 125, slowness: { slow: 2, quick: 1 } });
     expect(route(placement)).toBe(
-      'quick: `make` is heavy; estimated best of 3 capable nodes (takes about 2 min 5 s here)',
+      'quick: `make` is heavy, and should end soonest there, of the 3 nodes that can take it',
     );
     const scores =
       placement.kind === 'candidates' ? placement.ordered.map(({ name, score }) => [name, score] as const) : [];
@@ -99,7 +99,7 @@ describe('late in a batch', () => {
     const placement = decide(any, nodes, { durationS: 10, slowness, backlog: last });
     expect(names(placement).sort()).toEqual(['here', 'quick']);
     expect(why(placement, 'slow')).toMatch(
-      /^is slow: about 5\d\.\d s there, \d\d\.\d s with the wait for (here|quick)$/,
+      /^is slow \(about 5\d\.\d s there, \d\d\.\d s with the wait for (here|quick)\)$/,
     );
     expect(placement).toMatchObject({ passedOver: [{ node: { name: 'slow' } }] });
   });

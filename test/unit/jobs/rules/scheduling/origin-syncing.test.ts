@@ -193,7 +193,7 @@ describe('files that do not get there', () => {
     const job = syncing(world);
     world.step({ kind: 'sync_failed', ...key(job), reason, final: true });
     expect(world.asked()).toEqual(['1@beta', '1@here']);
-    expect(world.origin.view(job, world.nowMs)?.route).toContain('beta refused: has no room for them');
+    expect(world.origin.view(job, world.nowMs)?.route).toContain('beta has no room for them');
   });
 
   test('for good on a named node: refused with the reason', () => {

@@ -33,7 +33,7 @@ describe('one job', () => {
       queueMs: 0,
       dispatchMs: 30,
       automatic: true,
-      route: 'beta: `make` is heavy; the only capable node',
+      route: expect.stringMatching(/^beta: `make` is heavy, and only beta can take it, since /),
       place: { name: 'beta', cwd: '/there', instance: 'i', lease: LEASE },
       ended: { outcome: { kind: 'exited', code: 3 } },
     });
@@ -73,8 +73,8 @@ describe('one job', () => {
     world.grant('here', job);
     world.end('here', job);
     const route = world.result(job)?.route ?? '';
-    expect(route).toContain('beta refused: is files');
-    expect(route).toContain('gamma refused: is files');
+    expect(route).toContain('beta is files');
+    expect(route).toContain('gamma is files');
   });
 
   test('a named node that refuses is the end', () => {

@@ -141,15 +141,15 @@ describe('the same platform', () => {
       candidate('near', { facts: { tools: { node: '20.2.0' } } }),
     ]);
     expect(sorted(placement)).toEqual(['here', 'near']);
-    expect(route(placement)).toContain('; estimated best of 2 capable nodes');
-    expect(route(placement)).toContain('mac not taken: runs darwin, here is linux (--os any would allow it)');
-    expect(route(placement)).toContain('arm not taken: is arm64, here is x64 (--os any would allow it)');
-    expect(route(placement)).toContain('old not taken: has node 18.2.0, here is 20.11.1 (--os any would allow it)');
+    expect(route(placement)).toContain('of the 2 nodes that can take it, while mac');
+    expect(route(placement)).toContain('mac runs darwin instead of linux');
+    expect(route(placement)).toContain('arm is arm64 instead of x64');
+    expect(route(placement)).toContain('old has node 18.2.0 instead of 20.11.1 (--os any would allow it)');
   });
 
   test('a node that lacks more than the platform is no case for --os any', () => {
     const placement = decide({}, [self(), candidate('mac', { facts: { os: 'darwin', tools: {} } })]);
-    expect(route(placement)).toBe('here: `make` is heavy; the only capable node');
+    expect(route(placement)).toBe('here: `make` is heavy, and only this node can take it, since mac has no make');
     expect(reasons(placement, 'mac')).toEqual(['tool_missing', 'os']);
   });
 
@@ -196,7 +196,7 @@ describe('own tools', () => {
     const nodes = [self(), candidate('beta')];
     const placement = decide({ tools: ['cargo'] }, nodes);
     expect(names(placement)).toEqual(['here']);
-    expect(route(placement)).toContain('no other node can take it, though this one has no cargo');
+    expect(route(placement)).toContain('runs here although this node has no cargo, since beta has no cargo');
     expect(names(decide({ tools: ['cargo'], target: { kind: 'local' } }, nodes))).toEqual(['here']);
     expect(names(decide({ tools: ['cargo'], requires: { capabilities: ['tool:cargo'] } }, nodes))).toEqual([
       'impossible: no_capable_node',
@@ -273,12 +273,47 @@ describe('nodes that are no candidates', () => {
   });
 });
 
+describe('the route names what has decided', () => {
+  const bare = { facts: { tools: {} } };
+  const gone = { node: { state: 'dead', reachable: false } } as const;
+  const full = { load: { slots_free: 0, jobs_running: 4 } };
+
+  test.each([
+    [[self()], 'the mesh has no other node'],
+    [[self(), candidate('beta', bare)], 'only this node can take it, since beta has no make and no git'],
+    [[self(bare), candidate('beta')], 'only beta can take it, since this node has no make and no git'],
+    [[self(), candidate('beta', gone)], 'only this node can take it, since beta is unreachable'],
+    [[self(full), candidate('beta')], 'runs there since this node has no free slot'],
+    [
+      [self({ facts: { cores: 1 } }), candidate('beta', { facts: { cores: 64 }, load: { overloaded: true } })],
+      'runs here since beta is overloaded',
+    ],
+    [
+      [self(), ...['a', 'b', 'c', 'd'].map((name) => candidate(name, gone))],
+      'only this node can take it, since a is unreachable, b is unreachable, c is unreachable, and 1 more is left out',
+    ],
+  ])('in one sentence: %#', (nodes, end) => {
+    const sentence = route(decide({ tools: ['make', 'git'] }, nodes)).replace(/^\w+: /, '');
+    expect(sentence).toBe(`\`make\` is heavy, and ${end}`);
+  });
+
+  test('and does not call a node the best that is only the second choice', () => {
+    const placement = decide({}, [self(), candidate('beta', { facts: { cores: 64 } })]);
+    expect(placement).toMatchObject({
+      ordered: [
+        { route: 'beta: `make` is heavy, and should end soonest there, of the 2 nodes that can take it' },
+        { route: 'here: `make` is heavy, and runs here since beta, the first choice, could not start it at once' },
+      ],
+    });
+  });
+});
+
 test('nodes that refused are out, and route says so; refused everywhere, it runs here', () => {
   const files = [{ code: 'files', text: 'has other files in /work' } as const];
   const nodes = [self(BUSY), candidate('beta'), candidate('gamma')];
   const once = decide({}, nodes, new Map([[idOf('beta'), files]]));
   expect(names(once)).toEqual(['gamma', 'here']);
-  expect(route(once)).toContain('; beta refused: has other files in /work');
+  expect(route(once)).toContain('since this node is overloaded, while beta has other files in /work');
   const twice = decide({}, nodes, new Map([idOf('beta'), idOf('gamma')].map((id) => [id, files])));
   expect(names(twice)).toEqual(['here']);
   const thrice = decide({}, nodes, new Map(nodes.map(({ id }) => [id, files])));

@@ -87,7 +87,7 @@ describe('what can not bring its products home', () => {
   test('a build stays here and says why, unless any system was accepted', () => {
     const { nodes, text } = decide({}, inVain);
     expect(nodes).toEqual(['here']);
-    expect(text).toContain('laptop not taken: has the project at another path, so what it builds could not come home');
+    expect(text).toContain('laptop has the project at another path, so what it builds could not come home');
     expect(decide({ requires: { os: 'darwin' } }, inVain).nodes).toEqual(['here']);
     expect(decide({ requires: { os: 'any' } }, inVain).nodes).toEqual(['builder', 'here', 'laptop']);
     expect(decide({ requires: { os: 'linux' }, mustLeave: 'requirement' }, inVain).nodes).toEqual(['builder']);
@@ -100,6 +100,6 @@ describe('what can not bring its products home', () => {
   });
 
   test('the route says what a node lacks', () => {
-    expect(decide({}, { whyAvoided: () => 'lacks build' }).text).toContain('laptop not taken: lacks build');
+    expect(decide({}, { whyAvoided: () => 'lacks build' }).text).toContain('laptop lacks build');
   });
 });

@@ -86,7 +86,7 @@ describe('what keeps a command here', () => {
   test.each(['bash', 'any'] as const)('%s: it runs here, the route says why, and so do the others', (kind) => {
     const placement = decide({ staysHere }, nodes, { target: { kind } });
     expect(names(placement)).toEqual(['here']);
-    expect(route(placement)).toBe(`here: \`make\` is heavy, but stays here: ${staysHere.text}`);
+    expect(route(placement)).toBe(`here: \`make\` is heavy, but stays here because ${staysHere.text}`);
     expect(reasons(placement, 'beta')).toEqual(['secrets']);
     expect(reasons(placement, 'gamma')).toEqual(['secrets']);
   });
@@ -178,7 +178,7 @@ describe('the newest products', () => {
   ] as const)('%s, %s: goes where they are', (kind, jobClass) => {
     const placement = decide({ productsAt }, nodes, { jobClass, target: { kind } });
     expect(names(placement)).toEqual(['beta']);
-    expect(route(placement)).toBe("beta: `make` is heavy; the project's newest products (build/) are there");
+    expect(route(placement)).toBe("beta: `make` is heavy, and goes where the project's newest products (build/) are");
     expect(reasons(placement, 'here')).toEqual(['products']);
     expect(reasons(placement, 'gamma')).toEqual(['products']);
   });
@@ -219,7 +219,7 @@ describe('the newest products', () => {
   test('a refusal that quotes output is one line of the route', () => {
     const refusals = new Map([[idOf('beta'), [{ code: 'sync', text: '`npm ci` failed\nnpm error E' } as const]]]);
     const shown = route(decide({}, [self(), candidate('beta')], {}, refusals));
-    expect(shown).toMatch(/beta refused: `npm ci` failed$/);
+    expect(shown).toMatch(/since for beta, `npm ci` failed$/);
   });
 
   test('what keeps a command here is stronger', () => {

@@ -1,0 +1,69 @@
+// Words a job's `route`: the one sentence that tells the user why it runs where it does. It names the cause against
+// each node that is left out. `explain` lists all their other reasons.
+import type { Reason } from '../../../protocol/jobs.ts';
+import type { Rejection } from './candidate.ts';
+
+const NODES_NAMED_MAX = 3;
+const STAYS_HERE = ', but stays here because ';
+const TOOL_IS_RUN = ', which the command runs';
+/** Most reasons are phrases that follow a node's name. Those about files are clauses with a subject of their own. */
+const FOLLOWS_NAME = /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|does|did|could) /;
+
+export const staysText = (classReason: string, staysHere: { readonly text: string }): string =>
+  classReason + STAYS_HERE + staysHere.text;
+
+export const staysBecause = (route: string, staysHere: { readonly text: string }): boolean =>
+  route.includes(STAYS_HERE + staysHere.text);
+
+/** The sentence of a route, without the place before it. */
+export const sentenceOf = (route: string): string => route.replace(/^[\w.-]+: /, '');
+
+export const calledInRoute = ({ isSelf, name }: { readonly isSelf: boolean; readonly name: string }): string =>
+  isSelf ? 'this node' : name;
+
+/** The one cause that a route gives against a node: its first reason, or all the programs that it lacks. */
+function causeOf(reasons: readonly Reason[]): string {
+  const [first] = reasons;
+  if (first === undefined) return '';
+  if (first.code === 'draining') return first.text.replace(/: .*/, '');
+  if (first.code !== 'tool_missing') return withoutQuotedOutput(first.text);
+  const lacks = reasons.filter(({ code }) => code === 'tool_missing').map(({ text }) => text.replace(TOOL_IS_RUN, ''));
+  return lacks.join(' and ').replaceAll(' and has no ', ' and no ');
+}
+
+const withoutQuotedOutput = (text: string): string => (text.split('\n')[0] ?? '').replace(/[.:]$/, '');
+
+/** Says what speaks against a node, such as "tower has no pnpm". */
+export function objectionText(name: string, reasons: readonly Reason[]): string {
+  const cause = causeOf(reasons);
+  return FOLLOWS_NAME.test(cause) ? `${name} ${cause}` : `for ${name}, ${cause}`;
+}
+
+/** The same as words to append to the node's name, such as ", which has no pnpm". */
+export function relativeObjectionText(reasons: readonly Reason[]): string {
+  const cause = causeOf(reasons);
+  return FOLLOWS_NAME.test(cause) ? `, which ${cause}` : `, for which ${cause}`;
+}
+
+/**
+ * Says why these nodes are left out; '' if there are none.
+ * @param relaxHint what would allow the nodes that are left out only for their platform
+ */
+export function leftOutText(nodes: readonly Rejection[], relaxHint: string): string {
+  // The nodes that an option would allow come first, so that its hint is never among those that are only counted.
+  const named = nodes.toSorted((a, b) => Number(b.relaxable) - Number(a.relaxable)).slice(0, NODES_NAMED_MAX);
+  const lastRelaxable = named.findLast(({ relaxable }) => relaxable);
+  const objections = named.map((node, at) => {
+    const whole = objectionText(node.name, node.reasons);
+    // A remedy is a sentence of its own, which has room only at the end.
+    const text = at === nodes.length - 1 ? whole : (whole.split('. ')[0] ?? whole);
+    return node === lastRelaxable ? `${text} (${relaxHint})` : text;
+  });
+  const more = nodes.length - named.length;
+  return listText(more > 0 ? [...objections, `${more} more ${more === 1 ? 'is' : 'are'} left out`] : objections);
+}
+
+export function listText(clauses: readonly string[]): string {
+  if (clauses.length <= 1) return clauses.join('');
+  return `${clauses.slice(0, -1).join(', ')}, and ${clauses.at(-1)}`;
+}

@@ -1,0 +1,74 @@
+// Finds what has really decided an automatic placement, and says it in one sentence for each candidate.
+import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
+import type { Candidate, Rejection } from './candidate.ts';
+import type { Choice } from './eligible-nodes.ts';
+import { handicapOf, type Scored, tierOf } from './ranking.ts';
+import { calledInRoute, leftOutText, listText } from './route-text.ts';
+import type { Expectation } from './score.ts';
+
+/** Everything that placement has found out about a job. */
+export interface Findings {
+  readonly request: PlacementRequest;
+  readonly nodes: readonly Candidate[];
+  readonly choice: Choice;
+  /** The chosen nodes in the order in which they are asked, without those that are passed over as slow. */
+  readonly ranked: readonly Scored[];
+  readonly rejected: readonly Rejection[];
+  readonly expected: Expectation;
+}
+
+const RIVALS_NAMED_MAX = 2;
+
+/** @returns a function that says why the job runs on one of the ranked nodes, if it comes to run there */
+export function routeSentences(findings: Findings): (item: Scored) => string {
+  const { request, choice } = findings;
+  const { ground } = choice;
+  if (ground.kind === 'rule') return () => ground.why;
+  const leftOut = whyLeftOut(findings, ground.note !== '');
+  if (ground.kind === 'last resort') {
+    const cause = leftOut === '' ? 'no other node can take it' : leftOut;
+    return () => `${request.classReason}, and runs here although ${ground.lack}, since ${cause}${ground.note}`;
+  }
+  const start = `${request.classReason}, ${request.jobClass === 'bound' ? 'but' : 'and'}`;
+  if (choice.nodes.length > 1) {
+    const end = (leftOut === '' ? '' : `, while ${leftOut}`) + ground.note;
+    return (item) => `${start} ${whyPreferred(item, findings)}${end}`;
+  }
+  if (leftOut === '' && ground.note === '') return () => `${start} the mesh has no other node`;
+  const end = (leftOut === '' ? '' : `, since ${leftOut}`) + ground.note;
+  return ({ node }) => `${start} only ${calledInRoute(node)} can take it${end}`;
+}
+
+/** @param hasProductsNote whether the sentence says elsewhere what speaks against the node with the newest products */
+function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boolean): string {
+  const toldAlready = hasProductsNote ? request.workspace?.productsAt?.node : undefined;
+  const gone = new Set(nodes.filter(({ state }) => state === 'left').map(({ id }) => id));
+  const self = nodes.find(({ isSelf }) => isSelf)?.id;
+  const leftOut = rejected
+    .filter(({ id }) => id !== toldAlready && !gone.has(id))
+    .map((node) => ({ ...node, name: calledInRoute({ name: node.name, isSelf: node.id === self }) }));
+  const setting =
+    request.workspace?.checksRunAnywhere === false
+      ? ', and so would [route] os = "any" in .meshwork.toml for tests and checks'
+      : '';
+  return leftOutText(leftOut, `--os any would allow it${setting}`);
+}
+
+/** Why the job goes to this one of several capable nodes. The estimate is named only if it has decided. */
+function whyPreferred(item: Scored, { choice, ranked, expected }: Findings): string {
+  const place = item.node.isSelf ? 'here' : 'there';
+  const [best] = ranked;
+  if (best !== undefined && best !== item)
+    return `runs ${place} since ${calledInRoute(best.node)}, the first choice, could not start it at once`;
+  // This node is named even if its estimate is worse, since some commands leave it only because it is overloaded.
+  const rivals = ranked.filter(
+    (other) =>
+      tierOf(other, expected) > tierOf(item, expected) &&
+      (other.node.isSelf || other.score.finishS < item.score.finishS),
+  );
+  const handicaps = rivals
+    .slice(0, RIVALS_NAMED_MAX)
+    .map((other) => `${calledInRoute(other.node)} ${handicapOf(other, expected)}`);
+  if (handicaps.length > 0) return `runs ${place} since ${listText(handicaps)}`;
+  return `should end soonest ${place}, of the ${choice.nodes.length} nodes that can take it`;
+}
