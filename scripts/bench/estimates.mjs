@@ -14,7 +14,7 @@ const SETTLE_MS = 2200;
 const ERROR_FACTOR_MAX = 1.5;
 
 const WORK = {
-  computes: (scale) => `i=0; while [ $i -lt ${scaled(500_000, scale)} ]; do i=$((i + 1)); done`,
+  computes: (scale) => `i=0; while [ $i -lt ${scaled(250_000, scale)} ]; do i=$((i + 1)); done`,
   waits: (scale) => `sleep ${1.5 * scale}`,
 };
 
