@@ -171,7 +171,7 @@ function withoutNewFields(params: unknown): unknown {
 
 function withoutLimitsNotice(result: unknown): ApiResults['submit'] {
   const ran = result as ApiResults['submit'];
-  const notice = `the command did not get your shell's \`ulimit\`, since the running daemon is older than this program: run \`${cliCommand('restart')}\``;
+  const notice = `the command did not get your shell's \`ulimit\` or niceness, since the running daemon is older than this program: run \`${cliCommand('restart')}\``;
   return { ...ran, notices: [...ran.notices, notice] };
 }
 

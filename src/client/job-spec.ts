@@ -1,4 +1,4 @@
-import { availableParallelism } from 'node:os';
+import { availableParallelism, getPriority } from 'node:os';
 import { MeshError, splitAtEquals, withoutShims } from '../util/index.ts';
 import {
   inheritedVariables,
@@ -30,10 +30,18 @@ export const REQUIRES_NOTHING: Requirements = {
 };
 const SENDS_PROJECT: SyncSpec = { root: null, include: [], exclude: [], outputs: [], returns: true, clean: false };
 
+/** What a command inherits that only this process knows. */
+function callersContext(): Pick<JobSpec, 'context'> {
+  const limits = callersLimits();
+  const niceness = getPriority();
+  const context = { ...(Object.keys(limits).length > 0 && { limits }), ...(niceness > 0 && { niceness }) };
+  return Object.keys(context).length === 0 ? {} : { context };
+}
+
 /** Fills in the defaults of a job. A new option gets its default here, and is set by the client that offers it. */
 export const jobTemplateOf = ({ requires, sync, ...asked }: TemplateOptions): JobTemplate => ({
   umask: process.umask(),
-  ...(Object.keys(callersLimits()).length === 0 ? {} : { context: { limits: callersLimits() } }),
+  ...callersContext(),
   target: { kind: 'any' },
   timeout_ms: null,
   stdin: false,

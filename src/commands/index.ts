@@ -19,7 +19,8 @@ export {
   knowsContext,
   captureContext,
   earlyTunnelNotice,
-  withoutContext,
+  lackingNotices,
+  withZoneVariable,
 } from './environment/job-context.ts';
 export { environmentHere, jobEnvironment, maySet } from './environment/job-environment.ts';
 export { NO_SERVERS, type ServerAccess, findLocalServers } from './local-servers.ts';

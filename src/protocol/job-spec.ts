@@ -94,6 +94,8 @@ export const TERMINAL_TYPE = /^\w[\w.+-]{0,127}$/;
 const NO_CONTROLS = /^\P{Cc}*$/u;
 const STTY_WORD = /^(?:-?[a-z][a-z0-9]{1,11}|\^[?-_-]|[!-~])$/;
 const STTY_WORDS_MAX = 64;
+/** Linux ends at 19, macOS at 20. */
+const NICENESS_MAX = 20;
 
 const amount = z.int().nonnegative();
 const identityText = z.string().max(IDENTITY_CHARS_MAX).regex(NO_CONTROLS);
@@ -108,6 +110,8 @@ const contextSchema = z
   .object({
     /** Resource limits, keyed by the option letter of `ulimit`, in the units of getrlimit(2). */
     limits: z.record(z.string().regex(/^[A-Za-z]$/), z.object({ soft: amount, hard: amount.optional() })),
+    /** As nice(1) counts it. Only a lowered priority goes along, since it takes root to raise one. */
+    niceness: z.int().min(1).max(NICENESS_MAX),
     functions: z
       .record(z.string().regex(FUNCTION_NAME), z.string().startsWith('() {').refine(noNul, NO_NUL))
       .refine((functions) => Object.entries(functions).flat().join('').length <= FUNCTIONS_CHARS_MAX),

@@ -113,6 +113,11 @@ export const LATER_FIELDS: LaterFields = {
     'query.ask': ['question.steering.asks_reading'],
     'query.answer': ['answer.records.again.activated', 'answer.records.slotless'],
   },
+  5: {
+    'job.reserve': ['context.niceness'],
+    'job.start': ['spec.context.niceness'],
+    'query.answer': ['answer.records.away.restarting'],
+  },
 };
 
 /** The message without fields that a node of that version does not know. */

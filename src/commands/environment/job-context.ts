@@ -1,6 +1,7 @@
 // What a command inherits from its caller. The record (`JobContext`) is begun by the client with what only its process
 // knows, completed by the origin, and applied by the node that starts the command. A new item is a field of that type
 // and an entry in `ITEMS`. Variables and umask travel beside the record, where nodes of every release expect them.
+import { getPriority } from 'node:os';
 import { fitLimits, type JobId, MeshError, namesOf, quoted, type Variables } from '../../util/index.ts';
 import { exportedFunctions, type Functions, variableOfFunction } from '../../protocol/inherited-variables.ts';
 import { namedFunctions } from '../rules/environment/shell-functions.ts';
@@ -56,12 +57,14 @@ export interface Applied {
 interface Item<T> {
   /** True if the item is applied even to a command that runs on its caller's machine with the whole environment. */
   readonly isNeededHere?: true;
+  /** The first protocol version whose nodes know the item, if that is later than CONTEXT_PROTOCOL. */
+  readonly since?: number;
   /** Reads the item at the origin. @returns undefined if there is nothing to carry */
   capture(from: ContextSource): T | undefined | Promise<T | undefined>;
   /** Checks the item at a node that is asked for a slot. */
   check?(value: T, at: ContextTarget): CheckResult | Promise<CheckResult>;
   apply(value: T, at: StartTarget): Applied | Promise<Applied>;
-  /** What the command will lack on a node that is too old for `JobContext`, as phrases for a notice. */
+  /** What the command will lack on a node that is too old for the item, as phrases for a notice. */
   lacking?(value: T, command: Command): readonly string[];
 }
 
@@ -71,6 +74,15 @@ const TERMINFO_FOLDERS = ['/usr/share/terminfo', '/lib/terminfo', '/etc/terminfo
 const USUAL_TERMINALS = ['xterm-256color', 'xterm', 'vt100'];
 
 const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K]>> } = {
+  // This comes before the limits, which may leave the shell no further process.
+  niceness: {
+    isNeededHere: true,
+    since: 5,
+    capture: ({ spec }) => spec.context?.niceness,
+    // A node whose owner has made it nicer than that stays so.
+    apply: (niceness) => (niceness > getPriority() ? { lines: [reniceLine(niceness)] } : {}),
+    lacking: (niceness) => [`niceness of ${niceness}`],
+  },
   limits: {
     isNeededHere: true,
     capture: ({ spec }) => spec.context?.limits,
@@ -162,6 +174,13 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   },
 };
 
+/** Without `-n`, every renice(1) takes its number as absolute. nice(1) would cost a command on macOS its DYLD_*. */
+function reniceLine(niceness: number): string {
+  const renice = `renice ${niceness} -p $$`;
+  const warning = `meshwork: the command runs without your niceness of ${niceness}, since renice is missing or failed`;
+  return `{ command -p ${renice} || ${renice}; } >/dev/null 2>&1 || echo '${warning}' >&2`;
+}
+
 /**
  * The functions that the command names, and as many others as fit, since a script may call them. Functions of the login
  * shell are sent only if the command names them, since each node has its own.
@@ -230,14 +249,17 @@ export async function applyContext(context: JobContext, at: StartTarget, isHere:
 export const knowsContext = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? CONTEXT_PROTOCOL) >= CONTEXT_PROTOCOL;
 
-/** For a node that is too old for `JobContext`: the time zone goes as a variable, and a notice lists the rest. */
-export function withoutContext(context: JobContext, command: Command) {
-  const missing = itemsIn(context, false).flatMap(([item, value]) => item.lacking?.(value, command) ?? []);
-  const zone = context.zone?.name ?? context.zone?.rule;
-  const notice = `runs an older meshwork, so the command did not get your ${namesOf(missing)}: install the newest there`;
-  return {
-    notices: missing.length === 0 ? [] : [notice],
-    variables: (env: Variables): Variables =>
-      zone === undefined || Object.keys(env).length >= ENV_NAMES_MAX ? env : { TZ: zone, ...env },
-  };
+/** The notice that lists what the command does not get, because the node at the end of `link` is too old for it. */
+export function lackingNotices(context: JobContext, command: Command, link: { readonly protocol?: number }): string[] {
+  const missing = itemsIn(context, false)
+    .filter(([{ since = CONTEXT_PROTOCOL }]) => (link.protocol ?? since) < since)
+    .flatMap(([item, value]) => item.lacking?.(value, command) ?? []);
+  if (missing.length === 0) return [];
+  return [`runs an older meshwork, so the command did not get your ${namesOf(missing)}: install the newest there`];
+}
+
+/** For a node that is too old for `JobContext`, the time zone goes as a variable. */
+export function withZoneVariable({ zone }: JobContext, env: Variables): Variables {
+  if (zone === undefined || Object.keys(env).length >= ENV_NAMES_MAX) return env;
+  return { TZ: zone.name ?? zone.rule, ...env };
 }

@@ -15,7 +15,13 @@ import { otherFolderNotices } from './job-records.ts';
 import { markToEnd, JOURNAL_DAMAGED, placeEntryOf, attemptOf, type ActiveJob, type SentAttempt } from './active-job.ts';
 import { beginPortAdvice, endPortAdvice } from './port-advice.ts';
 import { oddNamesLost } from './sent-environment.ts';
-import { isPortNotice, knowsContext, settingsForOlder, withoutContext } from '../../commands/index.ts';
+import {
+  isPortNotice,
+  knowsContext,
+  lackingNotices,
+  settingsForOlder,
+  withZoneVariable,
+} from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
 import type { JobLink } from '../executor/executor-streams.ts';
@@ -170,10 +176,9 @@ export class OriginEffects {
     }
     const variables = passed?.at(place.cwd);
     const context = this.#contextAt(place.node, active.stage.context);
-    const older = context === undefined || knowsContext(executor) ? null : withoutContext(context, active.spec.command);
     const phrases = [
       ...(place.differs ?? []),
-      ...(older?.notices ?? []),
+      ...lackingNotices(context ?? {}, active.spec.command, executor),
       ...oddNamesLost(executor, variables?.odd_env),
     ];
     active.stage.syncNotices = [...active.stage.syncNotices, ...phrases.map((text) => `${place.name} ${text}`)];
@@ -198,7 +203,9 @@ export class OriginEffects {
         job,
         attempt,
         lease: place.lease,
-        spec: older === null ? { ...spec, context, group } : { ...spec, env: older.variables(spec.env) },
+        spec: knowsContext(executor)
+          ? { ...spec, context, group }
+          : { ...spec, env: withZoneVariable(context ?? {}, spec.env) },
         cwd: place.cwd,
         streams,
         window_bytes: STREAM_WINDOW_BYTES,

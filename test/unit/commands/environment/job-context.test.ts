@@ -8,7 +8,8 @@ import {
   applyContext,
   checkContext,
   type ContextTarget,
-  withoutContext,
+  lackingNotices,
+  withZoneVariable,
 } from '../../../../src/commands/environment/job-context.ts';
 import { zoneOf } from '../../../../src/commands/environment/time-zone.ts';
 
@@ -47,9 +48,13 @@ describe('functions', () => {
 
 test('an older node gets the zone as a variable, and a notice names what it lacks', () => {
   const context = { limits: { s: { soft: 1 } }, zone: { name: 'Asia/Tokyo', rule: 'JST-9' } };
-  const { notices, variables } = withoutContext(context, { kind: 'line', line: 'make' });
-  expect(notices).toEqual([expect.stringContaining('ulimit -s')]);
-  expect([variables({}), variables({ TZ: 'UTC0' })]).toEqual([{ TZ: 'Asia/Tokyo' }, { TZ: 'UTC0' }]);
+  const lacking = (protocol: number) =>
+    lackingNotices({ ...context, niceness: 7 }, { kind: 'line', line: 'make' }, { protocol });
+  expect(lacking(2)).toEqual([expect.stringMatching(/niceness of 7.*ulimit -s/)]);
+  expect(lacking(4)).toEqual([expect.stringContaining('your niceness of 7: ')]);
+  expect(lacking(5)).toEqual([]);
+  expect(withZoneVariable(context, {})).toEqual({ TZ: 'Asia/Tokyo' });
+  expect(withZoneVariable(context, { TZ: 'UTC0' })).toEqual({ TZ: 'UTC0' });
 });
 
 test.each([

@@ -1,0 +1,75 @@
+/** A job inherits the niceness of its caller. */
+import { getPriority, setPriority } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { CLI, cleanEnv, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { thorough } from '../fixtures/soak.ts';
+import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
+
+const OWN = getPriority();
+const NICE = Math.min(19, OWN + 7);
+let mesh: TestMesh;
+let project: string;
+
+function useMesh(buildOfTower?: () => string): void {
+  beforeAll(async () => {
+    mesh = await TestMesh.start(['desk', 'tower'], buildOfTower && { builds: { tower: buildOfTower() } });
+    project = mesh.folder('app');
+    writeScript(join(mesh.folder('bin'), 'mw'), `exec '${process.execPath}' '${CLI}' "$@"`);
+    writeTree(project, {
+      Makefile: 'all:\n\t@test "$$MESHWORK_JOB_ID" && nice\n',
+      '.meshwork.toml': '[split]\nlist = "seq 4"\nrun = "sh unit.sh {}"\n',
+      'unit.sh': 'nice\n',
+    });
+  });
+  afterAll(() => mesh.stop());
+}
+
+async function typed(line: string) {
+  const env = { MESHWORK_HOME: mesh.node('desk').home, PATH: `${mesh.folder('bin')}:${cleanEnv()['PATH']}` };
+  const { stdout, stderr } = await startProgram('bash', ['-c', line], { cwd: project, env }).done;
+  return { printed: stdout.toString().trim().split('\n').map(Number), said: stderr.toString() };
+}
+
+describe("a job has its caller's niceness", () => {
+  useMesh();
+
+  it.each([
+    ['here', 'mw run --local -- nice', 1],
+    ['on another node', 'mw run --on tower -- nice', 1],
+    ['along with limits', `sh -c 'ulimit -s 4096; mw run --on tower -- "nice; nice"'`, 2],
+    ['behind a shim', `bash -c 'eval "$(mw shims bash)"; make'`, 1],
+    ['in the items of map', `mw map --on tower -- ': {}; nice' ::: 1 2 3`, 3],
+    ['in the parts of a split run', 'mw run --split -- sh unit.sh', 4],
+  ])('%s', async (_, line, count) => {
+    expect((await typed(`nice -n 7 ${line}`)).printed).toEqual(Array(count).fill(NICE));
+  });
+
+  it('through the MCP server', async () => {
+    const session = await McpSession.start(mesh.node('desk').home, project);
+    setPriority(session.pid, NICE);
+    const called = await session
+      .call('offload_to', { node_id: 'tower', command: 'nice' })
+      .finally(() => session.close());
+    expect(called.document).toMatchObject({ stdout: `${NICE}\n` });
+  });
+
+  it('and the next job has its own', async () => {
+    expect(await typed('mw run --on tower -- nice')).toEqual({ printed: [OWN], said: '' });
+  });
+});
+
+describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
+  useMesh(() => buildAt(FOURTH_RELEASE).cli);
+
+  it('runs the job of a nice caller with its own niceness, and the caller is told', async () => {
+    expect(await typed('nice -n 7 mw run --on tower -- nice')).toEqual({
+      printed: [OWN],
+      said: expect.stringContaining(
+        `tower runs an older meshwork, so the command did not get your niceness of ${NICE}`,
+      ),
+    });
+  });
+});
