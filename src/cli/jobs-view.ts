@@ -123,7 +123,7 @@ function colourOf(job: JobRecord): Colour {
 
 /** The state of a job or how it ended, such as `running`, `queued #3`, `exit 0`, `SIGKILL` or `timeout`. */
 export function stateText(record: JobRecord): string {
-  if (record.away !== undefined) return 'unreachable';
+  if (record.away !== undefined) return record.away.restarting === true ? 'node restarts' : 'unreachable';
   if (record.stopped === true) return 'stopped';
   if (record.cluster_wait !== undefined) return escapeControls(record.cluster_wait);
   if (record.state !== 'finished')

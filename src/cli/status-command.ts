@@ -249,8 +249,9 @@ function percentText(percent: number, hasBar: boolean): string {
  * Shows an overloaded node as `overloaded`, not `alive`. A state is one word, since scripts split the table at spaces.
  * `stopped`: its daemon said that it was told to stop. `away`: it is out of reach with a job of this node.
  */
-function stateCell({ state, status, stopped, away }: NodeReport): Cell {
+function stateCell({ state, status, stopped, restarting, away }: NodeReport): Cell {
   if (stopped === true && state !== 'left') return { text: 'stopped', colour: 'dim' };
+  if (restarting === true) return { text: 'restarting', colour: 'yellow' };
   if (away !== undefined || state === 'suspect' || state === 'dead') return { text: 'unreachable', colour: 'yellow' };
   if (state !== 'alive') return { text: state, colour: 'red' };
   return status === 'overloaded' ? { text: status, colour: 'yellow' } : { text: state, colour: 'green' };
@@ -283,7 +284,8 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
 /** A one-line status for prompts and status lines: `meshwork: 2/2 slots here, 3 wait, 1/8 elsewhere` */
 export function shortStatus(status: Pick<StatusReport, 'nodes' | 'local_node'>, only?: NodeReport): string {
   const { nodes, local_node: own } = status;
-  if (only?.reachable === false) return `meshwork: ${only.name} is unreachable`;
+  if (only?.reachable === false)
+    return `meshwork: ${only.name} is ${only.restarting === true ? 'restarting' : 'unreachable'}`;
   const here = nodes.filter(({ id }) => id === (only?.id ?? own));
   const others = only === undefined ? nodes.filter(({ id, reachable }) => id !== own && reachable) : [];
   const sum = (counts: readonly (number | null)[]): number => counts.reduce<number>((all, one) => all + (one ?? 0), 0);

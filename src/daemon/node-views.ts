@@ -25,7 +25,7 @@ export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, no
     ...others.map((member): NodeView => ({
       ...optionalField('refusedSinceMs', mesh.refusedSinceMs(member.id)),
       ...optionalField('mismatch', mesh.mismatchOf(member.id)),
-      ...stoppedField(mesh, member.id),
+      ...absenceFields(mesh, member.id),
       id: member.id,
       name: member.facts.name,
       isSelf: false,
@@ -63,8 +63,11 @@ export const nodesWithNames = ({ mesh, self, name }: ThisNode) => [
 const optionalField = <K extends string, V>(key: K, value: V | null | undefined) =>
   (value === null || value === undefined ? {} : { [key]: value }) as Partial<Record<K, V>>;
 
-const stoppedField = ({ diagnostics }: Mesh, id: NodeId) =>
-  diagnostics.hasStopped(id) ? { stopped: true as const } : {};
+/** Why a member has no link, if it has said so. */
+function absenceFields(mesh: Mesh, id: NodeId): Pick<NodeView, 'stopped' | 'restarting'> {
+  if (mesh.isRestarting(id)) return { restarting: true };
+  return mesh.diagnostics.hasStopped(id) ? { stopped: true } : {};
+}
 
 /** What `status --json` prints (docs/cli.md). */
 export function statusReport(
@@ -85,7 +88,7 @@ export function statusReport(
         reachable,
         age_ms: Math.max(0, Math.round(nowMs - (member.loadAtMs ?? member.heardAtMs))),
         addresses: member.addresses.map(formatHostPort),
-        ...stoppedField(mesh, id),
+        ...absenceFields(mesh, id),
         ...optionalField('away', own.away?.get(id)),
         ...optionalField('protocol', mesh.links.get(id)?.protocol),
         ...speedFields(mesh.links.speedOf(id)),
@@ -136,7 +139,7 @@ const sshField = (remoteAddress = ''): Pick<NodeReport, 'linked_through'> =>
 
 type LinkReport = Pick<
   NodeReport,
-  'state' | 'reachable' | 'age_ms' | 'addresses' | 'linked_through' | 'stopped' | 'away'
+  'state' | 'reachable' | 'age_ms' | 'addresses' | 'linked_through' | 'stopped' | 'restarting' | 'away'
 >;
 /** `facts` is null if nothing was heard of the member. */
 type Described = UnseenMember & { readonly facts: Facts | null; readonly load: Load | null };

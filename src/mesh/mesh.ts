@@ -205,6 +205,11 @@ export class Mesh {
     return this.#refusedSinceMs.get(id) ?? null;
   }
 
+  /** Whether the member's daemon has said that another one follows, which is not overdue yet. */
+  isRestarting(id: NodeId): boolean {
+    return (this.#refusedSinceMs.get(id) ?? -Infinity) > nowMs();
+  }
+
   /** Text to put behind the member's name: why it and this node have no common protocol. Null if nothing is known. */
   mismatchOf(id: NodeId): string | null {
     return this.#mismatches.get(id)?.text ?? null;

@@ -284,6 +284,8 @@ export interface NodeReport extends ReportedLoad, ReportedSpeed {
   readonly other_paths?: true;
   /** Present only if its daemon was told to stop, and said so. `state` is `suspect` or `dead` then. */
   readonly stopped?: true;
+  /** Present only while its daemon makes way for another, as at `restart` and `upgrade`, and that is not overdue. */
+  readonly restarting?: true;
   /** Present only while it is out of reach with a job of this node. */
   readonly away?: NodeAway;
   readonly draining?: true;

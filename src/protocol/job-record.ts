@@ -70,6 +70,8 @@ const awaySchema = z.object({
   node: z.string().max(63),
   fate: z.enum(['ends', 'given_up', 'unknown', 'not_begun', 'changes_wait']),
   in_ms: ms,
+  /** Its daemon has said that another one follows, as at `restart` and `upgrade`, and that is not overdue yet. */
+  restarting: z.literal(true).optional(),
 });
 export type NodeAway = z.infer<typeof awaySchema>;
 

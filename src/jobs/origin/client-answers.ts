@@ -9,7 +9,7 @@ import { itemOf } from './groups.ts';
 import { noticesOf, type ActiveJob, type OriginServiceOptions, factsOfJob } from './active-job.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
-import { liveRecordOf } from './job-records.ts';
+import { liveRecordOf, withEarlierRunTime } from './job-records.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { earlyTunnelNotice } from '../../commands/index.ts';
 
@@ -18,7 +18,7 @@ const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
 const NEWS_MAX = 12;
 
 export function recordOfActive(node: OriginServiceOptions, active: ActiveJob, atMs = nowMs()): JobRecord {
-  const record = recordOfStage(node, active, atMs);
+  const record = withEarlierRunTime(recordOfStage(node, active, atMs), active.entry, Date.now());
   const away = node.origin.awayOf(active.job, atMs);
   return away === null ? record : { ...record, detail: awayText(away), away };
 }

@@ -7,7 +7,7 @@ import type { JobView, RestoredJob, Submission } from '../rules/scheduling/origi
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import type { PreparedJob } from './job-preparation.ts';
-import { liveRecordOf } from './job-records.ts';
+import { liveRecordOf, withEarlierRunTime } from './job-records.ts';
 import {
   markToEnd,
   JOURNAL_DAMAGED,
@@ -83,12 +83,13 @@ export class OriginRestore {
       isSent: place !== null,
       syncMs: place?.sync_ms ?? 0,
       startedAtMs: null,
-      submittedAtMs: atMs - entry.queue_ms,
+      submittedAtMs: atMs - queueMsOf(entry),
       route: place?.route ?? '',
       automatic: spec.target.kind === 'any' || spec.target.kind === 'bash',
       reruns,
     };
-    return liveRecordOf(view, { ...factsOfJob(this.#options, entry, spec), notices, received: null }, atMs);
+    const record = liveRecordOf(view, { ...factsOfJob(this.#options, entry, spec), notices, received: null }, atMs);
+    return withEarlierRunTime(record, entry, Date.now());
   }
 
   /** Gives the job to the scheduler in its earlier state. Jobs are resumed one at a time, which keeps their order. */
@@ -120,7 +121,8 @@ export class OriginRestore {
     const { context } = prepared;
     active.silentPorts = prepared.silentPorts;
     active.stage = { at: 'scheduled', staysHere: null, context, sent: null, syncNotices: [], passed: null };
-    post({ kind: 'restore', job: { ...restoredOf(entry, prepared), cancelAsked: active.end !== null } });
+    const present = { cancelAsked: active.end !== null, queueMs: queueMsOf(entry) };
+    post({ kind: 'restore', job: { ...restoredOf(entry, prepared), ...present } });
   }
 
   #endWithoutClients(): void {
@@ -143,6 +145,10 @@ export class OriginRestore {
     this.resume(active);
   }
 }
+
+/** How long a job has waited for a node. The journal has that time only once the wait is over. */
+const queueMsOf = (entry: OpenEntry): number =>
+  entry.place === null ? Math.max(0, Date.now() - entry.submitted_ms) : entry.queue_ms;
 
 export function restoredOf(entry: OpenEntry, submission: Submission): RestoredJob {
   const { place, lost_at: lostAt } = entry;

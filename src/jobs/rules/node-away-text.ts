@@ -27,8 +27,9 @@ export const originAwayText = (node: string, origin: string, awayMs: number, isL
 export const endedByShutdown = ({ error, executed_on: node }: Pick<JobRecord, 'error' | 'executed_on'>): boolean =>
   error !== null && [DAEMON_DOWN, executorDownText(node ?? '')].includes(error.message);
 
-/** Says that a job's node is out of reach, what follows if it stays so, and when. */
-export function awayText({ node, fate, in_ms: inMs }: NodeAway): string {
+/** Says that a job's node is out of reach, what follows if it stays so, and when; or that it only restarts. */
+export function awayText({ node, fate, in_ms: inMs, restarting }: NodeAway): string {
+  if (restarting === true) return `${node} is restarting its daemon; its jobs go on`;
   const time = waitText(inMs);
   const follows: Readonly<Record<NodeAway['fate'], string>> = {
     ends: `if it stays so, its foreground commands end in ${time}`,

@@ -64,7 +64,7 @@ function Summary({ mesh, unfinished, search }: SummaryProps): JSX.Element {
   const work = unfinished.filter(isWork);
   const running = work.filter(({ result }) => result === 'running').length;
   const busy = machines.filter((one) => stateOf(one, nowMs).kind === 'busy').map(({ name }) => name);
-  const away = machines.filter(({ reachable }) => !reachable).length;
+  const away = machines.filter(({ reachable, restarting }) => !reachable && restarting !== true).length;
   return (
     <>
       <p class="summary">

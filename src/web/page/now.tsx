@@ -57,6 +57,7 @@ function Curve({ label, value, samples, field, most }: CurveProps): JSX.Element 
 export function stateOf(machine: Machine, nowMs: number, shells = 0): { readonly kind: string; readonly text: string } {
   const { reachable, state, age_ms: ageMs, slots, status } = machine;
   const since = ageMs === null ? '' : ` since ${clockText(nowMs - ageMs, nowMs)}`;
+  if (machine.restarting === true) return { kind: 'away', text: 'restarting' };
   const absence = machine.stopped === true ? 'stopped' : state === 'left' ? 'gone' : 'unreachable';
   if (!reachable || state !== 'alive' || machine.away !== undefined)
     return { kind: 'away', text: `${absence}${since}` };

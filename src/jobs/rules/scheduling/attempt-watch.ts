@@ -296,7 +296,8 @@ export class AttemptWatch {
     const deadlineMs = Math.min(nowMs + this.#shared.timings.refusedMs, cancelMs, endsAtMs);
     const times = { ...known, sinceMs: nowMs, endsAtMs, deadlineMs };
     const state: DetachedState = { kind: 'detached', place: at, asked: false, ...times };
-    this.#shared.move(job, state, `ran on ${at.name}, which is unreachable now: waits for it to come back`);
+    const absence = this.#nodeView(at.node)?.restarting === true ? 'restarting' : 'unreachable';
+    this.#shared.move(job, state, `ran on ${at.name}, which is ${absence} now: waits for it to come back`);
   }
 
   /** Asks a detached job's node what became of it, once for each link. If the job is cancelled, has the node end it. */

@@ -21,6 +21,8 @@ export interface NodeView extends LinkSpeed {
   readonly refusedSinceMs?: number;
   /** The node's daemon closed the last link because it was told to stop. */
   readonly stopped?: true;
+  /** The node's daemon closed the last link to make way for another, which is not overdue yet. */
+  readonly restarting?: true;
   /** Set if the node shares no protocol version with this one: the reason, as a phrase to follow its name. */
   readonly mismatch?: string;
   /** Whether commands on that node see a project at the same path as on this node. */

@@ -137,6 +137,8 @@ function stateReasons(node: Candidate): Reason[] {
     reasons.push(reasonOf('other', node.mismatch));
   } else if (node.stopped === true && node.state !== 'left') {
     reasons.push(reasonOf('state', 'is stopped'), reasonOf('unreachable', 'has no link to this node'));
+  } else if (node.restarting === true && node.state !== 'left') {
+    reasons.push(reasonOf('state', 'is restarting'), reasonOf('unreachable', 'has no link to this node'));
   } else if (!node.isSelf) {
     if (node.state !== 'alive')
       reasons.push(reasonOf('state', node.state === 'left' ? 'has left the mesh' : 'is unreachable'));

@@ -28,6 +28,11 @@ export interface AwayForecast {
 /** Returns what will happen to a job on a silent node; null if there is nothing to report. */
 type ForecastOf = (job: JobId, silentSinceMs: number) => AwayForecast | null;
 
+/** What the client of a job was last told. */
+interface Reported extends WatchedJob, AwayForecast {
+  readonly isRestarting: boolean;
+}
+
 interface Contact {
   /** The latest of: the node's last byte, the start of this watch, and the last stall of this process. */
   sinceMs: number;
@@ -46,7 +51,7 @@ export class ReachWatch {
   readonly #shared: OriginState;
   readonly #forecastOf: ForecastOf;
   readonly #contacts = new Map<NodeId, Contact>();
-  #reported = new Map<JobId, WatchedJob & AwayForecast>();
+  #reported = new Map<JobId, Reported>();
   #checkAtMs = Number.POSITIVE_INFINITY;
 
   constructor(shared: OriginState, forecastOf: ForecastOf) {
@@ -72,8 +77,9 @@ export class ReachWatch {
   awayOf(job: JobId, nowMs: number): NodeAway | null {
     const reported = this.#reported.get(job);
     if (reported === undefined || this.silentSinceMs(reported.node) === null) return null;
-    const { name, fate, atMs } = reported;
-    return { node: name, fate, in_ms: Math.max(0, Math.round(atMs - nowMs)) };
+    const { name, fate, atMs, isRestarting } = reported;
+    const away = { node: name, fate, in_ms: Math.max(0, Math.round(atMs - nowMs)) };
+    return isRestarting ? { ...away, restarting: true } : away;
   }
 
   awayNodes(nowMs: number): Map<NodeId, NodeAway> {
@@ -109,7 +115,7 @@ export class ReachWatch {
       const probesMax = isCrowded(views.find(({ id }) => id === node)) ? CROWDED_PROBES_MAX : PROBES_MAX;
       this.#check(node, probesMax, hasStalled, nowMs);
     }
-    this.#notifyClients(jobs, nowMs);
+    this.#notifyClients(jobs, views, nowMs);
     this.#checkAtMs = jobs.length === 0 ? Number.POSITIVE_INFINITY : nowMs + CHECK_MS;
   }
 
@@ -130,16 +136,18 @@ export class ReachWatch {
     if (isDue) this.#shared.emit({ kind: 'probe', node });
   }
 
-  #notifyClients(jobs: readonly WatchedJob[], nowMs: number): void {
+  #notifyClients(jobs: readonly WatchedJob[], views: readonly NodeView[], nowMs: number): void {
     const before = this.#reported;
     this.#reported = new Map();
     for (const one of jobs) {
       const sinceMs = this.silentSinceMs(one.node);
       const forecast = sinceMs === null ? null : this.#forecastOf(one.job, sinceMs);
       if (forecast === null) continue;
-      this.#reported.set(one.job, { ...one, ...forecast });
+      const isRestarting = views.find(({ id }) => id === one.node)?.restarting === true;
+      this.#reported.set(one.job, { ...one, ...forecast, isRestarting });
       const was = before.get(one.job);
-      if (was?.fate === forecast.fate && Math.abs(was.atMs - forecast.atMs) <= MOVED_MS_MIN) continue;
+      const isSame = was?.fate === forecast.fate && was.isRestarting === isRestarting;
+      if (isSame && Math.abs(was.atMs - forecast.atMs) <= MOVED_MS_MIN) continue;
       this.#shared.emit({ kind: 'reach', job: one.job, name: one.name, away: this.awayOf(one.job, nowMs) });
     }
   }
