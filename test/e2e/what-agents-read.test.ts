@@ -64,7 +64,7 @@ it.runIf(thorough)(
       /^meshwork: variables not sent, since they are named like secrets: DB_PASSWORD; .*\n$/,
     );
     expect(await typed(cwd, 'meshwork run --on tower -- make check', env)).toBe(
-      'no API_TOKEN\nmeshwork: variables not sent, since they are named like secrets: API_TOKEN, DB_PASSWORD; `meshwork secrets send API_TOKEN DB_PASSWORD` lets them go along with this project, `--env NAME` with one command\n',
+      'no API_TOKEN\nmeshwork: variables not sent, since they are named like secrets: API_TOKEN, DB_PASSWORD; `meshwork secrets send API_TOKEN DB_PASSWORD` lets them go along with this project, `--env NAME` with one command, and `secrets skip` ends this notice\n',
     );
     expect(await typed(cwd, 'meshwork secrets', env)).not.toContain('ANTHROPIC');
   },

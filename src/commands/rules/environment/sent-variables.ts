@@ -192,7 +192,7 @@ export function noticesOf(
     names.length === 0 ? [] : [`variables not sent, since ${why}: ${brief(names, shownMax)}${remedy}`];
   const shortened = `variables sent without their entries outside the project: ${brief(placesOf(true))}; ${option} sends one whole`;
   const plain = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
-  const consent = `; \`${cliCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command`;
+  const consent = `; \`${cliCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command, and \`secrets skip\` ends this notice`;
   const foreign = 'they are for the toolchain of this platform and the command ran on another';
   return {
     notices: [
