@@ -213,6 +213,10 @@ describe.runIf(thorough)('secrets', () => {
     expect(explained.stdout.toString()).toContain('.env');
     const stayed = JSON.parse((await cli(['run', '--json', '--', 'make --version'])).stdout.toString());
     expect(stayed.notices).toEqual([expect.stringMatching(/^ran here: \.env is not tracked.*secrets send \.env/)]);
+    expect(stayed.notices[0]).toContain('secrets skip');
+    expect((await object('true')).notices).toEqual([
+      expect.stringMatching(/^\.env was not sent: .*secrets skip \.env/),
+    ]);
     expect((await cli(['secrets', 'send', '.env'])).stdout.toString()).toMatch(/sent +\.env/);
     const ran = await onPeer('cat .env; stat -c %a .env');
     expect(ran.stdout.toString()).toBe('TOKEN=1\n600\n');
@@ -232,7 +236,9 @@ describe.runIf(thorough)('secrets', () => {
     write('build/.env', 'TOKEN=1\n');
     const { notices } = await object('cat build/.env');
     expect(notices).toEqual([
-      expect.stringMatching(/^the command failed, and build\/\.env was not sent: `meshwork secrets send build\/\.env/),
+      expect.stringMatching(
+        /^the command failed, and build\/\.env was not sent: `meshwork secrets send build\/\.env.*secrets skip build\/\.env/,
+      ),
     ]);
     expect((await object('false')).notices).toEqual([]);
     await cli(['secrets', 'skip', 'build/.env']);

@@ -9,7 +9,7 @@ import { otherPlaceText, type RoundOutcome } from '../thread/origin-interface.ts
 import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { type JobEnded, endedByItself, type Outcome } from '../../protocol/jobs.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { sendCommand } from './named-paths.ts';
+import { sendCommand, skipCommand } from './named-paths.ts';
 import { fromOwnFolder } from './project-parts.ts';
 import type { RoundQueue, Demand } from './round-queue.ts';
 import type { TreeJob, TreeJobs } from './tree-jobs.ts';
@@ -216,7 +216,7 @@ export function notSentNotices(
   const names = withheld.map((path) => fromOwnFolder(terms.scan.project, path));
   const shown = names.slice(0, WITHHELD_NAMES_MAX);
   const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
-  const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun}`;
+  const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun}, \`${skipCommand(shown)}\` ends this notice`;
   const mayBeOld = namesBuild && changes.left_there.length === 0;
   const builds = `${namesOf(boundHere, boundHere.length, WITHHELD_NAMES_MAX)} did not go along, since ${terms.nodeName} ${otherPlaceText(terms)}: it needs a build of its own`;
   return [

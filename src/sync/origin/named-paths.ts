@@ -79,10 +79,15 @@ export function withheldFrom(
 }
 
 /** The command line that allows sending these secrets, for the user to copy. @param names relative to the root */
-export function sendCommand(names: readonly string[]): string {
+export const sendCommand = (names: readonly string[]): string => secretsCommand('send', names);
+
+/** The command line that leaves these secrets out for good. @param names relative to the root */
+export const skipCommand = (names: readonly string[]): string => secretsCommand('skip', names);
+
+function secretsCommand(decision: 'send' | 'skip', names: readonly string[]): string {
   // A name may begin with a dash, which would look like an option.
   const words = names.map((name) => quoteWord(name.startsWith('-') ? `./${name}` : name));
-  return cliCommand(`secrets send ${words.join(' ')}`);
+  return cliCommand(`secrets ${decision} ${words.join(' ')}`);
 }
 
 /** The paths below `root` that a command's words may name, and those that it deletes, each marked if by `rm -r`. */
