@@ -53,7 +53,8 @@ it('the times of running and waiting jobs go on over restarts of origin and exec
     const before = await times();
     await restart(name);
     const after = await times();
-    expect(after.map((ms, at) => ms > (before[at] ?? Infinity))).toEqual([true, true, true]);
+    for (const [at, ms] of before.entries())
+      expect(after[at], `time ${at} after the restart of ${name}`).toBeGreaterThan(ms);
   }
   const waitedMs = (await recordOf(waiting)).queue_ms;
   writeFileSync(join(cwd, 'first'), '');

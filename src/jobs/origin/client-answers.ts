@@ -9,7 +9,9 @@ import { itemOf } from './groups.ts';
 import { noticesOf, type ActiveJob, type OriginServiceOptions, factsOfJob } from './active-job.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
-import { liveRecordOf, withEarlierRunTime } from './job-records.ts';
+import type { JobView } from '../rules/scheduling/origin-job.ts';
+import { viewFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
+import { liveRecordOf } from './job-records.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { earlyTunnelNotice } from '../../commands/index.ts';
 
@@ -18,7 +20,7 @@ const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
 const NEWS_MAX = 12;
 
 export function recordOfActive(node: OriginServiceOptions, active: ActiveJob, atMs = nowMs()): JobRecord {
-  const record = withEarlierRunTime(recordOfStage(node, active, atMs), active.entry, Date.now());
+  const record = withEarlierRunTime(recordOfStage(node, active, atMs), active.entry);
   const away = node.origin.awayOf(active.job, atMs);
   return away === null ? record : { ...record, detail: awayText(away), away };
 }
@@ -31,10 +33,17 @@ function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: numb
   const { ports = [], notices: ofPorts = [] } = node.ports?.origin.of(job) ?? {};
   const notices = [...new Set([...ofPorts, ...noticesOf(active), ...active.news])];
   const facts = { ...factsOfJob(node, entry, spec), notices };
-  const view = stage.at === 'scheduled' ? node.origin.view(job, atMs) : null;
-  const record = liveRecordOf(view, { ...facts, received: streams?.received ?? null }, atMs);
+  const record = liveRecordOf(viewOf(node, active, atMs), { ...facts, received: streams?.received ?? null }, atMs);
   if (ports.length > 0) return { ...record, ports };
   return stage.at === 'reading' && stage.waitsFor !== undefined ? { ...record, detail: stage.waitsFor } : record;
+}
+
+function viewOf(node: OriginServiceOptions, { job, entry, stage, steps }: ActiveJob, atMs: number): JobView | null {
+  if (stage.at === 'scheduled') return node.origin.view(job, atMs);
+  const isOfEarlierDaemon = steps === null;
+  return isOfEarlierDaemon
+    ? viewFromJournal(entry, 'is taken over: the daemon of this node started again', atMs)
+    : null;
 }
 
 /**

@@ -21,7 +21,6 @@ import {
 } from '../../protocol/job-record.ts';
 import { type ClientEnvironment, PATH_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
 import { ATTEMPTS_MAX, type JobEnded, type Outcome } from '../../protocol/jobs.ts';
-import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { executorDownText, isAdviceOn, originAwayText, waitsLong } from '../rules/node-away-text.ts';
 import { NO_RECORD, SHELL_COMMAND } from '../rules/run-object.ts';
@@ -129,18 +128,9 @@ export function resumedRecordOf(record: JobRecord, wallMs: number): JobRecord {
   };
 }
 
-const runTimeMs = (record: JobRecord, wallMs: number): number =>
+/** How long the command of an unfinished job has run, by the wall clock. */
+export const runTimeMs = (record: JobRecord, wallMs: number): number =>
   Math.max(0, wallMs - record.submitted_ms - record.queue_ms - record.sync_ms - record.dispatch_ms);
-
-/**
- * Gives an attempt that an earlier daemon has started its whole running time, by the wall clock. The scheduler counts from
- * this daemon's start, so that no deadline has passed before the attempt's node could be asked.
- * @param entry as this daemon found it in the journal
- */
-export function withEarlierRunTime(record: JobRecord, entry: OpenEntry, wallMs: number): JobRecord {
-  const isOfEarlierDaemon = entry.place !== null && record.state === 'running' && record.attempt === entry.attempt;
-  return isOfEarlierDaemon ? { ...record, duration_ms: runTimeMs(record, wallMs) } : record;
-}
 
 /** The record of a job whose real outcome arrived after it had been reported as unknown. */
 export function lateRecordOf(

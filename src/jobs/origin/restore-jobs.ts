@@ -3,11 +3,12 @@
 // attempt was sent to, or null if it was still queued. The entry `detached` moves a job to the background, while the
 // state `detached` means a lost link. `restore_loose` hands over an attempt that was given up but may still run.
 import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
-import type { JobView, RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
+import type { RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import type { PreparedJob } from './job-preparation.ts';
-import { liveRecordOf, withEarlierRunTime } from './job-records.ts';
+import { queueMsOf, viewFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
+import { liveRecordOf } from './job-records.ts';
 import {
   markToEnd,
   JOURNAL_DAMAGED,
@@ -72,24 +73,11 @@ export class OriginRestore {
   record(job: JobId): JobRecord | null {
     const entry = this.#waiting.get(job);
     if (entry === undefined) return null;
-    const { spec, notices, place, attempt, reruns } = entry;
+    const { spec, notices } = entry;
     const atMs = nowMs();
-    const view: JobView = {
-      state: place === null ? 'queued' : 'detached',
-      detail: 'waits for its client: the daemon of this node started again',
-      queuePosition: null,
-      attempt,
-      place: place === null ? null : { ...placeOf(place), reservedAtMs: atMs },
-      isSent: place !== null,
-      syncMs: place?.sync_ms ?? 0,
-      startedAtMs: null,
-      submittedAtMs: atMs - queueMsOf(entry),
-      route: place?.route ?? '',
-      automatic: spec.target.kind === 'any' || spec.target.kind === 'bash',
-      reruns,
-    };
+    const view = viewFromJournal(entry, 'waits for its client: the daemon of this node started again', atMs);
     const record = liveRecordOf(view, { ...factsOfJob(this.#options, entry, spec), notices, received: null }, atMs);
-    return withEarlierRunTime(record, entry, Date.now());
+    return withEarlierRunTime(record, entry);
   }
 
   /** Gives the job to the scheduler in its earlier state. Jobs are resumed one at a time, which keeps their order. */
@@ -145,10 +133,6 @@ export class OriginRestore {
     this.resume(active);
   }
 }
-
-/** How long a job has waited for a node. The journal has that time only once the wait is over. */
-const queueMsOf = (entry: OpenEntry): number =>
-  entry.place === null ? Math.max(0, Date.now() - entry.submitted_ms) : entry.queue_ms;
 
 export function restoredOf(entry: OpenEntry, submission: Submission): RestoredJob {
   const { place, lost_at: lostAt } = entry;
