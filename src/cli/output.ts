@@ -13,6 +13,7 @@ import {
   withShortIds,
 } from '../util/index.ts';
 import type { RunReport } from '../client/run-reports.ts';
+import { asOwnLines, beforeOutput, type OutStream } from './screen.ts';
 import { painter } from './text-table.ts';
 
 /** How much of each stream `--json` keeps. Of a longer stream the middle is dropped, and `truncated` is set. */
@@ -30,10 +31,9 @@ function writeFailed(error: unknown): never {
   throw error;
 }
 
-export type OutStream = NodeJS.WriteStream & { readonly fd: number };
-
-/** Writes, and waits while the stream is full. Rejects if writing fails; see `outputError`. */
+/** Writes a command's output, and waits while the stream is full. Rejects if writing fails; see `outputError`. */
 export async function writeTo(stream: OutStream, bytes: Uint8Array): Promise<void> {
+  beforeOutput(stream, bytes);
   // Node.js ignores partial writes to a file, so files are written by `writeAll` instead of through the stream.
   const isFile = !((stream as object) instanceof Socket) && !isPipeOrSocket(stream.fd);
   if (isFile) return writeAll(stream.fd, bytes);
@@ -49,11 +49,17 @@ function isPipeOrSocket(fd: number): boolean {
 
 /** Prints a line for people. @returns false if stdout cannot be written, such as without a reader */
 export function printLine(text: string): boolean {
-  return writeWhole(1, `${text}\n`);
+  return writeWhole(1, asOwnLines(1, `${text}\n`));
 }
 
 export function printText(text: string): void {
   writeWhole(1, text);
+}
+
+/** Writes sequences that control the terminal at stdout on behalf of a command. */
+export function printControls(sequences: string): void {
+  beforeOutput(process.stdout, Buffer.from(sequences));
+  writeWhole(1, sequences);
 }
 
 /** Prints the one JSON document of `--json`, or a line of JSON Lines with an indent of 0. */
@@ -93,15 +99,9 @@ export function printDimError(text: string): void {
   printErrorLines(`${painter(stderrColourWanted())('dim', line)}\n`);
 }
 
-function printErrorLines(lines: string): void {
-  writeWhole(2, isTerminalRaw && process.stderr.isTTY ? lines.replaceAll('\n', '\r\n') : lines);
-}
-
-let isTerminalRaw = false;
-
-/** While the terminal is in raw mode, a newline does not return to the first column, so errors end with CR LF. */
-export function noteRawTerminal(isRaw: boolean): void {
-  isTerminalRaw = isRaw;
+/** Prints whole lines on stderr as they are. */
+export function printErrorLines(lines: string): void {
+  writeWhole(2, asOwnLines(2, lines));
 }
 
 /** @returns false if writing failed. `outputError` says why, unless the reader has gone */

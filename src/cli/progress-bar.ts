@@ -1,19 +1,20 @@
 import { escapeControls, formatDuration, MS_PER_SECOND } from '../util/index.ts';
 import type { JobEvent } from '../client/types.ts';
 import type { Progress } from '../client/batch/batch.ts';
-import { printDimError } from './output.ts';
-import { LinkReporter, showNotice } from './run/live-notices.ts';
+import { system } from '../platform/system/this-system.ts';
+import { LinkReporter } from './run/live-notices.ts';
+import { asOwnLines, fittedToRow, hideProgress, showProgress } from './screen.ts';
 
 const REDRAW_MS = 200;
 const NO_TTY_EVERY_MS = 30 * MS_PER_SECOND;
 const NO_TTY_STEP = 0.1;
-const CLEAR_LINE = '\r\u001B[K';
-const COLUMNS_DEFAULT = 80;
+/** How often it is checked that this process is in the foreground. On macOS, that starts a program. */
+const FOREGROUND_CHECK_MS = MS_PER_SECOND;
 
 /** Shows progress on stderr: in one line that is drawn again and again, or without a terminal in a few lines. */
 export class ProgressBar {
   readonly #stream: NodeJS.WriteStream;
-  #shown = false;
+  #foreground = { isSo: true, checkedAtMs: -Infinity };
   #lastMs = -Infinity;
   #lastShare = 0;
 
@@ -26,26 +27,28 @@ export class ProgressBar {
     const nowMs = performance.now();
     if (this.#stream.isTTY) {
       if (!last && nowMs - this.#lastMs < REDRAW_MS) return;
-      const text = line().slice(0, (this.#stream.columns || COLUMNS_DEFAULT) - 1);
-      this.#stream.write(`${CLEAR_LINE}${text}${last ? '\n' : ''}`);
-      this.#shown = !last;
+      if (last) this.#print(fittedToRow(this.#stream, line()));
+      else if (this.#isInForeground(nowMs)) showProgress(this.#stream, line());
     } else {
       // The end is shown only once, by the last call.
       if (!last && share === 1) return;
       const due = nowMs - this.#lastMs >= NO_TTY_EVERY_MS || (share !== null && share - this.#lastShare >= NO_TTY_STEP);
       if (!last && this.#lastMs !== -Infinity && !due) return;
-      this.#stream.write(`${line()}\n`);
+      this.#print(line());
       this.#lastShare = share ?? 0;
     }
     this.#lastMs = nowMs;
   }
 
-  /** Removes the progress bar from the terminal. Call this before anything else is written there. */
-  clear(): void {
-    if (!this.#shown) return;
-    this.#stream.write(CLEAR_LINE);
-    this.#shown = false;
-    this.#lastMs = -Infinity;
+  #print(line: string): void {
+    this.#stream.write(asOwnLines(2, `${line}\n`));
+  }
+
+  /** In the background, the cursor's row belongs to the shell or to another command. */
+  #isInForeground(nowMs: number): boolean {
+    if (nowMs - this.#foreground.checkedAtMs >= FOREGROUND_CHECK_MS)
+      this.#foreground = { isSo: system.isInForeground(), checkedAtMs: nowMs };
+    return this.#foreground.isSo;
   }
 }
 
@@ -83,10 +86,7 @@ const SYNC_REDRAW_MS = 250;
 export class WaitLine {
   readonly #bar: ProgressBar | null;
   readonly #print: (line: string) => void;
-  readonly #reach = new LinkReporter((line) => {
-    this.#bar?.clear();
-    showNotice(line, printDimError);
-  });
+  readonly #reach = new LinkReporter();
   #text = '';
   #hasReportedWait = false;
   #preparingSinceMs: number | null = null;
@@ -121,18 +121,12 @@ export class WaitLine {
     }, QUEUED_DELAY_MS).unref();
   }
 
-  /** Prints a notice that must not wait for the job's end, and that stays on the screen. */
-  announce(notice: string): void {
-    this.#bar?.clear();
-    showNotice(notice);
-  }
-
-  /** Removes the line. Call this before anything else is written, and at the end. */
+  /** Removes the line, and draws it no more until the next event. */
   clear(): void {
     if (this.#timer === null) return;
     clearTimeout(this.#timer);
     this.#timer = null;
-    this.#bar?.clear();
+    hideProgress();
   }
 
   readonly #draw = (): void => {

@@ -6,7 +6,7 @@ import { Batch } from '../../client/batch/batch.ts';
 import type { BatchJob, JobSource } from '../../client/batch/batch-job.ts';
 import { askDaemon, type Connect, withApi } from '../command-context.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash } from '../job-options.ts';
-import type { OutStream } from '../output.ts';
+import type { OutStream } from '../screen.ts';
 import { JsonOutput, printDimError, printError, printJson, printLine, withOutput, writeTo } from '../output.ts';
 import { LinkReporter } from '../run/live-notices.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';

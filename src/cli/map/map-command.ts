@@ -6,8 +6,9 @@ import { jobCommandOf, jobSpecOf, wholeNumber, type JobOptions, badArgument } fr
 import { CommandTemplate } from './command-template.ts';
 import { Joblog } from './joblog.ts';
 import { ARGUMENT_BYTES_MAX, argumentsIn } from './map-arguments.ts';
-import { JsonOutput, type OutStream, printDimError, printError, printJson, withOutput, writeTo } from '../output.ts';
+import { JsonOutput, printDimError, printError, printJson, withOutput, writeTo } from '../output.ts';
 import { ProgressBar, progressLine } from '../progress-bar.ts';
+import { beginRow, type OutStream } from '../screen.ts';
 import type { CliContext } from '../command-context.ts';
 import { SpooledJob, Spool } from './spool.ts';
 import { MeshError, NEWLINE, shortened } from '../../util/index.ts';
@@ -134,10 +135,7 @@ export class MapBatch {
   readonly #spool: Spool;
   readonly #batch: Batch<Argument, SpooledJob>;
   readonly #announced = new Set<string>();
-  readonly #reach = new LinkReporter((line) => {
-    this.#plan.bar?.clear();
-    printDimError(line);
-  });
+  readonly #reach = new LinkReporter(printDimError);
   #hasStarted = false;
   #isEmpty = true;
   #neverRan = 0;
@@ -163,7 +161,6 @@ export class MapBatch {
       halt,
       onHalt: (failed, finished) => {
         const what = halt?.when === 'now' ? 'what still ran is ended' : 'what runs still finishes';
-        bar?.clear();
         printError(`--halt: ${failed} of ${finished} jobs failed; no more are started, ${what}`);
       },
       onEnd: (job, run) => this.#onEnd(job, run),
@@ -275,19 +272,12 @@ export class MapBatch {
 
   /** Prints output at once, as text. `#print` passes a job's output on only when it is the job's turn. */
   #textSink(arg: string): Sink {
-    const { bar, tag } = this.#plan;
-    const writerTo = (stream: OutStream): OutputHandler => {
-      const write = tag ? tagged(`${arg}\t`, stream) : (bytes: Uint8Array) => writeTo(stream, bytes);
-      return (bytes) => {
-        bar?.clear();
-        return write(bytes);
-      };
-    };
+    const writerTo = (stream: OutStream): OutputHandler =>
+      this.#plan.tag ? tagged(`${arg}\t`, stream) : (bytes) => writeTo(stream, bytes);
     return {
       stdout: writerTo(process.stdout),
       stderr: writerTo(process.stderr),
       end: ({ error, job_id: job, notices }) => {
-        bar?.clear();
         const name = shortened(arg, NAME_CHARS_MAX);
         if (error !== undefined) printError(`${name}: ${error.message} [${error.code}]`);
         if (job !== null) for (const notice of notices) this.#printNotice(name, notice);
@@ -298,7 +288,6 @@ export class MapBatch {
   #announce(notice: string): void {
     if (this.#announced.has(notice)) return;
     if (this.#announced.size < NOTICES_COUNTED_MAX) this.#announced.add(notice);
-    this.#plan.bar?.clear();
     printError(notice);
   }
 
@@ -317,7 +306,6 @@ export class MapBatch {
       stdout: (bytes) => stdout.push(bytes),
       stderr: (bytes) => stderr.push(bytes),
       end: (run) => {
-        this.#plan.bar?.clear();
         const facts = run.job_id === null ? { error: run.error } : withOutput(run, stdout, stderr);
         if (!printJson({ arg: wellFormed(arg), ...facts }, 0)) this.end('SIGPIPE');
       },
@@ -344,6 +332,8 @@ function tagged(tag: string, stream: OutStream): OutputHandler {
   const prefix = bytesOfArgument(tag);
   let atLineStart = true;
   return (bytes) => {
+    // The job before may have left its last line unfinished.
+    if (atLineStart) beginRow(stream);
     const parts: Uint8Array[] = [];
     for (let from = 0; from < bytes.byteLength;) {
       if (atLineStart) parts.push(prefix);

@@ -25,6 +25,7 @@ import { askDaemon, withApi } from '../command-context.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
 import { type JobCall, type JobOptions, jobSpecOf } from '../job-options.ts';
 import { printError } from '../output.ts';
+import { lendScreen } from '../screen.ts';
 import { inOneLine } from './run-report.ts';
 
 /** How long to wait for the daemon. The limit is generous: the daemon is busiest when slots matter most. */
@@ -155,6 +156,7 @@ export async function runInPlace(
   if (cause !== '') printRemarks([`${shown}. So the command runs here, without waiting for a slot`]);
   const [program = '', ...words] = startWords(spec, options);
   const further = Array.from({ length: Math.max(2, ...open) - 2 }, (_, at) => at + 3);
+  lendScreen();
   const child = spawn(program, words, {
     cwd: spec.cwd,
     env: { ...inheritedEnvironment(), ...spec.env },

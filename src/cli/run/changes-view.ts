@@ -6,7 +6,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import { changeCounts, isExplained } from '../../client/run-reports.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
 import { withParents } from '../../platform/with-parents.ts';
-import { printError, stderrColourWanted } from '../output.ts';
+import { printError, printErrorLines, stderrColourWanted } from '../output.ts';
 import { painter } from '../text-table.ts';
 
 const LEFT_SHOWN_MAX = 3;
@@ -138,7 +138,7 @@ export function folderInProject(cwd: string, syncRoot: string | null): string {
 export function printRemarks(lines: readonly string[]): void {
   const paint = painter(stderrColourWanted());
   for (const line of lines) {
-    if (process.stderr.isTTY) process.stderr.write(`${paint('dim', line)}\n`);
+    if (process.stderr.isTTY) printErrorLines(`${paint('dim', line)}\n`);
     else printError(line);
   }
 }

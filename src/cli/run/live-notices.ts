@@ -1,6 +1,7 @@
 // Prints the notices of a running job between its output, without garbling the display of a full-screen program.
-import { MS_PER_SECOND, NEWLINE, TerminalModes } from '../../util/index.ts';
-import { type OutStream, printDimError, printError, writeTo } from '../output.ts';
+import { MS_PER_SECOND, TerminalModes } from '../../util/index.ts';
+import { printDimError, printError, writeTo } from '../output.ts';
+import type { OutStream } from '../screen.ts';
 import { pause } from '../../platform/pause.ts';
 import { awayAfter, awayText, backText } from '../../jobs/rules/node-away-text.ts';
 import type { ApiClient, NodeAway, JobEvent } from '../../client/types.ts';
@@ -11,7 +12,6 @@ const NOTICES_MAX = 64;
 
 // A process has only one terminal, so this state is global to the module.
 let modes = new TerminalModes();
-let isMidLine = false;
 let waiting: readonly (() => void)[] = [];
 let shown: readonly string[] = [];
 
@@ -28,11 +28,7 @@ export function showNotice(notice: string, print = printError): void {
 
 export function printWaitingNotices(): void {
   process.off('exit', printWaitingNotices);
-  for (const print of waiting) {
-    if (isMidLine) process.stderr.write('\r\n');
-    isMidLine = false;
-    print();
-  }
+  for (const print of waiting) print();
   waiting = [];
 }
 
@@ -43,10 +39,7 @@ export function noteModes(names: readonly string[]): void {
 
 /** Writes a job's output as `writeTo` does, and tracks the terminal's state to know when notices can be printed. */
 export async function writeJobOutput(stream: OutStream, bytes: Uint8Array): Promise<void> {
-  if (stream.isTTY && process.stderr.isTTY) {
-    modes.read(Buffer.from(bytes).toString('latin1'));
-    isMidLine = bytes.at(-1) !== NEWLINE;
-  }
+  if (stream.isTTY && process.stderr.isTTY) modes.read(Buffer.from(bytes).toString('latin1'));
   await writeTo(stream, bytes.slice());
   if (waiting.length > 0 && !modes.isFullScreen) printWaitingNotices();
 }
@@ -58,11 +51,16 @@ const SAME_TIME_MS = 2 * MS_PER_SECOND;
 const ASK_AGAIN_MS = 500;
 
 interface Loss {
-  readonly fate: NodeAway['fate'];
-  /** When `fate`, what becomes of the job if its node stays away, takes effect, on this process's clock. */
+  readonly away: NodeAway;
+  /** When the `fate` of `away`, what becomes of the job if its node stays away, takes effect, on this process's clock. */
   readonly atMs: number;
   /** Null once the line was printed. */
   timer: NodeJS.Timeout | null;
+}
+
+function isSameNews(known: Loss, away: NodeAway, atMs: number): boolean {
+  if (known.away.restarting === true || away.restarting === true) return known.away.restarting === away.restarting;
+  return known.away.fate === away.fate && Math.abs(known.atMs - atMs) < SAME_TIME_MS;
 }
 
 /** Says on stderr that a job's node is out of reach and what follows from that, and that it is back. */
@@ -88,12 +86,12 @@ export class LinkReporter {
     const known = this.#losses.get(node);
     const sinceMs = performance.now();
     const atMs = sinceMs + (away?.in_ms ?? 0);
-    if (known !== undefined && known.fate === away?.fate && Math.abs(known.atMs - atMs) < SAME_TIME_MS) return;
+    if (known !== undefined && away !== null && isSameNews(known, away, atMs)) return;
     const wasReported = known?.timer === null;
     clearTimeout(known?.timer ?? undefined);
     this.#losses.delete(node);
     if (away === null) return wasReported ? this.#print(backText(node)) : undefined;
-    const loss: Loss = { fate: away.fate, atMs, timer: null };
+    const loss: Loss = { away, atMs, timer: null };
     const report = (): void => {
       loss.timer = null;
       this.#print(awayText(awayAfter(away, performance.now() - sinceMs)));

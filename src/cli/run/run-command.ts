@@ -1,5 +1,4 @@
 // `meshwork run`: chooses how a command runs (as a job, in the background, split or directly), and relays its I/O.
-import { fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { cliCommand, isJobId } from '../../util/index.ts';
 import {
@@ -19,7 +18,8 @@ import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-c
 import { jobSpecOf, type JobOptions, type JobCall, clash, badArgument } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
 import { JsonOutput, printDimError, printError, printJson, printLine, withOutput } from '../output.ts';
-import { writeJobOutput } from './live-notices.ts';
+import { hasOneOutput } from '../screen.ts';
+import { showNotice, writeJobOutput } from './live-notices.ts';
 import { ownNameOf, reportEnd, reportDetached, reportRefusal, reportToPeople, isTerse, traceOf } from './run-report.ts';
 import { controlJob, getsTerminal, isUserTyped, JobTerminal, withTerminal } from './terminal.ts';
 import { WaitLine } from '../progress-bar.ts';
@@ -116,6 +116,7 @@ async function asSplitRun(api: ApiClient, spec: JobSpec, call: JobCall, more: re
 const inForeground = (spec: JobSpec, { shim, auto }: JobOptions, terminal: JobTerminal | null): JobSpec => ({
   ...(terminal === null ? spec : withTerminal(spec, terminal.stty)),
   ...(isUserTyped() ? { typed: true } : {}),
+  // Two pipes would not keep the order of the lines.
   ...(shim === true && terminal === null && hasOneOutput() ? { merge: true } : {}),
   ...(auto === true ? { keeps_leftovers: true } : {}),
 });
@@ -139,7 +140,7 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
     onStderr: json ? (bytes) => stderr.push(bytes) : output.stderr,
     onEvent: (event) => {
       terminal?.onEvent(event);
-      if (event.kind === 'state' && event.notice !== undefined) waitLine.announce(event.notice);
+      if (event.kind === 'state' && event.notice !== undefined) showNotice(event.notice);
       else if (!json) waitLine[isTerse(options) ? 'onEventBriefly' : 'onEvent'](event);
     },
   });
@@ -216,12 +217,6 @@ function outputWriters(waitLine: WaitLine, terminal: JobTerminal | null, onReade
       }
     };
   return { stdout: writer('stdout'), stderr: writer('stderr'), isReaderGone: (): boolean => closed.size > 0 };
-}
-
-/** Whether stdout and stderr are one file, as after `2>&1`. Two pipes would not keep the order of the lines. */
-function hasOneOutput(): boolean {
-  const [out, error] = [fstatSync(1, { bigint: true }), fstatSync(2, { bigint: true })];
-  return out.ino !== 0n && out.ino === error.ino && out.dev === error.dev;
 }
 
 /** The stdin for a job without a terminal. Null means /dev/null, which it also gets if stdin here is a terminal. */

@@ -157,8 +157,6 @@ const ordinal = (count: number): string => ['', 'first', 'second', 'third'][coun
 
 /** Tells the user who has detached from a job how to attach again. @returns the exit code */
 export function reportDetached(job: string): number {
-  // The cursor is wherever the job's program has put it.
-  if (process.stderr.isTTY) process.stderr.write('\n');
   printError(`job ${job} goes on; \`${cliCommand(`attach ${job}`)}\` comes back to it`);
   return 0;
 }

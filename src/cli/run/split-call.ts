@@ -1,7 +1,7 @@
 // `meshwork split-call`, which only the catchers of a split run start. This process stands in for the test runner that
 // was caught: it has the runner's folder, environment and streams, and ends with the runner's exit code.
 import { availableParallelism } from 'node:os';
-import { MeshError, NEWLINE, setCommandHome } from '../../util/index.ts';
+import { MeshError, setCommandHome } from '../../util/index.ts';
 import { withoutJobServer } from '../../protocol/inherited-variables.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { connectNextDaemon } from '../../client/api-client.ts';
@@ -20,6 +20,7 @@ import type { StopSignal } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import { printDimError, writeTo } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';
+import { isMidLine, lendScreen } from '../screen.ts';
 
 /** A catcher that a signal ends can't pass it on, so this process looks this often whether its parent is still there. */
 const PARENT_CHECK_MS = 500;
@@ -123,24 +124,15 @@ function onStop(stop: (signal: StopSignal) => void): void {
 
 function ownStreams(): CallStreams {
   const bar = process.stderr.isTTY ? new ProgressBar(process.stderr) : null;
-  let isMidLine = false;
+  // The user's command has had the terminal so far.
+  lendScreen();
   return {
-    write: async (stream, bytes) => {
-      if (bytes.byteLength === 0) return;
-      bar?.clear();
-      isMidLine = bytes.at(-1) !== NEWLINE;
-      // If the output's reader has gone, the suite still runs to its verdict.
-      await Promise.allSettled([writeTo(process[stream], bytes)]);
-    },
-    announce: (notice) => {
-      bar?.clear();
-      if (isMidLine) process.stderr.write('\n');
-      isMidLine = false;
-      printDimError(notice);
-    },
+    // If the output's reader has gone, the suite still runs to its verdict.
+    write: async (stream, bytes) => void (await Promise.allSettled([writeTo(process[stream], bytes)])),
+    announce: printDimError,
     showProgress: (line) => {
-      if (line === null) bar?.clear();
-      else if (!isMidLine) bar?.show(() => line, null, false);
+      if (line === null) lendScreen();
+      else if (!isMidLine()) bar?.show(() => line, null, false);
     },
   };
 }

@@ -9,7 +9,8 @@ import { isIdInUse } from '../../platform/signals.ts';
 import type { JobEvent, JobHandle, JobSpec, StopSignal, TerminalSize } from '../../client/types.ts';
 import { agentSessionOf } from '../../client/job-spec.ts';
 import type { JobOptions } from '../job-options.ts';
-import { noteRawTerminal, printText, printError } from '../output.ts';
+import { printControls, printError } from '../output.ts';
+import { noteRawTerminal } from '../screen.ts';
 import { ReadDetector, type Steer, steerOrWarn, Suspension, watchLeaveKeys } from '../attach/job-keys.ts';
 import { signalExitCode } from './exit-code.ts';
 
@@ -183,7 +184,7 @@ export class JobTerminal {
 
   /** Gives the terminal to the user's shell, as it was before the program changed it. */
   onStop(): void {
-    if (!this.#isGivenBack) printText(this.#modes.resetSequence);
+    if (!this.#isGivenBack) printControls(this.#modes.resetSequence);
     this.#isGivenBack = true;
     this.#setRaw(this.#wantsRaw);
     process.stdin.pause();
@@ -216,7 +217,7 @@ export class JobTerminal {
     const job = this.#job;
     if (job === null) return;
     // A program that is left running has not reset the modes of the terminal.
-    if (job.leave !== null && this.#isRaw) printText(this.#modes.resetSequence);
+    if (job.leave !== null && this.#isRaw) printControls(this.#modes.resetSequence);
     this.#restore();
     this.#job = null;
     this.#suspension?.close();
@@ -247,7 +248,7 @@ export class JobTerminal {
   #typeSignalKey(key: number): boolean {
     if (this.#detector === null || this.#job === null || !this.#isRunning || this.hasEndedJob) return false;
     // The job's terminal echoes the key, too. Its echo overwrites the one here.
-    printText('\b\b');
+    if (!this.stty.includes('-echo') && !this.stty.includes('-echoctl')) printControls('\b\b');
     this.#forward(Uint8Array.of(key));
     this.#countInterrupts(Uint8Array.of(key));
     return true;
@@ -258,7 +259,7 @@ export class JobTerminal {
   };
 
   #redraw(): void {
-    printText(this.#modes.setSequence);
+    printControls(this.#modes.setSequence);
     if (this.#job === null) return;
     const redraw = { act: 'resize', size: terminalSize(), redraw: true } as const;
     void steerOrWarn(this.#job.steer, redraw, 'the job has not got the size of this window');

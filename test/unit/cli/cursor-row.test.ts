@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { CursorRow } from '../../../src/cli/cursor-row.ts';
+
+const BY_BLANKS = '    \r\u001B[K';
+
+test.each([
+  ['a whole line', 'a\n', ''],
+  ['an unfinished line', 'a', '\n'],
+  ['a line that ends with a carriage return', '50%\r', '\n'],
+  ['colours and a title behind a whole line', 'a\n^[0m^]0;title\u0007^(B', ''],
+  ['a spinner that was erased', '|^[1G^[0K', ''],
+  ['an erasure that leaves the start of the row', 'ab^[K', '\n'],
+  ['a row that was erased around the cursor', 'ab^[2K', '\r'],
+  ['a move up into the output', 'a\nb\nc^[2A', '\n\n\n'],
+  ['rows that were erased from below', 'a\nb\n^[1A^[K^[1A^[K', ''],
+  ['a visit to the alternate screen', 'a\n^[?1049h^[Hb^[?1049l', ''],
+  ['nothing but modes', '^[?25h', BY_BLANKS],
+])('the way to a free row after %s does not depend on how the output is cut', (_, output, way) => {
+  const text = output.replaceAll('^', '\u001B');
+  for (const pieces of [[text], text.split('')]) {
+    const cursor = new CursorRow();
+    for (const piece of pieces) cursor.read(piece);
+    expect(cursor.moveToFreeRow(4)).toBe(way);
+  }
+});
+
+test('a raw terminal gets carriage returns, and one of unknown width a new row if its cursor may be anywhere', () => {
+  const cursor = new CursorRow();
+  expect(cursor.moveToFreeRow(null)).toBe('\n');
+  cursor.isRaw = true;
+  cursor.read('a\n');
+  expect(cursor.moveToFreeRow(null)).toBe('\r');
+  cursor.read('a');
+  expect(cursor.moveToFreeRow(null)).toBe('\r\n');
+});
