@@ -3,7 +3,6 @@ import type { MeshJobs } from '../jobs/index.ts';
 import { whenResponsive } from '../platform/user-files.ts';
 import type { ApiParams, ApiResults } from '../protocol/control-socket.ts';
 import type { ProjectFiles } from '../sync/index.ts';
-import type { NodeId } from '../util/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 
 export interface TreeRootOptions {
@@ -19,7 +18,7 @@ export async function findTreeRoot(
   await whenResponsive(cwd);
   const found = await files.findProject(cwd, null);
   const project = found.ok ? found.value : null;
-  if (project === null || !projects.nodesWithTreeOf(project).includes(node as NodeId)) return { roots: null };
-  const there = await jobs.askForTreeRoot(node as NodeId, project.key);
+  if (project === null || !projects.nodesWithTreeOf(project).includes(node)) return { roots: null };
+  const there = await jobs.askForTreeRoot(node, project.key);
   return { roots: there === null ? null : { here: project.root, there } };
 }

@@ -212,12 +212,13 @@ const brief = (text: string): string => escapeControls(shortened(text, TEXT_CHAR
 
 /** Exit codes after Ctrl-C, and after the reader of the output has gone, as with `| head`. */
 const ENDED_BY_USER: ReadonlySet<number | null> = new Set([130, 141]);
-const NO_SUCH_COMMAND = 127;
+/** The exit code of a shell for a mistyped command, and of the jobs of `meshwork cp` for a mistyped path. */
+const MISTYPED = 127;
 const NO_SUCH_NAME: ReadonlySet<string> = new Set(['unknown_node', 'ambiguous_node', 'no_capable_node', 'cwd_missing']);
 
 /** Whether a failure needs no banner: a mistyped name, or a shell, whose last exit code its user has already seen. */
 const isHarmless = ({ return_code: code, error, command }: JobRecord): boolean =>
-  error === null ? code === NO_SUCH_COMMAND || command === 'shell' : NO_SUCH_NAME.has(error.code);
+  error === null ? code === MISTYPED || command === 'shell' : NO_SUCH_NAME.has(error.code);
 
 function resultOf(record: JobRecord): Result {
   if (record.state !== 'finished') return record.state === 'running' || record.duration_ms > 0 ? 'running' : 'waiting';

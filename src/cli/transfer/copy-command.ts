@@ -2,9 +2,12 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { join, relative, resolve as resolvePath } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
-import { HeadAndTail, MeshError, MIB } from '../../util/index.ts';
+import { HeadAndTail, isAtOrBelow, MeshError, MIB, type NodeId } from '../../util/index.ts';
 import { requireNode } from '../../client/nodes.ts';
+import { nullIfRefused } from '../../client/run-reports.ts';
+import { shownFolder } from '../../platform/current-folder.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { isUtf8, quote, wellFormed } from '../argument-bytes.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
@@ -20,6 +23,8 @@ interface Place {
   readonly node: NodeReport | null;
   readonly path: string;
   readonly typed: string;
+  /** The path begins with neither `/` nor `~`, so on a node it may also mean a file of the current project. */
+  readonly isRelative: boolean;
 }
 
 /** The running sender or receiver of a copy. `lines` has its error messages, or its remarks if it succeeded. */
@@ -32,7 +37,10 @@ export function addCopyCommand(program: CliCommand): void {
   program
     .subcommand('cp', 'copy files and folders to or from another node; a file that is replaced stays as NAME.~1~')
     .usage('[NODE:]PATH… [NODE:]PATH')
-    .argument('<path...>', "the sources, then the target; after NODE: a relative path begins at that node's home")
+    .argument(
+      '<path...>',
+      "the sources, then the target; after NODE: a relative path begins at that node's home; a source that is not there is taken from this project on that node",
+    )
     .option('-r, --recursive', 'has no effect, since folders are always copied')
     .option('-p, --preserve', 'has no effect, since modes and times are always kept')
     .example('meshwork cp tower:logs/train.log .', 'meshwork cp data/ tower:/srv/')
@@ -49,7 +57,8 @@ async function copyCommand({ connect, json }: CliContext, paths: readonly string
     if (target === undefined || sources.length === 0) throw badArgument('give a source and a target');
     if (target.node === null && sources.some(({ node }) => node === null))
       throw badArgument('neither source nor target names a node: write NODE:PATH');
-    const to = sources.length === 1 ? target : { ...target, path: `${target.path}/` };
+    // Several sources need a folder that exists. With a slash alone, the first would become that folder.
+    const to = sources.length === 1 ? target : { ...target, path: `${target.path.replace(/\/+$/, '')}/.` };
     const notices: string[] = [];
     const faults: string[] = [];
     // As with cp and scp, a source that fails does not keep the others from being copied.
@@ -71,7 +80,18 @@ function placeOf(word: string, status: StatusReport): Place {
   const [, name, there = ''] = /^([^/:]+):(.*)$/s.exec(word) ?? [];
   const path = name === undefined ? word : there.replace(/^~(?:\/+|$)/, '') || '.';
   const node = name === undefined ? null : requireNode(name, status);
-  return { node, path: /^\.{0,2}\//.test(path) ? path : `./${path}`, typed: wellFormed(word) };
+  const isRelative = name !== undefined && !/^(?:~?\/|~?$)/.test(there);
+  return { node, path: /^\.{0,2}\//.test(path) ? path : `./${path}`, typed: wellFormed(word), isRelative };
+}
+
+/** Where a relative path lies in the node's tree of the current project; null if there is no such place. */
+async function pathInTree(api: ApiClient, { node, path, isRelative }: Place): Promise<string | null> {
+  if (node === null || !isRelative) return null;
+  const cwd = shownFolder();
+  // A daemon of an earlier release has no such request, and then the home alone counts.
+  const roots = (await api.call('tree_root', { cwd, node: node.id as NodeId }).catch(nullIfRefused))?.roots ?? null;
+  const here = resolvePath(cwd, path);
+  return roots !== null && isAtOrBelow(roots.here, here) ? join(roots.there, relative(roots.here, here)) : null;
 }
 
 /** Copies one file or folder. @returns why it failed, or what both ends have remarked, such as replaced files */
@@ -82,9 +102,13 @@ async function copy(api: ApiClient, from: Place, to: Place): CopyProcess['done']
   const [token, archive, serves] = [randomUUID(), new PassThrough(), `cp ${from.typed} ${to.typed}`];
   const write = (bytes: Uint8Array): Promise<void> =>
     new Promise((resolve) => (archive.destroyed ? resolve() : archive.write(Buffer.from(bytes), () => resolve())));
-  const unrecorded = await canLeaveUnrecorded(api, from);
+  const [unrecorded, inTree] = await Promise.all([canLeaveUnrecorded(api, from), pathInTree(api, from)]);
+  const paths = inTree === null ? [from.path] : [from.path, inTree];
+  const sender = start(api, from, { serves, words: ['send', ...paths], stdin: null, write, unrecorded });
+  // A source that is missing starts no receiver, whose job would fail as well.
+  const early = await Promise.race([once(archive, 'readable').then(() => null), sender.done]);
+  if (early?.ok === false) return early;
   const receiver = start(api, to, { serves, words: ['receive', to.path, name, token], stdin: archive, write });
-  const sender = start(api, from, { serves, words: ['send', from.path], stdin: null, write, unrecorded });
   // The receiver places files only if the token follows the archive: tar takes some cut archives for whole ones.
   void sender.done.then(({ ok }) => archive.end(ok ? token : ''));
   const received = await receiver.done;

@@ -1,28 +1,43 @@
 # shellcheck shell=sh
-# Both ends of `meshwork cp`. Only POSIX sh and the options that GNU tar, bsdtar and BusyBox share are used.
+# Both ends of `meshwork cp`. They need POSIX sh, and GNU tar, bsdtar or the tar of BusyBox.
 # The stream between them is a tar archive, then `d` or `f` for a folder or a file, then a token. The command line adds
 # the token once the sender has succeeded, since tar takes some archives that were cut off for whole ones.
 unset CDPATH
 export COPYFILE_DISABLE=1 TAR_OPTIONS='--no-unquote --exclude=.meshwork-cp.*'
 
-fail() {
+# Refuses a path as it was typed. A shell has the same exit code for a mistyped command, and the page's banner of
+# failures leaves that out.
+refuse() {
   printf '%s\n' "$*" >&2
-  exit 1
+  exit 127
 }
 
-# GNU tar ends with 1 if a file has changed while it was read, such as a log. It says so, and the archive is whole.
-pack() { tar -c -f - "$@" || { [ $? = 1 ] && tar --version 2>&1 | grep -q 'GNU tar'; }; }
+pack() {
+  case $(tar --version 2>&1) in
+  # The own format of a Mac's tar has headers for extended attributes, flags and character sets, of which others warn.
+  bsdtar*) tar -c --format gnutar -f - "$@" ;;
+  # GNU tar ends with 1 if a file has changed while it was read, such as a log. It says so, and the archive is whole.
+  *'GNU tar'*) tar -c -f - "$@" || [ $? = 1 ] ;;
+  *) tar -c -f - "$@" ;;
+  esac
+}
 
-# send PATH. A link that PATH names is followed; links below it stay links.
+# send PATH [IN_TREE]. A link that PATH names is followed; links below it stay links. IN_TREE is the same path in the
+# tree of the user's project, which is taken if nothing is at PATH.
 send() {
+  if [ $# = 2 ] && [ ! -e "$1" ]; then
+    [ -e "$2" ] || refuse "$1: no such file or folder, neither in the home folder nor in the project"
+    printf '%s\n' "$1 is taken from the project, since the home folder has none" >&2
+    shift
+  fi
   if [ -d "$1" ]; then
     cd "$1" && pack . && printf d
   elif [ -f "$1" ]; then
     cd "${1%/*}/" && pack -h "./${1##*/}" && printf f
   elif [ -e "$1" ]; then
-    fail "$1 is neither a file nor a folder"
+    refuse "$1 is neither a file nor a folder"
   else
-    fail "$1: no such file or folder"
+    refuse "$1: no such file or folder"
   fi
 }
 
@@ -40,9 +55,9 @@ check() {
   if is_folder "$1" && [ -d "$2" ]; then
     each check "$1" "$2"
   elif is_folder "$2"; then
-    fail "$2 is a folder, which no file replaces"
+    refuse "$2 is a folder, which no file replaces"
   elif [ -e "$2" ] && [ ! -L "$2" ] && { is_folder "$1" || [ ! -f "$2" ]; }; then
-    fail "$2 exists, and is of another kind"
+    refuse "$2 exists, and is of another kind"
   fi
 }
 
@@ -73,9 +88,18 @@ place() {
 # receive PATH NAME TOKEN. Unpacks beside the target, and moves the files into place only if the token arrived.
 receive() {
   to=$1
-  if [ -d "$to" ]; then to=${to%/}/$2; fi
+  is_new_folder=false
+  if [ -d "$to" ]; then
+    to=${to%/.}
+    to=${to%/}/$2
+  fi
+  # As with `cp -r out/ new/`, a missing folder becomes the copy of a folder, but is not made for a file.
+  while [ "$to" != "${to%/}" ]; do
+    to=${to%/}
+    is_new_folder=true
+  done
   if [ -L "$to" ] && [ -e "$to" ]; then to=$(readlink -f "$to") || exit; fi
-  [ -d "${to%/*}/" ] || fail "${to%/*}: no such folder"
+  [ -d "${to%/*}/" ] || refuse "${to%/*}: no such folder"
   work=$(mktemp -d "${to%/*}/.meshwork-cp.XXXXXX") || exit
   trap 'chmod -R u+rwX "$work"; rm -rf "$work"' EXIT
   trap 'exit 1' HUP INT TERM PIPE
@@ -85,7 +109,10 @@ receive() {
     { tar -x -p -o -f - -C "$work/new" && cat >/dev/null; } || exit
   case $(cat "$work/end") in
   "d$3") new=$work/new ;;
-  "f$3") new=$work/new/$2 ;;
+  "f$3")
+    if "$is_new_folder"; then refuse "$to: no such folder"; fi
+    new=$work/new/$2
+    ;;
   *) exit 1 ;;
   esac
   # Clear setuid and setgid: the files have a new owner, and must not run with that owner's rights.
