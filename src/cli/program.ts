@@ -25,6 +25,7 @@ import { DAILY_HELP, HELP, usageErrorText } from './help/help-texts.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
 import { cancelCommand, jobsCommand, logsCommand, waitCommand } from './job-commands.ts';
 import type { MapOptions } from './map/map-command.ts';
+import { misplacedNode } from './misplaced-node.ts';
 import { printError, printJson, printText } from './output.ts';
 import { notifyAfter } from './run/notify.ts';
 import { runCommand } from './run/run-command.ts';
@@ -72,9 +73,16 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     const error = fileFault(thrown, "MESHWORK_HOME's disk") ?? thrown;
     invocation.exitCode = reportThrown(error, isJson(), program, split.command);
   }
-  const misplaced = invocation.exitCode === 0 ? null : misplacedOption(split);
+  const misplaced = invocation.exitCode === 0 ? null : await misplacedWord(split, context);
   if (misplaced !== null) printError(misplaced);
   return reportOutputError() ?? invocation.exitCode;
+}
+
+/** A hint for a failed command that had a word which was probably meant for meshwork; null if there is none. */
+async function misplacedWord(split: SplitCommand, context: () => CliContext): Promise<string | null> {
+  if (split.words.length === 0 || split.isMarked === true) return null;
+  const connect = async (): Promise<ApiClient> => context().connect();
+  return misplacedOption(split) ?? misplacedNode(split, connect);
 }
 
 /** Reports why a command has failed. @returns the exit code */

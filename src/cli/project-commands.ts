@@ -16,6 +16,7 @@ import { colourWanted, printAnswer, printError, printJson, printLine, printRepor
 import { type Cell, type Colour, fitted, headerOf, type Paint, painter, textTable } from './text-table.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { checkWorkspacesCommand } from './workspace-check.ts';
+import { type FileStat, statOf, statView } from './diff-stat.ts';
 import { leftText } from './run/changes-view.ts';
 
 /** The exit code if one of the named workspaces was not removed. rm(1) uses 1, too. */
@@ -193,7 +194,8 @@ export function addShelfCommands(program: CliCommand): void {
   program
     .subcommand('diff', 'show what a job on another node did to the project, as a unified diff')
     .argument('[job]', lastJob, givenJobId)
-    .example('meshwork diff', 'meshwork diff 01JD8Z3K | git apply --stat')
+    .option('--stat', 'show only how many lines changed in each file, as `git diff --stat` does')
+    .example('meshwork diff --stat', 'meshwork diff 01JD8Z3K | less')
     .runs(diffCommand);
   program
     .subcommand('undo', 'take back what a job on another node did to the project; what was changed since stays')
@@ -239,20 +241,38 @@ function printApplied(report: ApplyReport, view: (report: ApplyReport) => string
 }
 
 /** `diff`: prints the patches alone on stdout, so that other tools can read them. */
-export async function diffCommand({ connect, json }: CliContext, name: string | undefined): Promise<void> {
+export async function diffCommand(
+  { connect, json }: CliContext,
+  name: string | undefined,
+  { stat = false }: { readonly stat?: boolean } = {},
+): Promise<void> {
   return withApi(connect, async (api) => {
     const first = await api.call('diff', { ...(name === undefined ? {} : { job: name }), cwd: currentFolder() });
     const { job, notices, git } = first;
     if (json) {
-      const files: DiffFile[] = [];
-      for await (const file of filesOf(api, first)) files.push(file);
+      const files: (DiffFile | FileStat)[] = [];
+      for await (const file of filesOf(api, first)) files.push(stat ? statOf(file) : file);
       return void printJson({ job_id: job, notices, git, files });
     }
-    const paint = process.stdout.isTTY ? painter(colourWanted()) : null;
-    for await (const file of filesOf(api, first)) if (!printLine(diffView(job, file, paint))) return;
+    const isRead = stat ? await printStat(filesOf(api, first)) : await printPatches(job, filesOf(api, first));
+    if (!isRead) return;
     const isEmpty = first.files.length + git.length + notices.length === 0;
     for (const line of isEmpty ? [`job ${job} changed no sources`] : [...git, ...notices]) printError(line);
   });
+}
+
+/** @returns false if the reader of stdout has gone */
+async function printPatches(job: string, files: AsyncIterable<DiffFile>): Promise<boolean> {
+  const paint = process.stdout.isTTY ? painter(colourWanted()) : null;
+  for await (const file of files) if (!printLine(diffView(job, file, paint))) return false;
+  return true;
+}
+
+/** @returns false if the reader of stdout has gone */
+async function printStat(files: AsyncIterable<DiffFile>): Promise<boolean> {
+  const stats: FileStat[] = [];
+  for await (const file of files) stats.push(statOf(file));
+  return stats.length === 0 || printLine(statView(stats, terminalColumns(), painter(colourWanted())));
 }
 
 /** Yields a diff's files, page by page. Later requests name the job, since the project's last job may change. */

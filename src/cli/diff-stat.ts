@@ -1,0 +1,79 @@
+// `meshwork diff --stat`: sums up a job's patches with a line for each file, as `git diff --stat` does.
+import { countOf, escapeControls } from '../util/index.ts';
+import type { DiffFile } from '../client/types.ts';
+import { cutCell, displayWidth, type Paint } from './text-table.ts';
+
+/** The width of the lines if stdout is no terminal. git uses the same. */
+const USUAL_COLUMNS = 80;
+const BAR_CELLS_MIN = 10;
+const NAME_CELLS_MIN = 20;
+const BINARY = 'Bin';
+
+export interface FileStat extends Pick<DiffFile, 'path' | 'state'> {
+  readonly insertions: number;
+  readonly deletions: number;
+  /** The file is binary or very large, so its lines are not counted. */
+  readonly binary: boolean;
+}
+
+const REMARKS: Readonly<Record<DiffFile['state'], string>> = {
+  applied: '',
+  held: ' (held back)',
+  conflict: ' (lost a conflict)',
+  undone: ' (undone)',
+};
+
+export function statOf({ path, state, patch }: DiffFile): FileStat {
+  const stat = { path, state, insertions: 0, deletions: 0, binary: false };
+  // Only in a header does `--- x` name a file. A file that has become a link has two headers.
+  let isHeader = true;
+  for (const line of patch.split('\n')) {
+    if (line.startsWith('diff ')) isHeader = true;
+    else if (line.startsWith('@@')) isHeader = false;
+    else if (isHeader) stat.binary ||= line.startsWith('Binary files ');
+    else if (line.startsWith('+')) stat.insertions += 1;
+    else if (line.startsWith('-')) stat.deletions += 1;
+  }
+  return stat;
+}
+
+const changedLines = ({ insertions, deletions }: FileStat): number => insertions + deletions;
+const countText = (stat: FileStat): string => (stat.binary ? BINARY : String(changedLines(stat)));
+const largest = (numbers: readonly number[]): number => numbers.reduce((most, one) => Math.max(most, one), 0);
+
+/** @param columns the terminal's width. Without a terminal it is null, and no name is cut */
+export function statView(stats: readonly FileStat[], columns: number | null, paint: Paint): string {
+  const countCells = largest(stats.map((stat) => countText(stat).length));
+  const fixedCells = ' '.length + ' | '.length + countCells + ' '.length;
+  const remarkCells = largest(stats.map(({ state }) => REMARKS[state].length));
+  const freeCells = (columns ?? USUAL_COLUMNS) - fixedCells - remarkCells;
+  const nameCellsMax = columns === null ? Infinity : Math.max(NAME_CELLS_MIN, freeCells - BAR_CELLS_MIN);
+  const names = stats.map(({ path }) => cutCell({ text: escapeControls(path) }, nameCellsMax, 'end').text);
+  const nameCells = largest(names.map((name) => displayWidth(name)));
+  const barCells = Math.max(BAR_CELLS_MIN, freeCells - nameCells);
+  const cellsPerLine = Math.min(1, barCells / largest(stats.map(changedLines)));
+  const lines = stats.map((stat, at) => {
+    const name = names[at] ?? '';
+    const padding = ' '.repeat(nameCells - displayWidth(name));
+    const count = countText(stat).padStart(countCells);
+    return ` ${name}${padding} | ${count}${barOf(stat, cellsPerLine, paint)}${REMARKS[stat.state]}`;
+  });
+  return [...lines, totalsLine(stats)].join('\n');
+}
+
+/** Even a single changed line gets a sign. */
+function barOf(stat: FileStat, cellsPerLine: number, paint: Paint): string {
+  if (changedLines(stat) === 0) return '';
+  const signs = (sign: string, lines: number): string =>
+    lines === 0 ? '' : sign.repeat(Math.max(1, Math.floor(lines * cellsPerLine)));
+  return ` ${paint('green', signs('+', stat.insertions))}${paint('red', signs('-', stat.deletions))}`;
+}
+
+function totalsLine(stats: readonly FileStat[]): string {
+  const insertions = stats.reduce((sum, stat) => sum + stat.insertions, 0);
+  const deletions = stats.reduce((sum, stat) => sum + stat.deletions, 0);
+  const parts = [` ${countOf(stats.length, 'file')} changed`];
+  if (insertions > 0 || deletions === 0) parts.push(`${countOf(insertions, 'insertion')}(+)`);
+  if (deletions > 0 || insertions === 0) parts.push(`${countOf(deletions, 'deletion')}(-)`);
+  return parts.join(', ');
+}
