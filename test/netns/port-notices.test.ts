@@ -1,0 +1,101 @@
+/** What a command is told when a port of localhost is not what it expects. Each machine has a network of its own. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { ForeignPeer } from '../fixtures/foreign-peer.ts';
+import { type RunOptions, until } from '../fixtures/nodes.ts';
+
+const peer = new ForeignPeer({ hasLan: true });
+const FILES = {
+  'p.mjs': readFileSync('test/fixtures/port-programs.mjs', 'utf8'),
+  'listen.cjs': "require('net').createServer().listen(Number(process.env.PORT), '127.0.0.1');",
+  // Python's complaint names no port.
+  'vague.sh': 'echo "OSError: [Errno 98] Address already in use" >&2; exit 1',
+};
+let shared: string | undefined;
+const root = (): string => (shared ??= peer.project(FILES));
+
+/** Starts a line that runs until the test has ended. */
+function keep(line: string, options: RunOptions = {}) {
+  const running = peer.start('desk', root(), `exec ${line} 2>&1`, options);
+  onTestFinished(async () => {
+    running.child.kill('SIGINT');
+    await running.done;
+  });
+  const says = (text: string) => until(`${line} says ${text}`, () => running.stdoutSoFar().includes(text));
+  return { ...running, says };
+}
+
+/** @returns the short id of the job for which the port is held */
+async function holderOf(port: number): Promise<string> {
+  const listed = async () => (await peer.node('desk').ask((api) => api.call('ports', {}))).ports;
+  const { job } = await until(`port ${port} is open`, async () => (await listed()).find((one) => one.port === port));
+  return job.slice(0, 14);
+}
+
+const noticesHere = async (line: string): Promise<readonly string[]> =>
+  (await peer.run(root(), line, '--local')).notices;
+
+describe('a port that is held for another job', () => {
+  it('is named with that job when a command fails on it here, and after no other failure', async () => {
+    keep('meshwork run --on tower -- node p.mjs serve 5000');
+    const taken = `port 5000 is taken here: it leads to tower for job ${await holderOf(5000)} (\`node p.mjs serve 5000\`); \`meshwork ports close 5000`;
+    for (const line of ['node p.mjs serve 5000 > /dev/null', 'PORT=$((4999 + 1)) node listen.cjs', 'sh vague.sh'])
+      expect(await noticesHere(line), line).toEqual([expect.stringContaining(taken)]);
+    const inBackground = 'meshwork wait $(meshwork run --local --background -- sh vague.sh)';
+    expect((await peer.type('desk', root(), inBackground)).stderr).toContain(taken);
+
+    await keep('node p.mjs serve 5001').says('listens');
+    for (const line of ['exit 1', 'sh vague.sh || true', 'PORT=5001 node listen.cjs', 'false http://localhost:5000/'])
+      expect(await noticesHere(line), line).toEqual([]);
+  });
+
+  it('is named on the node from which it leads back, whichever of the two nodes submits the command', async () => {
+    await keep('node p.mjs serve 5010').says('listens');
+    keep('meshwork run --on tower -- sleep 600', { env: { API: 'http://localhost:5010' } });
+    const job = await holderOf(5010);
+    expect((await peer.run(root(), 'node p.mjs serve 5010', '--on tower')).notices).toEqual([
+      expect.stringContaining(`port 5010 is taken on tower: it leads to this machine for job ${job} (\`sleep 600\`)`),
+    ]);
+    const listen = ['node', '-e', 'net.createServer().listen(5010, "127.0.0.1")'];
+    const { stderr } = await peer.node('tower').run(['run', '--local', '--', ...listen], { cwd: '/' });
+    expect(stderr.toString()).toContain(`port 5010 is taken here: it leads to desk for job ${job}; it is free when`);
+  });
+});
+
+describe('a server that comes up here only after a command has started elsewhere', () => {
+  const missed = (port: number, by: string): string =>
+    `the command on tower misses your server at localhost:${port}, which ${by} names: it came up only after`;
+
+  it('is named while the command waits for it, and is reached when the command is run again', async () => {
+    const env = { API: 'http://localhost:6000' };
+    const waiting = keep("meshwork run --on tower -- 'echo begun; sleep 600'", { env });
+    await waiting.says('begun');
+    await keep('node p.mjs serve 6000').says('listens');
+    await waiting.says(missed(6000, 'API'));
+    expect((await peer.run(root(), 'node p.mjs ask 6000', '--on tower', { env })).stdout).toBe('0 bye\n');
+  });
+
+  it.each([
+    ['a variable', 6001, 'PGHOST', "PGHOST=localhost PGPORT=6001 meshwork run --on tower -- 'echo begun; read; false'"],
+    [
+      'its words',
+      6002,
+      'false',
+      "meshwork run --on tower --no-sync --cwd / -- 'echo begun; read; false localhost:6002'",
+    ],
+  ])('is named once if the command fails at once, and %s name the port', async (_, port, by, line) => {
+    const job = keep(`env ${line}`, { input: 'pipe' });
+    await job.says('begun');
+    await keep(`node p.mjs serve ${port}`).says('listens');
+    job.child.stdin?.end('\n');
+    expect((await job.done).stdout.toString().split(missed(port, by))).toHaveLength(2);
+  });
+
+  it("is not mistaken for the command's own server, whose port has come here", async () => {
+    const line = "meshwork run --on tower -- 'node p.mjs serve 6010 & read; false'";
+    const job = keep(line, { input: 'pipe', env: { BASE_URL: 'http://localhost:6010' } });
+    await job.says('localhost:6010 leads to tower');
+    job.child.stdin?.end('\n');
+    expect((await job.done).stdout.toString()).not.toContain('misses your server');
+  });
+});
