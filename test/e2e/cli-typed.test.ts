@@ -1,0 +1,146 @@
+/** What people type who know ssh, scp and git. The other node has a disk and a home of its own. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { rowOf } from '../../src/web/feed.ts';
+import { ForeignPeer } from '../fixtures/foreign-peer.ts';
+import { lacks } from '../fixtures/needs.ts';
+import { readTree, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
+
+const peer = new ForeignPeer();
+const type = (cwd: string, line: string) => peer.type('desk', cwd, line);
+const atTower = (line: string) => peer.type('tower', peer.homes.tower, line);
+const emptyProject = (): string => peer.project({});
+
+describe('the name of a node in the place of the command', () => {
+  it.each([
+    ['run tower -- make -j8', 'run --on tower -- make -j8'],
+    ["run TOWER 'cd src && make'", "run --on TOWER -- 'cd src && make'"],
+    ['run tower --timeout 1m -- make', 'run --on tower --timeout 1m -- make'],
+    ['run --no-ports all -- uptime', 'run --on all … -- uptime'],
+    ['map tower -- gzip ::: a', 'map --on tower -- gzip ::: a'],
+  ])('`%s` fails, and suggests `%s`', async (typed, meant) => {
+    const { code, stderr } = await type(emptyProject(), `meshwork ${typed}`);
+    expect(code).not.toBe(0);
+    expect(stderr.replace(/ --home \S+/, '')).toContain(
+      `was taken for the program to run. --on names a node: \`meshwork ${meant}`,
+    );
+  });
+
+  it('gets no hint if it is a program, too, and neither does a program that is merely missing', async () => {
+    const root = emptyProject();
+    writeScript(join(root, 'bin/tower'), 'echo "$@"; exit 3');
+    const ran = await type(root, 'PATH=$PWD/bin:$PATH meshwork run tower -- make');
+    expect(ran).toMatchObject({ code: 3, stdout: '-- make\n', stderr: expect.not.stringContaining('--on names') });
+    expect((await type(root, 'meshwork run no-such-program -- make')).stderr).not.toContain('--on names');
+  });
+});
+
+describe('what a command has changed', () => {
+  it('is summed up by diff --stat as git does it, also as JSON and after undo', async () => {
+    const root = peer.project({ 'a.txt': '1\n-- x\n3\n', 'old.txt': 'gone\n', 'run.sh': ':\n' });
+    await peer.run(root, String.raw`printf '1\n++ y\n3\n4' > a.txt; rm old.txt; chmod +x run.sh; seq 3 > new.txt`);
+    const { stdout: ofGit } = await type(root, 'git add -N new.txt; git diff --stat --no-renames');
+    expect(ofGit).toContain('4 files changed, 5 insertions(+), 2 deletions(-)');
+    expect(await type(root, 'meshwork diff --stat')).toEqual({ code: 0, stdout: ofGit, stderr: '' });
+    const { files } = JSON.parse((await type(root, 'meshwork diff --stat --json')).stdout) as { files: unknown[] };
+    expect(files[0]).toEqual({ path: 'a.txt', state: 'applied', insertions: 2, deletions: 1, binary: false });
+    const { stdout: job } = await type(root, `meshwork undo --json | grep -oE '[0-9A-Z]{26}' | head -1`);
+    expect((await type(root, `meshwork diff --stat ${job}`)).stdout).toContain(' a.txt   | 3 ++- (undone)\n');
+  });
+
+  it('keeps the bars of diff --stat within a line, and counts no lines of a binary file', async () => {
+    const root = emptyProject();
+    await peer.run(root, String.raw`seq 5000 > long; echo 1 > one; printf '\0' > zero`);
+    expect((await type(root, 'meshwork diff --stat')).stdout.split('\n')).toEqual([
+      ` long | 5000 ${'+'.repeat(67)}`,
+      ' one  |    1 +',
+      ' zero |  Bin',
+      ' 3 files changed, 5001 insertions(+)',
+      '',
+    ]);
+  });
+
+  it.each([
+    ["run --on tower -- 'touch a b'", '2 files came back (a, b)'],
+    ["run --on tower -- 'touch a b c d e; rm README'", '5 files came back (a, b, c and 2 more); README deleted'],
+    ["map --on tower -j 1 -- 'echo {} | tee {} > last' ::: a b", '3 files came back (a, last, b)'],
+  ])('is named at a terminal: `%s` ends with "%s"', async (typed, line) => {
+    const { stdout } = await type(emptyProject(), `script -qec "meshwork ${typed}" /dev/null`);
+    expect(stdout).toContain(line);
+  });
+});
+
+describe('cp', () => {
+  it("takes from the project on that node what the node's home lacks, and sends nothing there", async () => {
+    const root = peer.project({ '.meshworkignore': 'build/\n', 'src/main.c': 'old\n' });
+    expect((await type(root, 'meshwork cp tower:src/main.c .')).stderr).toContain('no such file or folder [io]');
+    await peer.run(root, 'mkdir build; echo built > build/app; echo project > build/both');
+    await atTower('mkdir build; echo home > build/both');
+    writeTree(root, { 'src/main.c': 'new\n' });
+    const into = join(peer.homes.desk, 'fetched');
+    writeTree(into, { '.keep': '' });
+
+    expect(await type(root, 'meshwork cp tower:build/app .')).toMatchObject({
+      code: 0,
+      stderr: 'meshwork: on tower: ./build/app is taken from the project, since the home folder has none\n',
+    });
+    expect(readFileSync(join(root, 'app'), 'utf8')).toBe('built\n');
+    await type(join(root, 'src'), `meshwork cp tower:main.c tower:../build/app tower:build/both ${into}`);
+    expect(readTree(into)).toEqual({ '.keep': '', 'main.c': 'old\n', app: 'built\n', both: 'home\n' });
+
+    expect((await type(root, 'meshwork cp tower:build/ap .')).stderr).toContain('nor in the project');
+    for (const source of ['~/build/app', '../outside'])
+      expect((await type(root, `meshwork cp tower:${source} .`)).stderr).toContain('no such file or folder [io]');
+  });
+
+  it('makes a missing folder the copy of a folder, in both directions, but not of a file or of several', async () => {
+    const root = emptyProject();
+    await atTower('mkdir -p out/sub; echo 1 > out/sub/a');
+    const copies =
+      'meshwork cp tower:out/ new/ && meshwork cp new tower:again// && meshwork cp tower:again tower:third/';
+    expect(await type(root, copies)).toEqual({ code: 0, stdout: '', stderr: '' });
+    expect(readTree(join(root, 'new'))).toEqual({ 'sub/a': '1\n' });
+    expect((await atTower('cat again/sub/a third/sub/a')).stdout).toBe('1\n1\n');
+    for (const words of ['tower:out/sub/a missing/', 'tower:out tower:again missing/', 'tower:out missing/below/'])
+      expect((await type(root, `meshwork cp ${words}`)).stderr).toContain('./missing: no such folder');
+    expect(existsSync(join(root, 'missing'))).toBe(false);
+  });
+
+  it("is no failure for the page's banner if a path is mistyped, but is one if the transfer fails", async () => {
+    const root = emptyProject();
+    const inBanner = async (word: string): Promise<string[]> => {
+      const { records } = await peer.node('desk').ask(async (api) => {
+        const { local_node: node } = await api.call('status', {});
+        return api.call('watch', { node, since_ms: 0 });
+      });
+      const rows = records.map((record) => rowOf(record, Date.now()));
+      return rows.filter(({ command, isFailure }) => command.includes(word) && isFailure).map(({ command }) => command);
+    };
+    await atTower('mkdir -p typo-folder/README');
+    const mistyped = [
+      'tower:typo .',
+      'typo tower:',
+      'README tower:/typo/b',
+      'README tower:typo-folder',
+      'tower:typo tower:',
+    ];
+    for (const words of mistyped) expect((await type(root, `meshwork cp ${words}`)).code, words).toBe(125);
+    expect(await inBanner('typo')).toEqual([]);
+    await type(root, 'meshwork cp README tower:/proc/unwritable');
+    expect(await inBanner('unwritable')).toEqual(['cp README tower:/proc/unwritable']);
+  });
+
+  it.skipIf(lacks('bsdtar', 'python3'))("prints no warnings if one end has a Mac's tar", async () => {
+    const root = emptyProject();
+    const longName = 'n'.repeat(120);
+    const files = { 'plain.txt': '1\n', 'größe.txt': '2\n', [`${longName}/${longName}`]: '3\n' };
+    writeTree(join(root, 'marked'), files);
+    const mark = `python3 -c 'import os, sys; [os.setxattr(p, "user.com.apple.provenance", b"1") for p in sys.argv[1:]]'`;
+    const prepare = `mkdir mac; ln -s "$(command -v bsdtar)" mac/tar; ${mark} marked marked/*; PATH=$PWD/mac:$PATH`;
+    const copies =
+      'meshwork cp marked tower: && meshwork cp marked/plain.txt tower: && meshwork cp tower:marked returned';
+    expect(await type(root, `set -e; ${prepare}; ${copies}`)).toEqual({ code: 0, stdout: '', stderr: '' });
+    expect(readTree(join(root, 'returned'))).toEqual(files);
+  });
+});
