@@ -172,14 +172,32 @@ describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
       ({ state }) => state === 'running',
     );
 
-  it('ends all parts at Ctrl-C', async () => {
+  it.each([
+    ['SIGINT', 130],
+    ['SIGTERM', 143],
+  ] as const)('ends all parts at %s, and says that it was cancelled and not that it failed', async (signal, code) => {
     const project = ownProject();
+    const history = commandHistory(homeAt(mesh.node('here').home), project.root, './test.sh');
+    await history.write({ alone_ms: 40_000, costs_ms: [], was_hinted: true });
     project.hold();
-    const running = project.start(['--split', '--', './test.sh']);
+    const running = project.start(['--split', '--junit', 'all.xml', '--', './test.sh']);
     await project.untilRunsThere();
-    running.child.kill('SIGINT');
-    expect((await running.done).code).toBe(130);
-    expect(await runsThere()).toBe(false);
+    running.child.kill(signal);
+    const ended = await running.done;
+    expect([ended.code, await runsThere()]).toEqual([code, false]);
+    expect(ended.stderr.toString()).toMatch(/: \d passed, 0 failed, the rest cancelled, in [^(]*\n$/);
+    expect(ended.stderr.toString()).not.toContain('to run it here');
+    expect(readJunit(project.text('all.xml')).at(-1)).toMatchObject({ name: './test.sh', status: 'failed' });
+    expect((await history.read()).alone_ms).toBe(40_000);
+  });
+
+  it.runIf(thorough)('does not blame an unknown runner if it is cancelled before its runner starts', async () => {
+    const project = nodeProject({ pretest: './hook pre && sleep 200', test: 'node --test' });
+    const running = project.start(['--split', '--', 'npm test']);
+    await until('pretest runs', () => project.ran.length > 0);
+    running.child.kill('SIGTERM');
+    const { code, stderr } = await running.done;
+    expect([code, stderr.toString()]).toEqual([143, expect.not.stringContaining('no runner')]);
   });
 
   it.runIf(thorough)('ends all parts at its time limit', async () => {

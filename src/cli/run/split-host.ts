@@ -22,7 +22,7 @@ import { type JobCall, jobSpecOf } from '../job-options.ts';
 import { printError } from '../output.ts';
 import { runInPlace } from './auto-command.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from './changes-view.ts';
-import { EXIT_MESHWORK } from './exit-code.ts';
+import { EXIT_MESHWORK, onSignal } from './exit-code.ts';
 
 /** After Ctrl-C, a package manager may end before its runner's parts have. A job has 5 s before it is killed. */
 const CALLS_END_MS_MAX = 4 * MS_PER_SECOND;
@@ -37,13 +37,17 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
   const session = Session.create(orders, [process.execPath, call.cliPath]);
   try {
     const beganMs = performance.now();
+    // `runInPlace` passes the signals on.
+    const stoppedBy = onSignal(() => undefined, options.nohup);
     const exitCode = await runWithCatchers(call, spec, session, orders);
     const calls = await endedCalls(session);
     const summary = calls.length === 0 ? null : summaryOf(calls, realpathSync(spec.cwd), performance.now() - beganMs);
-    const facts = summary === null ? nothingCaught(call, settings) : withJunitWritten(summary, options.junit);
+    const isCancelled = stoppedBy() !== null;
+    const unsplit = isCancelled ? { notices: [] } : nothingCaught(call, settings);
+    const facts = summary === null ? unsplit : withJunitWritten(summary, options.junit);
     writeJsonFile(reportFileOf(home, batch), facts, { makesFolder: true });
     const history = { alone_ms: summary?.aloneMs ?? 0, costs_ms: [], was_hinted: true };
-    await commandHistory(home, spec.cwd, lineOf(spec.command)).write(history);
+    if (!isCancelled) await commandHistory(home, spec.cwd, lineOf(spec.command)).write(history);
     // With --json, the submitter puts these facts into the run object.
     if (!json) printFacts(facts, spec, settings);
     return facts.error === undefined ? exitCode : EXIT_MESHWORK;

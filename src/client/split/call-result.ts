@@ -36,6 +36,8 @@ export interface CallResult {
   readonly changes: Changes;
   /** How long the call takes on its first node alone; null if that is not known. */
   readonly aloneMs: number | null;
+  /** It was stopped before its end, as by Ctrl-C, so its exit code says nothing about its tests. */
+  readonly isCancelled?: true;
   /** Set if meshwork could not bring the call to a verdict. */
   readonly error?: RunReport['error'];
 }

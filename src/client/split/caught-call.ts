@@ -48,7 +48,7 @@ interface Prepared {
 }
 
 /** How the call has ended. What holds for all its attempts, such as notices, is added to this. */
-type Verdict = Pick<CallResult, 'exitCode' | 'cases' | 'places' | 'error'>;
+type Verdict = Pick<CallResult, 'exitCode' | 'cases' | 'places' | 'isCancelled' | 'error'>;
 
 export class CaughtCall {
   readonly #options: CaughtCallOptions;
@@ -216,7 +216,7 @@ export class CaughtCall {
   /** If the whole run fails, too, a test may have crashed the part, and the next run tries parts again. */
   async #runWholeFromNowOn({ suite, history }: Prepared, why: string): Promise<Verdict> {
     const verdict = await this.#runWhole(why);
-    if (verdict.exitCode !== 0) return verdict;
+    if (verdict.exitCode !== 0 || verdict.isCancelled === true) return verdict;
     const stays_whole = { settings: settingsHashOf(suite), why: `when it was last split, ${why}` };
     await this.#store({ ...history, stays_whole });
     return verdict;
@@ -233,6 +233,9 @@ export class CaughtCall {
     const { runner, call, here } = this.#options;
     const place = this.#nodes.here;
     const { exitCode, report } = await runWhole(runner, call, here);
+    // A runner reports the tests that the signal has ended as failed.
+    if (this.#stoppedBy !== null)
+      return { verdict: { exitCode, cases: null, places: [place], isCancelled: true }, report: null };
     const cases = report?.cases.map((one) => ({ ...one, node: place.name })) ?? null;
     return { verdict: { exitCode, cases, places: [place] }, report };
   }
@@ -253,7 +256,7 @@ export class CaughtCall {
   }
 
   #cancelled(): Verdict {
-    return { exitCode: signalExitCode(this.#stoppedBy ?? 'SIGINT'), cases: null, places: [] };
+    return { exitCode: signalExitCode(this.#stoppedBy ?? 'SIGINT'), cases: null, places: [], isCancelled: true };
   }
 
   #learn({ suite, plan, known, history }: Prepared, cases: readonly JudgedCase[], longestMs: number): Promise<void> {

@@ -46,9 +46,8 @@ export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: numb
     ...(tests === undefined ? {} : { tests }),
     parts: results.flatMap(({ parts }) => parts),
   };
-  const uncounted = calls.filter(({ result }) => result?.cases === null && result.exitCode === 0).map(passedCallOf);
   const aloneMs = results.reduce((sum, result) => sum + (result.aloneMs ?? 0), 0);
-  return { facts, cases: [...cases, ...uncounted], aloneMs };
+  return { facts, cases: [...cases, ...calls.flatMap(onlyInJunit)], aloneMs };
 }
 
 const noticesOf = ({ result }: NotedCall, folder: string): string[] =>
@@ -59,15 +58,17 @@ function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
   if (result === null) return [{ ...failureOf(line, '', 'it was cut short'), rerun: line }];
   const below = (path: string): string => (path === '' || result.noun !== 'file' ? path : join(folder, path));
   const cases = (result.cases ?? []).map((one) => ({ ...one, unit: below(one.unit), file: below(one.file) }));
-  if (result.exitCode === 0 || hasFailure(cases)) return cases;
+  if (result.exitCode === 0 || result.isCancelled === true || hasFailure(cases)) return cases;
   const why = result.error?.message ?? `it ended with exit ${result.exitCode}: see its output`;
   return [...cases, { ...failureOf(line, result.places[0]?.name ?? '', why), rerun: line }];
 }
 
-const passedCallOf = ({ line, result }: NotedCall): ReportedCase => ({
-  ...failureOf(line, result?.places[0]?.name ?? '', ''),
-  status: 'passed',
-});
+/** A JUnit report has no last line. So a case stands for a call without counts, and for the rest of a cancelled one. */
+function onlyInJunit({ line, result }: NotedCall): ReportedCase[] {
+  const node = result?.places[0]?.name ?? '';
+  if (result?.isCancelled === true) return [failureOf(line, node, 'it was cancelled')];
+  return result?.cases === null && result.exitCode === 0 ? [{ ...failureOf(line, node, ''), status: 'passed' }] : [];
+}
 
 function testsOf(cases: readonly ReportedCase[]): Tests {
   const failed = cases.filter(({ status }) => status === 'failed').slice(0, FAILURES_MAX);
@@ -94,17 +95,22 @@ function verdictLineOf(
   const results = calls.flatMap(({ result }) => result ?? []);
   const where = places.length === 0 ? '' : ` on ${listOfNames(places)}`;
   const took = `in ${formatDuration(tookMs)}`;
+  const completed = results.filter(({ isCancelled }) => isCancelled !== true);
+  const cancelled = results.length - completed.length;
   if (tests === undefined) {
-    const failed = calls.filter(({ result }) => result?.exitCode !== 0).length;
-    return `${counted(calls.length, 'suite')}${where}: ${calls.length - failed} passed, ${failed} failed, ${took}`;
+    const passed = completed.filter(({ exitCode }) => exitCode === 0).length;
+    const ends = [`${passed} passed`, `${calls.length - passed - cancelled} failed`];
+    if (cancelled > 0) ends.push(`${cancelled} cancelled`);
+    return `${counted(calls.length, 'suite')}${where}: ${ends.join(', ')}, ${took}`;
   }
   const suites = calls.length > 1 ? `${counted(calls.length, 'suite')} with ` : '';
   const counts = (['passed', 'failed', 'skipped'] as const)
     .filter((status) => status !== 'skipped' || tests.skipped > 0)
     .map((status) => `${tests[status].toLocaleString('en')} ${status}`);
-  const uncounted = results.filter(({ cases }) => cases === null).length;
+  const uncounted = completed.filter(({ cases }) => cases === null).length;
   const notCounted = uncounted === 0 ? [] : [`${counted(uncounted, 'suite')} not counted`];
-  const all = [...counts, ...notCounted, took].join(', ');
+  const rest = cancelled === 0 ? [] : ['the rest cancelled'];
+  const all = [...counts, ...notCounted, ...rest, took].join(', ');
   return `${suites}${unitsText(results)}${where}: ${all}${aloneText(results, places)}`;
 }
 
