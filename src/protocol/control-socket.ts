@@ -314,6 +314,8 @@ export interface ExplainCandidate extends ReportedSpeed {
   readonly chosen: boolean;
   /** Present if the command would wait for memory there: how much the running commands leave free. */
   readonly memory_room_bytes?: number;
+  /** Present if the project has build folders that don't travel to that node. They are relative to the job's directory. */
+  readonly lacked_builds?: readonly string[];
 }
 
 export interface ExplainReport {

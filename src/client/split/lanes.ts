@@ -130,23 +130,31 @@ export interface Node {
   readonly expected: number;
   /** When the node is expected to have the project's files and a free slot. */
   readonly readyMs: number;
+  /** The build folders here that the tests may use, and that don't travel to the node. */
+  readonly lackedBuilds: readonly string[];
   part: Part | null;
   readonly done: { readonly costMs: number; readonly workMs: number; readonly times: Map<string, number> }[];
 }
 
 /** The nodes that automatic routing would take, this one first. `slowness`: the time there divided by that here. */
 export function nodesOf(explained: ExplainReport, status: StatusReport, suite: Suite, history: CallHistory): Node[] {
-  const nodes = explained.candidates.flatMap(({ id, name, slowness, slowness_source, terms }): Node[] => {
-    const member = status.nodes.find((one) => one.id === id);
-    const isHere = id === status.local_node;
-    if (suite.needsOwnPath === true && member?.other_paths === true && !isHere) return [];
-    const byRouting = suite.isParallel || slowness_source === 'history' ? 1 / slowness : 1;
-    // A part that runs here borrows the slot of the split run's own job.
-    const waitMs = isHere ? 0 : ((terms['sync'] ?? 0) + (terms['queue_wait'] ?? 0)) * MS_PER_SECOND;
-    const width = suite.isParallel ? (member?.cores ?? 1) : 1;
-    const known = { id, name, isHere, width, expected: history.speeds[id] ?? byRouting };
-    return [{ ...known, readyMs: performance.now() + waitMs, part: null, done: [] }];
-  });
+  // If the user has ruled this node out, the other nodes' own builds are the ones that were asked for.
+  const usesBuildsHere =
+    suite.buildsOnEachNode !== true && explained.candidates.some(({ id }) => id === status.local_node);
+  const nodes = explained.candidates.flatMap(
+    ({ id, name, slowness, slowness_source, terms, lacked_builds }): Node[] => {
+      const member = status.nodes.find((one) => one.id === id);
+      const isHere = id === status.local_node;
+      if (suite.needsOwnPath === true && member?.other_paths === true && !isHere) return [];
+      const byRouting = suite.isParallel || slowness_source === 'history' ? 1 / slowness : 1;
+      // A part that runs here borrows the slot of the split run's own job.
+      const waitMs = isHere ? 0 : ((terms['sync'] ?? 0) + (terms['queue_wait'] ?? 0)) * MS_PER_SECOND;
+      const width = suite.isParallel ? (member?.cores ?? 1) : 1;
+      const lackedBuilds = usesBuildsHere ? (lacked_builds ?? []) : [];
+      const known = { id, name, isHere, width, lackedBuilds, expected: history.speeds[id] ?? byRouting };
+      return [{ ...known, readyMs: performance.now() + waitMs, part: null, done: [] }];
+    },
+  );
   return nodes.toSorted((a, b) => Number(b.isHere) - Number(a.isHere));
 }
 

@@ -9,6 +9,7 @@ import {
   MS_PER_SECOND,
   namesOf,
   ok,
+  quoteWord,
   type Result,
 } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
@@ -33,8 +34,8 @@ const PLAN_AGAIN_MS = 500;
 const PART_LINE_CHARS_MAX = COMMAND_CHARS_MAX - 1000;
 
 export interface PartsOptions {
-  readonly api: BatchApi;
-  readonly jobs: PartJobs;
+  readonly api: Pick<BatchApi, 'call'>;
+  readonly jobs: Pick<PartJobs, 'start' | 'stop'>;
   readonly suite: Suite;
   readonly plan: Plan;
   readonly known: KnownHere;
@@ -121,7 +122,7 @@ export class Parts {
     if (pieces.length === 0) return;
     const ids = unitsOf(pieces).map(({ id }) => id);
     const units = countOf(ids.length, suite.noun);
-    const text = suite.partLine(ids, node.isHere);
+    const text = [...node.lackedBuilds.map(lineAgainstOwnBuild), suite.partLine(ids, node.isHere)].join('\n');
     if (text.length > PART_LINE_CHARS_MAX)
       return this.#endEarly({
         kind: 'no verdict',
@@ -134,11 +135,14 @@ export class Parts {
     node.part = { ...started, pieces, submittedMs: performance.now() };
   }
 
-  /** Cancels the parts that still wait for their nodes, once another node has nothing left to do. */
+  /**
+   * Cancels the parts that still wait for other nodes, once a node has nothing left to do. A part here only waits for the
+   * slot that another call of the same command has borrowed, and without this node the call would have to run whole.
+   */
   #reclaimParts(): void {
     const { active } = this.#lanes;
     if (!active.some(({ part, done }) => part === null && done.length > 0)) return;
-    for (const { part } of active) {
+    for (const { part } of active.filter(({ isHere }) => !isHere)) {
       if (part?.output.job == null || part.output.beganMs !== null || part.isTakenBack === true) continue;
       if (performance.now() - part.submittedMs < RECLAIM_MS) continue;
       part.isTakenBack = true;
@@ -217,7 +221,9 @@ export class Parts {
   /** If the user has ruled this node out, the other nodes' results are the ones that were asked for. */
   #isInDoubt(node: Node, results: readonly UnitResult[]): boolean {
     if (node.isHere || !this.#lanes.all.some(({ isHere }) => isHere)) return false;
-    const why = results.map((result) => this.#options.known.whyInDoubt(result)).find((one) => one !== null);
+    const whyOf = (result: UnitResult): string | null =>
+      this.#options.known.whyInDoubt(result) ?? whyFailureMayLackBuild(node, result);
+    const why = results.map(whyOf).find((one) => one !== null);
     if (why === undefined) return false;
     for (const { unit } of results) append(this.#doubted, `${node.name} ${why}`, unit.id);
     return true;
@@ -279,6 +285,15 @@ export class Parts {
     ].join(', ');
   }
 }
+
+/** The command's build steps have run only here. With an older build, a node would pass tests that fail with the new one. */
+function lineAgainstOwnBuild(build: string): string {
+  const why = `it has its own ${build}, which may be older than the one here. If the tests do without it, list it in .meshworkignore`;
+  return `[ ! -e ${quoteWord(build)} ] || { printf %s ${quoteWord(why)} >"$mw/out/unfit"; exit 1; }`;
+}
+
+const whyFailureMayLackBuild = ({ lackedBuilds }: Node, { cases }: UnitResult): string | null =>
+  lackedBuilds.length > 0 && hasFailure(cases) ? `had failed tests, and lacks ${namesOf(lackedBuilds)}` : null;
 
 /** @returns null if the part ran to its end on a node that suits it */
 function whyNodeDropsOut({ isTakenBack, output }: Part, run: RunReport): string | null {

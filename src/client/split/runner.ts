@@ -129,6 +129,8 @@ export interface Suite {
   readonly merge?: Merge | undefined;
   /** Its tests often fail only because of the machine, so a unit that fails on another node runs here again. */
   readonly failsOnlyHere?: boolean;
+  /** Each part brings its node's own build up to date, so the build here need not reach that node. */
+  readonly buildsOnEachNode?: boolean;
   /** The results name files by absolute path, so only nodes that have the project at its own path take part. */
   readonly needsOwnPath?: boolean;
   /** A JUnit file that the call asks for, and that `merge` does not write. It is relative to the call's folder. */

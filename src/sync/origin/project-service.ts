@@ -212,13 +212,31 @@ export class ProjectService {
   }
 
   /** Adds to a report of `explain` what the node that it has chosen would run first, and what would not travel. */
-  withPreparation(job: JobId, report: ExplainReport): ExplainReport {
-    const [scanned, node] = [this.#jobs.get(job), report.would_run_on_id as NodeId | null];
-    if (scanned === undefined || node === null || node === this.#options.self()) return report;
+  withPreparation(job: JobId, explained: ExplainReport): ExplainReport {
+    const scanned = this.#jobs.get(job);
+    if (scanned === undefined) return explained;
+    const report = this.#withLackedBuilds(scanned, explained);
+    const node = report.would_run_on_id as NodeId | null;
+    if (node === null || node === this.#options.self()) return report;
     const { prepare } = dependenciesTo(this.#options.receiverOf(node), scanned);
     const steps = prepare.ok && scanned.awaits(prepare.value) ? prepare.value : [];
     const announced = this.installNotes(scanned, node, report.would_run_on ?? node, steps);
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
+  }
+
+  #withLackedBuilds({ survey, folder }: JobProject, report: ExplainReport): ExplainReport {
+    const builds = survey.builds.map((build) => relative(`/${textOfBytes(folder)}`, `/${build}`) || '.');
+    const lacksThem = (node: NodeId): boolean =>
+      builds.length > 0 && node !== this.#options.self() && !this.#isAlike(node);
+    const candidates = report.candidates.map((one) =>
+      lacksThem(one.id as NodeId) ? { ...one, lacked_builds: builds } : one,
+    );
+    return { ...report, candidates };
+  }
+
+  /** Whether the node has this platform and shows projects at their own paths, so that build folders work there. */
+  #isAlike(node: NodeId): boolean {
+    return this.#options.hasThisPlatform(node) && this.#options.link(node)?.ownPaths !== false;
   }
 
   /** A hash that changes whenever a source of the command's project does; null if no project can be scanned. */
@@ -341,9 +359,7 @@ export class ProjectService {
     differences: ReadonlyMap<NodeId, string>,
   ): WorkspaceTerms {
     const { project, survey, warm, settings, sync } = scanned;
-    const { registry, hasThisPlatform, link, receiverOf } = this.#options;
-    /** Whether the node has this platform and shows projects at their own paths, so that build folders work there. */
-    const isAlike = (node: NodeId): boolean => hasThisPlatform(node) && link(node)?.ownPaths !== false;
+    const { registry, receiverOf } = this.#options;
     const productsAt = registry.productsAt(project);
     const costsOf = (node: NodeId): SendCosts => survey.warm[warm.indexOf(node)] ?? survey.cold;
     /** Names ignored files too large for automatic routing to send, unless a node has newer ones; else null. */
@@ -352,13 +368,13 @@ export class ProjectService {
       const lacked = all.filter(({ path }) => !isInProduct(path, productsAt?.paths ?? []));
       return lacked.length === 0 ? null : oversizeText(project, lacked);
     };
-    const costOf = (node: NodeId): SendCosts['alike'] => costsOf(node)[isAlike(node) ? 'alike' : 'unlike'];
+    const costOf = (node: NodeId): SendCosts['alike'] => costsOf(node)[this.#isAlike(node) ? 'alike' : 'unlike'];
     const isOnlyHere = [survey.cold.unlike, ...warm.map(costOf)].every((lack) => oversizeOf(lack) !== null);
     const large = isOnlyHere ? ({ code: 'products', text: oversizeOf(survey.cold.alike) ?? '' } as const) : null;
     // A job that accepts any platform also accepts a build made there.
     const [build] = requires.os !== 'any' ? buildsNamedBy(scanned) : [];
     const unbuilt = (node: NodeId): string | null =>
-      build === undefined || isAlike(node)
+      build === undefined || this.#isAlike(node)
         ? null
         : `lacks ${build}, which the command names and which was built for this machine`;
     const isBuildWanted = purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0;
@@ -382,7 +398,7 @@ export class ProjectService {
       imagesAt: registry.imagesAt(project),
       runsAnywhere: purpose === 'check' && settings.route.os === 'any' && settings.ship.ignored.length === 0,
       checksRunAnywhere: settings.route.os === 'any',
-      buildsInVain: (node) => isBuildWanted && !isAlike(node),
+      buildsInVain: (node) => isBuildWanted && !this.#isAlike(node),
     };
   }
 

@@ -37,6 +37,7 @@ function play(
       width: 1,
       expected: speed,
       readyMs: 0,
+      lackedBuilds: [],
       part: null,
       done: [],
     };

@@ -54,6 +54,7 @@ export const cargo: Runner = {
       units,
       // Cargo runs one program after the other.
       isParallel: false,
+      buildsOnEachNode: true,
       settings: version,
       partLine(ids) {
         const wanted = new Set(ids);
