@@ -11,7 +11,7 @@ import { shownFolder } from '../../platform/current-folder.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { isUtf8, quote, wellFormed } from '../argument-bytes.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import { COPY_ARGV } from '../../commands/rules/helper-commands.ts';
+import { COPY_ARGV } from '../../commands/rules/own-scripts.ts';
 import { printError, printJson } from '../output.ts';
 import { helperJobSpec } from '../job-options.ts';
 

@@ -2,7 +2,7 @@
 // A port is `by_hand` if `ports open` opened it. Its job is `durable`, so it outlives this process, and only sleeps.
 import { escapeControls, JOB_ID_CHARS, MeshError, cliCommand, PORT_MAX } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
-import { SLEEP_ARGV } from '../../commands/rules/helper-commands.ts';
+import { SLEEP_ARGV } from '../../commands/rules/own-scripts.ts';
 import { requireNode } from '../../client/nodes.ts';
 import type { ApiClient, ListedPort } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
