@@ -50,6 +50,8 @@ export async function main(words: readonly string[], cliPath: string): Promise<n
   if (command === 'hook' && others.length === 0 && (agent === 'claude' || agent === 'codex')) return answerHook(agent);
   // Only the plugin for Claude Code calls this.
   if (command === 'claude-news') return (await import('./agents/job-news.ts')).reportEndedJobs(process.env);
+  // Only the shims call this.
+  if (command === 'shim-locks') return (await import('./agents/shims/note-locks.ts')).noteLocksCommand(words.slice(1));
   // Only the catchers of a split run call this.
   if (command === 'split-call') return (await import('./cli/run/split-call.ts')).splitCallCommand(words.slice(1));
   return (await import('./cli/program.ts')).runCli(words, partsOf(cliPath));

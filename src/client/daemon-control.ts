@@ -18,7 +18,6 @@ import { mayBeBlocked } from '../platform/local-network-advice.ts';
 // The CLI may not import src/settings, so it gets these from here.
 export { mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
 export { type Home, isDefaultHome, resolveHome } from '../settings/home-paths.ts';
-export { saveName } from '../settings/host-name.ts';
 
 /** Whether a process runs. A zombie, which has ended but was not reaped by its parent, does not count. */
 export const isRunning = (pid: number): boolean => system.process(pid) !== null;
@@ -39,6 +38,10 @@ export async function checkSettings(home: Home, flags: ConfigFlags): Promise<voi
     throw new MeshError(error.code, `${error.message}. The daemon was not restarted and goes on as it was`, error);
   }
 }
+
+/** Writes the node's name into config.toml. The parser is loaded late, since short commands load this file. */
+export const saveName = async (file: string, name: string): Promise<void> =>
+  (await import('../settings/save-name.ts')).saveName(file, name);
 
 /** The command line of a daemon, as `up` or a service manager starts it. The capture group is its home. */
 const DAEMON_LINE = / --home (.+) up --foreground(?: |$)/;

@@ -156,7 +156,7 @@ export function writtenPaths(home: string, isOfNode: boolean): string[] {
   const segments = auditSegments(entries);
   const isWritten = (path: string): boolean => {
     if (OF_CLIENTS.test(path)) return true;
-    if (path === 'shims/rules') return entries.includes('shims/meshwork-shim');
+    if (path === 'shims/rules' || path === 'shims/locks') return entries.includes('shims/meshwork-shim');
     if (!isOfNode) return false;
     if (isFolder(join(home, path))) return NODE_FOLDERS.has(path) || isNamedById(path);
     return isNodeFile(path) || isNamedById(path) || OF_A_START.test(path) || segments.includes(path);

@@ -6,8 +6,6 @@ import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { replaceFile } from '../platform/replace-file.ts';
 import type { Home } from './home-paths.ts';
 
-const NAME_LINE = /^[ \t]*name[ \t]*=.*$/m;
-
 /** The host name at the node's first start. A Mac's host name changes with the network; the node's name must not. */
 export const firstHostName = (home: Home, ignoredCodes?: string[]): string =>
   ifThere(() => readFileSync(home.hostName, 'utf8'), ignoredCodes)?.trim() || hostname();
@@ -22,15 +20,4 @@ export function ensureHostName(home: Home): string {
   const name = firstHostName(home);
   if (!existsSync(home.hostName)) replaceFile(home.hostName, `${name}\n`);
   return name;
-}
-
-/** Writes a node's name into its settings, so that each later start has it, and leaves everything else as it is. */
-export function saveName(file: string, name: string): void {
-  const text = ifThere(() => readFileSync(file, 'utf8')) ?? '';
-  const mark = text.startsWith('\uFEFF') ? '\uFEFF' : '';
-  const sections = text.slice(mark.length).search(/^[ \t]*\[/m);
-  const end = sections < 0 ? text.length : sections + mark.length;
-  const [top, rest] = [text.slice(mark.length, end), text.slice(end)];
-  const line = `name = "${name}"`;
-  replaceFile(file, mark + (NAME_LINE.test(top) ? top.replace(NAME_LINE, line) : `${line}\n${top}`) + rest);
 }

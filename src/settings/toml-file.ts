@@ -55,7 +55,12 @@ const readFailure = (file: string, error: unknown): ReadResult =>
 function parseSettings(file: string, start: FileStart | null): ReadResult {
   if (start === null) return err(`${file} is no file`);
   if (!start.isWhole) return err(`${file} is larger than ${SETTINGS_FILE_BYTES_MAX} bytes`);
-  const text = textOfBytes(normalisedText(start.bytes.toString('latin1')));
+  return parseSettingsBytes(file, start.bytes.toString('latin1'));
+}
+
+/** The one parser of meshwork's settings. @param bytes the content of `file`, with one character for each byte */
+export function parseSettingsBytes(file: string, bytes: string): Result<Table, string> {
+  const text = textOfBytes(normalisedText(bytes));
   if (text.includes('\0')) return err(`${file} is not saved as UTF-8`);
   try {
     return ok(parseLines(text.split('\n')));

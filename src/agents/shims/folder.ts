@@ -18,6 +18,7 @@ import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
 import { ensureHome, type Home } from '../../client/home-paths.ts';
+import { lockedPrograms } from './lock-notes.ts';
 import type { ShimParts } from './rules.ts';
 import { system } from '../../platform/system/this-system.ts';
 import START_FISH from './start.fish' with { type: 'text' };
@@ -45,15 +46,6 @@ const USUAL_PATHS = ['./gradlew', './mvnw', './configure', '.venv/bin/pytest', '
 const isProgram = (path: string): boolean =>
   ifThere(() => statSync(path).isFile() && accessSync(path, constants.X_OK) === undefined, UNREADABLE) === true;
 
-/** The programs named by the `[locks]` patterns in the enclosing project's .meshwork.toml. They get shims, too. */
-function lockedPrograms(folder: string): string[] {
-  const text = ifThere(() => readFileSync(join(folder, '.meshwork.toml'), 'utf8'), UNREADABLE);
-  if (text === null)
-    return folder === dirname(folder) || existsSync(join(folder, '.git')) ? [] : lockedPrograms(dirname(folder));
-  const [, section = ''] = /^\[locks\]([^]*?)(?=^\[|(?![^]))/m.exec(text) ?? [];
-  return [...section.matchAll(/[[,]\s*["']((?:\.\/)?\w[\w./+-]*)[ "']/g)].flatMap(([, path]) => path ?? []);
-}
-
 /** Writes a file unless it has this text already. The write is atomic, since other shells may write or read it. */
 function writeIfChanged(path: string, text: string): void {
   if (ifThere(() => readFileSync(path, 'utf8')) === text) return;
@@ -70,7 +62,8 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
   const parts = JSON.parse(readFileSync(join(dirname(cliPath), 'shims.json'), 'utf8')) as ShimParts;
   // A program's rule is shell code that succeeds if a call may be heavy. Only programs with a rule get a shim.
   const rules = new Map(Object.entries(parts.rules));
-  const locked = lockedPrograms(shownFolder());
+  if (!existsSync(home.shims)) ensureHome(home);
+  const locked = lockedPrograms(home, cliPath, shownFolder());
   for (const name of locked.map((path) => canonicalName(basename(path)))) rules.set(name, rules.get(name) ?? 'false');
   const programsIn = (folder: string): string[] =>
     (ifThere(() => readdirSync(folder), UNREADABLE) ?? []).filter(
@@ -85,7 +78,6 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
     path.startsWith('./') ? path : [path, `./${path}`],
   );
 
-  if (!existsSync(home.shims)) ensureHome(home);
   for (const name of new Set([...names, ...paths.map((path) => basename(path)), 'bash']))
     writeIfChanged(join(home.shims, 'rules', name), `${rules.get(canonicalName(name)) ?? parts.shellRule}\n`);
   const own: Readonly<Record<string, string>> = {

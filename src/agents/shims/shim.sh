@@ -123,22 +123,41 @@ mw_names_one() {
   return 1
 }
 
-# This succeeds if a pattern in the project's [locks] may begin with one of the words. The daemon then judges the call.
+# This reads the rest of its input into mw_text.
+mw_read_text() {
+  mw_text=''
+  while IFS= read -r mw_word || [ "$mw_word" ]; do mw_text="$mw_text$mw_word
+"; done
+}
+
+# This sets mw_locked to the programs to which the project at mw_root gives locks. They stand in a note, which counts
+# only while its copy of the settings is right (lock-notes.ts). Otherwise meshwork parses the settings, or names their fault.
+mw_find_locked() {
+  mw_file=$mw_root/.meshwork.toml mw_note=$mw_home/shims/locks/${mw_root##*/}
+  # The time counts, too, since some shells can't read the text of a file in UTF-16.
+  if [ -r "$mw_note" ] && [ -r "$mw_file" ] && ! [ "$mw_file" -nt "$mw_note" ]; then
+    { IFS= read -r mw_locked; mw_read_text; } <"$mw_note"
+    mw_copy=$mw_text
+    mw_read_text <"$mw_file"
+    [ "$mw_text" = "$mw_copy" ] && return
+  fi
+  [ -x "$mw_node" ] && [ -f "$mw_cli" ] && mw_locked=$("$mw_node" "$mw_cli" shim-locks "$mw_home" "$mw_root" </dev/null)
+}
+
+# This succeeds if one of the words names a program to which the project gives locks. The daemon then judges the call.
 mw_may_lock() {
-  mw_entry=$PWD mw_locks=''
-  until [ -f "$mw_entry/.meshwork.toml" ]; do
-    case $mw_entry in /*/*) [ ! -e "$mw_entry/.git" ] || return ;; *) return 1 ;; esac
-    mw_entry=${mw_entry%/*}
+  mw_root=$PWD
+  until [ -f "$mw_root/.meshwork.toml" ]; do
+    case $mw_root in /*/*) [ ! -e "$mw_root/.git" ] || return ;; *) return 1 ;; esac
+    mw_root=${mw_root%/*}
   done
-  while read -r mw_word || [ "$mw_word" ]; do
-    case $mw_locks$mw_word in *locks*) mw_locks=$mw_locks$mw_word ;; esac
-  done 2>/dev/null <"$mw_entry/.meshwork.toml"
+  [ "$mw_root" != "$HOME" ] && [ -s "$mw_root/.meshwork.toml" ] && mw_find_locked || return
   set -f
   IFS=' ;&|()"'\'
   for mw_word in $*; do
     mw_word=${mw_word##*/}
     case $mw_word in @versioned@) mw_word=${mw_word%%[0-9-]*} ;; esac
-    case $mw_locks in *[\"\'/]"${mw_word:-/}"[\ \"\'0-9]*) return 0 ;; esac
+    case " $mw_locked " in *" ${mw_word:-/} "*) return 0 ;; esac
   done
   return 1
 }

@@ -44,7 +44,7 @@ async function renameCommand(context: CliContext, name: string): Promise<void> {
   service?.requireOwnFile();
   if (before !== null && before !== name) (await restartDaemon(context, { name })).api.close();
   else await service?.renew({ cliPath, flags: mergedFlags(service.flags, flagWords({ name })), env: service.env });
-  saveName(home.config, name);
+  await saveName(home.config, name);
   const done = before === name ? `this node is called ${name} already` : `renamed ${before} to ${name}`;
   printAnswer(context, { name, name_before: before }, [
     before === null ? `this node is called ${name} from its next start on` : done,

@@ -205,7 +205,7 @@ async function joinCommand(context: CliContext, word: string | undefined, option
     flags: name === undefined ? [] : flagWords({ name }),
   });
   if (name !== undefined && joined.already !== true) {
-    saveName(context.home.config, name);
+    await saveName(context.home.config, name);
     if ((await askDaemon(context.connect, 'settings', {})).name !== name) {
       (await restartDaemon(context, { name })).api.close();
     }

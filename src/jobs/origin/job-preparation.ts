@@ -431,21 +431,20 @@ async function locksOf(
   classifyOne: (command: Command) => Promise<Classification>,
 ): Promise<string[]> {
   const names = new Set(locks);
-  const root = await rootWithLocks(await realPathOf(cwd), reader);
-  if (root !== null) {
-    const settings = await readProjectSettings(root);
+  const root = await rootWithSettings(await realPathOf(cwd), reader);
+  const ofProject = root === null ? {} : (await readProjectSettings(root)).locks;
+  if (Object.keys(ofProject).length > 0) {
     for (const one of group?.commands ?? [command])
-      for (const name of locksFor(settings.locks, (await classifyOne(one)).invocations)) names.add(name);
+      for (const name of locksFor(ofProject, (await classifyOne(one)).invocations)) names.add(name);
   }
   return [...names].toSorted();
 }
 
-/** The root of a folder's project, if its settings may have locks. This runs for every job, so it reads little. */
-async function rootWithLocks(folder: string, reader: SmallFileReader): Promise<string | null> {
+/** The root of a folder's project, if that has settings. */
+async function rootWithSettings(folder: string, reader: SmallFileReader): Promise<string | null> {
   if (folder === '/' || folder === homedir()) return null;
-  const text = await reader.text(join(folder, PROJECT_SETTINGS_NAME));
-  if (text !== null) return /^[\s["']*locks\b/m.test(text) ? folder : null;
-  return (await reader.exists(join(folder, '.git'))) ? null : rootWithLocks(dirname(folder), reader);
+  if (await reader.exists(join(folder, PROJECT_SETTINGS_NAME))) return folder;
+  return (await reader.exists(join(folder, '.git'))) ? null : rootWithSettings(dirname(folder), reader);
 }
 
 /** Tells a command's class, such as `heavy`, and whether automatic routing runs it in place, without a slot. */

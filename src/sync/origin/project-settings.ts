@@ -1,12 +1,18 @@
 import { join } from 'node:path';
 import { z } from 'zod';
-import { MeshError } from '../../util/index.ts';
+import { err, MeshError, ok, type Result } from '../../util/index.ts';
 import { SYNC_GLOBS_MAX } from '../../protocol/job-spec.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { patternFaults } from '../../settings/rules/command-pattern.ts';
 import { GLOB_CHARS_MAX, LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
-import { describeFault, type KnownSettings, readUserSettingsFile, shownValue } from '../../settings/toml-file.ts';
+import {
+  describeFault,
+  type KnownSettings,
+  parseSettingsBytes,
+  readUserSettingsFile,
+  shownValue,
+} from '../../settings/toml-file.ts';
 
 /** The settings file in a project's root. It is sent to nodes, but their changes to it wait for `meshwork apply`. */
 export const PROJECT_SETTINGS_NAME = '.meshwork.toml';
@@ -122,27 +128,38 @@ export const PROJECT_SETTING_NAMES: readonly string[] = [...KNOWN.accepts.keys()
 
 /** Reads `.meshwork.toml` in a project's root, if there is one. @throws MeshError `bad_config` with what is wrong */
 export async function readProjectSettings(root: string): Promise<ProjectSettings> {
+  const settings = await checkProjectSettings(root);
+  if (settings.ok) return settings.value;
+  throw new MeshError(
+    'bad_config',
+    `${settings.error} Nothing was sent or run. Correct it and try again: config/meshwork-project.example.toml of the package shows every setting`,
+  );
+}
+
+/** Like `readProjectSettings`, but gives a fault as a sentence that does not say what became of a command. */
+export async function checkProjectSettings(root: string): Promise<Result<ProjectSettings, string>> {
   const file = join(root, PROJECT_SETTINGS_NAME);
   const read = await readUserSettingsFile(file);
-  if (!read.ok) throw badSettings(read.error);
+  if (!read.ok) return fault(read.error);
   const values = read.value ?? {};
   // A decoder puts U+FFFD where bytes are not UTF-8, and such a name would match no file.
   if (JSON.stringify(values).includes('\uFFFD'))
-    throw badSettings(`${file} is not saved as UTF-8: it has letters that can't be read`);
+    return fault(`${file} is not saved as UTF-8: it has letters that can't be read`);
   const parsed = projectSettingsSchema.safeParse(values);
-  if (!parsed.success) throw badSettings(`${file}: ${describeFault(parsed.error.issues, values, KNOWN)}`);
+  if (!parsed.success) return fault(`${file}: ${describeFault(parsed.error.issues, values, KNOWN)}`);
   const { prepare, split } = parsed.data;
   if ((split.list ?? split.run ?? split.junit ?? split.command) !== null && (split.list === null || split.run === null))
-    throw badSettings(`${file}: a runner in [split] needs both split.list and split.run`);
+    return fault(`${file}: a runner in [split] needs both split.list and split.run`);
   if (prepare.run === null && prepare.makes.length > 0) {
-    throw badSettings(`${file}: prepare.makes = ${shownValue(prepare.makes)} needs prepare.run: what makes it?`);
+    return fault(`${file}: prepare.makes = ${shownValue(prepare.makes)} needs prepare.run: what makes it?`);
   }
-  return parsed.data;
+  return ok(parsed.data);
 }
 
-function badSettings(what: string): MeshError {
-  return new MeshError(
-    'bad_config',
-    `${what}${/[.?]$/.test(what) ? '' : '.'} Nothing was sent or run. Correct it and try again: config/meshwork-project.example.toml of the package shows every setting`,
-  );
+const fault = (what: string): Result<never, string> => err(/[.?]$/.test(what) ? what : `${what}.`);
+
+/** Whether these settings may say which files are sent. If they can't be parsed, they may. */
+export function mayChooseSentFiles(bytes: string): boolean {
+  const values = parseSettingsBytes(PROJECT_SETTINGS_NAME, bytes);
+  return !values.ok || 'ship' in values.value;
 }

@@ -46,6 +46,7 @@ import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-re
 import { classifyToolConfig, readsLikeSettings } from '../rules/tool-config-files.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { lstatOrNull, readIgnoreFile } from '../files/byte-files.ts';
+import { mayChooseSentFiles } from '../origin/project-settings.ts';
 import { IGNORE_FILE } from '../scan/path-classifier.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import { ignoreChange, onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
@@ -391,7 +392,7 @@ async function checkContents(
     const read = name === '.gitignore' ? String : normalisedText;
     const [before, after] = [read(readIgnoreFile(`${root}/${path}`)), read(textThere(path))];
     if (unread.has(path)) return 'exposes';
-    if (name === '.meshwork.toml') return /\bship\b/.test(`${before} ${after}`) ? 'exposes' : null;
+    if (name === '.meshwork.toml') return [before, after].some(mayChooseSentFiles) ? 'exposes' : null;
     const inside = withheld.filter((one) => folder === '' || one.startsWith(`${folder}/`));
     // Outside of git the file would make its folder a project, in which the rules of the folders above don't hold.
     const beginsProject = name === IGNORE_FILE && store.project.kind === 'plain' && folder !== '' && !here.has(path);

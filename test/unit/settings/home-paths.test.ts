@@ -11,7 +11,7 @@ import {
   SOCKET_PATH_BYTES_MAX,
   socketAddress,
 } from '../../../src/settings/home-paths.ts';
-import { saveName } from '../../../src/settings/host-name.ts';
+import { saveName } from '../../../src/settings/save-name.ts';
 import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

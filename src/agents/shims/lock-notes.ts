@@ -1,0 +1,50 @@
+// A shim has to know within a millisecond whether its project gives locks to a program, and a shell can't parse TOML.
+// So `meshwork shim-locks ROOT` parses the project's settings and leaves a note: one line of programs, then a copy of
+// the settings. A note counts only while that copy equals the settings. `mw_may_lock` of shim.sh reads it, too.
+import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { basename, join } from 'node:path';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { withParents } from '../../platform/with-parents.ts';
+import type { Home } from '../../client/home-paths.ts';
+
+export const settingsFileOf = (root: string): string => join(root, '.meshwork.toml');
+
+/** Projects with the same name share a note, and replace it if their settings differ. */
+export const noteFileOf = (home: Home, root: string): string => join(home.shims, 'locks', basename(root));
+
+/** A file's content with one character for each byte; null if it can't be read. */
+export const contentOf = (file: string): string | null => ifThere(() => readFileSync(file, 'latin1'), UNREADABLE);
+
+/** The programs to which the project of this folder gives locks. If its settings have a fault, that is printed. */
+export function lockedPrograms(home: Home, cliPath: string, folder: string): string[] {
+  const root = rootWithSettings(folder);
+  if (root === null) return [];
+  const line = notedLine(home, root) ?? parsedLine(home, cliPath, root);
+  return line.split(/\s/).filter((word) => word !== '');
+}
+
+function rootWithSettings(start: string): string | null {
+  for (const folder of withParents(start)) {
+    if (folder === '/' || folder === homedir()) return null;
+    if (existsSync(settingsFileOf(folder))) return folder;
+    if (existsSync(join(folder, '.git'))) return null;
+  }
+  return null;
+}
+
+function notedLine(home: Home, root: string): string | null {
+  const note = contentOf(noteFileOf(home, root));
+  if (note === null) return null;
+  const lineEnd = note.indexOf('\n');
+  return note.slice(lineEnd + 1) === contentOf(settingsFileOf(root)) ? note.slice(0, lineEnd) : null;
+}
+
+/** The parser runs in a process of its own, since each new shell would otherwise pay for loading it. */
+function parsedLine(home: Home, cliPath: string, root: string): string {
+  const words = [cliPath, 'shim-locks', home.path, root];
+  const parsed = spawnSync(process.execPath, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] });
+  if (parsed.error !== undefined) throw parsed.error;
+  return parsed.stdout;
+}

@@ -1,0 +1,55 @@
+// `meshwork shim-locks HOME ROOT`, which only shims call: prints the programs to which a project gives locks, and
+// writes the note that lock-notes.ts describes.
+import { mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { escapeControls } from '../../util/index.ts';
+import { ALIASES, baseName, canonicalName, parsePattern } from '../../settings/rules/command-pattern.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { resolveHome } from '../../client/home-paths.ts';
+import { checkProjectSettings } from '../../client/project-settings.ts';
+import { contentOf, noteFileOf, settingsFileOf } from './lock-notes.ts';
+
+/** With more notes than this, all are removed. Each comes back when it is needed. */
+const NOTES_MAX = 256;
+/** Without a note, as in a sandbox or on a full disk, the settings are parsed at each call. */
+const UNWRITABLE = [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT'];
+/** These words become names of files and of shell functions, so they must be plain. */
+const PLAIN_NAME = /^\w[\w.+-]*$/;
+const PLAIN_PATH = /^(?:\.\/)?\w[\w./+-]*$/;
+
+export async function noteLocksCommand([homePath = '', root = '']: readonly string[]): Promise<number> {
+  const file = settingsFileOf(root);
+  // The copy is taken first. If the file changes before it is parsed, the note is then out of date rather than wrong.
+  const copy = ifThere(() => statSync(file).isFile(), UNREADABLE) === true ? contentOf(file) : null;
+  const settings = await checkProjectSettings(root);
+  if (!settings.ok) {
+    const fault = escapeControls(settings.error);
+    process.stderr.write(`meshwork: ${fault} No command gets a lock of this project until that is corrected\n`);
+    return 1;
+  }
+  const line = [...new Set(Object.values(settings.value.locks).flat().flatMap(wordsFor))].join(' ');
+  const note = noteFileOf(resolveHome(homePath, process.env), root);
+  if (copy !== null) ifThere(() => writeNote(note, `${line}\n${copy}`), UNWRITABLE);
+  process.stdout.write(`${line}\n`);
+  return 0;
+}
+
+/** The program of a pattern as it is written, and all names by which it may be called. */
+function wordsFor(source: string): string[] {
+  const pattern = parsePattern(source);
+  if (!pattern.ok) return [];
+  const path = pattern.value.name;
+  const name = baseName(path);
+  if (!PLAIN_NAME.test(name)) return [];
+  const aliases = [...ALIASES].flatMap(([alias, meant]) => (meant === name ? alias : []));
+  return [...(PLAIN_PATH.test(path) ? [path] : []), name, canonicalName(name), ...aliases];
+}
+
+/** The write is atomic, since other shims may write or read the note. */
+function writeNote(note: string, content: string): void {
+  const folder = dirname(note);
+  if ((ifThere(() => readdirSync(folder)) ?? []).length >= NOTES_MAX) rmSync(folder, { recursive: true, force: true });
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  writeFileSync(`${note}.${process.pid}`, content, { encoding: 'latin1', mode: 0o600 });
+  renameSync(`${note}.${process.pid}`, note);
+}

@@ -1,0 +1,58 @@
+// A second reader of a settings file sooner or later reads it differently, and then skips a setting without a word.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { expect, it } from 'vitest';
+
+const ROOT = resolve(import.meta.dirname, '../../src');
+const COMMENT = /^\s*(?:\/\/|\/?\*|#\s).*$/gm;
+const FILES = readdirSync(ROOT, { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
+const CODE = FILES.map((name) => ({ name, code: readFileSync(join(ROOT, name), 'utf8').replace(COMMENT, '') }));
+
+const filesWith = (pattern: RegExp): string[] =>
+  CODE.flatMap(({ name, code }) => (pattern.test(code) ? [name] : [])).toSorted();
+
+/** The path of a settings file in code. A message that only mentions the file does not match. */
+const SETTINGS_PATH =
+  /['"/](?:\.meshwork|config)\.toml['"`]|\bPROJECT_SETTINGS_NAME\b|\bsettingsFileOf\b|\bhome\.config\b(?!\})/;
+
+/** Each file that has such a path, with what it does there. None may look into the text, except through the parser. */
+const USES: Readonly<Record<string, string>> = {
+  'agents/setup/codex.ts': 'means the config.toml of Codex',
+  'agents/shims/lock-notes.ts': 'compares it with a copy',
+  'agents/shims/note-locks.ts': 'copies it, and has it parsed',
+  'agents/shims/shim.sh': 'compares it with a copy',
+  'cli/mesh/member-commands.ts': 'gives it to saveName',
+  'cli/mesh/mesh-commands.ts': 'gives it to saveName',
+  'cli/run/changes-view.ts': 'asks whether it exists',
+  'client/daemon-control.ts': 'has it parsed',
+  'client/split/project-split.ts': 'asks whether it exists',
+  'commands/rules/tools/tool-reads.ts': 'means the config.toml of Cargo',
+  'commands/rules/tools/tool-settings.ts': 'means the config.toml of Cargo',
+  'daemon/daemon.ts': 'has it parsed',
+  'daemon/doctor/stored-files.ts': 'has it parsed',
+  'daemon/doctor/trial.ts': 'writes an empty one',
+  'jobs/origin/history-store.ts': 'asks whether it exists',
+  'jobs/origin/job-preparation.ts': 'asks whether it exists, and has it parsed',
+  'settings/home-contents.ts': 'removes it only if it is exactly what saveName writes',
+  'settings/home-paths.ts': 'names it',
+  'sync/index.ts': 'exports its name',
+  'sync/origin/project-settings.ts': 'has it parsed',
+  'sync/round/decide.ts': 'has it parsed',
+  'sync/scan/project-root.ts': 'asks whether it exists',
+};
+
+it('only known files have the path of .meshwork.toml or config.toml', () => {
+  expect(filesWith(SETTINGS_PATH)).toEqual(Object.keys(USES).toSorted());
+});
+
+it("one file parses the TOML of meshwork's settings, and the others parse that of other programs", () => {
+  const ofOthers = ['agents/setup/codex.ts', 'commands/tools/user-settings.ts', 'sync/packages/python.ts'];
+  expect(filesWith(/from 'smol-toml'/)).toEqual([...ofOthers, 'settings/toml-file.ts'].toSorted());
+});
+
+it.each([
+  ['a regular expression', /\/\^?(?:\\b|\\\[|\[\\s[^\]]*\]\*)(?:locks|ship|split|prepare|route|exec)\\[b\]]/],
+  ['a pattern of the shell', /\*\\?\[?(?:locks|ship|split|prepare|route)\\?\]?\*\)/],
+])("no source file looks for a section of meshwork's settings by %s", (_, pattern) => {
+  expect(filesWith(pattern)).toEqual([]);
+});
