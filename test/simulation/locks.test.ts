@@ -102,3 +102,86 @@ test.each(SEEDS)("a nested job borrows its parent's slot if the free one is behi
   pass(20_000);
   expect(world.ledger.outcomes.get(parent)?.kind).toBe('ended');
 });
+
+const withLocks = (...locks: string[]): JobSetup => ({ ...PLAIN, locks });
+
+/** How jobs with one lock come: from which origin, and whether another job submits them. */
+const STREAMS: readonly (readonly [string, number, (setup: JobSetup) => JobSetup])[] = [
+  ['of its own origin', 0, (setup) => setup],
+  ['of another origin', 1, (setup) => setup],
+  ['that are nested', 0, (setup) => ({ ...PLAIN, child: setup })],
+  [
+    'that are nested, and run longer than they first yield',
+    0,
+    (setup) => ({ ...PLAIN, child: { ...setup, durationMs: 45_000 } }),
+  ],
+];
+
+for (const [which, origin, wrapped] of STREAMS) {
+  test.each(SEEDS)(`a job with two locks is not passed for ever by jobs with one ${which} (seed %i)`, (seed) => {
+    const { world, pass, submit, hasRun } = worldOf(seed, 8, 0);
+    const open = new Map<string, JobId[]>();
+    /** Two jobs want each lock at any time, so no lock is ever free unless it is kept. */
+    const refill = (name: string): void => {
+      const jobs = (open.get(name) ?? []).filter((job) => !world.ledger.outcomes.has(job));
+      while (jobs.length < 2) jobs.push(submit(wrapped({ ...withLocks(name), durationMs: 3000 }), origin));
+      open.set(name, jobs);
+    };
+    refill('a');
+    pass(1500);
+    refill('b');
+    pass(500);
+    const both = submit(withLocks('a', 'b'));
+    for (let turn = 0; turn < 2000 && !hasRun(both); turn++) {
+      for (const name of ['a', 'b']) refill(name);
+      pass(300);
+    }
+    expect(hasRun(both)).toBe(true);
+    expect(world.ledger.violations).toEqual([]);
+  });
+}
+
+test.each(SEEDS)('a free lock is kept for a job that waits, until that job is cancelled (seed %i)', (seed) => {
+  const { world, pass, submit, hasRun } = worldOf(seed, 4, 0);
+  submit({ ...withLocks('b'), durationMs: LONG_MS });
+  const both = submit(withLocks('a', 'b'), 1);
+  pass(500);
+  const later = submit(withLocks('a'));
+  pass(60_000);
+  const view = world.machine(0).daemon?.origin.machine.view(later, world.clock.nowMs);
+  expect(view?.detail).toContain(`keeps the lock a for job ${both}`);
+  world.cancel(both);
+  pass(5000);
+  expect(hasRun(later)).toBe(true);
+});
+
+test.each(SEEDS)(
+  "a nested job passes the jobs that wait for its parent's lock, and those behind them (seed %i)",
+  (seed) => {
+    const { pass, submit, on, hasRun, world, expectSound } = worldOf(seed, 4, 1);
+    const here = (...locks: string[]): JobSetup => ({ ...withLocks(...locks), target: on(0) });
+    // The child in the middle waits for the slot of the other node, so the queue has formed when the last one asks.
+    submit({ ...PLAIN, target: on(1), durationMs: 2000 });
+    const parent = submit({ ...here('a'), child: { ...PLAIN, target: on(1), child: here('c') } });
+    const waiting = [submit(here('a', 'b')), submit(here('b', 'c'))];
+    pass(8000);
+    expect(world.ledger.outcomes.get(parent)?.kind).toBe('ended');
+    pass(10_000);
+    expect(waiting.map(hasRun)).toEqual([true, true]);
+    expectSound();
+  },
+);
+
+test.each(SEEDS)('the order of waiting makes no deadlock by way of another node (seed %i)', (seed) => {
+  const { pass, submit, on, hasRun, expectSound } = worldOf(seed, 4, 4, 1);
+  const at = (node: number, ...locks: string[]): JobSetup => ({ ...withLocks(...locks), target: on(node) });
+  submit({ ...PLAIN, target: on(2), durationMs: 2000 });
+  // The holder of x needs a, which is kept for `both`. That waits for the holder of b, which needs x.
+  submit({ ...at(1, 'x'), child: { ...PLAIN, target: on(2), child: at(0, 'a') } });
+  pass(200);
+  submit({ ...at(0, 'b'), child: at(1, 'x') });
+  const both = submit(at(0, 'a', 'b'));
+  pass(40_000);
+  expect(hasRun(both)).toBe(true);
+  expectSound();
+});

@@ -239,7 +239,8 @@ export class Executor {
     const admitted = this.#admission.decide(checking, verdict, this.#waiters.keptForOthers(from, nowMs), nowMs);
     if (!reserve.dry_run) this.#waiters.onDecided(from);
     // Which refusal is reported: a permanent reason first, then a lock that is taken, then the lack of a slot.
-    const locked = admitted.ok || admitted.waitsFor !== null ? this.#whyLocked(from, reserve, nowMs) : null;
+    const isPossible = admitted.ok || admitted.waitsFor !== null;
+    const locked = isPossible ? this.#whyLocked(from, reserve, admitted.ok, nowMs) : null;
     if (locked !== null) return this.#answers.refused(from, reserve, [reasonOf('locked', locked)], true, nowMs);
     if (!admitted.ok || !verdict.ok) {
       const waitsFor = admitted.ok ? null : admitted.waitsFor;
@@ -257,10 +258,10 @@ export class Executor {
     this.#answers.reserved(leased, nowMs);
   }
 
-  #whyLocked(from: NodeId, reserve: JobMessageOf<'job.reserve'>, nowMs: number): string | null {
+  #whyLocked(from: NodeId, reserve: JobMessageOf<'job.reserve'>, hasRoom: boolean, nowMs: number): string | null {
     const wantsLocks = (reserve.locks ?? []).length > 0;
     if (wantsLocks && this.#unjournaled.size > 0) return 'is still ending a job whose locks it does not know';
-    return this.#locks.obstacle(from, reserve, nowMs);
+    return this.#locks.obstacle(from, reserve, hasRoom, nowMs);
   }
 
   /** Starts an attempt that has a lease for this command, else answers `not_started`. Duplicates are ignored. */
