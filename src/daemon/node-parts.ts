@@ -14,6 +14,7 @@ import { type ExplainBasis, ExplainService } from './control/explain.ts';
 import {
   AttemptJournal,
   checkJob,
+  steeringRefusal,
   CommandMarks,
   EnvironmentFilter,
   ExecutorService,
@@ -91,6 +92,8 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   attempts: AttemptJournal;
   executorJobs: ExecutorService;
   jobs: MeshJobs;
+  /** Why an origin may no longer reach into its jobs that run here, by ports or input; null if it may. */
+  accessRefusal: (origin: NodeId) => string | null;
 }
 
 /**
@@ -136,6 +139,7 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
   const { service: projects, secrets } = parts.projects;
   parts.environments = new EnvironmentFilter({ ...parts, projects, secrets });
   parts.marks = new CommandMarks({ ...parts, projects });
+  parts.accessRefusal = (origin) => steeringRefusal(parts, origin, origin);
   parts.ports = new PortService({ ...parts, running: () => parts.executorJobs.processTrees });
   const basis = { rules: TOOL_RULES, random, historyOf: history.of };
   parts.origin = newOrigin(parts, basis);

@@ -13,7 +13,7 @@ export { openLauncher } from './cluster/open-launcher.ts';
 export { AttemptJournal } from './executor/attempt-journal.ts';
 export type { ExecutorJobs } from './executor/executor-options.ts';
 export { ExecutorService } from './executor/executor-service.ts';
-export { checkJob } from './executor/job-check.ts';
+export { checkJob, steeringRefusal } from './executor/job-check.ts';
 export { RunnerHost } from './executor/runner-host.ts';
 export { isForExecutor, JobLinks } from './job-links.ts';
 export type { OriginServiceOptions, ParentJob, ProjectSync } from './origin/active-job.ts';

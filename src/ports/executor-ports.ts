@@ -1,10 +1,11 @@
 import type { Socket } from 'node:net';
 import type { JobTree } from '../processes/index.ts';
-import { type JobId, KeyedQueue, type Logger, messageOf, type NodeId } from '../util/index.ts';
+import { type AttemptKey, type JobId, KeyedQueue, type Logger, messageOf, type NodeId } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import { PORTS_MAX } from '../protocol/job-spec.ts';
 import type { TunnelMessageOf } from '../protocol/ports.ts';
 import type { Config } from '../settings/config-schema.ts';
+import type { AuditLog } from '../mesh/index.ts';
 import { JobListeners } from './job-listeners.ts';
 import { isOfOwnAccount, listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
 import type { HeldPort } from './taken-ports.ts';
@@ -20,6 +21,9 @@ export interface ExecutorPortsOptions {
   readonly config: { readonly exec: Pick<Config['exec'], 'mode' | 'deny'> };
   /** The account that commands run as; null: the daemon's own. */
   readonly user: object | null;
+  readonly audit: Pick<AuditLog, 'append'>;
+  /** Why an origin may use no port here; null if it may. Its jobs may have started before settings or roles changed. */
+  readonly accessRefusal: (origin: NodeId) => string | null;
 }
 
 /** A localhost port here that is forwarded ("leads back") to the same port at an origin, whose jobs share it. */
@@ -37,7 +41,7 @@ export class ExecutorPorts {
   readonly #back = new Map<number, BackPort>();
   /** The jobs whose ports this daemon has tried to open. A port that was taken then is not tried again. */
   readonly #served = new Set<JobId>();
-  /** For each job that the command `ports open` has started, the port that it forwards. */
+  /** For each job that the command `ports open` has started, the port that its origin has asked for. */
   readonly #forwards = new Map<JobId, number>();
   readonly #queue = new KeyedQueue();
   #nextScan: NodeJS.Timeout | undefined;
@@ -56,7 +60,7 @@ export class ExecutorPorts {
   openBackPorts(origin: NodeId, job: JobId | null, ports: readonly number[]): Promise<number[]> {
     if (job !== null) this.#served.add(job);
     return this.#queue.run('', async () => {
-      if (this.#isRestricted) return [...ports];
+      if (this.#whyNoForwarding(origin) !== null) return [...ports];
       // A port that is open here now may be closed during the wait, and is then free again.
       const others = ports.filter((port) => !this.#back.has(port));
       const listening = others.length === 0 ? new Set() : await system.listeningPorts();
@@ -72,10 +76,24 @@ export class ExecutorPorts {
     });
   }
 
-  /** Whether settings restrict commands here. The daemon then forwards no port, as that could bypass the rules. */
-  get #isRestricted(): boolean {
-    const { config, user } = this.#options;
-    return user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0;
+  /** Where settings restrict commands, the daemon forwards no port, as that could bypass the rules. Null if it may. */
+  #whyNoForwarding(origin: NodeId): string | null {
+    const { config, user, accessRefusal } = this.#options;
+    const isRestricted = user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0;
+    return accessRefusal(origin) ?? (isRestricted ? 'restricts commands (exec.user, exec.mode, exec.deny)' : null);
+  }
+
+  /** Logs the port that is really opened, whatever the job's command says. A job can't change it afterwards. */
+  #noteForward(by: NodeId, key: AttemptKey, port: number): void {
+    if (this.#forwards.has(key.job)) return;
+    this.#forwards.set(key.job, port);
+    const refusal = this.#whyNoForwarding(by);
+    const outcome = refusal === null ? 'opened' : `refused: this node ${refusal}`;
+    this.#options.audit.append({ event: 'port', ...key, by, port, outcome });
+  }
+
+  #forwardOf(origin: NodeId, job: JobId): number | undefined {
+    return this.#whyNoForwarding(origin) === null ? this.#forwards.get(job) : undefined;
   }
 
   ended(job: JobId): void {
@@ -100,24 +118,27 @@ export class ExecutorPorts {
   /** An origin may reach only the ports on which its own job listens, or which that job forwards. */
   admit({ node, job, port }: Destination): readonly LoopbackHost[] | null {
     const tree = this.#options.running().find((one) => one.job === job && one.from === node);
-    if (tree === undefined) return null;
-    return this.#forwards.get(job) === port ? LOCALHOST : (this.#listeners.of(tree).get(port) ?? null);
+    if (tree === undefined || this.#options.accessRefusal(node) !== null) return null;
+    return this.#forwardOf(node, job) === port ? LOCALHOST : (this.#listeners.of(tree).get(port) ?? null);
   }
 
   /** Tells an origin the ports of its jobs. Never rejects: the origin asks again if it gets no answer. */
   async answer(origin: NodeId, { jobs: asked }: TunnelMessageOf<'port.ask'>): Promise<void> {
     try {
       await this.#scan();
+      const isRefused = this.#options.accessRefusal(origin) !== null;
       const jobs: TunnelMessageOf<'port.list'>['jobs'] = [];
-      for (const { job, attempt, back: wanted, forward } of asked) {
+      for (const { job, attempt, back: named, forward } of asked) {
         if (!this.#options.running().some((one) => one.job === job && one.from === origin)) continue;
-        if (forward !== undefined && !this.#isRestricted) this.#forwards.set(job, forward);
+        if (forward !== undefined) this.#noteForward(origin, { job, attempt }, forward);
+        const wanted = isRefused ? [] : named;
         // An earlier daemon has started this job, and its ports were closed with that daemon.
         if (wanted.length > 0 && !this.#served.has(job)) await this.openBackPorts(origin, job, wanted);
         for (const [port, { jobs: users }] of this.#back) if (!wanted.includes(port)) users.delete(job);
         const back = wanted.filter((port) => this.#back.get(port)?.jobs.has(job) === true);
-        const forwarded = this.#forwards.get(job);
-        const all = forwarded === undefined ? [...this.#listeners.of({ job, attempt }).keys()] : [forwarded];
+        const forwarded = this.#forwardOf(origin, job);
+        const listening = isRefused ? [] : [...this.#listeners.of({ job, attempt }).keys()];
+        const all = forwarded === undefined ? listening : [forwarded];
         jobs.push({ job, attempt, back, listens: all.slice(0, PORTS_MAX), unlisted: all[PORTS_MAX] });
       }
       this.#closeUnused();

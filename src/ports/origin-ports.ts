@@ -268,7 +268,7 @@ function withheldNotice(
   { listens, unlisted }: TunnelMessageOf<'port.list'>['jobs'][number],
 ): string | null {
   if (forward !== undefined && !listens.includes(forward.port_there))
-    return `${name} opens no port by hand: it runs an earlier release, or restricts commands (exec.user, exec.mode, exec.deny)`;
+    return `${name} opens no port by hand: it runs an earlier release, no longer takes your jobs (exec.accept), or restricts commands (exec.user, exec.mode, exec.deny)`;
   if (!comeHere || unlisted === undefined) return null;
   const remedy = `\`${cliCommand(`ports open ${name}:${unlisted}`)}\` opens one more`;
   return `at most ${PORTS_MAX} ports of a job open here, so those from ${unlisted} on stay closed; ${remedy}`;

@@ -252,7 +252,7 @@ export const attemptSpecSchema = z.object({
   odd_env: variablesSchema(ANY_ENV_NAME).optional(),
   /** How long the command outlives the loss of its link, in place of the executor's own `jobs.reconnect_s`. */
   reconnect_ms: z.number().positive().optional(),
-  ...jobSpecSchema.pick({ shell: true, unrecorded: true }).shape,
+  ...jobSpecSchema.pick({ shell: true, unrecorded: true, serves: true }).shape,
   /** Locale variables that were set by `--env`. The executor keeps these even if it lacks the locale. */
   named_locales: z.array(z.string().regex(ENV_NAME)).max(ENV_NAMES_MAX).optional(),
 });

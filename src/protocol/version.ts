@@ -115,7 +115,7 @@ export const LATER_FIELDS: LaterFields = {
   },
   5: {
     'job.reserve': ['context.niceness'],
-    'job.start': ['spec.context.niceness'],
+    'job.start': ['spec.context.niceness', 'spec.serves'],
     'query.answer': ['answer.records.away.restarting'],
   },
 };

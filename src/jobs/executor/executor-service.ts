@@ -14,10 +14,11 @@ import { pause } from '../../platform/pause.ts';
 import { blockedPaths, blockedText } from '../../platform/user-files.ts';
 import { SHELL_COMMAND } from '../rules/run-object.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../protocol/job-record.ts';
-import type { AttemptSpec, Command } from '../../protocol/job-spec.ts';
+import type { AttemptSpec } from '../../protocol/job-spec.ts';
 import { emptyResult, type JobMessage, type JobMessageOf, type RunResult } from '../../protocol/jobs.ts';
 import type { AttemptEntry } from '../../protocol/journal-entries.ts';
-import { type EndedBy, GroupItems, OUTCOME_CHARS_MAX, textOf } from './group-items.ts';
+import { type EndedBy, GroupItems, OUTCOME_CHARS_MAX } from './group-items.ts';
+import { auditedCommand, type AuditedJob } from './audited-command.ts';
 import { MemoryWatch } from './memory-watch.ts';
 import { RunnerHeartbeat } from './runner-heartbeat.ts';
 import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
@@ -295,9 +296,9 @@ export class ExecutorService implements ExecutorJobs {
     this.post({ kind: 'checked', job: reserve.job, attempt: reserve.attempt, from, verdict });
   }
 
-  #auditRefusal(by: NodeId, { job, attempt, command }: AttemptKey & { readonly command: Command }, why: string): void {
+  #auditRefusal(by: NodeId, refused: AttemptKey & AuditedJob, why: string): void {
     const outcome = why.slice(0, OUTCOME_CHARS_MAX);
-    this.#refusals.append(by, { event: 'refused', job, attempt, by, command: textOf(command), outcome });
+    this.#refusals.append(by, { event: 'refused', ...attemptKey(refused), by, ...auditedCommand(refused), outcome });
   }
 
   /** Starts an attempt only once the runner answers: a silent runner might start the command much later. */
@@ -339,7 +340,6 @@ export class ExecutorService implements ExecutorJobs {
     if (runner === null) return 'the runner is starting again';
     if (streams !== null && !streamsAreFree(link.mux, streams)) return STREAMS_IN_USE;
     const { durable, nesting, unrecorded } = spec;
-    const command = textOf(spec.command);
     const listed = spec.shell === true ? SHELL_COMMAND : shownCommand(spec.command);
     const shown = { command: listed.slice(0, SHOWN_COMMAND_CHARS_MAX), cwd, instance: runner.instance };
     const given = { job, attempt, from, durable, nesting, grant, reconnectMs: spec.reconnect_ms };
@@ -363,8 +363,9 @@ export class ExecutorService implements ExecutorJobs {
       ...this.#handlersOf(by),
     });
     const input = inputOf(spec);
+    const how = { cwd, user: login.user, ...(input && { input }) };
     // The audit entry is written while the runner is already starting the command.
-    this.#options.audit.append({ event: 'start', ...by, command, cwd, user: login.user, ...(input && { input }) });
+    this.#options.audit.append({ event: 'start', ...by, ...auditedCommand(spec), ...how });
     return null;
   }
 

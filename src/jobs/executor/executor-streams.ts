@@ -7,7 +7,8 @@ import type { RunHandlers, Runner, RunRequest } from '../../processes/index.ts';
 import type { JobMessageOf, RunResult, JobMessage } from '../../protocol/jobs.ts';
 import type { IncomingStream, JoinSink, JoinSource, StreamMux } from '../../protocol/stream-mux.ts';
 import { joinStreams, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import type { ThisNode } from '../../mesh/index.ts';
+import { AuditedRefusals, type ThisNode } from '../../mesh/index.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 
 /** How long the last output of a cancelled attempt waits for its reader. The log keeps what is cut off. */
 const CANCELLED_DRAIN_MS = 1000;
@@ -149,17 +150,22 @@ interface Attachment {
 }
 
 type Attach = Extract<ExecutorEffect, { kind: 'attach' }>;
-type Parts = ThisNode & { readonly jobLinks: { origin(node: NodeId): JobLink | null } };
+interface Parts extends ThisNode {
+  readonly jobLinks: { origin(node: NodeId): JobLink | null };
+  readonly accessRefusal: (origin: NodeId) => string | null;
+}
 
 /** Connects the stdin and output of each attempt on this node with its origin, over one link at a time. */
 export class ExecutorStreams {
   readonly #node: Parts;
   readonly #post: (input: ExecutorInput) => void;
+  readonly #refusals: AuditedRefusals;
   readonly #attachments = new Map<string, Attachment>();
 
   constructor(node: Parts, post: (input: ExecutorInput) => void) {
     this.#node = node;
     this.#post = post;
+    this.#refusals = new AuditedRefusals(node.audit, nowMs);
   }
 
   /** Runs an attempt. `onEnded` waits until its origin has been handed all of the output, or their link is gone. */
@@ -195,7 +201,7 @@ export class ExecutorStreams {
   }
 
   /** Resumes the streams over a new link: output from the offsets that the origin names, and stdin where it stopped. */
-  #resume({ attach, isRunning, isDurable }: Attach, streams: OriginStreams, link: JobLink, runner: Runner): void {
+  #resume({ from, attach, isRunning, isDurable }: Attach, streams: OriginStreams, link: JobLink, runner: Runner): void {
     const key = attemptKey(attach);
     const pipes = new JoinedStreams(link.mux, runner, key, () => {
       if (pipes.outputsOpen === 0) this.#earlierOutputSent(joined);
@@ -215,10 +221,23 @@ export class ExecutorStreams {
     read('stderr', attach.stderr_offset, stderr);
     if (streams.stdin === null) return this.#attached(key);
     const stdin = pipes.joinStdin(streams.stdin);
+    const refusal = isRunning ? this.#node.accessRefusal(from) : null;
+    if (refusal !== null) {
+      pipes.giveUp(stdin);
+      return this.#endForItsInput(key, from, refusal);
+    }
     runner.resumeStdin(key, stdin, (offset) => {
       if (offset === null) pipes.giveUp(stdin);
       this.#attached(key, offset ?? 0);
     });
+  }
+
+  /** Input may reach a shell, so it is refused. The job is ended: a closed stdin would pass for the whole input. */
+  #endForItsInput(key: AttemptKey, by: NodeId, refusal: string): void {
+    const outcome = `its input was refused, and the job ended: this node ${refusal}`;
+    this.#refusals.append(by, { event: 'refused', ...key, by, outcome });
+    this.#post({ kind: 'cancel', job: key.job });
+    this.#attached(key);
   }
 
   #attached(key: AttemptKey, stdinOffset = 0): void {

@@ -158,7 +158,7 @@ export class OriginEffects {
     if (active?.stage.at !== 'scheduled') return notWritten('the job is gone');
     const executor = this.#options.jobLinks.executor(place.node);
     if (executor === null) return notWritten('the link is down');
-    const { group, shell, unrecorded } = active.spec;
+    const { group, shell, unrecorded, serves } = active.spec;
     if (group !== undefined && !knowsContext(executor)) return notWritten('its release takes no groups of commands');
     if (unrecorded === true && isBeforeProtocol4(executor)) return notWritten('its release records every shell');
     active.longWaitMs = longWaitMsAt(executor, active.spec, this.#options.config);
@@ -196,7 +196,7 @@ export class OriginEffects {
     const send = (): void => {
       const streams = active.streams?.open(executor.mux) ?? null;
       const stdin = (streams?.stdin ?? null) !== null;
-      const asked = { shell, unrecorded, reconnect_ms: active.longWaitMs };
+      const asked = { shell, unrecorded, serves, reconnect_ms: active.longWaitMs };
       const spec = { ...executionOf(active.spec), ...variables, ...asked, stdin, nesting: active.entry.nesting };
       const isSent = executor.send({
         t: 'job.start',

@@ -5,15 +5,23 @@ import { requireFile } from './audit-segments.ts';
 import { RotatingFile, type Rotation } from '../../platform/storage/rotating-file.ts';
 
 const COMMAND_CHARS_MAX = 4000;
+/** The arguments of a long script stand at its end. This is room for a path of the greatest length, and more. */
+const COMMAND_END_CHARS_MAX = 5000;
 
 /** One line of the audit log: who ran what here, when, and how it ended. */
 export interface AuditEntry {
-  readonly event: 'start' | 'end' | 'refused' | 'typed' | 'trust' | 'upgrade';
+  readonly event: 'start' | 'end' | 'refused' | 'typed' | 'port' | 'trust' | 'upgrade';
   readonly job?: string;
   readonly attempt?: number;
   readonly by?: string;
-  /** The first COMMAND_CHARS_MAX characters; `command_sha256` then covers the whole command. */
+  /** What runs. Of a long one the log has the beginning, the end in `command_end`, and `command_sha256` of the whole. */
   readonly command?: string;
+  /** What runs is exactly a script of this release. `command` has its name and arguments in place of its text. */
+  readonly own_script?: true;
+  /** The meshwork command for which the job works, such as `cp a tower:`. That is the origin's word, and not checked. */
+  readonly asked?: string;
+  /** The port of localhost here to which the job's origin wants to connect, whoever listens on it. */
+  readonly port?: number;
   readonly cwd?: string;
   readonly user?: string;
   /** Where a command that starts gets input from, if it does. The input itself is not logged. */
@@ -117,10 +125,11 @@ export class ChainedLog {
   }
 }
 
-/** What replaces a long command: its beginning and its hash. Empty for a short one. */
+/** What replaces a long command: its beginning, its end and its hash. Empty for a short one. */
 function shortenedCommand({ command }: AuditEntry): object {
   if (command === undefined || command.length <= COMMAND_CHARS_MAX) return {};
-  return { command: command.slice(0, COMMAND_CHARS_MAX), command_sha256: hashOf(command) };
+  const end = command.slice(COMMAND_CHARS_MAX).slice(-COMMAND_END_CHARS_MAX);
+  return { command: command.slice(0, COMMAND_CHARS_MAX), command_end: end, command_sha256: hashOf(command) };
 }
 
 /** Rate limit for logging one origin's refused requests: a burst, then lines per second. The rest are only counted. */

@@ -8,11 +8,13 @@ import { ExecutorPorts } from '../../../src/ports/executor-ports.ts';
 import type { StreamMux } from '../../../src/protocol/stream-mux.ts';
 import { Tunnels } from '../../../src/ports/tunnels.ts';
 
+const ACCEPTING = { log, audit: { append: () => undefined }, accessRefusal: () => null };
+
 it('admits no connection to a port that the job has closed, even if its origin has stopped asking', async () => {
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5173 };
   const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
   const ports = new ExecutorPorts(
-    { log, running: () => [tree], config: { exec: { mode: 'shell', deny: [] } }, user: null },
+    { ...ACCEPTING, running: () => [tree], config: { exec: { mode: 'shell', deny: [] } }, user: null },
     new Tunnels({ log, link: () => null, admit: () => null }),
   );
   onTestFinished(() => {
@@ -32,7 +34,7 @@ it('leads a connection back for a job that still runs once its account is known'
   const tunnels = new Tunnels({ log, link: () => null, admit: () => null });
   const lead = vi.spyOn(tunnels, 'forward').mockImplementation((socket) => void socket.destroy());
   const ports = new ExecutorPorts(
-    { log, running: () => [], config: { exec: { mode: 'shell', deny: [] } }, user: null },
+    { ...ACCEPTING, running: () => [], config: { exec: { mode: 'shell', deny: [] } }, user: null },
     tunnels,
   );
   onTestFinished(() => {
@@ -72,7 +74,7 @@ it.each([
     const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
     const send = vi.fn(() => true);
     const ports = new ExecutorPorts(
-      { log, running: () => [tree], config: { exec: { mode: 'shell', deny } }, user: null },
+      { ...ACCEPTING, running: () => [tree], config: { exec: { mode: 'shell', deny } }, user: null },
       new Tunnels({ log, link: () => ({ protocol: 4, send, mux: {} as StreamMux }), admit: () => null }),
     );
     onTestFinished(() => {
@@ -89,3 +91,29 @@ it.each([
     expect(ports.admit({ ...asked, port: 5433 })).toBeNull();
   },
 );
+
+it('logs the one port that a job forwards, and closes it when its origin loses a role', async () => {
+  const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
+  const key = { job: asked.job, attempt: 1 };
+  const append = vi.fn();
+  let refusal: string | null = null;
+  const ports = new ExecutorPorts(
+    {
+      log,
+      audit: { append },
+      accessRefusal: () => refusal,
+      running: () => [{ ...key, leaderPid: process.ppid, from: asked.node }],
+      config: { exec: { mode: 'shell', deny: [] } },
+      user: null,
+    },
+    new Tunnels({ log, link: () => null, admit: () => null }),
+  );
+  onTestFinished(() => ports.stop());
+  for (const forward of [5432, 5433])
+    await ports.answer(asked.node, { t: 'port.ask', jobs: [{ ...key, back: [], forward }] });
+  expect(append.mock.calls).toEqual([[{ event: 'port', ...key, by: asked.node, port: 5432, outcome: 'opened' }]]);
+  expect(ports.admit({ ...asked, port: 5433 })).toBeNull();
+  expect(ports.admit(asked)).not.toBeNull();
+  refusal = 'does not let this origin submit (no role submit)';
+  expect(ports.admit(asked)).toBeNull();
+});

@@ -146,6 +146,7 @@ class Rig {
       projects: { placeOfParent: () => null },
       originJobs: { environmentOf: () => null },
       check: () => Promise.resolve({ ok: true, cwd: '/work', toolsFound: [] }),
+      accessRefusal: () => null,
       attempts: this.attempts,
       ...(workspaces === null ? {} : { workspaces }),
     });

@@ -20,6 +20,7 @@ test('a command cut off in the audit log is told from another of the same beginn
   rmSync(folder, { recursive: true });
   expect(cut).toMatchObject({
     command: padded.slice(0, 4000),
+    command_end: '#####\nrm é',
     command_sha256: createHash('sha256').update(padded).digest('hex'),
   });
   expect(whole).not.toHaveProperty('command_sha256');
