@@ -149,9 +149,11 @@ export class CaughtCall {
     if (history.stays_whole?.settings === settingsHashOf(suite))
       throw new CannotSplit(`${history.stays_whole.why}. It is not split again until its settings change`);
     const nodes = nodesOf(explained, status, suite, history);
-    if (nodes.length === 0) throw new CannotSplit('its results can be merged only from nodes with the same paths');
+    const needsSamePaths = 'its results can be merged only from nodes with the same paths';
+    if (nodes.length === 0) throw new CannotSplit(needsSamePaths);
+    const route = nodes.length < explained.candidates.length ? needsSamePaths : explained.route;
     const known = new KnownHere(call, suite, history, secrets);
-    const inputs = { suite, cwd: call.cwd, nodes, history, known, listingMs, route: explained.route };
+    const inputs = { suite, cwd: call.cwd, nodes, history, known, listingMs, route };
     return { suite, known, history, plan: planOf({ ...inputs, holdsLock: spec.locks !== undefined }) };
   }
 
