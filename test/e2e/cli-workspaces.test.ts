@@ -213,7 +213,7 @@ describe.runIf(thorough)('secrets', () => {
     expect(explained.stdout.toString()).toContain('.env');
     const stayed = JSON.parse((await cli(['run', '--json', '--', 'make --version'])).stdout.toString());
     expect(stayed.notices).toEqual([expect.stringMatching(/^ran here: \.env is not tracked.*secrets send \.env/)]);
-    expect(stayed.notices[0]).toContain('secrets skip');
+    expect(stayed.notices[0]).toContain('secrets skip .env');
     expect((await object('true')).notices).toEqual([
       expect.stringMatching(/^\.env was not sent: .*secrets skip \.env/),
     ]);

@@ -16,7 +16,6 @@ import {
   namesOf,
   type NodeId,
   ok,
-  cliCommand,
   RecentMap,
   type Result,
   textOfBytes,
@@ -53,7 +52,7 @@ import {
 import type { Demand } from './round-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import type { ExplainReport } from '../../protocol/control-socket.ts';
-import { sendCommand, unsyncedNotices, whyUnsynced } from './named-paths.ts';
+import { sendCommand, skipCommand, unsyncedNotices, whyUnsynced } from './named-paths.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './project-parts.ts';
 import { hasDotDot, type ProjectSettings } from './project-settings.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -546,10 +545,12 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
   return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there: ${remedy}`;
 }
 
+/** This is short enough for the one line that a shim prints, so that both decisions are seen. */
 function undecidedText(files: readonly string[]): string {
   const shown = files.slice(0, NAMES_SHOWN_MAX);
-  const verb = files.length === 1 ? 'is' : 'are';
-  return `${namesOf(shown, files.length)} ${verb} not tracked, and nobody has decided whether such secrets go along: \`${sendCommand(shown)}\` sends them with this project, \`${cliCommand('secrets skip …')}\` leaves them out`;
+  const [verb, pronoun] = files.length === 1 ? ['is', 'it'] : ['are', 'them'];
+  const choice = `\`${sendCommand(shown)}\` sends ${pronoun} along, \`${skipCommand(shown)}\` leaves ${pronoun} out`;
+  return `${namesOf(shown, files.length)} ${verb} not tracked and may be secret: ${choice}`;
 }
 
 type ScanResult = Result<Scanned, ScanRefusal>;
