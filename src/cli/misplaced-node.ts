@@ -1,5 +1,5 @@
 // People who know ssh type `meshwork run tower -- make`. That runs a program called `tower`, which may well exist, so
-// the words are not taken in another sense. But if there is no such program, the failure gets a hint.
+// the words are not taken in another sense. But if there is no such program, the user gets a hint.
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { cliCommand, isNodeName } from '../util/index.ts';
@@ -11,7 +11,7 @@ import type { SplitCommand } from './command-words.ts';
 const isInPath = (name: string): boolean =>
   (process.env['PATH'] ?? '').split(delimiter).some((folder) => existsSync(join(folder, name)));
 
-/** A hint for a failed command whose first word is the name of a node, and of no program here; else null. */
+/** A hint for a command whose first word is the name of a node, and of no program here; else null. */
 export async function misplacedNode({ command, own, words }: SplitCommand, connect: Connect): Promise<string | null> {
   const [first = '', ...after] = words;
   if (own.some((word) => /^--(?:on(?:=|$)|local$|auto$)/.test(word))) return null;

@@ -73,16 +73,23 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     const error = fileFault(thrown, "MESHWORK_HOME's disk") ?? thrown;
     invocation.exitCode = reportThrown(error, isJson(), program, split.command);
   }
-  const misplaced = invocation.exitCode === 0 ? null : await misplacedWord(split, context);
+  const misplaced = await misplacedWord(split, invocation.exitCode !== 0, context);
   if (misplaced !== null) printError(misplaced);
   return reportOutputError() ?? invocation.exitCode;
 }
 
-/** A hint for a failed command that had a word which was probably meant for meshwork; null if there is none. */
-async function misplacedWord(split: SplitCommand, context: () => CliContext): Promise<string | null> {
+/** A hint for a command with a word which was probably meant for meshwork; null if there is none. */
+async function misplacedWord(
+  split: SplitCommand,
+  hasFailed: boolean,
+  context: () => CliContext,
+): Promise<string | null> {
   if (split.words.length === 0 || split.isMarked === true) return null;
   const connect = async (): Promise<ApiClient> => context().connect();
-  return misplacedOption(split) ?? misplacedNode(split, connect);
+  if (hasFailed) return misplacedOption(split) ?? misplacedNode(split, connect);
+  // These end well although the program is missing.
+  const isEndUnseen = split.command?.name() === 'explain' || split.own.includes('--background');
+  return isEndUnseen ? misplacedNode(split, connect) : null;
 }
 
 /** Reports why a command has failed. @returns the exit code */

@@ -19,9 +19,10 @@ describe('the name of a node in the place of the command', () => {
     ['run tower --timeout 1m -- make', 'run --on tower --timeout 1m -- make'],
     ['run --no-ports all -- uptime', 'run --on all … -- uptime'],
     ['map tower -- gzip ::: a', 'map --on tower -- gzip ::: a'],
-  ])('`%s` fails, and suggests `%s`', async (typed, meant) => {
-    const { code, stderr } = await type(emptyProject(), `meshwork ${typed}`);
-    expect(code).not.toBe(0);
+    ['explain tower -- make', 'explain --on tower -- make'],
+    ['run --background tower -- make', 'run --on tower … -- make'],
+  ])('`%s` suggests `%s`', async (typed, meant) => {
+    const { stderr } = await type(emptyProject(), `meshwork ${typed}`);
     expect(stderr.replace(/ --home \S+/, '')).toContain(
       `was taken for the program to run. --on names a node: \`meshwork ${meant}`,
     );

@@ -83,7 +83,7 @@ describe('a server that comes up here only after a command has started elsewhere
       'false',
       "meshwork run --on tower --no-sync --cwd / -- 'echo begun; read; false localhost:6002'",
     ],
-  ])('is named once if the command fails at once, and %s name the port', async (_, port, by, line) => {
+  ])('is named once if the command fails at once, and has the port in %s', async (_, port, by, line) => {
     const job = keep(`env ${line}`, { input: 'pipe' });
     await job.says('begun');
     await keep(`node p.mjs serve ${port}`).says('listens');
