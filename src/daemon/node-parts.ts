@@ -27,6 +27,7 @@ import {
   type OriginServiceOptions,
   type PreparationContext,
   prepareJob,
+  ToolSearch,
   RunnerHost,
 } from '../jobs/index.ts';
 import { DrainControl } from './drain-control.ts';
@@ -92,6 +93,7 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   attempts: AttemptJournal;
   executorJobs: ExecutorService;
   jobs: MeshJobs;
+  toolSearch: ToolSearch;
   /** Why an origin may no longer reach into its jobs that run here, by ports or input; null if it may. */
   accessRefusal: (origin: NodeId) => string | null;
 }
@@ -113,7 +115,11 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
     factsOf: (id) => (id === node.self() ? node.facts() : (node.mesh().member(id)?.facts ?? null)),
     nameIfKnown: (id) => node.mesh().member(id)?.facts?.name ?? '',
     hasThisPlatform: (id) => sharePlatform(node.facts(), node.factsOf(id)),
-    prepare: (job, spec, environment) => prepareJob(job, spec, preparationContext(parts), environment),
+    prepare: async (job, spec, environment) => {
+      const prepared = await prepareJob(job, spec, preparationContext(parts), environment);
+      await parts.toolSearch.askNodesThatLackTools(prepared.placement, spec.batch);
+      return prepared;
+    },
   };
   const parts = { ...setup, ...node, daemon } as NodeParts;
   parts.state = new OwnLoad(parts);
@@ -149,6 +155,7 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
   parts.executor = newExecutor(parts);
   parts.executorJobs = newExecutorService(parts);
   parts.jobs = new MeshJobs(parts);
+  parts.toolSearch = new ToolSearch(parts, TOOL_RULES);
   return parts;
 }
 

@@ -24,6 +24,7 @@ export { JobStore } from './origin/job-store.ts';
 export { newJobId, type OriginJobs, OriginService, type SubmittedJob } from './origin/origin-service.ts';
 export type { ClientStreams } from './origin/origin-streams.ts';
 export { EnvironmentFilter } from './origin/sent-environment.ts';
+export { ToolSearch } from './origin/tool-search.ts';
 export { unknownEndNotices } from './queries/merge-lists.ts';
 export { MeshJobs } from './queries/mesh-jobs.ts';
 export type { LogsTarget } from './queries/output-sink.ts';
