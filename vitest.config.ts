@@ -35,9 +35,12 @@ const shellFiles = {
     /\.(sh|zsh|fish|py|program\.[cm]js)$/.test(id) ? `export default ${JSON.stringify(readFileSync(id, 'utf8'))}` : null,
 };
 
+const { version } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')) as { version: string };
+
 /** One project per suite, so that `vitest run --project unit` runs that suite alone. */
 const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) => ({
   plugins: [shellFiles],
+  define: { BUILD_VERSION: JSON.stringify(version) },
   test: {
     name,
     include: [`test/${name}/**/*.test.ts`],

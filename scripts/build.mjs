@@ -72,6 +72,7 @@ const OPTIONS = {
   define: {
     'import.meta.url': '__filename',
     LIBRARY_FILES: JSON.stringify(LIBRARIES),
+    BUILD_VERSION: JSON.stringify(JSON.parse(await readFile('package.json', 'utf8')).version),
     BUILD_COMMIT: JSON.stringify(await commit()),
   },
   banner: { js: '"use strict";' },
@@ -202,3 +203,8 @@ const licences = [...folders].toSorted().map(async (folder) => {
   return `${folder.slice(folder.lastIndexOf('node_modules/') + 13)}\n\n${await readFile(`${folder}/${file}`, 'utf8')}`;
 });
 await writeFile('dist/LICENSES', (await Promise.all(licences)).join(`\n${'-'.repeat(80)}\n\n`));
+
+// By this list, `upgrade` and `add` see that the package is whole before they send it.
+const entries = await readdir('dist', { recursive: true, withFileTypes: true });
+const paths = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => `${parentPath}/${name}`);
+await writeFile('dist/files.json', JSON.stringify(paths.toSorted()));

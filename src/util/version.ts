@@ -1,8 +1,9 @@
-/** The product's version; a test compares it with package.json. */
-export const VERSION = '1.0.0';
-
-/** scripts/build.mjs defines this. It is missing where the sources run without a build. */
+/** scripts/build.mjs defines these two. They are missing where the sources run without a build. */
+declare const BUILD_VERSION: string | undefined;
 declare const BUILD_COMMIT: string | undefined;
+
+/** The product's version, from package.json. */
+export const VERSION = typeof BUILD_VERSION === 'string' ? BUILD_VERSION : '0.0.0';
 export const COMMIT = typeof BUILD_COMMIT === 'string' ? BUILD_COMMIT : 'unknown';
 
 /** Compares versions by their numbers. A prerelease, such as 1.1.0-rc.1, is older than its release. */
