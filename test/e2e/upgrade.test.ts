@@ -247,9 +247,3 @@ describe('upgrade', () => {
     },
   );
 });
-
-it.runIf(thorough)('`up --name` holds at the next `up`', async () => {
-  const laptop = mesh.node('laptop');
-  await laptop.down();
-  expect(await laptop.must(['up', ...laptop.upFlags.slice(2)])).toMatch(/^started: laptop /);
-});

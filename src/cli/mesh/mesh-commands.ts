@@ -29,6 +29,7 @@ import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { checkUpFlags, conflictingFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
 import { commandText } from '../argument-bytes.ts';
 import { removeHome, uncheckedWork } from '../../client/home-paths.ts';
+import { keepName } from '../../client/kept-name.ts';
 import type { ApiClient, ApiResults } from '../../client/types.ts';
 import { pollFor } from '../../platform/pause.ts';
 
@@ -104,6 +105,7 @@ async function upCommand(context: CliContext, options: UpOptions): Promise<void>
   const { api, started } = await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags });
   const asked = started ? api.call('status', {}) : requireFlags(api, options).then(() => api.call('status', {}));
   const { daemon_pid, local_node, mesh_id, nodes, notices } = await asked.finally(() => api.close());
+  await keepName(context.home, options.name);
   const { name = '?', addresses = [] } = nodes.find(({ id }) => id === local_node) ?? {};
   const what = started ? 'started' : 'already running';
   printAnswer(context, { started, daemon_pid, local_node, mesh_id, addresses, notices }, [
@@ -350,6 +352,7 @@ async function restartCommand(context: CliContext, options: UpOptions): Promise<
   const { api, jobs } = await restartDaemon(context, options);
   const { daemon } = api;
   api.close();
+  await keepName(context.home, options.name);
   const ran = jobs === 0 ? 'no job was running' : `${jobs} ${jobs === 1 ? 'job ran' : 'jobs ran'} on meanwhile`;
   printAnswer(context, { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs }, [
     `restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`,
