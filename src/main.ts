@@ -2,13 +2,16 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { runsDaemon } from './cli/first-word.ts';
 import type { CliParts } from './cli/command-context.ts';
+import { lastingProgramPath } from './platform/service/lasting-path.ts';
 import { keepFlagsOfSharedStreams } from './platform/shared-streams.ts';
 
 const answerHook: CliParts['answerHook'] = async (agent) => (await import('./agents/hooks.ts')).answerHook(agent);
 
 /** The composition root: the only place that knows every part. Parts that a command does not need are not loaded. */
-function partsOf(cliPath: string): CliParts {
-  const beside = (name: string): string => join(dirname(cliPath), name);
+function partsOf(realPath: string): CliParts {
+  const cliPath = lastingProgramPath(realPath, process.argv[1] ?? realPath);
+  // A process loads the files of its own build, also once `cliPath` leads to a later one.
+  const beside = (name: string): string => join(dirname(realPath), name);
   const examine: CliParts['examine'] = async (home, trial) =>
     (await import('./daemon/doctor/doctor.ts')).examine(
       home,

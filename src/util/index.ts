@@ -17,6 +17,7 @@ export * from './log.ts';
 export * from './managed-tools.ts';
 export * from './median.ts';
 export * from './meshwork-command.ts';
+export * from './package-stores.ts';
 export * from './paths.ts';
 export * from './platform-alias.ts';
 export * from './random.ts';

@@ -1,4 +1,6 @@
-import { realpathSync } from 'node:fs';
+import { readdirSync, realpathSync } from 'node:fs';
+import { join } from 'node:path';
+import { managerOf, PNPM } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../if-there.ts';
 
 /** Package managers that remove the folder of a version at an upgrade, and keep a link to the one in use. */
@@ -13,13 +15,29 @@ const LINKS: readonly (readonly [folder: RegExp, link: string])[] = [
   [/^(.*)\/\.pnpm\/[^/]+\/node_modules\//, '$1/node_modules/'],
 ];
 
+/** Since pnpm 11, a global package lies in a new folder after each install, and a link beside that leads to it. */
+const PNPM_INSTALL = /^(.*\/v\d+)\/[^/]+\/(node_modules\/meshwork\/dist\/cli\.js)$/;
+
+const realPathOf = (path: string): string | null => ifThere(() => realpathSync(path), NO_ACCESS);
+
 /** Another path of the same file that survives upgrades; the path itself if there is none. */
-export function stablePath(
-  path: string,
-  realPath = (of: string) => ifThere(() => realpathSync(of), NO_ACCESS),
-): string {
+export function stablePath(path: string, realPath = realPathOf): string {
   const links = LINKS.filter(([folder]) => folder.test(path)).map(([folder, link]) => path.replace(folder, link));
   return links.find((link) => realPath(link) === path) ?? path;
+}
+
+/**
+ * The path of dist/cli.js that services, shims and agents are given. Mostly that is its real path. But pnpm removes an
+ * earlier version from its store, so there it is the path through pnpm's link to the version in use.
+ * @param called the path by which this process was started. Only that shows where pnpm's global folder is
+ */
+export function lastingProgramPath(real: string, called: string): string {
+  if (managerOf(real) !== PNPM) return real;
+  const [, folder, inside = ''] = PNPM_INSTALL.exec(called) ?? [];
+  if (folder === undefined) return stablePath(real);
+  const entries = ifThere(() => readdirSync(folder, { withFileTypes: true }), NO_ACCESS) ?? [];
+  const links = entries.filter((entry) => entry.isSymbolicLink()).map(({ name }) => join(folder, name, inside));
+  return links.find((link) => realPathOf(link) === real) ?? real;
 }
 
 /** True for paths such as nvm's and fnm's, which name a version of Node.js and vanish when that version is removed. */

@@ -1,0 +1,38 @@
+// pnpm and Volta keep installed packages in stores of their own, which only their own commands may change.
+import { VERSION } from './version.ts';
+
+export interface PackageManager {
+  readonly name: string;
+  /** The line that installs this version in place of an earlier one, from the package file in the current folder. */
+  readonly install: string;
+  readonly remove: string;
+}
+
+const PACKAGE_FILE = `meshwork-${VERSION}.tgz`;
+
+export const PNPM: PackageManager = {
+  name: 'pnpm',
+  // pnpm 10 would look for a relative path in its global folder.
+  install: `pnpm add -g "$PWD/${PACKAGE_FILE}"`,
+  remove: 'pnpm remove -g meshwork',
+};
+
+const VOLTA: PackageManager = {
+  name: 'Volta',
+  // `volta install` takes no file. Volta's own npm installs one for it, unless a prefix is given.
+  install: `npm install -g ./${PACKAGE_FILE}`,
+  remove: 'volta uninstall meshwork',
+};
+
+const STORES: readonly (readonly [folder: RegExp, manager: PackageManager])[] = [
+  // Up to version 10: …/global/5/.pnpm/meshwork@1.0.0/node_modules/meshwork
+  [/\/\.pnpm\/[^/]+\/node_modules\//, PNPM],
+  // From version 11 on: …/store/v11/links/@/meshwork/1.0.0/HASH/node_modules/meshwork
+  [/\/@\/meshwork\/[^/]+\/[0-9a-f]+\/node_modules\//, PNPM],
+  // ~/.volta/tools/image/packages/meshwork/lib/node_modules/meshwork
+  [/\/tools\/image\/packages\/meshwork\//, VOLTA],
+];
+
+/** The manager in whose store a path of this package lies; null for any other place. @param realPath has no links */
+export const managerOf = (realPath: string): PackageManager | null =>
+  STORES.find(([folder]) => folder.test(realPath))?.[1] ?? null;
