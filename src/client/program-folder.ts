@@ -1,9 +1,19 @@
 // The folder of the installed package: how `add` and `upgrade` pack it, recognise its build, and replace it.
 import { createHash } from 'node:crypto';
-import { accessSync, constants, cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import {
+  accessSync,
+  constants,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { hasCode, MeshError, MIB, namesOf } from '../util/index.ts';
+import { hasCode, managerOf, MeshError, MIB, namesOf } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { acquireLock, type Lock } from '../settings/daemon-lock.ts';
 
@@ -11,6 +21,10 @@ import { acquireLock, type Lock } from '../settings/daemon-lock.ts';
 export const PACKAGE_BYTES_MAX = 80 * MIB;
 /** The folder within the package that has the program from before the last upgrade. */
 export const PREVIOUS = '.previous';
+/** How long a new build may take to prove itself. An idle machine needs a few seconds. */
+export const PROOF_MS_MAX = 90_000;
+/** The build lists all other files of `dist` in this one. */
+const FILE_LIST = 'dist/files.json';
 
 type PackedFile = readonly [path: string, isExecutable: boolean, base64: string];
 
@@ -48,9 +62,24 @@ export const sha256Of = (bytes: string | Buffer): string => createHash('sha256')
 export const buildHashOf = (root: string): string =>
   sha256Of(JSON.stringify(filesAt(root, 'dist').map(([path, , content]) => [path, content])));
 
+/** Call this before the package goes to another machine. @throws MeshError `refused` if it lacks a file of its build */
+export function requireWholePackage(root: string): void {
+  const list = ifThere(() => readFileSync(join(root, FILE_LIST), 'utf8'));
+  const paths = list === null ? [FILE_LIST] : (JSON.parse(list) as string[]);
+  const missing = paths.filter((path) => !existsSync(join(root, path)));
+  if (missing.length > 0)
+    throw new MeshError(
+      'refused',
+      `the package in ${root} lacks ${namesOf(missing)}. Install it here anew, and try again`,
+    );
+}
+
 /** The package as one buffer, which fits every platform and needs no program such as tar at either end. */
-export const packProgram = (root: string): Buffer =>
-  gzipSync(JSON.stringify(['package.json', ...(manifestOf(root).files ?? [])].flatMap((path) => filesAt(root, path))));
+export function packProgram(root: string): Buffer {
+  requireWholePackage(root);
+  const paths = ['package.json', ...(manifestOf(root).files ?? [])];
+  return gzipSync(JSON.stringify(paths.flatMap((path) => filesAt(root, path))));
+}
 
 /** Unpacks a package and flushes each file, so that the files survive a power cut after the folder is renamed. */
 export function unpackProgram(packed: Buffer, to: string): void {
@@ -69,8 +98,17 @@ export function namesBesidePackage(root: string): string[] {
   return readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));
 }
 
+/** If the package lies in the store of a package manager: says so, and how to upgrade it. Else null. */
+export function whyManaged(root: string): string | null {
+  const manager = managerOf(root);
+  if (manager === null) return null;
+  return `was installed by ${manager.name}, which alone may replace it. Copy the package there and run: ${manager.install} && meshwork restart`;
+}
+
 /** Why an upgrade must not replace the folder, and what to do; null if it is ours and holds only the package. */
 export function whyIrreplaceable(root: string): string | null {
+  const managed = whyManaged(root);
+  if (managed !== null) return managed;
   const others = namesBesidePackage(root);
   if (others.includes('.git'))
     return `runs from the git checkout ${root}. Run there: git pull && npm ci && meshwork restart`;

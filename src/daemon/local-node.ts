@@ -143,7 +143,7 @@ export class LocalNode {
       revoke: async ({ node }) => control.revoke(node, nodesWithNames(this.#parts)),
       drain: (params) => drain.change(params),
       upgrade: ({ node, step }) => upgrades.send(node, step),
-      upgrade_ended: (end) => upgrades.ended(end),
+      upgrade_ended: (end) => upgrades.ended(end).catch((error: unknown) => this.#giveWayToOldBuild(error)),
       reach: ({ node, peers }) => control.reach(node, peers),
       down: (params) => this.#goDown(params.drain),
       submit: ({ spec }, streams, onEvent, parent, environment) => {
@@ -236,6 +236,16 @@ export class LocalNode {
     // The answer goes out before the node goes down.
     setImmediate(() => this.#settleDown({ why: 'asked to', comesBack: false }));
     return { jobs_ended: waitsForJobs ? 0 : jobs };
+  }
+
+  /**
+   * Stops listening before the installer hears that this build has failed. The installer then kills this daemon, and
+   * that of 1.0.0 starts no other one if it still gets through to this socket.
+   */
+  async #giveWayToOldBuild(failure: unknown): Promise<never> {
+    this.#goDownForRestart();
+    await new Promise((resolve) => setImmediate(resolve));
+    throw failure;
   }
 
   /** @returns how to start the next daemon, which takes over the jobs */

@@ -1,8 +1,9 @@
 import { spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
-import { isOlderVersion, MeshError, messageOf, type NodeId, VERSION } from '../util/index.ts';
+import { isOlderVersion, MeshError, messageOf, type NodeId, parseJson, VERSION } from '../util/index.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { programHash } from '../platform/program-hash.ts';
+import { outputOnSuccess, type ProgramEnd, runProgram } from '../platform/run-program.ts';
 import type { JobAnswer } from '../protocol/job-query.ts';
 import type { UpgradeEnd, UpgradeResult, UpgradeStep } from '../protocol/upgrade.ts';
 import { UPGRADE_MESSAGE_CHARS_MAX } from '../protocol/upgrade.ts';
@@ -10,10 +11,12 @@ import { holderOf } from '../settings/daemon-lock.ts';
 import { AuditedRefusals, requireAdmin, type ThisNode } from '../mesh/index.ts';
 import { errorAnswer, errorOf, type PeerQuestions } from '../jobs/index.ts';
 import * as program from '../client/program-folder.ts';
+import { limitsOn } from './upgrade-limits.ts';
 
 /** The protocol version since which nodes take upgrades. */
 const UPGRADE_PROTOCOL = 4;
 const STEP_MS_MAX = 30_000;
+const PROOF_CLEANUP_MS_MAX = 30_000;
 const STARTED_PROGRAM = programHash();
 const PENDING: UpgradeResult = { outcome: 'pending', message: '' };
 
@@ -72,11 +75,34 @@ export class UpgradeControl {
     return { kind: 'upgrade', outcome, message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX) };
   }
 
-  /** Records how an installation ended. The installer usually reports this to the new daemon, after the restart. */
-  ended(end: UpgradeEnd): Record<string, never> {
+  /**
+   * Hears how an installation ended, mostly in the new daemon. That confirms a success only once its build has proved
+   * itself. The installer of every release waits for this answer, and goes back to the old build if it is an error.
+   * @throws MeshError `daemon_start_failed` if the node has to go back
+   */
+  async ended(end: UpgradeEnd): Promise<Record<string, never>> {
+    if (end.outcome === 'upgraded') {
+      // The installer of 1.0.0 writes into the store of a package manager, and going back restores that.
+      const managed = program.whyManaged(this.#root);
+      if (managed !== null) throw new MeshError('daemon_start_failed', `it ${managed}`);
+      await this.#requireProof();
+    }
+    this.#record(end);
+    return {};
+  }
+
+  /** The proof has a process of its own, which cleans up after it even if this daemon is ended meanwhile. */
+  async #requireProof(): Promise<void> {
+    const args = [this.#cliPath, '--home', this.#node.home.path, '--json', 'upgrade', '--prove'];
+    const timeoutMs = program.PROOF_MS_MAX + PROOF_CLEANUP_MS_MAX;
+    const end = await runProgram({ file: process.execPath, args, env: process.env, timeoutMs, isUrgent: true });
+    if (outputOnSuccess(end) !== null) return;
+    throw new MeshError('daemon_start_failed', `it could not run a small job with files: ${whyProofFailed(end)}`);
+  }
+
+  #record(end: UpgradeEnd): void {
     this.#last = end;
     this.#node.audit.append({ event: 'upgrade', by: end.by, outcome: `${end.outcome}: ${end.message}` });
-    return {};
   }
 
   /** The lock also shows an installation that the last daemon began, or another node that runs from the same folder. */
@@ -117,23 +143,15 @@ export class UpgradeControl {
     return PENDING;
   }
 
-  /**
-   * Why this node takes no upgrade from `by`; null if it does. An installed package can do all that the daemon's
-   * account can, so by default only a node that lets `by` run any command anyway accepts one.
-   */
+  /** Why this node takes no upgrade from `by`; null if it does. */
   #whyRefused(by: NodeId): string | null {
-    const { config, user, mesh, self, facts } = this.#node;
-    const { mode, accept, launcher } = config.exec;
-    const runsAnything =
-      mode === 'shell' &&
-      launcher === '' &&
-      user === null &&
-      facts().slots > 0 &&
-      (accept === 'members' || (accept !== 'none' && accept.some((one) => one === 'admin' || one === by))) &&
-      mesh().trust.members.get(self())?.roles.includes('run') === true;
-    if (config.upgrade.accept === 'admins' || (config.upgrade.accept === 'auto' && runsAnything)) return null;
+    const { accept } = this.#node.config.upgrade;
+    const limits = limitsOn(by, this.#node);
+    if (accept === 'admins' || (accept === 'auto' && limits.length === 0)) return null;
     const why =
-      config.upgrade.accept === 'none' ? 'its setting upgrade.accept is "none"' : 'it limits what others run there';
+      accept === 'none'
+        ? 'its setting upgrade.accept is "none"'
+        : `it limits what others run there (${limits.join(', ')})`;
     return `takes no upgrades, since ${why}. Its owner can install the new version, or set upgrade.accept = "admins" and run \`meshwork restart\``;
   }
 
@@ -153,7 +171,7 @@ export class UpgradeControl {
     const onGone = (how: unknown): void => {
       this.#isInstalling = false;
       const message = `could not install it: the process for that ended (${messageOf(how)})`;
-      if (this.#last?.id !== id) this.ended({ id, by, outcome: 'failed', message });
+      if (this.#last?.id !== id) this.#record({ id, by, outcome: 'failed', message });
     };
     installer.once('error', onGone).once('exit', (code, signal) => onGone(signal ?? `exit ${code}`));
     installer.stdin.on('error', (error) => log.warn('the package was not read', { error: messageOf(error) }));
@@ -166,6 +184,13 @@ export class UpgradeControl {
     clearTimeout(this.#transfer?.expiry);
     this.#transfer = null;
   }
+}
+
+function whyProofFailed(end: ProgramEnd): string {
+  if (end.kind === 'not_started') return end.message;
+  if (end.kind !== 'exited') return 'the process for that did not end';
+  const answer = parseJson(end.stdout.toString()) as { error?: { message?: string } } | undefined;
+  return answer?.error?.message ?? end.stderr.toString().trim();
 }
 
 const refused = (message: string): UpgradeResult => ({ outcome: 'refused', message });

@@ -15,10 +15,11 @@ import {
   cliCommand,
   VERSION,
 } from '../../util/index.ts';
-import { pause, waitUpTo } from '../../platform/pause.ts';
+import { pause, pollFor, waitUpTo } from '../../platform/pause.ts';
 import type { NodeReport } from '../../protocol/control-socket.ts';
 import type { UpgradeResult, UpgradeStep } from '../../protocol/upgrade.ts';
 import { UPGRADE_MESSAGE_CHARS_MAX, UPGRADE_PART_BYTES_MAX } from '../../protocol/upgrade.ts';
+import { connectDaemon } from '../../client/api-client.ts';
 import { requireNode } from '../../client/nodes.ts';
 import {
   buildHashOf,
@@ -33,24 +34,32 @@ import { type CliCommand, type CliContext, withApi } from '../command-context.ts
 import { printAnswer } from '../output.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { checkSettings, daemonsOf, ensureDaemon, installedService, waitForExit } from '../../client/daemon-control.ts';
+import { proveBuild } from './build-proof.ts';
 import { handOver } from './mesh-commands.ts';
 
-/** Longer than a node needs to stop its daemon, time out waiting for the new one, and restart the old one. */
-const RESULT_MS_MAX = 180_000;
+/** Longer than a node needs to stop its daemon, give up on the new one or on its proof, and restart the old one. */
+const RESULT_MS_MAX = 240_000;
 const RECHECK_MS = 250;
 const GOOD: readonly string[] = ['upgraded', 'same', 'newer'] satisfies UpgradeResult['outcome'][];
 
 type Send = (step: UpgradeStep) => Promise<UpgradeResult>;
+
+interface InternalOptions {
+  readonly install?: string;
+  readonly prove?: boolean;
+}
 
 export function addUpgradeCommand(program: CliCommand): void {
   program
     .subcommand('upgrade', 'bring the program that runs here to other nodes, and restart them; their jobs run on')
     .argument('[node...]', 'names, or starts of ids; default: all other nodes')
     .addOption(new Option('--install <ticket>', 'internal: started by the daemon that got a package').hideHelp())
+    .addOption(new Option('--prove', 'internal: started by the daemon of a new build').hideHelp())
     .example('meshwork upgrade tower laptop')
-    .runs((context, nodes: string[], { install }: { readonly install?: string }) =>
-      install === undefined ? upgradeCommand(context, nodes) : installUpgrade(context, install),
-    );
+    .runs((context, nodes: string[], { install, prove }: InternalOptions) => {
+      if (prove === true) return proveBuild(context.cliPath);
+      return install === undefined ? upgradeCommand(context, nodes) : installUpgrade(context, install);
+    });
 }
 
 /** Upgrades the nodes that the user named in `typed`, or all others. @returns 1 if a node still has an older program */
@@ -124,6 +133,7 @@ async function upgradeNode(
 const START_MS_MAX = 20_000;
 /** A new daemon counts as started once it has stayed connected for this long. */
 const PROBATION_MS = 3000;
+const SOCKET_CLOSED_MS_MAX = 5000;
 
 type Report = (result: UpgradeResult) => Promise<unknown>;
 
@@ -188,6 +198,19 @@ function exchange(root: string, next: string, aside: string): void {
   }
 }
 
+/** The socket of a killed daemon takes connections until the last of its threads has gone, and then cuts them off. */
+async function whenSocketIsClosed(home: CliContext['home']): Promise<void> {
+  const isSettled = (): Promise<true | null> =>
+    connectDaemon(home.controlSocket, 'cli').then(
+      (api) => {
+        api.close();
+        return true;
+      },
+      (error: unknown) => hasCode(error, 'daemon_not_running') || null,
+    );
+  await pollFor(isSettled, RECHECK_MS, SOCKET_CLOSED_MS_MAX);
+}
+
 /** Puts the new package in place and restarts the daemon. If the new daemon fails, rolls back to the old package. */
 async function switchOver({ home, cliPath, connect }: CliContext, root: string, report: Report): Promise<void> {
   const { fresh, old } = upgradePaths(root);
@@ -205,6 +228,7 @@ async function switchOver({ home, cliPath, connect }: CliContext, root: string, 
     api.close();
     if (hasEnded) throw new MeshError('daemon_start_failed', 'it ended right after its start');
     const jobs = released.jobs_running === 0 ? '' : `; ${countOf(released.jobs_running, 'job')} ran on`;
+    // The new daemon answers this only after its build has proved itself, and with an error if that fails.
     await report({ outcome: 'upgraded', message: `went from version ${VERSION} to ${api.daemon.version}${jobs}` });
   } catch (error) {
     exchange(root, old, fresh);
@@ -213,6 +237,7 @@ async function switchOver({ home, cliPath, connect }: CliContext, root: string, 
       ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
       await waitForExit(pid);
     }
+    await whenSocketIsClosed(home);
     (await ensureDaemon(home, 'cli', start)).api.close();
     const message = `went back to version ${VERSION}, since the new daemon did not come up: ${messageOf(error)}`;
     await report({ outcome: 'went_back', message });

@@ -1,0 +1,129 @@
+import {
+  appendFileSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { buildHashOf, copyPackage } from '../../src/client/program-folder.ts';
+import { CLI, TestMesh } from '../fixtures/nodes.ts';
+import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { thorough } from '../fixtures/soak.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+
+let folder: string;
+let mesh: TestMesh;
+
+const packageOf = (name: string): string => join(folder, name, 'meshwork');
+
+/** Starts `desk` with the build under test and `tower` with another one, each from a package of its own. */
+function withTowerOf(towerCli: () => string): void {
+  beforeAll(async () => {
+    folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-upgrade-')));
+    copyPackage(dirname(dirname(CLI)), packageOf('desk'));
+    copyPackage(dirname(dirname(towerCli())), packageOf('tower'));
+    const builds = { desk: join(packageOf('desk'), 'dist/cli.js'), tower: join(packageOf('tower'), 'dist/cli.js') };
+    appendFileSync(builds.tower, '\n// another build\n');
+    mesh = await TestMesh.start(['desk', 'tower'], { builds });
+  });
+  afterAll(async () => {
+    await mesh.stop();
+    rmSync(folder, { recursive: true });
+  });
+}
+
+/** Runs `upgrade` while a file of desk's package has this text, or is missing. @returns the exit code and the output */
+async function upgradeWith(file: string, text: string | null): Promise<string> {
+  const path = join(packageOf('desk'), 'dist', file);
+  const aside = join(folder, 'aside');
+  renameSync(path, aside);
+  if (text !== null) writeFileSync(path, text);
+  return upgrade().finally(() => renameSync(aside, path));
+}
+
+async function upgrade(): Promise<string> {
+  const { code, stdout, stderr } = await mesh.node('desk').run(['upgrade']);
+  return `${code}: ${stdout.toString()}${stderr.toString()}`;
+}
+
+async function expectThatTowerRunsProjects(): Promise<void> {
+  await mesh.linked();
+  const cwd = mkdtempSync(join(mesh.folder('projects'), 'app-'));
+  writeTree(cwd, { '.meshwork.toml': '', sent: 'text\n' });
+  await mesh.node('desk').must(['run', '--on', 'tower', '--', 'cat sent > made'], { cwd });
+  expect(readFileSync(join(cwd, 'made'), 'utf8')).toBe('text\n');
+}
+
+async function expectGoingBack(brokenFile: string): Promise<void> {
+  const before = buildHashOf(packageOf('tower'));
+  expect(await upgradeWith(brokenFile, 'throw new Error("broken");')).toMatch(
+    /^1: tower went back to version .*could not run a small job with files: `(up|run)` failed: \S/,
+  );
+  expect(buildHashOf(packageOf('tower'))).toBe(before);
+  await expectThatTowerRunsProjects();
+}
+
+describe('upgrade of a node of this release', () => {
+  withTowerOf(() => CLI);
+
+  it.each([/^workspace-worker-.*\.cjs$/, /^mdns-worker\.js$/, /^shims\.json$/])(
+    'sends no package that lacks the file %s',
+    async (name) => {
+      const file = readdirSync(join(packageOf('desk'), 'dist')).find((one) => name.test(one)) ?? '';
+      const said = await upgradeWith(file, null);
+      expect(said).toContain(`1: tower was not changed: the package in ${packageOf('desk')} lacks dist/${file}.`);
+    },
+  );
+
+  it('goes back from a build whose thread for project files does not start', () =>
+    expectGoingBack('workspace-worker.js'));
+
+  it.runIf(thorough)('goes back from a build whose runner is broken, although the old runner lives on', () =>
+    expectGoingBack('runner.js'),
+  );
+
+  it.runIf(thorough).each([
+    ['deny', '["rm"]'],
+    ['cwd_root', '"/srv"'],
+    ['timeout_max_s', '60'],
+  ])('is refused by default where exec.%s is set, and names that', async (name, value) => {
+    await restartTowerWith(`[exec]\n${name} = ${value}\n`);
+    expect(await upgrade()).toContain(
+      `1: tower takes no upgrades, since it limits what others run there (exec.${name})`,
+    );
+  });
+
+  it.runIf(thorough)('proves a build also on a node that runs no commands at all', async () => {
+    await restartTowerWith('[exec]\nmode = "off"\n[upgrade]\naccept = "admins"\n');
+    expect(await upgrade()).toMatch(/^0: tower went from version/);
+  });
+
+  async function restartTowerWith(settings: string): Promise<void> {
+    const tower = mesh.node('tower');
+    writeFileSync(join(tower.home, 'config.toml'), settings);
+    onTestFinished(() => rmSync(join(tower.home, 'config.toml')));
+    await tower.must(['restart']);
+    await mesh.linked();
+  }
+});
+
+describe.runIf(thorough && hasCommit(FOURTH_RELEASE))(
+  'upgrade of a node of 1.0.0, whose installer knows no proof',
+  () => {
+    withTowerOf(() => buildAt(FOURTH_RELEASE).cli);
+
+    it('goes back from a build that runs no command of a project', () => expectGoingBack('workspace-worker.js'));
+
+    it('keeps a build that works', async () => {
+      expect(await upgrade()).toMatch(/^0: tower went from version 1\.0\.0/);
+      expect(buildHashOf(packageOf('tower'))).toBe(buildHashOf(packageOf('desk')));
+      await expectThatTowerRunsProjects();
+    });
+  },
+);
