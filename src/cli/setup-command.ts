@@ -1,7 +1,14 @@
 import { dirname } from 'node:path';
 import { Argument } from 'commander';
 import { escapeControls, MeshError, cliCommand } from '../util/index.ts';
-import { resolveHome } from '../client/daemon-control.ts';
+import {
+  ensureHome,
+  type Home,
+  missingFolders,
+  noteMadeFolders,
+  resolveHome,
+  tidyMadeFolders,
+} from '../client/home-paths.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
 import type { CliCommand, CliContext } from './command-context.ts';
 import { colourWanted, printAnswer, printLine, requireConsent } from './output.ts';
@@ -57,7 +64,7 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
       ? `${client.name} then runs all commands without meshwork.`
       : `${client.name} then runs builds, tests and other heavy commands through meshwork, where they wait for a free slot.`;
     if (options.yes !== true) await requireConsent(context.json, `${effect}\nMake these changes?`);
-    makeChanges(changes);
+    recordingFolders(context.home, changes, () => makeChanges(changes));
   }
   const fault = isRemoval ? null : await testHook(client);
   if (fault !== null) {
@@ -73,6 +80,21 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
     `${client.name} ${isRemoval ? `${removed} in its settings` : added}`,
     ...all.map((notice) => `! ${notice}`),
   ]);
+}
+
+/** Runs `change`, records the folders that it makes for these files, and removes recorded ones that it leaves empty. */
+function recordingFolders(home: Home, files: readonly { readonly path: string }[], change: () => void): void {
+  const missing = files.flatMap(({ path }) => missingFolders(dirname(path)));
+  if (missing.length > 0) {
+    missing.push(...missingFolders(home.path));
+    ensureHome(home);
+  }
+  try {
+    change();
+  } finally {
+    noteMadeFolders(home, missing);
+    tidyMadeFolders(home);
+  }
 }
 
 /** Hooks call `meshwork` without `--home`. @throws MeshError `refused` if the environment then leads to another node */

@@ -2,9 +2,17 @@
 export {
   ensureHome,
   hasNode,
+  homeAt,
   nodeOwnedPaths,
   removeHome,
   resolveHome,
   uncheckedWork,
   type Home,
 } from '../settings/home-paths.ts';
+export {
+  missingFolders,
+  noteMadeFolders,
+  readMadeFolders,
+  removeEmptyFolders,
+  tidyMadeFolders,
+} from '../settings/made-folders.ts';

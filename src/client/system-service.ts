@@ -12,6 +12,7 @@ import { replaceFile, temporaryOf, writeTemporary } from '../platform/replace-fi
 import { system } from '../platform/system/this-system.ts';
 import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
 import { type Home, isDefaultHome } from '../settings/home-paths.ts';
+import { missingFolders, noteMadeFolders, tidyMadeFolders } from '../settings/made-folders.ts';
 import { writeJsonFile } from '../platform/json-file.ts';
 import { pollFor } from '../platform/pause.ts';
 
@@ -124,7 +125,9 @@ export class SystemService {
   /** Checks that the service file can be written, before a running daemon is stopped. @throws MeshError `io` */
   requireDiskSpace(): void {
     try {
+      const missing = missingFolders(dirname(this.file));
       mkdirSync(dirname(this.file), { recursive: true });
+      noteMadeFolders(this.#home, missing);
       writeTemporary(this.file, ' '.repeat(UNIT_BYTES_MAX));
       rmSync(temporaryOf(this.file));
     } catch (error) {
@@ -175,6 +178,7 @@ export class SystemService {
     await this.host.remove();
     rmSync(this.#home.service, { force: true });
     this.#record = null;
+    tidyMadeFolders(this.#home);
   }
 
   /** Warns if the service will break when a version of Node.js is removed; else null. */
@@ -190,7 +194,8 @@ export class SystemService {
     chmodSync(this.file, 0o644);
     this.#record = record;
     writeJsonFile(this.#home.service, record, { indent: 2 });
-    await this.host.enable();
+    const missing = missingFolders(this.host.deepestFolder);
+    await this.host.enable().finally(() => noteMadeFolders(this.#home, missing));
   }
 
   #fileText(): string | null {

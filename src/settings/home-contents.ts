@@ -92,8 +92,8 @@ const NAMED_BY_ID = [
 
 /** These are there before a node's first start has ended. Their readers refuse a file that somebody else has written. */
 const OF_A_START = /^(service\.json(\.tmp)?|daemon\.lock(\.[0-9a-f]{16})*|daemon\.lock(\.[0-9a-f]{16})+\.new)$/;
-/** Clients write these without a node: the report of a start that failed, and the shims. */
-const OF_CLIENTS = /^(daemon\.start(\.tmp)?|shims\/meshwork-shim(\.\d+|s-[0-9a-f]{12})?)$/;
+/** Clients write these without a node: the report of a start that failed, the record of folders, and the shims. */
+const OF_CLIENTS = /^((daemon\.start|made-folders)(\.tmp)?|shims\/meshwork-shim(\.\d+|s-[0-9a-f]{12})?)$/;
 /** `audit.segments` allows a thousand. */
 const AUDIT_SEGMENT = /^audit\.log\.([1-9]\d{0,2}|1000)$/;
 /** All that `saveName` writes into a new file. Any other line of the settings is the user's. */

@@ -34,6 +34,7 @@ import {
   topNamesInUse,
   writtenPaths,
 } from './home-contents.ts';
+import { missingFolders, noteMadeFolders } from './made-folders.ts';
 
 /** A node's files, by their paths within MESHWORK_HOME. `home-contents.ts` has to know each, or it is never removed. */
 const HOME_PATHS = {
@@ -81,6 +82,8 @@ const HOME_PATHS = {
   state: 'state.json',
   service: 'service.json',
   drained: 'drained',
+  /** The folders around its files that meshwork has made, and may remove once they are empty. */
+  madeFolders: 'made-folders',
 };
 
 /** The absolute paths of a MESHWORK_HOME and of everything in it. */
@@ -116,6 +119,7 @@ export function ensureHome(home: Home): void {
       const remedy = risk.remedy === null ? '' : ` (\`${risk.remedy}\` ends that)`;
       throw notWritable(home, `is not made: ${risk.what}, and so could replace it${remedy}`);
     }
+    const missingAbove = missingFolders(dirname(home.path));
     makeFolder(home.path);
     const stats = statSync(home.path);
     if (!stats.isDirectory()) throw notWritable(home, 'is not a folder');
@@ -126,6 +130,7 @@ export function ensureHome(home: Home): void {
     // config.toml is not among them. It may belong to somebody else, for example where an administrator provides it.
     for (const name of topNamesInUse(home.path)) requireAccess(join(home.path, name));
     requireDiskSpace(home);
+    noteMadeFolders(home, missingAbove);
   } catch (error) {
     if (error instanceof MeshError) throw error;
     throw notWritable(home, `cannot be made or written (${systemCodeOf(error) || messageOf(error)})`, error);

@@ -186,6 +186,13 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     job.child.stdin?.end('whole\n');
     expect((await job.done).stdout.toString()).toBe('begun\nwhole\n');
   });
+
+  it.runIf(thorough)('has told that node which folders it made, so that `uninstall` there removes them', async () => {
+    const { home } = made.box;
+    const ran = await startProgram(join(home, '.local/bin/meshwork'), ['uninstall', '--yes'], { env: { HOME: home } })
+      .done;
+    expect([ran.code, existsSync(join(home, '.local'))], ran.stderr.toString()).toEqual([0, false]);
+  });
 });
 
 describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))('add, where only ssh reaches the machine', () => {

@@ -65,6 +65,7 @@ describe('meshwork uninstall', () => {
     });
     writeTree(join(root, 'tower'), { '.ssh/authorized_keys': 'ssh-ed25519 MINE\n' });
     before.set('tower', await disk('tower'));
+    const madeByAdd = ['.local', '.local/bin', '.local/lib'].map((folder) => `$HOME/${folder}`).join(' ');
     copyPackage(dirname(dirname(CLI)), join(root, 'tower/.local/lib/meshwork'));
     writeTree(join(root, 'tower'), {
       '.local/bin/meshwork': '#!/bin/sh\n# Made by `meshwork add`.\nexec node ~/.local/lib/meshwork/dist/cli.js "$@"\n',
@@ -77,6 +78,7 @@ describe('meshwork uninstall', () => {
 
     const token = await must('desk', `meshwork ${UP} desk >/dev/null; meshwork invite 2>/dev/null`);
     await must('tower', `chmod +x .local/bin/meshwork; meshwork ${UP} tower; meshwork join ${token}`);
+    await must('tower', `printf '%s\\n' ${madeByAdd} >> ${NODE}/made-folders`);
     await must('desk', 'meshwork setup claude --yes --status-line; meshwork setup codex --yes; meshwork shims bash');
     const job = `echo two >> file; ${COMMIT} second; echo x > .envrc`;
     const ran = await must('desk', `cd app; meshwork run --json --on tower -- '${job}' 2>/dev/null`);
@@ -179,12 +181,12 @@ describe('meshwork uninstall', () => {
     writeScript(
       join(manager, 'systemctl'),
       `case "$*" in *" stop "*) grep -c OURS ~/.ssh/authorized_keys >> ${manager}/keys-at-stop;; esac`,
+      `case "$*" in *" enable "*) cd ~/.config/systemd/user; mkdir -p default.target.wants; ln -sf $PWD/*.service *.wants;; esac`,
       `MOCK_SYSTEMD=${manager} exec node ${manager}/mock.mjs "$@"`,
     );
     execFileSync('chmod', ['777', manager]);
     const meshwork = `PATH=${manager}:$PATH meshwork`;
     await must('tower', `${meshwork} service install; rm -f ${manager}/keys-at-stop`);
-    await must('tower', 'cd .config/systemd/user; mkdir default.target.wants; ln -s $PWD/*.service *.wants');
     await must('tower', 'meshwork setup claude --yes --status-line; meshwork run --background -- sleep 98761');
     expect(await must('tower', `${meshwork} uninstall --yes --force`)).toMatch(/Removed\.$/);
     expect(readFileSync(join(manager, 'keys-at-stop'), 'utf8')).toMatch(/^1\n/);

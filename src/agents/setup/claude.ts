@@ -4,7 +4,6 @@ import {
   readFileSync,
   readlinkSync,
   renameSync,
-  rmdirSync,
   rmSync,
   symlinkSync,
   mkdtempSync,
@@ -99,12 +98,7 @@ const isPlugin = (target: string | null): target is string => target?.endsWith('
 
 function planLink(link: string, before: string | null, after: string | null): Change {
   const put = (target: string | null): void => {
-    if (target === null) {
-      rmSync(link, { force: true });
-      // The folder stays if there are other skills, or if it is a link.
-      ifThere(() => rmdirSync(dirname(link)), ['ENOENT', 'ENOTEMPTY', 'EEXIST', 'ENOTDIR']);
-      return;
-    }
+    if (target === null) return rmSync(link, { force: true });
     mkdirSync(dirname(link), { recursive: true });
     const next = `${link}.${process.pid}`;
     symlinkSync(target, next);

@@ -167,6 +167,7 @@ async function takeSteps(token: string, adding: AddState): Promise<Steps> {
   const joined = await joinMesh(remote, { id, name }, token, adding);
   const sshUrl = formatSshUrl(to);
   if (options.linkKey === true) await allowLinkKey(adding);
+  await remote.noteMadeFolders();
   const address = await unlessAborted(stop, link(id, sshUrl, adding));
   const needsAgent = address === sshUrl && !(await unlessAborted(stop, linksWithoutAgent(to, sshKey)));
   // The other machine wrote these notices, and "here" in them means that machine, so each is prefixed with its name.
@@ -297,6 +298,7 @@ async function updateMember(survey: MachineSurvey, adding: AddState): Promise<St
     say('restarted its node, and its jobs ran on');
   }
   if (options.linkKey === true) await allowLinkKey(adding);
+  await remote.noteMadeFolders();
   const isLinked = isSame && row.reachable;
   const linkedAt = row.linked_through ?? row.addresses[0] ?? '';
   const address = isLinked ? linkedAt : await unlessAborted(stop, link(row.id, formatSshUrl(to), adding));

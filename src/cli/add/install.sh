@@ -26,3 +26,9 @@ restore_old() {
   done
 }
 forget_old() { keep_if_users "$bin.old" && rm -rf "$lib.old" "$lib.none" "$bin.old" "$bin.none"; }
+# Appends to the record $1 those of the further arguments that are folders now.
+note_made() {
+  record=$1; shift
+  [ -d "${record%/*}" ] || return 0
+  for folder; do [ ! -d "$folder" ] || printf '%s\n' "$folder" >> "$record" || return; done
+}

@@ -4,7 +4,8 @@ import { type ErrorCode, fillScript, KIB, MeshError, MIB, parseJson, splitAtEqua
 import type { StatusReport } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import INSTALL from './install.sh' with { type: 'text' };
-import { type Build, copyPackage } from '../../client/program-folder.ts';
+import { type Build, copyPackage, requireWholePackage } from '../../client/program-folder.ts';
+import { homeAt } from '../../client/home-paths.ts';
 import type { SshSession } from './ssh-session.ts';
 import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
 
@@ -24,6 +25,10 @@ export interface MachineSurvey {
   readonly meshworkHome: string;
   /** Whether MESHWORK_HOME exists already, with a node or only settings. If so, undoing `add` never removes it. */
   readonly hasHome: boolean;
+  /** The path of MESHWORK_HOME, whether that is set or not. */
+  readonly nodeHome: string;
+  /** The folders in `home` that `add` may have to make, since they don't exist. */
+  readonly missingFolders: readonly string[];
   /** The id of the mesh that the machine's node belongs to; '' if the machine has no node. */
   readonly meshId: string;
   readonly members: number;
@@ -69,6 +74,8 @@ export function readSurvey(output: string, host: string): MachineSurvey {
     freeBytes: Number(get('free')) * KIB,
     meshworkHome: get('meshwork_home'),
     hasHome: get('has_home') === 'yes',
+    nodeHome: get('node_home'),
+    missingFolders: get('missing').match(/\S+/g) ?? [],
     meshId,
     members: Number(members),
     installed: hash === '' ? null : { version, hash },
@@ -132,7 +139,9 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     /** Copies this process's package to the machine, beside an earlier one. */
     async unpack(cliPath: string): Promise<void> {
       const folder = join(ssh.folder, 'package');
-      copyPackage(dirname(dirname(cliPath)), folder);
+      const root = dirname(dirname(cliPath));
+      requireWholePackage(root);
+      copyPackage(root, folder);
       const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], { buffer: false, reject: false });
       try {
         await ssh.mustRun('copying', `rm -rf ${next} && mkdir -p ${next} && tar -xzof - -C ${next}`, tar.stdout);
@@ -146,6 +155,13 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     removeUnpacked: () => ssh.mustRun('removing what was copied', `rm -rf ${next}`),
     /** Puts the copied package in place of an earlier one, which is kept until `forgetOld` or `restoreOld`. */
     install: () => step('installing', `put_in_place ${quote(launcherOf(lib, survey))}`),
+    /** Tells the machine's node which folders `add` has made, so that `uninstall` there removes them. */
+    async noteMadeFolders(): Promise<void> {
+      if (survey.missingFolders.length === 0) return;
+      const folders = survey.missingFolders.map((folder) => `${survey.home}/${folder}`);
+      const words = [homeAt(survey.nodeHome).madeFolders, ...folders];
+      await step('noting the folders that were made', `note_made ${words.map(quote).join(' ')}`);
+    },
     /** Undoes `install`, even if that stopped halfway. */
     restoreOld: () => step('removing what was installed', 'restore_old'),
     forgetOld: () => step('removing the earlier version', 'forget_old'),

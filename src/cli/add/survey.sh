@@ -34,6 +34,10 @@ case "$(uname -s)" in Darwin) data="$HOME/Library/Application Support" ;; *) dat
 say meshwork_home "$MESHWORK_HOME"
 mesh="${MESHWORK_HOME:-$data/meshwork}"
 [ ! -e "$mesh" ] || say has_home yes
+say node_home "$mesh"
+missing=''
+for folder in .local .local/bin .local/lib .ssh; do [ -e "$HOME/$folder" ] || missing="$missing $folder"; done
+say missing "$missing"
 lib="$HOME/.local/lib/meshwork"
 [ ! -e "$lib/dist/cli.js" ] || say installed "$("$node" -e "$read_build" "$lib" 2>/dev/null)"
 # install.sh replaces these folders. Replacing a link loses nothing.

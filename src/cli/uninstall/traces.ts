@@ -1,11 +1,10 @@
 // What meshwork has put outside of MESHWORK_HOME, and how each piece is removed.
-import { existsSync, readFileSync, realpathSync, rmdirSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { basename, dirname, join, relative } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { execa } from 'execa';
-import { ok, quoteWord } from '../../util/index.ts';
+import { managerOf, ok, PNPM, quoteWord } from '../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { withParents } from '../../platform/with-parents.ts';
 import { namesBesidePackage } from '../../client/program-folder.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
 import { backupOf, fileChange } from '../../agents/setup/settings-file.ts';
@@ -15,21 +14,10 @@ export interface Trace {
   /** A description of the item for the user. */
   readonly what: string;
   readonly remove: () => unknown;
-  /** The folders that may be empty once the item is removed. */
-  readonly folders?: readonly string[];
 }
 
 const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
 const removeAll = (path: string): void => rmSync(path, { recursive: true, force: true });
-
-/**
- * Removes a folder and those above it, as far as they are empty. Only folders in which programs keep their files go,
- * such as `~/.claude` or those in `~/Library`: any other folder is one that the user has chosen.
- */
-export function removeEmptied(folder: string): void {
-  for (const path of withParents(folder).filter((one) => /^(\.[^.]|Library\/)/.test(relative(homedir(), one))))
-    ifThere(() => rmdirSync(path), [...UNREADABLE, 'ENOTEMPTY', 'EEXIST', 'EBUSY', 'EROFS']);
-}
 
 /** The line of `meshwork add --link-key` in ~/.ssh/authorized_keys. */
 const LINK_KEY = /^restrict,command="~\/\.local\/bin\/meshwork link" .*\n?/gm;
@@ -42,7 +30,6 @@ export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
   const changes = Object.values(clients).flatMap((client) => client.plan(true).changes);
   return changes.concat(key ?? []).map(({ path, make }) => ({
     what: `the entries of meshwork in ${path}`,
-    folders: [dirname(path)],
     remove: () => {
       make();
       // Delete the backup, too: apart from meshwork's entries, it holds nothing that the file lacks.
@@ -106,11 +93,21 @@ export function programTraces(packageFolder: string): Trace[] {
     ...[lib, `${lib}.old`, `${lib}.new`].filter(isPackage),
     ...[`${lib}.none`, `${bin}.none`, ...new Set(upgrades)].filter(existsSync),
   ];
-  return paths.map((path) => ({ what: path, folders: [dirname(path)], remove: () => removeAll(path) }));
+  return paths.map((path) => ({ what: path, remove: () => removeAll(path) }));
 }
 
-/** The line that removes this program, if npm has installed or linked it; else null. */
-export function npmLine(packageFolder: string): string | null {
+/** The folder of pnpm's global packages, up to version 10 and from version 11 on. */
+const PNPM_GLOBAL = /\/(\d+|v\d+\/[0-9a-f]{64})$/;
+
+/** The line that removes this program, if a package manager has installed or linked it; else null. */
+export function removalLine(packageFolder: string): string | null {
+  const manager = managerOf(realpathSync(packageFolder));
+  if (manager === null) return npmLine(packageFolder);
+  const isInProject = manager === PNPM && !PNPM_GLOBAL.test(dirname(dirname(packageFolder)));
+  return isInProject ? 'pnpm remove meshwork' : manager.remove;
+}
+
+function npmLine(packageFolder: string): string | null {
   // After `npm link` the package is a checkout, so only the path by which the program was called shows npm's prefix.
   const prefixes = [dirname(dirname(dirname(packageFolder))), dirname(dirname(process.argv[1] ?? '/'))];
   const isAt = (path: string): boolean => ifThere(() => realpathSync(path), UNREADABLE) === packageFolder;

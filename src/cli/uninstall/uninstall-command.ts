@@ -1,6 +1,6 @@
 // `meshwork uninstall`: shows all that meshwork has made on this machine and for it elsewhere, asks, and removes it.
 import { existsSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { escapeControls, formatSize, MeshError, messageOf, nullOn, cliCommand } from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
 import { heldChangesTexts } from '../../protocol/sync/only-copies.ts';
@@ -10,7 +10,14 @@ import { handOver, removeNode, NO_LISTEN_FLAGS } from '../mesh/mesh-commands.ts'
 import { printAnswer, printError, printLine, requireConsent } from '../output.ts';
 import { signalExitCode } from '../run/exit-code.ts';
 import type { Trace } from './traces.ts';
-import { hasNode, nodeOwnedPaths, resolveHome, uncheckedWork } from '../../client/home-paths.ts';
+import {
+  hasNode,
+  nodeOwnedPaths,
+  readMadeFolders,
+  removeEmptyFolders,
+  resolveHome,
+  uncheckedWork,
+} from '../../client/home-paths.ts';
 import type { ApiClient, Home } from '../../client/types.ts';
 
 interface UninstallOptions {
@@ -105,14 +112,15 @@ async function uninstall(
   const reported = api === null ? [] : await leaveMesh(api, found.jobs, force);
   // Stop the service, or it would restart a daemon that failed during shutdown, which would recreate its files.
   await stopService(context.home).catch(ifInterrupted);
-  const { removeEmptied } = await import('./traces.ts');
+  // The record of these goes with the node.
+  const madeFolders = readMadeFolders(context.home);
   const faults: string[] = [];
-  for (const { what, remove, folders = [] } of traces) {
+  for (const { what, remove } of traces) {
     if (interrupt.aborted) return interrupted(`\`${cliCommand('uninstall')}\` removes the rest`, reported);
     try {
       const message = await remove();
       if (typeof message === 'string') reported.push(message);
-      folders.forEach(removeEmptied);
+      removeEmptyFolders(madeFolders);
     } catch (error) {
       faults.push(`! not removed: ${what}: ${messageOf(error)}`);
     }
@@ -146,20 +154,18 @@ function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
 /** What to remove on this machine, in order. The program and agents' settings stay if another node is the default. */
 async function tracesOf(context: CliContext, roots: readonly string[]) {
   const { home, cliPath } = context;
-  const { npmLine, ownLineNotices, programTraces, repositoryTraces, settingsTraces } = await import('./traces.ts');
+  const { ownLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } = await import('./traces.ts');
   const service = await installedService(home);
   const what = `${service === null ? '' : `the service ${service.file}, and `}the node in ${home.path}: its daemon, key, logs and shims`;
-  // systemd enables a service by a link in `default.target.wants`.
-  const folders = [dirname(home.path), ...(service === null ? [] : [join(service.file, '../default.target.wants')])];
   const node: Trace[] =
-    service !== null || nodeOwnedPaths(home).length > 0 ? [{ what, folders, remove: () => removeNode(context) }] : [];
+    service !== null || nodeOwnedPaths(home).length > 0 ? [{ what, remove: () => removeNode(context) }] : [];
   const own = [...(await repositoryTraces(roots)), ...node];
   const usual = resolveHome(undefined, process.env);
   if (usual.path !== home.path && existsSync(usual.identity))
     return { traces: own, npm: null, notices: [`the program and agents' settings stay for the node in ${usual.path}`] };
   const folder = dirname(dirname(cliPath));
   const traces = [...(await settingsTraces(folder)), ...own, ...programTraces(folder)];
-  return { traces, npm: npmLine(folder), notices: ownLineNotices() };
+  return { traces, npm: removalLine(folder), notices: ownLineNotices() };
 }
 
 /** Ends the jobs, since a tree in use can't be deleted, then leaves the mesh. @returns notices about the other nodes */

@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import { pause } from '../pause.ts';
 import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from './service-host.ts';
@@ -26,6 +26,10 @@ export class Launchd implements ServiceHost {
     // `gui/UID` is the user's graphical login session. It is used even if this process was started through ssh.
     this.#domain = scope === 'system' ? 'system' : `gui/${process.getuid?.()}`;
     this.#target = `${this.#domain}/${basename(this.file, '.plist')}`;
+  }
+
+  get deepestFolder(): string {
+    return dirname(this.file);
   }
 
   textOf(command: ServiceCommand): string {

@@ -22,6 +22,8 @@ export interface ServiceState {
 export interface ServiceHost {
   readonly manager: 'systemd' | 'launchd';
   readonly file: string;
+  /** The deepest folder that writing and enabling the service makes if it is missing. */
+  readonly deepestFolder: string;
   /** The command by which people change the service without changing the file; null if there is none. */
   readonly editCommand: string | null;
   /** The content of `file`, a systemd unit or a launchd plist, for a service that runs this command. */

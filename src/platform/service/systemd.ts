@@ -31,6 +31,11 @@ export class Systemd implements ServiceHost {
     this.#unit = basename(this.file);
   }
 
+  /** systemd enables a service by a link in this folder. */
+  get deepestFolder(): string {
+    return join(dirname(this.file), this.#scope === 'user' ? 'default.target.wants' : 'multi-user.target.wants');
+  }
+
   get editCommand(): string {
     return `systemctl ${this.#scope === 'user' ? '--user ' : ''}edit ${this.#unit}`;
   }
@@ -65,8 +70,7 @@ export class Systemd implements ServiceHost {
     await this.#systemctl('disable', this.#unit);
     rmSync(this.file, { force: true });
     // `disable` does nothing if no manager runs.
-    const target = this.#scope === 'user' ? 'default.target.wants' : 'multi-user.target.wants';
-    rmSync(join(dirname(this.file), target, this.#unit), { force: true });
+    rmSync(join(this.deepestFolder, this.#unit), { force: true });
     await this.#systemctl('daemon-reload');
   }
 

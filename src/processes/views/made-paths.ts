@@ -4,6 +4,7 @@ import { isAtOrBelow, KeyedQueue, systemCodeOf } from '../../util/index.ts';
 import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { userFiles } from '../../platform/user-files.ts';
+import { withParents } from '../../platform/with-parents.ts';
 
 /** A folder or symlink that was made. */
 interface MadePath {
@@ -33,6 +34,7 @@ export class MadePaths {
 
   record({ top, path, target }: MadePath & { readonly target: string }): void {
     const line = `${top}\t${path}\t${target}`;
+    this.#isWanted = true;
     if (!this.#read().includes(line)) appendFileSync(this.#listFile, `${line}\n`);
   }
 
@@ -77,18 +79,23 @@ export class MadePaths {
     return this.#read().length === 0;
   }
 
-  /** Removes the symlinks and empty folders. Call it only while no command runs. A call of `link` stops it early. */
+  /** Removes the symlinks and empty folders. Call it only while no command runs. A new one of them stops it early. */
   async tidy(): Promise<void> {
     this.#isWanted = false;
-    for (const line of this.#read()) {
+    const lines = this.#read();
+    const all = lines.map(parseLine);
+    const busy: string[] = [];
+    // Projects share folders such as ~/src, which only the first of them has made, so the deepest path goes first.
+    for (const path of [...new Set(all.flatMap(pathsOf))].toSorted((a, b) => b.length - a.length)) {
       if (this.#isWanted) return;
-      const { top, path } = parseLine(line);
       await this.#queue.run(path, async () => {
-        if (!(await tryRemove(top, path, await this.#isOwnLink(path)))) return;
-        const kept = this.#read().filter((other) => other !== line);
-        replaceFile(this.#listFile, kept.map((other) => `${other}\n`).join(''));
+        if (!(await tryRemove(path, await this.#isOwnLink(path)))) busy.push(path);
       });
     }
+    if (this.#isWanted) return;
+    const settled = new Set(lines.filter((line) => !busy.some((path) => isAtOrBelow(parseLine(line).top, path))));
+    const kept = this.#read().filter((line) => !settled.has(line));
+    replaceFile(this.#listFile, kept.map((line) => `${line}\n`).join(''));
   }
 
   #read(): string[] {
@@ -103,18 +110,16 @@ export async function topmostMissing(path: string): Promise<string | null> {
   return (await topmostMissing(dirname(path))) ?? path;
 }
 
-/** Removes a link or folder, and empty ones made above it. @returns false if one is busy: it has to be tried again */
-async function tryRemove(top: string, path: string, isOwnLink: boolean): Promise<boolean> {
+/** The path itself, and the folders above it that were made for it. */
+const pathsOf = ({ top, path }: MadePath): string[] => withParents(path).filter((one) => isAtOrBelow(top, one));
+
+/** Removes a link or an empty folder. @returns false if it is busy: it has to be tried again */
+async function tryRemove(path: string, isOwnLink: boolean): Promise<boolean> {
   try {
-    let folder = path;
-    if (isOwnLink) {
-      await userFiles.unlink(path);
-      folder = dirname(path);
-    }
-    for (; folder.length >= top.length; folder = dirname(folder)) await userFiles.rmdir(folder);
+    await (isOwnLink ? userFiles.unlink(path) : userFiles.rmdir(path));
     return true;
   } catch (error) {
-    // Somebody else uses the folder now, so it stays.
+    // It is gone, or somebody else uses the folder now, so that it stays.
     return systemCodeOf(error) !== 'EBUSY';
   }
 }

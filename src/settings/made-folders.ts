@@ -1,0 +1,47 @@
+// The record of the folders that meshwork has made around its files, such as ~/.local/share for the node's home or
+// ~/.codex for `setup`. Only these are ever removed, and only while they are empty: any other one is the user's.
+import { appendFileSync, existsSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
+import { dirname, isAbsolute } from 'node:path';
+import { isAtOrBelow } from '../util/index.ts';
+import { ifThere, NO_ACCESS, UNREADABLE } from '../platform/if-there.ts';
+import { replaceFile } from '../platform/replace-file.ts';
+import { withParents } from '../platform/with-parents.ts';
+
+/** `madeFolders` is the record's file in MESHWORK_HOME, with one absolute path on each line. */
+type WithRecord = { readonly madeFolders: string };
+
+const STAYS = [...UNREADABLE, 'ENOTEMPTY', 'EEXIST', 'EBUSY', 'EROFS'];
+
+const textOf = (folders: readonly string[]): string => folders.map((folder) => `${folder}\n`).join('');
+
+/** The folder and those above it, as far as they don't exist. Ask this before making it. */
+export const missingFolders = (folder: string): string[] => withParents(folder).filter((path) => !existsSync(path));
+
+/** Records those of `missingFolders` that exist now. MESHWORK_HOME must exist. */
+export function noteMadeFolders({ madeFolders }: WithRecord, wereMissing: readonly string[]): void {
+  const made = wereMissing.filter((folder) => existsSync(folder) && !folder.includes('\n'));
+  if (made.length > 0) appendFileSync(madeFolders, textOf(made), { mode: 0o600 });
+}
+
+export function readMadeFolders({ madeFolders }: WithRecord): string[] {
+  const text = ifThere(() => readFileSync(madeFolders, 'utf8'), NO_ACCESS) ?? '';
+  return [...new Set(text.split('\n'))].filter((line) => isAbsolute(line));
+}
+
+/** Removes those that are empty, the deepest first. @returns those that stay */
+export function removeEmptyFolders(folders: readonly string[]): string[] {
+  for (const folder of folders.toSorted((a, b) => b.length - a.length)) ifThere(() => rmdirSync(folder), STAYS);
+  return folders.filter((folder) => existsSync(folder));
+}
+
+/** Removes the recorded folders that are empty. The record goes, too, once it alone keeps the last of them in use. */
+export function tidyMadeFolders(home: WithRecord): void {
+  const made = readMadeFolders(home);
+  if (made.length === 0) return;
+  const left = removeEmptyFolders(made);
+  const folder = dirname(home.madeFolders);
+  const isOnlyForRecord = readdirSync(folder).length === 1 && left.every((one) => isAtOrBelow(one, folder));
+  if (left.length > 0 && !isOnlyForRecord) return replaceFile(home.madeFolders, textOf(left));
+  rmSync(home.madeFolders);
+  removeEmptyFolders(left);
+}
