@@ -35,8 +35,11 @@ const NPM = '12.2.3';
 /** One of the runners whose suites are split. */
 const JEST = '30.5.2';
 const MOCHA = '12.0.3';
-/** Only the thorough tests of split suites need these packages. By folder: a package, its version, and what it needs beside it. */
+/** Only thorough tests need these packages. By folder: a package, its version, and what it needs beside it. */
 const THOROUGH_TOOLS = {
+  // The first pnpm that keeps global packages in its store, and the newest.
+  'pnpm-11': ['pnpm', '11.0.0'],
+  'pnpm-12': ['pnpm', '12.31.0'],
   'mocha-10': ['mocha', '10.0.0'],
   'jest-29': ['jest', '29.0.0'],
   'vitest-2': ['vitest', '2.1.9', '@vitest/coverage-v8@2.1.9'],
