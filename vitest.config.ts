@@ -32,7 +32,9 @@ const SKIPPED = Object.entries(NEEDS).flatMap(([need, files]) => {
 const shellFiles = {
   name: 'shell-files',
   load: (id: string) =>
-    /\.(sh|zsh|fish|py|program\.[cm]js)$/.test(id) ? `export default ${JSON.stringify(readFileSync(id, 'utf8'))}` : null,
+    /\.(sh|zsh|fish|py|program\.[cm]js)$/.test(id)
+      ? `export default ${JSON.stringify(readFileSync(id, 'utf8'))}`
+      : null,
 };
 
 const { version } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')) as { version: string };

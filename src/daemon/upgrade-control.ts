@@ -190,7 +190,7 @@ function whyProofFailed(end: ProgramEnd): string {
   if (end.kind === 'not_started') return end.message;
   if (end.kind !== 'exited') return 'the process for that did not end';
   const answer = parseJson(end.stdout.toString()) as { error?: { message?: string } } | undefined;
-  return answer?.error?.message ?? end.stderr.toString().trim();
+  return answer?.error?.message ?? (end.stderr.toString().trim() || `the process for that ended with ${end.code}`);
 }
 
 const refused = (message: string): UpgradeResult => ({ outcome: 'refused', message });

@@ -24,8 +24,8 @@ import { mockedAccount, realAccount } from '../fixtures/service-managers.ts';
 import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 const OLD = '0.9.0';
-/** Has the new build's daemon run the file `fault` of its home first, if there is one. */
-const PRELUDE = `if (process.argv.includes('--foreground')) {
+/** Has the new build's daemon, and its proof, run the file `fault` of its home first, if there is one. */
+const PRELUDE = `if (process.argv.includes('--foreground') || process.argv.includes('--prove')) {
   const fault = process.argv[3] + '/fault';
   if (require('fs').existsSync(fault)) eval(require('fs').readFileSync(fault, 'utf8'));
 }`;
@@ -211,6 +211,7 @@ describe('upgrade', () => {
   it.runIf(soak).for([
     ['a stand-in for systemd', mockedAccount, 'process.exit(1)'],
     ['systemd', realAccount, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'],
+    ['systemd, after a failed proof,', realAccount, "if (process.argv.includes('--prove')) process.exit(1)"],
   ] as const)(
     'goes back, and then forth, under %s while a job runs',
     { timeout: 300_000 },

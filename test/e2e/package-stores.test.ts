@@ -1,0 +1,149 @@
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { buildHashOf, copyPackage } from '../../src/client/program-folder.ts';
+import { VERSION } from '../../src/util/index.ts';
+import { barePath } from '../fixtures/bare-machine.ts';
+import { CLI, TestMesh } from '../fixtures/nodes.ts';
+import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
+import { mockedAccount, type ServiceAccount } from '../fixtures/service-managers.ts';
+import { thorough } from '../fixtures/soak.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+
+const FILE = `meshwork-${VERSION}.tgz`;
+const PNPM_ADD = `pnpm add -g "$PWD/${FILE}"`;
+const UP = 'meshwork up --name tower --listen 127.0.0.1:0 --no-mdns';
+const NEWEST_PNPM = toolFolder('pnpm-12');
+
+let mesh: TestMesh;
+
+beforeAll(async () => {
+  mesh = await TestMesh.start(['desk']);
+});
+afterAll(() => mesh.stop());
+
+/** Copies a build, and makes it differ from all others by `mark`. */
+function copyBuild(cli: string, to: string, mark: string): void {
+  copyPackage(dirname(dirname(cli)), to);
+  appendFileSync(join(to, 'dist/cli.js'), `\n// ${mark}\n`);
+}
+
+/** A user with a home and a service manager of their own, whose node is ended after the test. */
+class User {
+  readonly home: string;
+  readonly #account: ServiceAccount;
+  readonly #env: Record<string, string>;
+
+  /** @param programs folders for the PATH, absolute or in the home */
+  constructor(account: ServiceAccount, programs: readonly string[]) {
+    this.#account = account;
+    this.home = account.home;
+    const folders = [...programs, 'bin'].map((folder) => (folder.startsWith('/') ? folder : join(this.home, folder)));
+    const path = [...folders, barePath].join(':');
+    const facts = mesh.node('desk').factsPath;
+    this.#env = { PATH: path, SHELL: '/bin/sh', PNPM_HOME: join(this.home, 'pnpm'), MESHWORK_FACTS_FILE: facts };
+    writeTree(this.home, { '.profile': `PATH='${path}'\n`, '.config/pnpm/rc': 'update-notifier=false\n' });
+    onTestFinished(async () => {
+      await account.run(['sh', '-c', 'meshwork down'], this.#env);
+      await account.close();
+    });
+  }
+
+  async must(line: string): Promise<string> {
+    const { code, stdout, stderr } = await this.#account.run(['sh', '-ec', `cd; ${line}`], this.#env);
+    expect(code, `${line}: ${stdout.toString()}${stderr.toString()}`).toBe(0);
+    return stdout.toString().trim();
+  }
+
+  /** Installs a build by pnpm. As a new version would, each `mark` gets a place of its own in the store. */
+  async addByPnpm(cli: string, mark: string): Promise<void> {
+    const folder = join(this.home, mark);
+    copyBuild(cli, join(folder, 'package'), mark);
+    execFileSync('tar', ['-czf', FILE, 'package'], { cwd: folder });
+    await this.must(`cd ${mark}; ${PNPM_ADD} --offline`);
+  }
+
+  /** Joins the mesh of desk for the time of an `upgrade` from there. @returns what that printed */
+  async upgradeFromDesk(): Promise<string> {
+    const desk = mesh.node('desk');
+    await this.must(`meshwork join ${await desk.token()}`);
+    const id = (JSON.parse(await this.must('meshwork status --json')) as { local_node: string }).local_node;
+    await desk.sees('the new node', ({ nodes }) => nodes.some((node) => node.id === id && node.reachable));
+    const { code, stdout } = await desk.run(['upgrade', id]);
+    await this.must('meshwork leave');
+    return `${code}: ${stdout.toString()}`;
+  }
+}
+
+describe.runIf(thorough).each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
+  // pnpm 11 does not run on Node.js 20.
+  const tools = [toolFolder(name), ...(name === 'pnpm-11' ? [toolFolder('node-24')] : [])];
+  const found = tools.filter((folder) => folder !== null);
+  const isLacking = found.length < tools.length;
+  const newUser = async (): Promise<User> => new User(await mockedAccount(), ['pnpm', 'pnpm/bin', ...found]);
+
+  it.skipIf(isLacking)(
+    'the service, the shims and the agents lead to the next version once the store is pruned',
+    async () => {
+      const user = await newUser();
+      await user.addByPnpm(CLI, 'earlier');
+      await user.must(`${UP}; meshwork service install; meshwork setup claude --yes; meshwork setup codex --yes`);
+      await user.must('meshwork shims bash; meshwork down');
+      await user.addByPnpm(CLI, 'later');
+      await user.must('pnpm store prune');
+
+      const named = (file: string, path: RegExp): string =>
+        path.exec(readFileSync(join(user.home, file), 'utf8'))?.[0] ?? '';
+      const programs = [
+        named('.config/systemd/user/meshwork.service', /\/[^\s"]+\/cli\.js/),
+        named('.local/share/meshwork/shims/meshwork-shim', /(?<=mw_cli=')\/[^']+/),
+        join(named('.codex/hooks.json', /\/[^"']+\/codex-hook/), '../cli.js'),
+        join(realpathSync(join(user.home, '.claude/skills/meshwork')), '../../dist/cli.js'),
+      ];
+      for (const program of programs) expect(readFileSync(program, 'utf8'), program).toContain('// later');
+    },
+  );
+
+  it.skipIf(isLacking)("`upgrade` leaves the store alone, and it and `uninstall` name pnpm's commands", async () => {
+    const user = await newUser();
+    await user.addByPnpm(CLI, 'earlier');
+    await user.must(UP);
+    expect(await user.upgradeFromDesk()).toBe(
+      `1: tower was installed by pnpm, which alone may replace it. Copy the package there and run: ${PNPM_ADD} && meshwork restart\n`,
+    );
+    const line = (await user.must('meshwork uninstall --yes')).split('\n').at(-1) ?? '';
+    expect(line).toBe('pnpm remove -g meshwork');
+    expect(await user.must(`${line} >/dev/null; hash -r; command -v meshwork || true`)).not.toContain(user.home);
+  });
+});
+
+it.runIf(thorough && NEWEST_PNPM !== null && hasCommit(FOURTH_RELEASE))(
+  'a node of 1.0.0, which writes into the store of pnpm, goes back',
+  async () => {
+    const user = new User(await mockedAccount(), ['pnpm/bin', NEWEST_PNPM ?? '']);
+    await user.addByPnpm(buildAt(FOURTH_RELEASE).cli, 'earlier');
+    const root = await user.must('ls -d pnpm/store/*/links/@/meshwork/*/*/node_modules/meshwork');
+    const before = buildHashOf(join(user.home, root));
+    await user.must(UP);
+    expect(await user.upgradeFromDesk()).toMatch(/^1: tower went back .* it was installed by pnpm/);
+    expect(buildHashOf(join(user.home, root))).toBe(before);
+    expect(readdirSync(join(user.home, root, '..'))).toEqual(['meshwork']);
+  },
+);
+
+it("in Volta's folder for packages, `upgrade` and `uninstall` name Volta's commands", async () => {
+  // No registry that the tests use has Volta, so this imitates where it puts a package.
+  const image = '.volta/tools/image/packages/meshwork';
+  const user = new User(await mockedAccount(), [`${image}/bin`]);
+  copyBuild(CLI, join(user.home, image, 'lib/node_modules/meshwork'), 'earlier');
+  mkdirSync(join(user.home, image, 'bin'));
+  symlinkSync('../lib/node_modules/meshwork/dist/cli.js', join(user.home, image, 'bin/meshwork'));
+  await user.must(UP);
+  expect(await user.upgradeFromDesk()).toMatch(
+    /^1: tower was installed by Volta, .* run: npm install -g \.\/meshwork-/,
+  );
+  expect(await user.must('meshwork uninstall --yes')).toMatch(/\nvolta uninstall meshwork$/);
+  expect(existsSync(join(user.home, image, 'bin/meshwork'))).toBe(true);
+});
