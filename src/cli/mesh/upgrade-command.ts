@@ -34,7 +34,6 @@ import { type CliCommand, type CliContext, withApi } from '../command-context.ts
 import { printAnswer } from '../output.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { checkSettings, daemonsOf, ensureDaemon, installedService, waitForExit } from '../../client/daemon-control.ts';
-import { proveBuild } from './build-proof.ts';
 import { handOver } from './mesh-commands.ts';
 
 /** Longer than a node needs to stop its daemon, give up on the new one or on its proof, and restart the old one. */
@@ -56,8 +55,8 @@ export function addUpgradeCommand(program: CliCommand): void {
     .addOption(new Option('--install <ticket>', 'internal: started by the daemon that got a package').hideHelp())
     .addOption(new Option('--prove', 'internal: started by the daemon of a new build').hideHelp())
     .example('meshwork upgrade tower laptop')
-    .runs((context, nodes: string[], { install, prove }: InternalOptions) => {
-      if (prove === true) return proveBuild(context.cliPath);
+    .runs(async (context, nodes: string[], { install, prove }: InternalOptions) => {
+      if (prove === true) return (await import('./build-proof.ts')).proveBuild(context.cliPath);
       return install === undefined ? upgradeCommand(context, nodes) : installUpgrade(context, install);
     });
 }
