@@ -159,6 +159,8 @@ export const syncSpecSchema = z.object({
   /** Patterns relative to the root: files to send although a rule excludes them, and files to leave out. */
   include: globs,
   exclude: globs,
+  /** Those patterns of `exclude` whose files the job hands over in its output, so that no notice names them. */
+  handed_over: globs.optional(),
   /** Patterns relative to `cwd` for ignored products that come back. */
   outputs: globs,
   /** False with `--no-return`: the job's changes do not come back. */

@@ -1,6 +1,7 @@
 /** `run --split` with the real ctest. */
 import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
+import { MIB } from '../../src/util/units.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
@@ -49,6 +50,29 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
     expect(split).toMatchObject({ tests: { passed: 6 }, changes: { conflicts: [], left_there: [] } });
     const tied = project.ran.filter((line) => /^(?:first|setup|both) /.test(line)).map((line) => line.split(' ')[1]);
     expect([nodesOf(split), tied.length, new Set(tied).size]).toEqual([['here', 'there'], 3, 1]);
+  });
+
+  it('says nothing of logs that the other node has from an earlier job', async () => {
+    const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
+    expect((await project.start(['--on', 'there', '--', 'ctest --test-dir checks']).done).code).toBe(0);
+    const split = await project.split('ctest --test-dir checks');
+    expect(split).toMatchObject({
+      executed_on: 'here, there',
+      notices: [],
+      changes: { conflicts: [], left_there: [] },
+    });
+  });
+
+  it.runIf(thorough)('says nothing of the logs that a large project sends while its tests are listed', async () => {
+    const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
+    project.write({ 'large.txt': 'x'.repeat(3 * MIB) });
+    expect((await project.plain('ctest --test-dir checks')).code).toBe(0);
+    const split = await project.split('ctest --test-dir checks');
+    expect(split).toMatchObject({
+      executed_on: 'here, there',
+      notices: [],
+      changes: { conflicts: [], left_there: [] },
+    });
   });
 
   it.runIf(thorough)('fails for tests that skip themselves elsewhere, crash or have no program', async () => {

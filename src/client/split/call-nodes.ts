@@ -58,7 +58,7 @@ export class CallNodes {
     const tools = this.explained.tools.map((tool) => `tool:${tool}`);
     return {
       target: { kind: 'node', node: id },
-      sync: sync === null ? null : { ...sync, exclude: [...sync.exclude, ...ownFiles] },
+      sync: sync === null ? null : { ...sync, exclude: [...sync.exclude, ...ownFiles], handed_over: [...ownFiles] },
       requires: { ...requires, capabilities: [...new Set([...requires.capabilities, ...tools])] },
       locks: isHere ? undefined : locks,
     };

@@ -312,7 +312,8 @@ export class ProjectService {
     const typedExclude = typed?.exclude.map((glob) => patternOf(project, glob)) ?? [];
     const joined = { ...ship, include: ship.include.concat(typedInclude), exclude: ship.exclude.concat(typedExclude) };
     const secrets = decisionsOf(project, this.#options.secrets);
-    return { project, ship: joined, secrets, filesMax, bytesMax, typedInclude, typedExclude };
+    const handedOver = typed?.handed_over?.map((glob) => patternOf(project, glob)) ?? [];
+    return { project, ship: joined, secrets, filesMax, bytesMax, typedInclude, typedExclude, handedOver };
   }
 
   /** The limit for ignored files: unlimited if the user named a node, and null (none are synced) with `--clean`. */

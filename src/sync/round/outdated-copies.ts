@@ -5,6 +5,7 @@ import { isRemade, rootAmong } from '../rules/round/left-there.ts';
 import { isEquivalent, isFileOrLink, pathsWhere, seemsTheSame } from '../rules/round/path-states.ts';
 import type { RoundParts } from './compare.ts';
 import type { Situation } from './decide.ts';
+import { handedOverIn } from './handed-over.ts';
 import { pluralize, quoted, Report } from './report.ts';
 
 /** How many such files are checked before a command. The folders of further ones are named unchecked. */
@@ -33,12 +34,16 @@ export async function outdatedCopyNotices(parts: RoundParts, situation: Situatio
 }
 
 /** The files that the tree once got and may still have, each with the left-out path at or above it. */
-function sentAndLeftOut({ pair }: RoundParts, { states, scans: { here, there } }: Situation): Map<string, string> {
+function sentAndLeftOut(
+  { pair, request }: RoundParts,
+  { states, scans: { here, there } }: Situation,
+): Map<string, string> {
   const copies = new Map<string, string>();
   if (states.passedOver.length === 0) return copies;
   const remade = new Set([here, there].flatMap(({ excluded }) => pathsWhere(excluded, isRemade)));
+  const isHandedOver = handedOverIn(request);
   for (const path of states.passedOver) {
-    if (!isFileOrLink(pair.agreed.get(path)) || isWithin(path, remade)) continue;
+    if (!isFileOrLink(pair.agreed.get(path)) || isWithin(path, remade) || isHandedOver(path)) continue;
     const rootThere = rootAmong(path, there.excluded);
     const root = rootThere ?? (there.entries.has(path) ? rootAmong(path, here.excluded) : undefined);
     if (root !== undefined) copies.set(path, root);

@@ -5,6 +5,7 @@ import { pathsWhere, withWholeUnits } from '../rules/round/path-states.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import type { Scans, RoundParts } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
+import { handedOverIn } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
 import type { Outputs } from './out-files.ts';
 import type { Pair } from './project-store.ts';
@@ -30,8 +31,10 @@ export async function reportLeft(
 
   reportOpenHere(parts, situation, decided);
   const { left, unsearched } = await findLeft(parts, situation, decided, outputs);
-  report.leftThere = left.map(({ path, files, bytes }) => ({ path, files, bytes }));
-  for (const notice of leftNotices(request, left)) report.notify(notice);
+  const isHandedOver = handedOverIn(request);
+  const missed = left.filter(({ path }) => !isHandedOver(path));
+  report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
+  for (const notice of leftNotices(request, missed)) report.notify(notice);
   // Otherwise a command without that option would hold these files back, as changes that no job has made.
   for (const { path, why } of left) if (why === 'option') pair.pending.set(path, true);
   reportOpenThere(parts, decided, left);

@@ -39,6 +39,8 @@ export interface ScanRequest {
   readonly typedInclude?: readonly string[];
   /** Those patterns of `ship.exclude` that the user typed as `--exclude`. */
   readonly typedExclude?: readonly string[];
+  /** Those patterns of `typedExclude` whose files the job hands over in its output. */
+  readonly handedOver?: readonly string[];
   /** The files are for a node of another platform, so what `ship.ignored` names stays here. */
   readonly isForOtherPlatform?: boolean;
 }

@@ -39,6 +39,7 @@ const LATER_HERE: readonly string[] = [
   'request:params.paths',
   'apply:params.cwd',
   'request:params.spec.sync.live',
+  'request:params.spec.sync.handed_over',
   'request:params.spec.batch',
   'request:params.spec.named_env',
   'request:params.spec.context',
