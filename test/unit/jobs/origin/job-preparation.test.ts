@@ -35,6 +35,7 @@ const parsed = classListsWith([] as never);
 const LISTS = parsed.ok ? parsed.value : null;
 const probe = {
   refreshManagers: async () => undefined,
+  lookFor: async () => undefined,
   managers: new InstalledVersions({}, '/', () => Promise.resolve('')),
   hasTool: (tool: string) => Promise.resolve(tool !== 'cargo'),
   facts: () => FACTS,
