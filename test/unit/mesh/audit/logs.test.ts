@@ -122,12 +122,13 @@ describe('the audit log', () => {
     expect(linesOf(path).at(-1)).toContain('job 10');
   });
 
-  test('cuts long commands', () => {
+  test('keeps only the beginning and the end of a long command', () => {
     const path = join(folder(), 'audit.log');
     const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
-    audit.append({ event: 'start', command: 'x'.repeat(100_000) });
+    audit.append({ event: 'start', command: `first ${'x'.repeat(100_000)} last` });
     audit.close();
-    expect(statSync(path).size).toBeLessThan(5000);
+    expect(statSync(path).size).toBeLessThan(10_000);
+    expect(linesOf(path).at(-1)).toMatch(/"first x+".*"x+ last"/);
   });
 });
 
