@@ -16,6 +16,7 @@ import {
   normalisedText,
 } from '../util/index.ts';
 import { type FileStart, userFiles } from '../platform/user-files.ts';
+import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { closing } from '../platform/descriptors.ts';
 
 const SETTINGS_FILE_BYTES_MAX = MIB;
@@ -46,6 +47,16 @@ export const readUserSettingsFile = (file: string): Promise<ReadResult> =>
     (start) => parseSettings(file, start),
     (error: unknown) => readFailure(file, error),
   );
+
+/** Whether a file may set this top-level key. If it can't be parsed, it may unless the word is nowhere in it. */
+export async function maySet(file: string, key: string): Promise<boolean> {
+  const start = await whenThere(userFiles.readStart(file, SETTINGS_FILE_BYTES_MAX), UNREADABLE);
+  if (start?.isWhole !== true) return true;
+  const bytes = start.bytes.toString('latin1');
+  const values = parseSettingsBytes(file, bytes);
+  // In UTF-16, zeros stand between the letters.
+  return values.ok ? key in values.value : bytes.replaceAll('\0', '').includes(key);
+}
 
 const readFailure = (file: string, error: unknown): ReadResult =>
   systemCodeOf(error) === 'ENOENT'

@@ -19,7 +19,7 @@ export { LiveRounds } from './origin/live-rounds.ts';
 export { settingsOf } from './origin/project-parts.ts';
 export { ProjectRegistry } from './origin/project-registry.ts';
 export { ProjectService } from './origin/project-service.ts';
-export { PROJECT_SETTINGS_NAME, readProjectSettings } from './origin/project-settings.ts';
+export { PROJECT_SETTINGS_NAME, readProjectLocks } from './origin/project-settings.ts';
 export { RepeatedNotices } from './origin/repeated-notices.ts';
 export { RoundQueue } from './origin/round-queue.ts';
 export { SecretDecisions, variableKey } from './origin/secret-decisions.ts';

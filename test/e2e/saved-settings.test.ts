@@ -62,7 +62,7 @@ it('a shim follows a change of the settings, also if the new file is older and a
 
 it.each([
   ['a missing bracket', '[locks\ndb = ["migrate"]\n', 'line 1'],
-  ['a misspelt header', '[lock]\ndb = ["migrate"]\n', 'did you mean locks?'],
+  ['locks that are no list', '[locks]\ndb = "migrate"\n', 'must be a table'],
   ['UTF-16 without its mark', Buffer.from(PLAIN, 'utf16le'), 'is not saved as UTF-8'],
 ])('settings with %s are an error for a job, and a notice for a shim', async (_, settings, fault) => {
   const cwd = projectWith(`# Before the edit.\n${PLAIN}`);
@@ -73,6 +73,19 @@ it.each([
   expect(said).toContain('No command gets a lock of this project');
   const { code, stderr } = await mesh.node('desk').run(['run', '--local', '--', 'true'], { cwd });
   expect([code, stderr.toString()]).toEqual([125, expect.stringContaining(fault)]);
+});
+
+it.each([
+  ['a misspelt header', '[lock]\ndb = ["migrate"]\n', 'did you mean locks?'],
+  ['a wrong value', '# No locks yet.\n[ship]\ngit = 3\n', 'must be true or false'],
+  ['a missing bracket', '[ship\n', 'line 1'],
+])('settings without locks that have %s let a job run here, and it is told', async (_, settings, fault) => {
+  const cwd = projectWith(settings);
+  for (const flags of [['--local'], ['--auto'], []]) {
+    const { code, stdout, stderr } = await mesh.node('desk').run(['run', ...flags, '--', 'echo ran'], { cwd });
+    expect([code, stdout.toString()]).toEqual([0, 'ran\n']);
+    expect(stderr.toString()).toContain(fault);
+  }
 });
 
 it('rename keeps the other settings of a config.toml in UTF-16', async () => {

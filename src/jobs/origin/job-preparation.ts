@@ -29,7 +29,7 @@ import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
-import { PROJECT_SETTINGS_NAME, type ProjectService, readProjectSettings } from '../../sync/index.ts';
+import { PROJECT_SETTINGS_NAME, type ProjectService, readProjectLocks } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { realPathOf, SmallFileReader } from '../../platform/small-file-reader.ts';
 import {
@@ -159,31 +159,42 @@ export async function prepareJob(
   const called = await toolNeedsOf(spec, classified, mayLeave || isNamed ? caller : null, asked);
   context.projects?.noteVersions(job, called.versionsHere);
   const memoryPeakBytes = requires.memory_bytes === null ? context.history?.memoryOf(spec.cwd, command) : null;
+  const { locks, settingsFault } = await locksOf(spec, reader, classifierOf(spec, context, environment));
   const placement = {
-    jobClass: classified.class,
-    classReason: classified.reason,
-    target,
-    requires,
+    ...placementByWords(spec, classified),
     ...called,
     mustLeave,
-    ...(spec.shell === true || isSlotless(spec, classified) ? { slotless: true as const } : {}),
-    ...(classified.containers === null ? {} : { usesContainers: true as const }),
     ...(memoryPeakBytes == null ? {} : { memoryPeakBytes }),
-    ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
-    ...releaseNeeds({ ...spec, locks: await locksOf(spec, reader, classifierOf(spec, context, environment)) }, context),
+    ...releaseNeeds({ ...spec, locks }, context),
     ...(workspace === null ? {} : { workspace }),
     ...(staysHere === null ? {} : { staysHere }),
   };
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only if it can matter.
   const cwd = await directoryOf(spec, workspace !== null, context.directories, isGuarded);
   const missed = { ...classification, ...(found.reasonToStay === null ? {} : { class: 'bound' as const }) };
-  const here = isNamed && isLeaving ? null : (context.projects?.staleNotice(spec, missed) ?? null);
-  const notices =
-    isNamed && isLeaving ? noticesThere(found.reasonToStay, classified, nameOf(target)) : [here ?? []].flat();
+  const ofPlace =
+    isNamed && isLeaving
+      ? noticesThere(found.reasonToStay, classified, nameOf(target))
+      : [context.projects?.staleNotice(spec, missed) ?? []].flat();
+  const notices = [...ofPlace, ...faultNotices(settingsFault)];
   const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
   const advice = { ...(notices.length > 0 && { notices }), ...(silentPorts.length > 0 && { silentPorts }) };
   return withGroup({ job, command, cwd, placement, ...carried, ...advice }, spec, view);
 }
+
+/** What placement learns from a job's command and options alone. */
+const placementByWords = (spec: JobSpec, classified: Classification) => ({
+  jobClass: classified.class,
+  classReason: classified.reason,
+  target: spec.target,
+  requires: spec.requires,
+  ...(spec.shell === true || isSlotless(spec, classified) ? { slotless: true as const } : {}),
+  ...(classified.containers === null ? {} : { usesContainers: true as const }),
+  ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
+});
+
+const faultNotices = (settingsFault: string | null): string[] =>
+  settingsFault === null ? [] : [`${settingsFault} The command runs without these settings`];
 
 const classifierOf =
   (spec: JobSpec, { lists }: PreparationContext, environment: ClientEnvironment | null) =>
@@ -424,20 +435,27 @@ async function classifyInProject(
   return classified();
 }
 
-/** A job's own locks, and those that its project gives its commands, wherever they run. @throws `bad_config` */
+interface JobLocks {
+  /** The job's own, and those that its project gives its commands, wherever they run. */
+  readonly locks: string[];
+  /** What is wrong in the settings of a project that has no locks; null if nothing is. */
+  readonly settingsFault: string | null;
+}
+
+/** @throws MeshError `bad_config` if the project's settings have a fault, and may have locks */
 async function locksOf(
   { cwd, command, group, locks = [] }: JobSpec,
   reader: SmallFileReader,
   classifyOne: (command: Command) => Promise<Classification>,
-): Promise<string[]> {
+): Promise<JobLocks> {
   const names = new Set(locks);
   const root = await rootWithSettings(await realPathOf(cwd), reader);
-  const ofProject = root === null ? {} : (await readProjectSettings(root)).locks;
-  if (Object.keys(ofProject).length > 0) {
+  const ofProject = root === null ? null : await readProjectLocks(root);
+  if (ofProject?.ok === true && Object.keys(ofProject.value).length > 0) {
     for (const one of group?.commands ?? [command])
-      for (const name of locksFor(ofProject, (await classifyOne(one)).invocations)) names.add(name);
+      for (const name of locksFor(ofProject.value, (await classifyOne(one)).invocations)) names.add(name);
   }
-  return [...names].toSorted();
+  return { locks: [...names].toSorted(), settingsFault: ofProject?.ok === false ? ofProject.error : null };
 }
 
 /** The root of a folder's project, if that has settings. */
@@ -457,12 +475,14 @@ export async function classOf(
   const reader = new SmallFileReader();
   const classified = await classifyInProject(spec, lists, environment, reader);
   const { class: jobClass, reason, containers, servesOrWatches: serves } = classified;
-  const locks = await locksOf(spec, reader, async () => classified);
+  const { locks, settingsFault } = await locksOf(spec, reader, async () => classified);
   const mustLeave = await whyItMustLeave(spec, { class: jobClass, containers }, probe, null);
   const { os, arch, capabilities, cpus, memory_bytes: memory } = spec.requires;
   const isDemanding = os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null;
   const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded);
-  const stays = locks.length === 0 && (jobClass === 'bound' ? mustLeave === undefined : isLight && !isDemanding);
+  // Only a job can hold a lock, or tell of a fault.
+  const needsJob = locks.length > 0 || settingsFault !== null;
+  const stays = !needsJob && (jobClass === 'bound' ? mustLeave === undefined : isLight && !isDemanding);
   return {
     class: jobClass,
     reason,

@@ -9,6 +9,7 @@ import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
 import {
   describeFault,
   type KnownSettings,
+  maySet,
   parseSettingsBytes,
   readUserSettingsFile,
   shownValue,
@@ -130,10 +131,25 @@ export const PROJECT_SETTING_NAMES: readonly string[] = [...KNOWN.accepts.keys()
 export async function readProjectSettings(root: string): Promise<ProjectSettings> {
   const settings = await checkProjectSettings(root);
   if (settings.ok) return settings.value;
-  throw new MeshError(
+  throw refusalFor(settings.error);
+}
+
+const refusalFor = (what: string): MeshError =>
+  new MeshError(
     'bad_config',
-    `${settings.error} Nothing was sent or run. Correct it and try again: config/meshwork-project.example.toml of the package shows every setting`,
+    `${what} Nothing was sent or run. Correct it and try again: config/meshwork-project.example.toml of the package shows every setting`,
   );
+
+/**
+ * Reads the locks, which every job of a project needs, also one that sends no files and so needs no other setting.
+ * @returns the fault instead, if the settings have one and no locks: such a job can run, and is told
+ * @throws MeshError `bad_config` if settings with a fault may have locks
+ */
+export async function readProjectLocks(root: string): Promise<Result<ProjectSettings['locks'], string>> {
+  const settings = await checkProjectSettings(root);
+  if (settings.ok) return ok(settings.value.locks);
+  if (await maySet(join(root, PROJECT_SETTINGS_NAME), 'locks')) throw refusalFor(settings.error);
+  return settings;
 }
 
 /** Like `readProjectSettings`, but gives a fault as a sentence that does not say what became of a command. */
